@@ -388,6 +388,13 @@ impl Hub {
                 }
             };
         }
+        // A crash that still waits for their end would see them run again, and time out.
+        let is_overtaken = |pending: &mut Pending| {
+            matches!(pending.wanted, Wanted::Down(_)) && pending.nodes.iter().any(|node| nodes.contains(node))
+        };
+        for crash in self.pending.extract_if(.., is_overtaken).collect::<Vec<_>>() {
+            self.answer(crash.id, Answer::Done(format!("{} crashed", names(&crash.nodes))));
+        }
         for node in &nodes {
             let welcome = self.nodes.get(*node).and_then(|node| node.snapshot.welcome.as_ref());
             let epoch = welcome.map(|welcome| welcome.epoch);

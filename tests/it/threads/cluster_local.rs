@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 use raft_tui::cluster::{Disks, Spec};
-use raft_tui::control::{Answer, ClusterView};
+use raft_tui::control::{Answer, ClusterView, Observation, Request, grammar};
 use raft_tui::machine::kv::KvStore;
 use raft_tui::machine::{ApplyContext, Bytes, CommandSet, Frozen, StateMachine};
 use raft_tui::node::ClientOutcome;
@@ -35,6 +35,24 @@ async fn a_crashed_leader_is_replaced_and_catches_up() {
     cluster.all_good(&["wait leader", "submit SET a 1", "crash leader", "wait leader", "submit SET a 2"]).await;
     cluster.all_good(&["restart all", "wait converged"]).await;
     assert_eq!(cluster.value("read a").await, "2");
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crash_is_answered_although_the_node_is_restarted_at_once() {
+    let mut cluster = Driven::start(fast(3));
+    cluster.all_good(&["wait leader", "wait converged"]).await;
+    for (id, line) in [(100, "crash n2"), (101, "restart n2")] {
+        let request = Request::new(id, grammar::parse(line).expect("an operation"));
+        cluster.session.operations.send(request).await.expect("the cluster listens");
+    }
+    let answer = loop {
+        if let Observation::Answered { id: 100, answer } = cluster.session.observations.recv().await.expect("it lives")
+        {
+            break answer;
+        }
+    };
+    assert!(answer.is_good(), "{answer:?}");
     cluster.end().await;
 }
 
