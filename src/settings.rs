@@ -1,4 +1,4 @@
-//! What is wrong with a TOML file, in words for people: a parser's are for programmers.
+//! Where settings are kept, and what is wrong with a TOML file, in words for people: a parser's are for programmers.
 //!
 //! Not here: what files say (`cli/config.rs`, `cli/headless/settings.rs`, `cluster/launch/folder.rs`), themes, which say in which
 //! column (`tui/theme/`).
@@ -39,4 +39,11 @@ pub fn mistake(text: &str, error: &toml::de::Error, example: impl Fn(&str) -> Op
     };
     let as_in = example(&about).or_else(|| example("")).map(|line| format!("; write it as in {line}"));
     (line, sanitize_str(&(why + &as_in.unwrap_or_default())))
+}
+
+/// The folder of a person's settings: `raft-tui` in `$XDG_CONFIG_HOME` or `~/.config`. `look` finds a variable.
+#[cfg(feature = "console")]
+pub(crate) fn config_folder(look: impl Fn(&str) -> Option<String>) -> Option<std::path::PathBuf> {
+    let set = |name: &str| look(name).filter(|value| !value.is_empty()).map(std::path::PathBuf::from);
+    Some(set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")))?.join("raft-tui"))
 }

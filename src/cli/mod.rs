@@ -393,7 +393,8 @@ pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
 
 /// Reads the command line of a dashboard again, with what its person prefers.
 fn with_preferences(arguments: Arguments, line: &[OsString]) -> Result<Arguments, Exit> {
-    if !matches!(arguments.command, None | Some(Command::Attach(_) | Command::Replay(_))) {
+    let is_simulated = matches!(&arguments.command, Some(Command::Sim(sim)) if sim.screen);
+    if !is_simulated && !matches!(arguments.command, None | Some(Command::Attach(_) | Command::Replay(_))) {
         return Ok(arguments);
     }
     let preferences = Preferences::here().map_err(|error| {

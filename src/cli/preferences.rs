@@ -1,6 +1,7 @@
 //! `config.toml`: what a person prefers for every dashboard, and `raft-tui config`, which checks it.
 //!
-//! Settings have the names of the flags, which take precedence. `[keys]` gives actions other keys.
+//! Settings have the names of the flags, which take precedence. `[keys]` gives actions other keys; the same lines can
+//! stand in `keys.toml` beside it instead.
 //!
 //! Kept true: a name or a value that is not known is refused with its line; commands for scripts never read this file.
 //! Not here: flags (`mod.rs`, `run.rs`), the settings of nodes (`config.rs`), contexts (`headless/settings.rs`).
@@ -19,7 +20,9 @@ use crate::tui::action::TABLE;
 use crate::tui::keymap::Keymap;
 
 /// Flags that can stand in the file, with an example of each.
-const FLAGS: [(&str, &str); 8] = [
+const FLAGS: [(&str, &str); 10] = [
+    ("layout", "\"table\""),
+    ("columns", "[\"term\", \"commit\", \"lag\"]"),
     ("theme", "\"nord\""),
     ("color", "\"256\""),
     ("ascii", "true"),
@@ -48,9 +51,9 @@ pub struct ConfigArguments {
 enum ConfigAction {
     /// Print a file with all settings, to start your own
     Show,
-    /// Check the file, and say where it is
+    /// Check the files, and say where they are
     Check {
-        /// Another file [default: config.toml in $XDG_CONFIG_HOME/raft-tui or ~/.config/raft-tui]
+        /// Another file [default: config.toml and keys.toml in $XDG_CONFIG_HOME/raft-tui or ~/.config/raft-tui]
         #[arg(value_name = "FILE")]
         file: Option<PathBuf>,
     },
@@ -64,24 +67,33 @@ pub struct Preferences {
     pub keymap: Keymap,
 }
 
-/// Where the file is; `look` finds variables of the environment.
-#[must_use]
-pub fn usual_file(look: impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
-    let set = |name: &str| look(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let folder = set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")))?;
-    Some(folder.join("raft-tui/config.toml"))
+/// The file that holds nothing but keys.
+const KEYS_FILE: &str = "keys.toml";
+
+/// Where the files are, whether they exist or not.
+fn usual_files() -> Vec<PathBuf> {
+    let folder = crate::settings::config_folder(|name| std::env::var(name).ok());
+    folder.iter().flat_map(|folder| [folder.join("config.toml"), folder.join(KEYS_FILE)]).collect()
 }
 
 impl Preferences {
-    /// Those of the usual file; none where there is no file.
+    /// Those of the usual files; none where there is no file.
     pub fn here() -> Result<Self, ConfigError> {
-        match usual_file(|name| std::env::var(name).ok()).filter(|path| path.is_file()) {
-            Some(path) => Self::parse(&path, &text_of(&path)?),
-            None => Ok(Self::default()),
+        let mut all = Self::default();
+        for path in usual_files().into_iter().filter(|path| path.is_file()) {
+            let Self { flags, keymap } = Self::parse(&path, &text_of(&path)?)?;
+            all.flags.extend(flags);
+            if all.keymap == Keymap::default() {
+                all.keymap = keymap;
+            } else if keymap != Keymap::default() {
+                let why = String::from("config.toml sets keys too: move them into one of the two files");
+                return Err(ConfigError::Line { path, line: 1, why });
+            }
         }
+        Ok(all)
     }
 
-    /// Reads what stands in a file; `path` is for the words of an error.
+    /// Reads what stands in the file at `path`.
     pub fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
         let wrong = |name: &str, why: String| {
             let is_it =
@@ -89,10 +101,13 @@ impl Preferences {
             let line = text.lines().position(is_it).map_or(1, |line| line + 1);
             ConfigError::Line { path: path.to_owned(), line, why }
         };
-        let table: Table = toml::from_str(text).map_err(|error| {
+        let mut table: Table = toml::from_str(text).map_err(|error| {
             let (line, why) = crate::settings::mistake(text, &error, |_| Some(String::from("theme = \"nord\"")));
             ConfigError::Line { path: path.to_owned(), line, why }
         })?;
+        if path.ends_with(KEYS_FILE) && !table.contains_key("keys") {
+            table = Table::from_iter([(String::from("keys"), Value::Table(table))]);
+        }
         let mut found = Self::default();
         for (name, value) in &table {
             if let ("keys", Value::Table(keys)) = (name.as_str(), value) {
@@ -117,13 +132,19 @@ impl Preferences {
                 Value::Boolean(false) if *example == "true" => continue,
                 Value::Boolean(true) if *example == "true" => None,
                 Value::String(text) if *example != "true" => Some(text.clone()),
+                Value::Array(_)
+                    if example.starts_with('[')
+                        && let Some(list) = texts(value) =>
+                {
+                    Some(list.join(","))
+                }
                 Value::Integer(number) if *example != "true" => Some(number.to_string()),
                 _ => return Err(wrong(name, format!("`{flag}` has the wrong type: write {flag} = {example}"))),
             };
             let line = [Some("raft-tui".to_owned()), Some(format!("--{flag}")), value.clone()];
             if Arguments::command().try_get_matches_from(line.into_iter().flatten()).is_err() {
                 let value = sanitize_str(&value.unwrap_or_default());
-                return Err(wrong(name, format!("`{value}` is no {flag}: write {flag} = {example}")));
+                return Err(wrong(name, format!("`{value}` is not valid for {flag}: write {flag} = {example}")));
             }
             found.flags.push((flag, value.unwrap_or_else(|| String::from("true"))));
         }
@@ -134,8 +155,11 @@ impl Preferences {
     #[must_use]
     pub(super) fn set_defaults(&self, command: clap::Command) -> clap::Command {
         let in_one = |command: clap::Command| {
+            // The seed of a simulated run decides how many nodes it has.
+            let is_simulated = command.get_name() == "sim";
             let value = |arg: &clap::Arg| {
-                self.flags.iter().find(|(flag, _)| arg.get_long() == Some(flag)).map(|(_, value)| value.clone())
+                let (flag, value) = self.flags.iter().find(|(flag, _)| arg.get_long() == Some(flag))?;
+                (!is_simulated || *flag != "nodes").then(|| value.clone())
             };
             command.mut_args(|arg| match value(&arg) {
                 // A command line keeps its defaults for ever, and the program reads one.
@@ -143,7 +167,7 @@ impl Preferences {
                 None => arg,
             })
         };
-        in_one(command).mut_subcommand("attach", in_one).mut_subcommand("replay", in_one)
+        in_one(command).mut_subcommand("attach", in_one).mut_subcommand("replay", in_one).mut_subcommand("sim", in_one)
     }
 }
 
@@ -161,7 +185,8 @@ fn example() -> String {
     for (flag, example) in FLAGS {
         out += &["# ", flag, " = ", example, "\n"].concat();
     }
-    out += "\n# Other keys for actions: docs/keys.md has their names. Two keys one after the other: \"g x\".\n[keys]\n";
+    out += "\n# Other keys for actions: docs/keys.md has their names. Two keys one after the other: \"g x\".\n";
+    out += "# These lines can also stand in keys.toml, beside this file.\n[keys]\n";
     for row in TABLE {
         let keys: Vec<String> = row.keys.iter().map(|key| format!("{key:?}")).collect();
         out += &["# ", row.name, " = [", &keys.join(", "), "]\n"].concat();
@@ -173,16 +198,19 @@ fn example() -> String {
 pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.action {
         ConfigAction::Show => write!(out, "{}", example())?,
-        ConfigAction::Check { file } => {
-            let usual = usual_file(|name| std::env::var(name).ok());
-            let Some(path) = file.clone().or_else(|| usual.clone().filter(|path| path.is_file())) else {
-                let place =
-                    usual.map_or_else(|| String::from("nowhere: HOME is not set"), |path| path.display().to_string());
-                writeln!(out, "there is no file: it would be {place}")?;
-                return Ok(Exit::Fine);
-            };
-            Preferences::parse(&path, &text_of(&path)?)?;
+        ConfigAction::Check { file: Some(path) } => {
+            Preferences::parse(path, &text_of(path)?)?;
             writeln!(out, "{} is fine", path.display())?;
+        }
+        ConfigAction::Check { file: None } => {
+            Preferences::here()?;
+            let files = usual_files();
+            if files.is_empty() {
+                writeln!(out, "there are no settings: HOME is not set")?;
+            }
+            for path in files {
+                writeln!(out, "{} {}", path.display(), if path.is_file() { "is fine" } else { "does not exist" })?;
+            }
         }
     }
     Ok(Exit::Fine)

@@ -42,7 +42,15 @@ pub struct LookArguments {
     #[arg(long)]
     pub ascii: bool,
 
-    /// Do not move messages in the picture of the cluster: show each half-way
+    /// How the nodes are shown at first; `g c` changes it
+    #[arg(long, value_name = "LAYOUT", value_enum, default_value_t = NodeLayout::Auto)]
+    pub layout: NodeLayout,
+
+    /// Columns of the table of nodes, the most important first [default: as many as fit]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = tui::order::COLUMNS)]
+    pub columns: Vec<String>,
+
+    /// Draw messages as arrows instead of moving them, and redraw at most twice a second
     #[arg(long)]
     pub no_motion: bool,
 
@@ -74,6 +82,8 @@ impl LookArguments {
             theme: self.theme.clone(),
             depth,
             ascii: self.ascii,
+            picture: (self.layout != NodeLayout::Auto).then_some(self.layout == NodeLayout::Picture),
+            columns: self.columns.clone(),
             motion: !self.no_motion,
             mouse: !self.no_mouse,
             clipboard: self.clipboard,
@@ -122,6 +132,17 @@ pub struct ShowArguments {
     pub log_level: Targets,
 }
 
+/// How the nodes are shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum NodeLayout {
+    /// The picture if the cluster is slowed down and the terminal is large enough.
+    Auto,
+    /// Cards, with the messages between them.
+    Picture,
+    /// One row for each node.
+    Table,
+}
+
 /// How many colours to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Color {
@@ -144,6 +165,8 @@ impl ShowArguments {
     fn screen(&self) -> TuiOptions {
         TuiOptions {
             tour: self.tour,
+            tour_marker: crate::settings::config_folder(|name| std::env::var(name).ok())
+                .map(|folder| folder.join(".tour-offered")),
             scenes: self.scenes.clone(),
             notes: self.notes.clone(),
             record: self.record.clone(),

@@ -8,12 +8,14 @@ use std::path::Path;
 use clap::{Args, Subcommand};
 
 use super::Exit;
-use crate::tui::theme::file::ThemeFile;
+use crate::tui::capture;
 use crate::tui::theme::lint::lint;
-use crate::tui::theme::{self, BUILT_IN, Depth, Theme, ThemeError};
+use crate::tui::theme::preview::preview;
+use crate::tui::theme::{self, BUILT_IN, Depth, Theme};
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
+  raft-tui theme preview nord
   raft-tui --theme nord
   raft-tui theme show nord > ~/.config/raft-tui/themes/mine.toml
   raft-tui theme check mine && raft-tui --theme mine
@@ -37,7 +39,14 @@ enum ThemeAction {
         #[arg(value_name = "NAME")]
         name: String,
     },
+    /// Print the name of each slot in its colours
+    Preview {
+        /// A name, or the path of a file
+        #[arg(value_name = "NAME|FILE")]
+        theme: String,
+    },
     /// Find mistakes, text that is hard to read, and colours that look alike
+    #[command(visible_alias = "lint")]
     Check {
         /// A name, or the path of a file
         #[arg(value_name = "NAME|FILE")]
@@ -66,10 +75,15 @@ pub fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             write!(out, "{}", theme::find(name, &folders)?.1)?;
             Ok(Exit::Fine)
         }
+        ThemeAction::Preview { theme } => {
+            let theme = Theme::load(theme, &folders, Depth::detect(|name| std::env::var(name).ok()))?;
+            write!(out, "{}", capture::ansi(&preview(&theme)))?;
+            Ok(Exit::Fine)
+        }
         ThemeAction::Check { theme } => {
-            let (source, text) = theme::find(theme, &folders)?;
-            let mut found = ThemeFile::parse(&source, &text).map_err(ThemeError::from)?.warnings;
-            found.extend(lint(&Theme::load(theme, &folders, Depth::True)?));
+            let (source, _) = theme::find(theme, &folders)?;
+            let theme = Theme::load(theme, &folders, Depth::True)?;
+            let found = [theme.warnings.clone(), lint(&theme)].concat();
             for what in &found {
                 writeln!(out, "{what}")?;
             }

@@ -77,6 +77,7 @@ pub enum BrowseAction {
     Messages,
     Forecasts,
     Command,
+    Menu,
     Crash,
     Restart,
     Pause,
@@ -115,6 +116,8 @@ pub enum PromptAction {
     Cancel,
     Older,
     Newer,
+    Complete,
+    CompleteBack,
 }
 
 /// Actions in the partition editor.
@@ -352,15 +355,23 @@ impl Requirement {
     /// Whether a session with these capabilities has it, in this mode; if not, a short sentence says why.
     #[must_use]
     pub fn met(self, capabilities: Capabilities, mode: &SessionMode) -> Can {
-        let Some(operation) = self.operation() else { return Can::Yes };
-        let can = if self == Self::Arm { capabilities.arm } else { policy::can(&operation, &capabilities) };
-        let needed = policy::of(&operation).armed_for();
-        match can {
-            Can::Yes if mode.allows(needed) => Can::Yes,
-            Can::Yes if needed == Access::Chaos => Can::No("read-only: press A and arm for a drill"),
-            Can::Yes => Can::No("read-only: press A to arm"),
-            Can::No(why) => Can::No(why),
+        match self.operation() {
+            None => Can::Yes,
+            Some(_) if self == Self::Arm => capabilities.arm,
+            Some(operation) => may(&operation, capabilities, mode),
         }
+    }
+}
+
+/// Whether a session with these capabilities may do an operation, in this mode; if not, a short sentence says why.
+#[must_use]
+pub fn may(operation: &Operation, capabilities: Capabilities, mode: &SessionMode) -> Can {
+    let needed = policy::of(operation).armed_for();
+    match policy::can(operation, &capabilities) {
+        Can::Yes if mode.allows(needed) => Can::Yes,
+        Can::Yes if needed == Access::Chaos => Can::No("read-only: press A and arm for a drill"),
+        Can::Yes => Can::No("read-only: press A to arm"),
+        Can::No(why) => Can::No(why),
     }
 }
 
@@ -456,6 +467,7 @@ pub const TABLE: &[Row] = rows! {
     Browse / Browse::Pause, "pause", ["P"], "P", Pause, Some("pause"), "freeze the selected node, or resume it";
     Browse / Browse::Isolate, "isolate", ["i"], "i", Links, Some("isolate"), "cut the selected node off; again: let it rejoin";
     Browse / Browse::Partition, "partition", ["p"], "p", Links, Some("partition"), "partition the cluster into groups";
+    Browse / Browse::Menu, "menu", ["x"], "x", Nothing, None, "everything that can be done to the selected node; also by right click";
     Browse / Browse::Heal, "heal", ["H"], "H", Heal, Some("heal"), "remove all network faults";
     Browse / Browse::Undo, "undo", ["u"], "u", Heal, None, "take back your last fault: heal it, or restart the node";
     Browse / Browse::Transfer, "transfer", ["T"], "T", Write, None, "hand leadership to the selected node; on the leader: to any";
@@ -484,7 +496,7 @@ pub const TABLE: &[Row] = rows! {
     Browse / Browse::Open, "open", ["enter"], "Enter", Nothing, None, "detail of the selected node, entry or event";
     Browse / Browse::Zoom, "zoom", ["z"], "z", Nothing, Some("zoom"), "the focused pane alone, again to restore";
     Browse / Browse::Follow, "follow", ["F"], "F", Nothing, None, "follow the end of the log and the newest events";
-    Browse / Browse::Filter, "filter", ["/"], "/", Nothing, None, "show only nodes or events with these words; Esc shows all";
+    Browse / Browse::Filter, "filter", ["/"], "/", Nothing, None, "show only rows with these words, also in pages and drills; Esc shows all";
     Browse / Browse::Past, "past", [","], ",", Nothing, None, "look back: the moment before, and from there on; F returns to now";
     Browse / Browse::SaveRecording, "save-recording", ["ctrl-r"], "Ctrl-R", Nothing, None, "save what this console saw, for raft-tui replay";
     Browse / Browse::Copy, "copy", ["y"], "y", Nothing, None, "copy what Enter would show, also from an open page (with --clipboard)";
@@ -493,7 +505,7 @@ pub const TABLE: &[Row] = rows! {
     Browse / Browse::NextEntry, "next-entry", ["e"], "e", Nothing, None, "log: the next entry that is in conflict, missing or not committed";
     Browse / Browse::Theme, "theme", ["o t"], "o t", Nothing, None, "next theme";
     Browse / Browse::Glyphs, "glyphs", ["o g"], "o g", Nothing, None, "ASCII or Unicode glyphs";
-    Browse / Browse::Motion, "motion", ["o m"], "o m", Nothing, None, "let messages in the picture move, or show each half-way";
+    Browse / Browse::Motion, "motion", ["o m"], "o m", Nothing, None, "let messages in the picture move, or draw them as arrows";
     Browse / Browse::Present, "present", ["f5"], "F5", Nothing, None, "go on with the scenes of raft-tui --present";
     Browse / Browse::Back, "back", ["esc"], "Esc", Nothing, None, "back: close, restore, follow";
     Browse / Browse::Quit, "quit", ["q"], "q", Nothing, Some("quit"), "back, then quit; an attached cluster keeps running";
@@ -518,7 +530,7 @@ pub const TABLE: &[Row] = rows! {
     Drills / Drills::Up, "drills-up", ["k", "up"], "k ↑", Nothing, None, "previous drill; in its pages: up";
     Drills / Drills::Down, "drills-down", ["j", "down"], "↑ ↓", Nothing, Some("choose"), "next drill; in its pages: down";
     Drills / Drills::Pauses, "drills-pauses", ["p"], "p", Nothing, Some("pauses"), "each step waits for Enter, or not";
-    Drills / Drills::Abort, "drills-abort", ["!"], "!", Nothing, Some("abort"), "end the drill; its faults are taken back first";
+    Drills / Drills::Abort, "drills-abort", ["!"], "!", Nothing, Some("abort"), "emergency stop: end the drill and the load, heal all faults";
     Drills / Drills::Back, "drills-back", ["esc", "q"], "Esc", Nothing, Some("back"), "back to the list, then to the cluster; a drill that runs goes on";
     Timeline / Timeline::Earlier, "timeline-earlier", ["h", "left"], "← →", Nothing, Some("look"), "look earlier";
     Timeline / Timeline::Later, "timeline-later", ["l", "right"], "l →", Nothing, None, "look later";
@@ -559,6 +571,8 @@ pub const TABLE: &[Row] = rows! {
     Prompt / Prompt::Cancel, "cancel", ["esc"], "Esc", Nothing, Some("cancel"), "leave the line";
     Prompt / Prompt::Older, "older", ["up", "ctrl-p"], "↑", Nothing, Some("earlier lines"), "the line before, of this and earlier prompts";
     Prompt / Prompt::Newer, "newer", ["down", "ctrl-n"], "↓", Nothing, None, "the line after";
+    Prompt / Prompt::Complete, "complete", ["tab"], "Tab", Nothing, None, "complete the word; again: the next word that fits";
+    Prompt / Prompt::CompleteBack, "complete-back", ["shift-tab"], "Shift-Tab", Nothing, None, "the previous word that fits";
     Choice / Dialog::Accept, "choice-accept", ["enter"], "Enter", Nothing, Some("go"), "confirm the choice";
     Choice / Dialog::Less, "choice-left", ["left", "up"], "←", Nothing, None, "the choice before";
     Choice / Dialog::More, "choice-right", ["right", "down"], "← →", Nothing, Some("choose"), "the choice after";

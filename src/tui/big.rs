@@ -40,6 +40,12 @@ pub enum Dots {
 }
 
 impl Dots {
+    /// The smallest letters that a terminal has.
+    #[must_use]
+    pub const fn of(ascii: bool) -> Self {
+        if ascii { Self::Ascii } else { Self::Half }
+    }
+
     /// Rows that a text takes.
     #[must_use]
     pub const fn rows(self) -> u16 {

@@ -61,6 +61,10 @@ pub struct Mouse {
 pub enum MouseAction {
     /// The left button was pressed.
     Click,
+    /// The right button was pressed.
+    RightClick,
+    /// The mouse moved while the left button was held.
+    Drag,
     /// The wheel was turned up.
     Up,
     /// The wheel was turned down.

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::control::{ClusterView, SentMessage};
+use crate::control::{ClusterView, LinkRule, SentMessage};
 use crate::raft::{Index, MessageKind, NodeId};
 
 /// How long a message is drawn at least, and at most, in milliseconds of real time.
@@ -20,11 +20,37 @@ const TOLD_MS: (u64, u64) = (1_500, 5_000);
 /// So many are drawn at a time; the oldest give way.
 const FLIGHTS_MAX: usize = 48;
 
+/// What the network does to a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FlightFate {
+    Delivered,
+    /// It arrives, but a fault holds it up.
+    Delayed,
+    /// Its link is cut.
+    Cut,
+    /// It is dropped on a link that is not cut.
+    Lost,
+}
+
+impl FlightFate {
+    fn of(view: &ClusterView, from: NodeId, message: &SentMessage) -> Self {
+        let rules = || view.rules_on(from, message.to);
+        let cuts = |rule| matches!(rule, LinkRule::Cut { kind } if kind.is_none_or(|kind| kind == message.kind));
+        match message.due_us {
+            None if rules().any(cuts) => Self::Cut,
+            None => Self::Lost,
+            Some(_) if rules().any(|rule| matches!(rule, LinkRule::Delay { .. })) => Self::Delayed,
+            Some(_) => Self::Delivered,
+        }
+    }
+}
+
 /// A message on the screen.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Flight {
     pub from: NodeId,
     pub message: SentMessage,
+    pub fate: FlightFate,
     /// A reply that tells nothing new: the answer to a heartbeat.
     pub is_routine: bool,
     /// For so long it has been drawn, in milliseconds …
@@ -47,7 +73,9 @@ impl Flight {
         self.is_lost() && self.age_ms * 2 >= self.lasts_ms
     }
 
-    const fn is_lost(&self) -> bool {
+    /// It does not arrive.
+    #[must_use]
+    pub const fn is_lost(&self) -> bool {
         self.message.due_us.is_none()
     }
 }
@@ -124,7 +152,8 @@ impl Flights {
         if self.under_way.len() >= FLIGHTS_MAX {
             self.under_way.pop_front();
         }
-        let flight = Flight { from, message, is_routine, age_ms: 0, lasts_ms };
+        let flight =
+            Flight { from, message, fate: FlightFate::of(view, from, &message), is_routine, age_ms: 0, lasts_ms };
         self.under_way.push_back(flight);
         let is_vote = |flight: &Flight| flight.message.kind <= MessageKind::RequestVoteReply;
         let may_tell = match &self.told {

@@ -319,6 +319,8 @@ fn mouse(numbers: &[u8]) -> Option<UiEvent> {
     let (button, column, row) = (numbers.next()??, numbers.next()??, numbers.next()??);
     let action = match button {
         0 => MouseAction::Click,
+        2 => MouseAction::RightClick,
+        32 => MouseAction::Drag,
         64 => MouseAction::Up,
         65 => MouseAction::Down,
         _ => return None,

@@ -5,23 +5,23 @@
 
 use std::borrow::Cow;
 
-use super::action::{Action, Context, Row, TABLE};
+use super::action::{Action, BrowseAction, Context, Row, TABLE};
 use super::event::Key;
 use crate::text::{nearest, sanitize_str};
 
-/// What a key, or a key after another, means.
+/// What a key means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyMatch {
     /// The keys start this action.
     Action(Action),
-    /// More keys must follow.
+    /// Another key must follow: see [`Keymap::continuations`].
     Prefix,
     /// The keys have no meaning in this context.
     Nothing,
 }
 
 /// The keys of all actions, in the order of [`TABLE`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keymap(Vec<Vec<Cow<'static, str>>>);
 
 impl Default for Keymap {
@@ -106,9 +106,8 @@ impl Keymap {
 
     /// Looks a key up in a context, and in that of all contexts.
     #[must_use]
-    pub fn look_up(&self, context: Context, before: Option<Key>, key: Key) -> KeyMatch {
-        let name = key.to_string();
-        let wanted = before.map_or_else(|| name.clone(), |before| format!("{before} {name}"));
+    pub fn look_up(&self, context: Context, key: Key) -> KeyMatch {
+        let wanted = key.to_string();
         let here = || self.rows().filter(|(row, _)| row.context == context || row.context == Context::Everywhere);
         if let Some((row, _)) = here().find(|(_, keys)| keys.iter().any(|keys| *keys == wanted)) {
             return KeyMatch::Action(row.action);
@@ -117,17 +116,19 @@ impl Keymap {
         if here().any(|(_, keys)| keys.iter().any(|keys| starts(keys))) { KeyMatch::Prefix } else { KeyMatch::Nothing }
     }
 
-    /// What can follow a prefix: keys and what they do.
+    /// Whether a key stands for this action on the main screen.
     #[must_use]
-    pub fn continuations(&self, context: Context, prefix: Key) -> Vec<(&str, &'static str)> {
-        let prefix = prefix.to_string();
+    pub fn means(&self, key: Key, action: BrowseAction) -> bool {
+        self.look_up(Context::Browse, key) == KeyMatch::Action(Action::Browse(action))
+    }
+
+    /// The keys that can follow a prefix, and their actions.
+    #[must_use]
+    pub fn continuations(&self, context: Context, prefix: Key) -> Vec<(Key, &'static Row)> {
+        let prefix = format!("{prefix} ");
         let mut found = Vec::new();
-        for (row, keys) in self.rows().filter(|(row, _)| row.context == context) {
-            for keys in keys {
-                if let Some(rest) = keys.strip_prefix(prefix.as_str()).and_then(|rest| rest.strip_prefix(' ')) {
-                    found.push((rest, row.name));
-                }
-            }
+        for (row, keys) in self.rows().filter(|(row, _)| [context, Context::Everywhere].contains(&row.context)) {
+            found.extend(keys.iter().filter_map(|keys| Some((keys.strip_prefix(&prefix)?.parse().ok()?, row))));
         }
         found
     }

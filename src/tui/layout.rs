@@ -36,6 +36,10 @@ pub struct Areas {
     /// The nodes as a picture, in place of their table or beside it.
     pub picture: Rect,
     pub log: Rect,
+    /// What the entries of the log hold, while it is zoomed.
+    pub contents: Rect,
+    /// Who leads, in large letters, while the table of nodes is zoomed.
+    pub headline: Rect,
     pub events: Rect,
     /// Detail of the selected node.
     pub detail: Rect,
@@ -57,6 +61,8 @@ const SIDE: (u16, u16) = (150, 36);
 
 /// Fewest rows of the bottom with which the detail is worth its place.
 const DETAIL_ROWS: u16 = 10;
+/// Rows of a headline with air around it.
+const HEADLINE: u16 = 7;
 /// Rows in which most of what is known of a node fits.
 const DETAIL_FULL: u16 = 14;
 /// Rows of the picture at least, if the log matrix is to be there too, and at most.
@@ -83,6 +89,8 @@ pub fn areas(width: u16, height: u16, state: &State) -> Areas {
         nodes: none,
         picture: none,
         log: none,
+        contents: none,
+        headline: none,
         events: none,
         detail: none,
         leader: none,
@@ -101,6 +109,9 @@ pub fn areas(width: u16, height: u16, state: &State) -> Areas {
     if class == Class::Single || state.zoomed {
         let shows_picture = state.picture && state.focus == Pane::Nodes;
         *if shows_picture { &mut areas.picture } else { areas.pane_mut(state.focus) } = body;
+        if class == Class::Full && !shows_picture {
+            areas.enlarge(state);
+        }
         return areas;
     }
     let (nodes, log) = upper_rows(state, height, body.height, if boxed { 2 } else { 1 });
@@ -160,6 +171,30 @@ fn upper_rows(state: &State, height: u16, body: u16, frame: u16) -> (u16, u16) {
 }
 
 impl Areas {
+    /// Fills the rows that a zoomed pane does not need: below the log with its entries, below the nodes with their details.
+    fn enlarge(&mut self, state: &State) {
+        let (body, frame) = (self.body, if self.boxed { 2 } else { 1 });
+        let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
+        let rows = count.saturating_add(1 + frame + u16::from(state.focus == Pane::Log)).min(body.height);
+        let rest = Rect { y: body.y + rows, height: body.height - rows, ..body };
+        if state.focus == Pane::Events || rest.height < DETAIL_ROWS {
+            return;
+        }
+        self.pane_mut(state.focus).height = rows;
+        if state.focus == Pane::Log {
+            self.contents = rest;
+            return;
+        }
+        let headline = if rest.height >= DETAIL_FULL + HEADLINE { HEADLINE } else { 0 };
+        self.headline = Rect { height: headline, ..rest };
+        let panels = Rect { y: rest.y + headline, height: rest.height - headline, ..rest };
+        let beside = (panels.width / 50).clamp(1, 3);
+        let edge = |place: u16| if place == beside { panels.width } else { panels.width / beside * place };
+        for (place, panel) in (0..beside).zip([&mut self.detail, &mut self.leader, &mut self.side]) {
+            *panel = Rect { x: edge(place), width: edge(place + 1) - edge(place), ..panels };
+        }
+    }
+
     /// Gives the picture the upper rows; where there is room, the table of nodes and details stand beside it.
     fn beside_picture(&mut self, state: &State, rows: u16) {
         let whole = self.nodes;
@@ -255,6 +290,13 @@ pub const fn inner(pane: Rect, boxed: bool) -> Rect {
         width: pane.width.saturating_sub(2 * side),
         height: pane.height.saturating_sub(1 + side),
     }
+}
+
+/// A rectangle of at most this size in the middle of another.
+#[must_use]
+pub fn middle(area: Rect, columns: u16, rows: u16) -> Rect {
+    let (width, height) = (columns.min(area.width), rows.min(area.height));
+    Rect { x: area.x + (area.width - width) / 2, y: area.y + (area.height - height) / 2, width, height }
 }
 
 /// Columns that the widest node name takes.

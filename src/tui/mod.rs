@@ -2,7 +2,7 @@
 //!
 //! One loop ([`run`]) waits for keys, observations, views and time; drains all that is ready; lets the pure
 //! [`update`](fn@update::update) change the [`State`]; performs the effects; and draws one frame with the pure
-//! [`view::draw`], at most twenty times a second. When nothing has changed nothing is drawn.
+//! [`view::draw`], as often as `frames.rs` allows. When nothing has changed nothing is drawn.
 //!
 //! A key goes: terminal → `input` → `keymap` → `action` → `update` → `Effect::Ask` → the session; what the cluster then reports
 //! comes back as a view, and only that is drawn.
@@ -18,6 +18,7 @@ pub mod calls;
 pub mod capture;
 pub mod clean;
 pub mod command;
+pub mod completion;
 pub mod current_theme;
 pub mod dialog;
 mod drill_task;
@@ -26,12 +27,14 @@ pub mod effect;
 pub mod entries;
 pub mod event;
 pub mod flights;
+pub mod frames;
 pub mod glyphs;
 pub mod help;
 pub mod input;
 pub mod keymap;
 pub mod layout;
 pub mod members;
+pub mod menu;
 pub mod order;
 pub mod partition;
 pub mod places;
@@ -47,7 +50,7 @@ pub mod update;
 pub mod view;
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::mpsc::error::TrySendError;
@@ -85,12 +88,18 @@ pub struct TuiOptions {
     pub ascii: bool,
     /// Whether messages move in the picture of the cluster.
     pub motion: bool,
+    /// Whether the nodes are shown as a picture at first, or as a table; `None`: by pace and size.
+    pub picture: Option<bool>,
+    /// The columns of the table of nodes, of [`order::COLUMNS`]; empty: as many as fit.
+    pub columns: Vec<String>,
     /// The mouse selects nodes and scrolls, instead of selecting text.
     pub mouse: bool,
     /// `y` may use the terminal's clipboard.
     pub clipboard: bool,
     /// Begin with the tour for newcomers.
     pub tour: bool,
+    /// The tour is offered if this file does not exist yet and can be created.
+    pub tour_marker: Option<PathBuf>,
     /// Which key does what.
     pub keymap: Keymap,
     /// What is shown to an audience, if anything.
@@ -115,6 +124,9 @@ impl Default for TuiOptions {
             mouse: true,
             clipboard: false,
             tour: false,
+            tour_marker: None,
+            picture: None,
+            columns: Vec::new(),
             keymap: Keymap::default(),
             scenes: Vec::new(),
             notes: None,
@@ -161,10 +173,6 @@ pub enum TuiError {
     Signals(#[source] io::Error),
 }
 
-/// Shortest time between two frames.
-const FRAME: Duration = Duration::from_millis(50);
-/// The same where each frame goes over a network.
-const FRAME_OVER_SSH: Duration = Duration::from_millis(100);
 /// How often seconds are looked at when nothing else happens.
 const SECOND: Duration = Duration::from_secs(1);
 /// How many observations are taken before the next frame at most.
@@ -192,7 +200,11 @@ pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, Tu
     let mut window = Window::open(session, options)?;
     window.state.tour = window.options.tour.then(|| Tour::begin(&window.state.view));
     window.state.stage = Presentation::begin(std::mem::take(&mut window.options.scenes));
-    window.state.picture = window.state.stage.is_some() || layout::begins_with_picture(&window.state);
+    let picture = window.options.picture.unwrap_or_else(|| layout::begins_with_picture(&window.state));
+    window.state.picture = window.state.stage.is_some() || picture;
+    if tour::can_be_offered(&window.state) && window.options.tour_marker.as_deref().is_some_and(create_marker) {
+        tour::offer(&mut window.state);
+    }
     let ended = window.serve(&mut signals).await;
     if let Some(file) = window.options.record.take() {
         window.recorder.recording().save(&file)?;
@@ -237,6 +249,8 @@ impl Window {
         state.theme.clone_from(&theme.colours.name);
         state.keymap = options.keymap.clone();
         state.motion = options.motion;
+        state.picture = options.picture == Some(true);
+        state.columns.clone_from(&options.columns);
         // A remote terminal's selection of text is worth more than a click.
         state.mouse = options.mouse && !is_over_ssh();
         let mut screen = Screen::take().map_err(TuiError::Terminal)?;
@@ -246,6 +260,7 @@ impl Window {
         let mut window =
             Self { session, drills, options, theme, state, past, recorder, branches, screen, is_answered: false };
         window.measure();
+        window.warn_of_theme();
         Ok(window)
     }
 
@@ -365,7 +380,7 @@ impl Window {
 
     /// Waits, lets the state change, and draws, until something ends it.
     async fn serve(&mut self, signals: &mut Signals) -> ExitReason {
-        let frame = if is_over_ssh() { FRAME_OVER_SSH } else { FRAME };
+        let is_remote = is_over_ssh();
         let start = Instant::now();
         // The terminal may say first which colours suit it.
         let mut frame_due = start + answers::WAIT;
@@ -392,6 +407,9 @@ impl Window {
                 news = self.drills.next() => vec![UiEvent::Drill(news)],
                 () = tokio::time::sleep_until(wake) => Vec::new(),
             };
+            if matches!(events.first(), Some(UiEvent::Key(_) | UiEvent::Mouse(_) | UiEvent::Resize { .. })) {
+                frame_due = frame_due.min(Instant::now() + frames::AFTER_INPUT);
+            }
             let now_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
             for event in std::iter::once(UiEvent::Tick { now_ms }).chain(events) {
                 if let Err(ended) = self.handle(event) {
@@ -409,12 +427,13 @@ impl Window {
             }
             if self.shown().dirty && Instant::now() >= frame_due {
                 self.shown_mut().dirty = false;
-                frame_due = Instant::now() + frame;
+                let began = Instant::now();
                 let Self { past, state, theme, screen, .. } = self;
                 let state = past.as_ref().map_or(&*state, |past| &past.state);
                 if screen.draw(|area, buffer| view::draw(state, &theme.colours, area, buffer)).is_err() {
                     return ExitReason::TerminalClosed;
                 }
+                frame_due = began + frames::interval(is_remote, state.motion, began.elapsed());
             }
         }
     }
@@ -483,8 +502,18 @@ impl Window {
     fn read_theme_again(&mut self) {
         match self.theme.read_again() {
             None => {}
-            Some(Ok(())) => self.redraw_in(|state, theme| theme.clone_into(&mut state.theme)),
+            Some(Ok(())) => {
+                self.redraw_in(|state, theme| theme.clone_into(&mut state.theme));
+                self.warn_of_theme();
+            }
             Some(Err(error)) => update::toast(self.shown_mut(), Tone::Bad, clean::clean(&error.to_string())),
+        }
+    }
+
+    /// Names the first thing in the theme's files that was ignored.
+    fn warn_of_theme(&mut self) {
+        if let Some(warning) = self.theme.colours.warnings.first().map(|warning| clean::clean(warning)) {
+            update::toast(self.shown_mut(), Tone::Warn, warning);
         }
     }
 
@@ -596,6 +625,12 @@ fn file_of_now(end: &str) -> PathBuf {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now: String = crate::text::utc(since_1970).chars().take(19).filter(char::is_ascii_alphanumeric).collect();
     PathBuf::from(format!("raft-tui-{now}Z.{end}"))
+}
+
+/// Creates an empty file; false if it was there, or cannot be created.
+fn create_marker(file: &Path) -> bool {
+    file.parent().is_some_and(|folder| std::fs::create_dir_all(folder).is_ok())
+        && std::fs::File::create_new(file).is_ok()
 }
 
 fn is_over_ssh() -> bool {

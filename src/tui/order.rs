@@ -8,6 +8,31 @@ use crate::control::NodeView;
 use crate::insight::{self, Presence};
 use crate::raft::NodeId;
 
+/// The columns of the table of nodes that can be chosen: their headings, with `-` between words.
+pub const COLUMNS: [&str; 21] = [
+    "term",
+    "vote",
+    "follows",
+    "first",
+    "log",
+    "durable",
+    "commit",
+    "apply",
+    "lag",
+    "match",
+    "next",
+    "progress",
+    "timer",
+    "in-out",
+    "sync-p99",
+    "digest",
+    "snapshot",
+    "epoch",
+    "in-memory",
+    "age",
+    "rtt",
+];
+
 /// The order of the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NodeOrder {

@@ -3,6 +3,9 @@
 //! Kept true: a draft is only a wish; nothing changes in the cluster until it is applied.
 //! Not here: its keys (`update/partition.rs`), its picture (`view/partition.rs`).
 
+use ratatui::layout::{Position, Rect};
+
+use super::layout;
 use crate::control::ClusterView;
 use crate::raft::NodeId;
 
@@ -75,6 +78,8 @@ pub struct Draft {
     pub places: Vec<(NodeId, Side)>,
     /// Which member keys move.
     pub cursor: usize,
+    /// Which member the mouse took hold of last.
+    pub dragged: Option<usize>,
     /// The preset that was taken last.
     pub preset: Option<Preset>,
     /// Why it was not applied.
@@ -105,7 +110,7 @@ impl Draft {
         }
         let side = |group: Option<usize>| group.filter(|&group| group < GROUPS).map_or(Side::Alone, Side::Group);
         let places = ids.into_iter().zip(group.into_iter().map(side)).collect();
-        Self { places, cursor: 0, preset: None, complaint: None }
+        Self { places, cursor: 0, dragged: None, preset: None, complaint: None }
     }
 
     /// Puts all nodes into one group.
@@ -144,6 +149,14 @@ impl Draft {
         self.places.iter().filter(|(_, side)| *side == wanted).map(|(id, _)| *id).collect()
     }
 
+    /// The sides that have members; a node that is alone is a side of one.
+    #[must_use]
+    pub fn sides(&self) -> Vec<(Side, Vec<NodeId>)> {
+        let groups = (0..GROUPS).map(Side::Group).map(|side| (side, self.members(side)));
+        let alone = self.members(Side::Alone).into_iter().map(|id| (Side::Alone, vec![id]));
+        groups.filter(|(_, members)| !members.is_empty()).chain(alone).collect()
+    }
+
     /// What an operation would be given: the groups that are not empty; who is in none is alone.
     #[must_use]
     pub fn groups(&self) -> Vec<Vec<NodeId>> {
@@ -166,6 +179,51 @@ impl Draft {
             able: members.iter().filter(able).count(),
             quorum: view.quorum(),
             leads: view.leader().is_some_and(|leader| members.contains(&leader.id)),
+        }
+    }
+}
+
+/// Where the parts of the editor are, for drawing it and for the mouse.
+#[derive(Clone, Copy, Debug)]
+pub struct EditorLayout {
+    /// With its frame.
+    pub place: Rect,
+    /// Columns of a node's mark, name and role.
+    pub label: u16,
+    /// The first node that is shown, and how many are.
+    pub first: usize,
+    pub rows: usize,
+}
+
+impl EditorLayout {
+    /// Columns of a group.
+    pub const GROUP: u16 = 4;
+
+    /// The editor within `body`, for names of so many columns.
+    #[must_use]
+    pub fn new(draft: &Draft, body: Rect, names: u16) -> Self {
+        let count = u16::try_from(draft.places.len()).unwrap_or(u16::MAX);
+        let below = u16::try_from(draft.sides().len()).unwrap_or(0) + 4;
+        // It stands where one with two sides would and grows downwards, so that rows do not move under the mouse.
+        let usual = layout::middle(body, 84, count.saturating_add(9));
+        let place = Rect { height: count.saturating_add(below + 3), ..usual }.clamp(body);
+        let rows = usize::from(place.height.saturating_sub(below + 2).max(1)).min(draft.places.len());
+        Self { place, label: 2 + names + 1 + 15, first: (draft.cursor + 1).saturating_sub(rows.max(1)), rows }
+    }
+
+    /// The place in the draft of the node in whose row a cell is.
+    #[must_use]
+    pub fn node_at(&self, x: u16, y: u16) -> Option<usize> {
+        let row = usize::from(y.checked_sub(self.place.y + 2)?);
+        (self.place.contains(Position { x, y }) && row < self.rows).then_some(self.first + row)
+    }
+
+    /// The side whose column this is.
+    #[must_use]
+    pub fn side_at(&self, x: u16) -> Option<Side> {
+        match usize::from(x.checked_sub(self.place.x + 1 + self.label)? / Self::GROUP) {
+            group if group < GROUPS => Some(Side::Group(group)),
+            column => (column < GROUPS + 2).then_some(Side::Alone),
         }
     }
 }

@@ -9,7 +9,7 @@ use std::f64::consts::TAU;
 use ratatui::layout::{Position, Rect};
 
 /// Columns and rows of a card with its frame, the largest first.
-const CARDS: [(u16, u16); 6] = [(34, 8), (26, 7), (22, 6), (18, 5), (16, 4), (12, 3)];
+const CARDS: [(u16, u16); 7] = [(40, 10), (34, 8), (26, 7), (22, 6), (18, 5), (16, 4), (12, 3)];
 
 /// Cards take this part of the area at most, in percent: the rest is for what goes between them.
 const COVERED: u32 = 42;
@@ -19,6 +19,11 @@ const WAY_LEAST: usize = 3;
 
 /// Columns of a tile, the widest first.
 const TILES: [u16; 4] = [26, 17, 9, 5];
+
+/// More nodes than these are drawn as a heat grid.
+const TILES_MAX: usize = 30;
+/// Columns before each row of a heat grid, for the name of its first node.
+pub const HEAT_LABEL: u16 = 6;
 
 /// Rows from which on the last one says what a message means.
 const CAPTION_FROM: u16 = 9;
@@ -39,11 +44,25 @@ pub enum Places {
     Grid(Vec<Rect>),
     /// Tiles of one row, row by row; those for which there is no room are missing.
     Tiles(Vec<Rect>),
+    /// One sign for each node, in rows of whole tens; those for which there is no room are missing.
+    Heat(Vec<Rect>),
+}
+
+impl Places {
+    /// In the order of the nodes.
+    #[must_use]
+    pub fn all(&self) -> &[Rect] {
+        let (Self::Ring(all) | Self::Grid(all) | Self::Tiles(all) | Self::Heat(all)) = self;
+        all
+    }
 }
 
 /// Places for so many nodes.
 #[must_use]
 pub fn places(area: Rect, count: usize) -> Places {
+    if count > TILES_MAX {
+        return Places::Heat(heat(area, count));
+    }
     let ring = CARDS.iter().find_map(|size| ring(area, count, *size)).map(Places::Ring);
     let grid = || CARDS.iter().find_map(|size| grid(area, count, *size)).map(Places::Grid);
     ring.or_else(grid).unwrap_or_else(|| Places::Tiles(tiles(area, count)))
@@ -87,7 +106,21 @@ fn tiles(area: Rect, count: usize) -> Vec<Rect> {
     let rows = usize::from(area.height);
     let fits = |width: &&u16| usize::from(area.width / **width) * rows >= count;
     let width = TILES.iter().find(fits).or(TILES.last()).copied().unwrap_or(1).min(area.width.max(1));
-    let columns = usize::from(area.width / width).max(1);
+    in_rows(area, count, width, usize::from(area.width / width).max(1))
+}
+
+fn heat(area: Rect, count: usize) -> Vec<Rect> {
+    // The last row names the nodes that are in trouble.
+    let (width, height) = (area.width.saturating_sub(HEAT_LABEL), area.height.saturating_sub(1));
+    let wanted = count.div_ceil(usize::from(height.max(1))).next_multiple_of(10);
+    let columns = u16::try_from(wanted).unwrap_or(u16::MAX).min(width / 2);
+    let cell = (width / columns.max(1)).min(5);
+    in_rows(Rect { x: area.x + HEAT_LABEL, y: area.y, width, height }, count, cell, usize::from(columns))
+}
+
+/// Places of one row each, so many side by side, as far as there is room.
+fn in_rows(area: Rect, count: usize, width: u16, columns: usize) -> Vec<Rect> {
+    let rows = usize::from(area.height);
     let place = |at: usize| Rect {
         x: area.x + u16::try_from(at % columns).unwrap_or(0) * width,
         y: area.y + u16::try_from(at / columns).unwrap_or(0),

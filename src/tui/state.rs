@@ -11,13 +11,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::calls::OwnCalls;
+use super::completion::Completions;
 use super::dialog::Dialog;
 use super::drills::{DrillRun, Drills};
 use super::entries::ToldEntries;
-use super::event::Key;
 use super::flights::Flights;
 use super::keymap::Keymap;
 use super::members::MembersDraft;
+use super::menu::Menu;
 use super::order::{self, Filters, NodeOrder};
 use super::partition::Draft;
 use super::replay;
@@ -172,6 +173,16 @@ pub struct Prompt {
     pub error: Option<String>,
     /// A character was typed that nobody could see in the line; it was left out, so the line is not what was meant.
     pub hidden: Option<char>,
+    /// What Tab offers, until another key is pressed.
+    pub completions: Option<Completions>,
+}
+
+/// What is searched for in the open page.
+#[derive(Clone, Debug, Default)]
+pub struct Search {
+    pub input: tui_input::Input,
+    /// Keys go to `input`; after Enter they go to the page again.
+    pub is_typed: bool,
 }
 
 /// The list of keys being searched.
@@ -446,6 +457,8 @@ pub struct State {
     pub filters: Filters,
     /// The order of the nodes.
     pub order: NodeOrder,
+    /// The columns of their table, of [`order::COLUMNS`]; empty: as many as fit.
+    pub columns: Vec<String>,
     /// How the log matrix is scrolled.
     pub log: LogScroll,
     /// The entry that was moved to.
@@ -471,8 +484,9 @@ pub struct State {
     pub toast: Option<Toast>,
     /// Lines typed, newest last, for each [`PromptKind`].
     pub history: [Vec<String>; 5],
-    /// A key that begins a sequence.
-    pub prefix: Option<Key>,
+    /// The menu that lies over everything else.
+    pub menu: Option<Menu>,
+    pub search: Option<Search>,
     /// When text was pasted last.
     pub pasted_at_ms: Option<u64>,
     /// Draw with ASCII glyphs only.
@@ -516,6 +530,7 @@ impl State {
             selected,
             filters: Filters::default(),
             order: NodeOrder::Id,
+            columns: Vec::new(),
             log: LogScroll::Follow,
             entry: None,
             told: ToldEntries::default(),
@@ -530,7 +545,8 @@ impl State {
             last_line: None,
             toast: None,
             history: Default::default(),
-            prefix: None,
+            menu: None,
+            search: None,
             pasted_at_ms: None,
             ascii: false,
             theme: String::from("default"),
@@ -585,6 +601,12 @@ impl State {
     #[must_use]
     pub fn is_moving(&self) -> bool {
         self.motion && self.shows_flights() && self.replay.is_none()
+    }
+
+    /// The words that the rows of the open page must have; empty: all rows are shown.
+    #[must_use]
+    pub fn searched(&self) -> &str {
+        self.search.as_ref().map_or("", |search| search.input.value().trim())
     }
 
     /// The selected node, if it is still a member.

@@ -126,8 +126,7 @@ impl Settings {
     /// Where the file is, whether or not it exists.
     pub fn path() -> Result<PathBuf, TargetError> {
         let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let folder = || set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")));
-        let file = || Some(folder()?.join("raft-tui").join("contexts.toml"));
+        let file = || Some(crate::settings::config_folder(|name| env::var(name).ok())?.join("contexts.toml"));
         set("RAFT_TUI_CONFIG").or_else(file).ok_or(TargetError::NoPlace)
     }
 

@@ -13,7 +13,9 @@ pub const fn rgb(color: Color) -> Option<(u8, u8, u8)> {
     }
 }
 
-fn linear(channel: u8) -> f64 {
+/// The light of a channel of sRGB, from 0 to 1.
+#[must_use]
+pub fn linear(channel: u8) -> f64 {
     let value = f64::from(channel) / 255.0;
     if value <= 0.040_45 { value / 12.92 } else { ((value + 0.055) / 1.055).powf(2.4) }
 }

@@ -12,8 +12,8 @@ const ALIKE: f64 = 0.055;
 
 /// Lines and signs, which need less contrast than text.
 const SIGNS: [Slot; 5] = [Slot::Border, Slot::BorderFocus, Slot::TimerRest, Slot::TimerElapsed, Slot::EntryMissing];
-/// What must not be taken for each other.
-const DISTINCT: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, Slot::Ok, Slot::Info];
+/// The colours that mean something. None may look like another, like plain information, or like a term.
+pub const MEANINGS: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, Slot::Warn, Slot::Ok];
 
 /// What is hard to read or to tell apart, one sentence each. Only colours that the theme itself defines can be judged, not those
 /// of the terminal.
@@ -45,10 +45,12 @@ pub fn lint(theme: &Theme) -> Vec<String> {
     {
         judge(&format!("colour {term} of term_cycle"), fg, LEAST.0, &grounds);
     }
-    let colors: Vec<_> =
-        DISTINCT.into_iter().filter_map(|slot| Some((slot.name(), theme.style(slot).fg.and_then(rgb)?))).collect();
-    for (at, (one, color)) in colors.iter().enumerate() {
-        let alike = colors[at + 1..].iter().filter(|(_, other)| difference(*color, *other) < ALIKE);
+    let slots = MEANINGS.into_iter().chain([Slot::Info]).map(|slot| (slot.name(), theme.style(slot)));
+    let terms = theme.terms().iter().map(|style| ("a colour of term_cycle", *style));
+    let colors: Vec<_> = slots.chain(terms).map(|(name, style)| (name, style.fg.and_then(rgb))).collect();
+    for (at, (one, color)) in colors.iter().enumerate().take(MEANINGS.len()) {
+        let is_alike = |other: Option<_>| color.zip(other).is_some_and(|(one, other)| difference(one, other) < ALIKE);
+        let alike = colors[at + 1..].iter().filter(|(_, other)| is_alike(*other));
         found.extend(alike.map(|(other, _)| format!("{one} and {other} look alike")));
     }
     found

@@ -10,6 +10,7 @@
 pub mod color;
 pub mod file;
 pub mod lint;
+pub mod preview;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -157,6 +158,8 @@ pub struct Theme {
     pub ascii: Option<bool>,
     /// The files that it was read from; none of those that the binary carries.
     pub files: Vec<PathBuf>,
+    /// What was ignored in them, such as unknown slots, each with its file and line.
+    pub warnings: Vec<String>,
     styles: Vec<Style>,
     terms: Vec<Style>,
 }
@@ -174,6 +177,8 @@ pub const BUILT_IN: &[(&str, &str)] = built_in![
     "light",
     "high-contrast",
     "projector",
+    "cvd-dark",
+    "cvd-light",
     "okabe-ito",
     "prod-red",
     "ayu-dark",
@@ -231,9 +236,11 @@ pub enum ThemeError {
 /// Where people keep themes: their configuration's `raft-tui/themes`, then `themes` here; `look` finds a variable.
 #[must_use]
 pub fn usual_folders(look: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
-    let set = |name: &str| look(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let config = set("XDG_CONFIG_HOME").or_else(|| set("HOME").map(|home| home.join(".config")));
-    config.map(|config| config.join("raft-tui").join("themes")).into_iter().chain([PathBuf::from("themes")]).collect()
+    crate::settings::config_folder(look)
+        .map(|config| config.join("themes"))
+        .into_iter()
+        .chain([PathBuf::from("themes")])
+        .collect()
 }
 
 const DEEPEST: usize = 8;
@@ -264,7 +271,14 @@ impl Theme {
     /// No colours at all: before a theme is read, and if not even the default one can be.
     pub(super) fn plain() -> Self {
         let styles = vec![Style::reset(); Slot::ALL.len()];
-        Self { name: String::from("plain"), ascii: None, files: Vec::new(), styles, terms: vec![Style::reset()] }
+        Self {
+            name: String::from("plain"),
+            ascii: None,
+            files: Vec::new(),
+            warnings: Vec::new(),
+            styles,
+            terms: vec![Style::reset()],
+        }
     }
 
     fn resolve(chain: &[ThemeFile], depth: Depth) -> Self {
@@ -289,6 +303,7 @@ impl Theme {
             name: chain.first().map_or_else(String::new, |file| file.name.clone()),
             ascii: chain.iter().find_map(|file| file.ascii),
             files: chain.iter().map(|file| PathBuf::from(&file.source)).filter(|path| path.exists()).collect(),
+            warnings: chain.iter().flat_map(|file| file.warnings.clone()).collect(),
             styles: Slot::ALL.iter().map(style).collect(),
             terms: if terms.is_empty() { vec![foreground(text, depth)] } else { terms },
         }

@@ -10,6 +10,7 @@ use crate::tui::entries;
 use crate::tui::event::{Code, Key};
 use crate::tui::flights::Flights;
 use crate::tui::layout;
+use crate::tui::menu::Menu;
 use crate::tui::order::{self, Filters, NodeOrder};
 use crate::tui::replay::Seek;
 use crate::tui::state::{Detail, EventsAt, Help, InputMode, LogScroll, Pane, PromptKind, State, Tone};
@@ -34,10 +35,7 @@ pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effe
         BrowseAction::Open => open(state),
         BrowseAction::Zoom => state.zoomed = !state.zoomed,
         BrowseAction::NextEntry => log::next_standout(state),
-        BrowseAction::Follow => {
-            log::edge(state, false);
-            state.events.at = None;
-        }
+        BrowseAction::Follow => follow(state),
         BrowseAction::Back => back(state),
         BrowseAction::Help => state.mode = InputMode::Help(Help::default()),
         BrowseAction::Why => ask_why(state),
@@ -54,6 +52,7 @@ pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effe
         BrowseAction::Clients => show(state, Detail::Clients),
         BrowseAction::Messages => show(state, Detail::Messages),
         BrowseAction::Command => prompt::open(state, PromptKind::Command),
+        BrowseAction::Menu => (state.menu, state.toast) = (Some(Menu::of_node(state, None)), None),
         BrowseAction::Crash => return ask(state, Operation::Crash(target)),
         BrowseAction::Restart => return ask(state, Operation::Restart(target)),
         BrowseAction::Pause => return pause(state),
@@ -86,6 +85,11 @@ pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effe
         BrowseAction::Quit => return quit(state),
     }
     Vec::new()
+}
+
+fn follow(state: &mut State) {
+    log::edge(state, false);
+    state.events.at = None;
 }
 
 fn show(state: &mut State, of: Detail) {
@@ -138,7 +142,8 @@ fn copy_command(state: &mut State) -> Vec<Effect> {
         return toasted(state, "nothing to copy: you have not changed anything yet");
     };
     let is_own = state.view.session.hosting == Hosting::InProcess;
-    let line = if is_own { line.clone() } else { format!("raft-tui ctl {line}") };
+    // Without quotes a shell would take `n3>n2` for a redirection.
+    let line = if is_own { line.clone() } else { format!("raft-tui ctl '{}'", line.replace('\'', r"'\''")) };
     vec![Effect::Copy(Copied::Line(line))]
 }
 
@@ -205,8 +210,7 @@ fn back(state: &mut State) {
     } else if state.filters != Filters::default() {
         state.filters = Filters::default();
     } else if state.events.at.is_some() || state.log != LogScroll::Follow || state.entry.is_some() {
-        log::edge(state, false);
-        state.events.at = None;
+        follow(state);
     } else {
         state.focus = Pane::Nodes;
     }

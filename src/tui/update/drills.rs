@@ -23,7 +23,7 @@ pub(super) fn act(state: &mut State, action: DrillsAction) -> Vec<Effect> {
         DrillsAction::Up => drills.scroll = drills.scroll.saturating_sub(1),
         DrillsAction::Down => drills.scroll = drills.scroll.saturating_add(1).min(200),
         DrillsAction::Pauses => drills.pauses = !drills.pauses,
-        DrillsAction::Abort => return abort(state),
+        DrillsAction::Abort => return stop_all(state),
         DrillsAction::Go => return go(state),
         DrillsAction::Back if drills.is_open && state.drill.is_none() => (drills.is_open, drills.scroll) = (false, 0),
         DrillsAction::Back => state.mode = InputMode::Browse,
@@ -43,7 +43,7 @@ fn go(state: &mut State) -> Vec<Effect> {
         Some(run) if run.progress.question.is_some() => vec![Effect::AnswerDrill],
         Some(_) => toasted(state, "the drill runs: ! ends it, Esc shows the cluster"),
         None if !drills.is_open => {
-            drills.is_open = true;
+            drills.is_open = drills.picked().is_some();
             Vec::new()
         }
         None => begin(state),
@@ -80,24 +80,13 @@ pub(super) fn start(state: &mut State, wish: DrillWish) -> Vec<Effect> {
     let mut drills = Drills::listed();
     drills.selected = drills.all.iter().position(|(name, _)| *name == wish.name).unwrap_or(0);
     let title = drills.picked().map_or_else(String::new, |(_, drill)| drill.name.clone());
-    state.mode = InputMode::Drills(drills);
+    (state.mode, state.search) = (InputMode::Drills(drills), None);
     state.drill =
         Some(DrillRun { title, progress: crate::drill::progress::DrillProgress::default(), aborts: false, end: None });
     vec![Effect::StartDrill(wish)]
 }
 
-/// `!`: ends it; its faults are taken back first.
-pub(super) fn abort(state: &mut State) -> Vec<Effect> {
-    match &mut state.drill {
-        Some(run) if run.end.is_none() => {
-            run.aborts = true;
-            vec![Effect::AbortDrill]
-        }
-        _ => toasted(state, "no drill runs: D lists them"),
-    }
-}
-
-/// `!` on the main screen, F9 everywhere: ends the drill and the load, and heals all faults, as far as this session may.
+/// `!`, and F9 also while typing: ends the drill and the load, and heals all faults, as far as this session may.
 pub fn stop_all(state: &mut State) -> Vec<Effect> {
     if state.replay.is_some() {
         return vec![Effect::StopAll];
@@ -110,8 +99,9 @@ pub fn stop_all(state: &mut State) -> Vec<Effect> {
     if state.view.load.is_some() && policy::of(&Operation::LoadStop).is_met(&state.view.session) {
         effects.extend(send(state, Operation::LoadStop));
     }
-    if state.drill.as_ref().is_some_and(|run| run.end.is_none()) {
-        effects.extend(abort(state));
+    if let Some(run) = state.drill.as_mut().filter(|run| run.end.is_none()) {
+        run.aborts = true;
+        effects.push(Effect::AbortDrill);
     }
     if effects.is_empty() {
         return toasted(state, "nothing to stop: no drill, no load, and no fault that this console may heal");

@@ -9,23 +9,26 @@ pub mod dialog;
 mod drills;
 mod log;
 mod members;
+mod menu;
 mod mouse;
 mod observed;
 pub mod overlay;
 mod partition;
 mod prompt;
 mod replay;
+mod search;
 mod stage;
 mod timeline;
 
 pub use drills::stop_all;
 
-use super::action::{self, Action, Context, GlobalAction};
+use super::action::{self, Action, BrowseAction, Context, GlobalAction};
 use super::command;
 use super::dialog::{Dialog, Question};
 use super::effect::Effect;
 use super::event::{Key, UiEvent};
 use super::keymap::KeyMatch;
+use super::menu::Menu;
 use super::state::{InputMode, PendingOperation, State, Toast, Tone};
 use crate::control::{Can, Operation, Request, SimulationOperation, Topic, impact};
 
@@ -37,7 +40,11 @@ const PASTE_TAIL_MS: u64 = 50;
 /// Takes note of an event.
 pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
     match event {
-        UiEvent::Key(key) => on_key(state, key),
+        UiEvent::Key(key) => {
+            let effects = on_key(state, key);
+            search::end_with_page(state);
+            effects
+        }
         UiEvent::Mouse(mouse) => mouse::act(state, mouse),
         UiEvent::Paste(text) => {
             on_paste(state, &text);
@@ -102,39 +109,44 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     if !typing && state.pasted_at_ms.is_some_and(|at| state.now_ms < at + PASTE_TAIL_MS) {
         return Vec::new();
     }
+    // Nothing holds the emergency stop back, not even a dialog that has just opened.
+    let has_no_text = matches!(context, Context::Partition | Context::Members | Context::Choice);
+    let found = state.keymap.look_up(context, key);
+    if found == KeyMatch::Action(Action::Global(GlobalAction::StopAll))
+        || has_no_text && found == KeyMatch::Nothing && state.keymap.means(key, BrowseAction::StopAll)
+    {
+        (state.menu, state.dirty) = (None, true);
+        return stop_all(state);
+    }
     if dialog::swallows(state) {
         return Vec::new();
     }
     state.dirty = true;
-    let before = state.prefix.take();
-    if before.is_some() {
-        state.toast = None;
+    if let Some(menu) = state.menu.take() {
+        return menu::on_key(state, menu, key);
     }
-    let on_stage = matches!(state.mode, InputMode::Browse) && before.is_none() && super::stage::shown(state).is_some();
-    if on_stage && let KeyMatch::Action(action) = state.keymap.look_up(Context::Stage, None, key) {
+    if search::takes(state, key) {
+        return Vec::new();
+    }
+    let on_stage = matches!(state.mode, InputMode::Browse) && super::stage::shown(state).is_some();
+    if on_stage && let KeyMatch::Action(action) = state.keymap.look_up(Context::Stage, key) {
         return perform(state, action, key);
     }
-    let in_past = matches!(state.mode, InputMode::Browse) && before.is_none() && state.replay.is_some();
-    if in_past && let KeyMatch::Action(action) = state.keymap.look_up(Context::Replay, None, key) {
+    let in_past = matches!(state.mode, InputMode::Browse) && state.replay.is_some();
+    if in_past && let KeyMatch::Action(action) = state.keymap.look_up(Context::Replay, key) {
         return perform(state, action, key);
     }
-    match state.keymap.look_up(context, before, key) {
+    match found {
         KeyMatch::Action(action) => perform(state, action, key),
         KeyMatch::Prefix => {
-            state.prefix = Some(key);
-            let next: Vec<String> =
-                state.keymap.continuations(context, key).iter().map(|(key, name)| format!("{key} {name}")).collect();
-            toast(state, Tone::Info, format!("{key} … then {}", next.join("   ")));
+            (state.menu, state.toast) = (Some(Menu::of_prefix(state, context, key)), None);
             Vec::new()
         }
         KeyMatch::Nothing => {
             match &mut state.mode {
                 InputMode::Prompt(_) => prompt::edit(state, key),
                 InputMode::Help(help) => overlay::filter(help, key),
-                InputMode::Browse => {
-                    let pressed = before.map_or_else(|| key.to_string(), |before| format!("{before} {key}"));
-                    toast(state, Tone::Warn, format!("{pressed} does nothing here; ? lists the keys"));
-                }
+                InputMode::Browse => toast(state, Tone::Warn, format!("{key} does nothing here; ? lists the keys")),
                 InputMode::Detail { .. } => return overlay::other_key(state, key),
                 InputMode::Dialog(_) => dialog::edit(state, key),
                 InputMode::Partition(_) => {

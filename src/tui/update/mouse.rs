@@ -1,17 +1,19 @@
-//! The mouse: a click selects, a click on what is selected opens it, the wheel scrolls.
+//! The mouse: a click selects, a click on what is selected opens it, the wheel scrolls. A right click opens the menu of
+//! a node, and in the partition editor nodes are dragged from group to group.
 //!
-//! Kept true: the mouse changes nothing in the cluster, and can do nothing that keys cannot.
+//! Kept true: no single click changes the cluster, and the mouse can do nothing that keys cannot.
 //! Not here: how a terminal reports it (`tui/input.rs`).
 
 use ratatui::layout::{Position, Rect};
 
-use super::{browse, log, overlay, toast};
+use super::{browse, log, menu, overlay, partition, toast};
 use crate::raft::NodeId;
 use crate::tui::action::{BrowseAction, OverlayAction};
 use crate::tui::effect::Effect;
 use crate::tui::entries;
 use crate::tui::event::{Code, Key, Mouse, MouseAction};
 use crate::tui::layout::{self, Areas};
+use crate::tui::menu::Menu;
 use crate::tui::places;
 use crate::tui::state::{InputMode, Pane, State, Tone};
 use crate::tui::{order, stage};
@@ -32,10 +34,15 @@ pub(super) fn act(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     let wheel = match mouse.action {
         MouseAction::Up => Some((BrowseAction::Up, OverlayAction::Up)),
         MouseAction::Down => Some((BrowseAction::Down, OverlayAction::Down)),
-        MouseAction::Click => None,
+        MouseAction::Click | MouseAction::RightClick | MouseAction::Drag => None,
     };
     state.dirty = true;
+    if let Some(menu) = state.menu.take() {
+        return menu::on_mouse(state, menu, mouse);
+    }
     match (&state.mode, wheel) {
+        (InputMode::Partition(_), _) => partition::on_mouse(state, mouse),
+        _ if mouse.action == MouseAction::Drag => Vec::new(),
         (InputMode::Help(_) | InputMode::Detail { .. }, Some((_, action))) => {
             (0..WHEEL).flat_map(|_| overlay::act(state, action)).collect()
         }
@@ -50,6 +57,13 @@ pub(super) fn act(state: &mut State, mouse: Mouse) -> Vec<Effect> {
                     (0..WHEEL).flat_map(|_| browse::act(state, action, Key::plain(Code::Other))).collect()
                 }
                 Some((action, _)) => browse::act(state, action, Key::plain(Code::Other)),
+                None if mouse.action == MouseAction::RightClick => {
+                    if let Some(node) = node(state, &areas, at) {
+                        state.selected = node;
+                        state.menu = Some(Menu::of_node(state, Some(at)));
+                    }
+                    Vec::new()
+                }
                 None => click(state, &areas, at),
             }
         }
@@ -67,20 +81,20 @@ fn pane(areas: &Areas, at: Position) -> Option<Pane> {
     panes.into_iter().find(|(area, _)| area.contains(at)).map(|(_, pane)| pane)
 }
 
+/// The node whose card or row is below the mouse.
+fn node(state: &State, areas: &Areas, at: Position) -> Option<NodeId> {
+    if areas.picture.contains(at) {
+        return card(state, areas.inner(areas.picture), at);
+    }
+    let row = row(areas.inner(areas.nodes), at).filter(|_| areas.nodes.contains(at))?;
+    order::node_rows(state, usize::from(areas.node_rows())).get(row).map(|node| node.id)
+}
+
 fn click(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
-    let node = if areas.picture.contains(at) {
-        card(state, areas.inner(areas.picture), at)
-    } else if areas.nodes.contains(at) {
-        row(areas.inner(areas.nodes), at).and_then(|row| {
-            let rows = usize::from(areas.node_rows());
-            order::node_rows(state, rows).get(row).map(|node| node.id)
-        })
-    } else if areas.log.contains(at) {
+    if areas.log.contains(at) {
         return entry(state, areas, at);
-    } else {
-        None
-    };
-    let Some(node) = node else { return Vec::new() };
+    }
+    let Some(node) = node(state, areas, at) else { return Vec::new() };
     if state.selected == node {
         return browse::act(state, BrowseAction::Open, Key::plain(Code::Other));
     }
@@ -95,9 +109,12 @@ fn row(inner: Rect, at: Position) -> Option<usize> {
 
 fn card(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
     let nodes = &state.view.nodes;
-    let (places::Places::Ring(cards) | places::Places::Grid(cards) | places::Places::Tiles(cards)) =
-        places::places(places::room(inner), nodes.len());
-    cards.iter().position(|card| card.contains(at)).and_then(|place| nodes.get(place)).map(|node| node.id)
+    places::places(places::room(inner), nodes.len())
+        .all()
+        .iter()
+        .position(|card| card.contains(at))
+        .and_then(|place| nodes.get(place))
+        .map(|node| node.id)
 }
 
 /// Selects the entry below the mouse; opens it if it is selected.

@@ -51,7 +51,8 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     if view.node(state.selected).is_none()
         && let Some(first) = view.nodes.first()
     {
-        state.selected = first.id;
+        // A menu that was opened for the node that is gone must not act on another one.
+        (state.selected, state.menu) = (first.id, None);
     }
     state.view_at_ms = state.now_ms;
     state.told.reported(&view);

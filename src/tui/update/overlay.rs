@@ -62,7 +62,7 @@ pub(super) fn other_key(state: &mut State, key: Key) -> Vec<Effect> {
 
 /// Closes what lies over the screen and carries the key out there; who asks why asks about what was there.
 pub(super) fn close_for(state: &mut State, key: Key, about: Option<Topic>) -> Vec<Effect> {
-    state.mode = InputMode::Browse;
+    (state.mode, state.search) = (InputMode::Browse, None);
     let effects = super::on_key(state, key);
     if matches!(state.mode, InputMode::Detail { of: Detail::Why, .. }) {
         state.why_about = about;

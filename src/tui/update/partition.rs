@@ -4,8 +4,9 @@ use super::{ask_written, toast};
 use crate::control::Operation;
 use crate::tui::action::PartitionAction as Act;
 use crate::tui::effect::Effect;
-use crate::tui::event::{Code, Key};
-use crate::tui::partition::{Draft, GROUPS, Side};
+use crate::tui::event::{Code, Key, Mouse, MouseAction};
+use crate::tui::layout;
+use crate::tui::partition::{Draft, EditorLayout, GROUPS, Side};
 use crate::tui::state::{InputMode, State, Tone};
 
 /// Opens the editor with what holds now.
@@ -54,6 +55,26 @@ pub(super) fn act(state: &mut State, action: Act, key: Key) -> Vec<Effect> {
             state.mode = InputMode::Browse;
             return ask_written(state, Operation::Partition(groups));
         }
+    }
+    Vec::new()
+}
+
+/// A click picks a node; it goes to the group in whose column the mouse is, for as long as the button is held.
+pub(super) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
+    let (body, names) = (layout::areas(state.width, state.height, state).body, layout::name_width(state));
+    let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
+    let editor = EditorLayout::new(draft, body, names);
+    match mouse.action {
+        MouseAction::Up => return act(state, Act::Up, Key::plain(Code::Other)),
+        MouseAction::Down => return act(state, Act::Down, Key::plain(Code::Other)),
+        MouseAction::RightClick => return Vec::new(),
+        MouseAction::Click => draft.dragged = editor.node_at(mouse.column, mouse.row),
+        MouseAction::Drag => {}
+    }
+    let Some(dragged) = draft.dragged else { return Vec::new() };
+    draft.cursor = dragged;
+    if let (Some(side), Some(place)) = (editor.side_at(mouse.column), draft.places.get_mut(dragged)) {
+        (place.1, draft.preset, draft.complaint) = (side, None, None);
     }
     Vec::new()
 }

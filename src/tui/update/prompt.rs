@@ -6,6 +6,7 @@ use super::{ask_written, toast};
 use crate::text::is_safe;
 use crate::tui::action::PromptAction as Act;
 use crate::tui::clean::clean;
+use crate::tui::completion::{self, Completions};
 use crate::tui::effect::Effect;
 use crate::tui::event::{Code, Key};
 use crate::tui::state::{HISTORY_KEPT, InputMode, LOAD_RATE, Pane, Prompt, PromptKind, State, Tone};
@@ -21,15 +22,29 @@ pub(super) fn open(state: &mut State, kind: PromptKind) {
 
 /// Opens a prompt with the beginning of a line.
 pub(super) fn open_with(state: &mut State, kind: PromptKind, line: String) {
+    // An earlier message would hide the forecast of the line.
+    state.toast = None;
     let input = Input::new(line);
-    state.mode =
-        InputMode::Prompt(Prompt { kind, input, recalled: None, draft: String::new(), error: None, hidden: None });
+    state.mode = InputMode::Prompt(Prompt {
+        kind,
+        input,
+        recalled: None,
+        draft: String::new(),
+        error: None,
+        hidden: None,
+        completions: None,
+    });
 }
 
 /// Carries an action out.
 pub(super) fn act(state: &mut State, action: Act) -> Vec<Effect> {
     let InputMode::Prompt(prompt) = &mut state.mode else { return Vec::new() };
+    let offered = prompt.completions.take();
     match action {
+        Act::Complete | Act::CompleteBack => {
+            complete(state, offered, action == Act::Complete);
+            Vec::new()
+        }
         Act::Cancel => {
             if prompt.kind == PromptKind::Filter {
                 filter_of(state).clear();
@@ -49,6 +64,35 @@ pub(super) fn act(state: &mut State, action: Act) -> Vec<Effect> {
         }
         Act::Accept => accept(state),
     }
+}
+
+/// Replaces the word before the cursor by one that fits: the next of those that were `offered`, or else the first.
+fn complete(state: &mut State, offered: Option<Completions>, forward: bool) {
+    let InputMode::Prompt(prompt) = &mut state.mode else { return };
+    if !matches!(prompt.kind, PromptKind::Command | PromptKind::Submit | PromptKind::Read) {
+        return;
+    }
+    let (typed, rest) = split_at_cursor(&prompt.input);
+    let (words, before) = match offered {
+        Some(Completions { words, selected }) => (words, Some(selected)),
+        None => (completion::candidates(state.grammar, &state.view, &whole(prompt.kind, &typed)), None),
+    };
+    let Some(last) = words.len().checked_sub(1) else { return };
+    let selected = if forward {
+        before.map_or(0, |before| (before + 1) % words.len())
+    } else {
+        before.and_then(|before| before.checked_sub(1)).unwrap_or(last)
+    };
+    let space = if last == 0 && rest.is_empty() { " " } else { "" };
+    let completed = [completion::split_last_word(&typed).0, &words[selected], space].concat();
+    prompt.input = insert(&Input::new(rest).with_cursor(0), &completed, LONGEST);
+    prompt.error = None;
+    prompt.completions = (last > 0).then_some(Completions { words, selected });
+}
+
+fn split_at_cursor(input: &Input) -> (String, String) {
+    let chars = || input.value().chars();
+    (chars().take(input.cursor()).collect(), chars().skip(input.cursor()).collect())
 }
 
 fn recall(prompt: &mut Prompt, history: &[String], older: bool) {
@@ -171,6 +215,7 @@ pub(super) fn again(state: &mut State) -> Vec<Effect> {
 /// A key that edits the line.
 pub(super) fn edit(state: &mut State, key: Key) {
     let InputMode::Prompt(prompt) = &mut state.mode else { return };
+    prompt.completions = None;
     if let Code::Char(c) = key.code
         && !key.ctrl
         && !key.alt
@@ -233,8 +278,7 @@ pub(super) fn request(key: Key) -> Option<InputRequest> {
 /// A line with a text put in at its cursor, as far as there is room.
 pub(super) fn insert(input: &Input, text: &str, longest: usize) -> Input {
     let room = longest.saturating_sub(input.value().len());
-    let mut value: String = input.value().chars().take(input.cursor()).collect();
-    let rest: String = input.value().chars().skip(input.cursor()).collect();
+    let (mut value, rest) = split_at_cursor(input);
     value.extend(text.chars().take(room));
     let cursor = value.chars().count();
     Input::new(value + &rest).with_cursor(cursor)
@@ -244,6 +288,7 @@ pub(super) fn insert(input: &Input, text: &str, longest: usize) -> Input {
 /// nobody would notice.
 pub(super) fn paste(state: &mut State, text: &str) {
     let InputMode::Prompt(prompt) = &mut state.mode else { return };
+    prompt.completions = None;
     let trimmed = text.trim_end_matches(['\r', '\n']);
     let lines = trimmed.lines().count();
     let line = trimmed.lines().collect::<Vec<_>>().join(" ").replace('\t', " ");

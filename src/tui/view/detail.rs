@@ -15,10 +15,10 @@ use crate::raft::status::Status;
 use crate::raft::{Index, NodeId, Role, TICK_US};
 use crate::text::utc;
 use crate::tui::clean::clean;
-use crate::tui::layout;
 use crate::tui::state::{Detail, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::overlay;
+use crate::tui::{layout, order};
 use crate::units::{age, clock, duration, percent, rate, size};
 
 type Line = Vec<Span>;
@@ -90,15 +90,37 @@ const fn columns_of(of: Detail) -> u16 {
 
 /// What a page says, as text, a line each.
 pub(in crate::tui) fn text_of(state: &State, of: Detail, theme: &Theme) -> String {
-    let lines = page(state, of, theme, columns_of(of)).1;
-    let text = |line: &Line| line.iter().map(|span| &*span.0).collect::<String>().trim_end().to_owned();
+    let lines = matching(state, of, theme, page(state, of, theme, columns_of(of)).1);
     lines.iter().map(text).collect::<Vec<_>>().join("\n").trim_end().to_owned()
+}
+
+fn text(line: &Line) -> String {
+    line.iter().map(|span| &*span.0).collect::<String>().trim_end().to_owned()
+}
+
+/// The rows that have the words of the search. A table keeps its heading.
+fn matching(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Line>) -> Vec<Line> {
+    let words = state.searched();
+    if words.is_empty() || lines.is_empty() {
+        return lines;
+    }
+    let heading = usize::from(matches!(of, Detail::Links | Detail::Messages));
+    let below = lines.split_off(heading);
+    // A row that was wrapped goes on without a label.
+    let rows = below.chunk_by(|_, next| text(next).starts_with(&label("")));
+    let found = rows.filter(|row| order::fits(words, &row.iter().map(text).collect::<String>()));
+    lines.extend(found.flatten().cloned());
+    if lines.len() == heading {
+        lines.push(vec![span("no row has these words", theme.style(Slot::Muted))]);
+    }
+    lines
 }
 
 /// A node or an event, over everything else.
 pub(super) fn draw_over(state: &State, of: Detail, scroll: u16, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let columns = columns_of(of).min(area.width);
     let (title, lines) = page(state, of, theme, columns);
+    let lines = matching(state, of, theme, lines);
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
     let place = middle(area, columns, rows);
     blank(theme, place, buf);

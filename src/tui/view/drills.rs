@@ -36,7 +36,7 @@ pub(super) fn draw(state: &State, drills: &Drills, theme: &Theme, area: Rect, bu
         (None, Some((_, drill))) if drills.is_open => {
             (drill.name.clone(), "nothing has begun", planned(state, drills, theme, columns), drills.scroll)
         }
-        (None, _) => (String::from("Drills"), "Enter shows what it does", list(drills, theme), 0),
+        (None, _) => (String::from("Drills"), "/ searches  Enter shows what it does", list(drills, theme), 0),
     };
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX);
     let place = middle(area, COLUMNS, rows.saturating_add(2));
@@ -71,6 +71,9 @@ fn list(drills: &Drills, theme: &Theme) -> Lines {
         let name = format!("{name:<width$}", width = usize::from(NAME));
         vec![span(name, theme.style(Slot::Key)), span(drill.hypothesis.clone(), theme.style(Slot::Text))]
     };
+    if drills.all.is_empty() {
+        return vec![vec![span("no drill has these words", theme.style(Slot::Muted))]];
+    }
     drills.all.iter().map(line).collect()
 }
 

@@ -7,11 +7,12 @@ use super::widgets::{Pen, blank, span, spans_width, tone, width};
 use crate::control::{Hosting, SessionMode};
 use crate::tui::action::{Action, Context, DialogAction as Act, OverlayAction, Row, TABLE};
 use crate::tui::command;
+use crate::tui::completion::Completions;
 use crate::tui::dialog::Dialog;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::layout::{self, Class};
 use crate::tui::stage;
-use crate::tui::state::{InputMode, Prompt, PromptKind, State};
+use crate::tui::state::{InputMode, Prompt, PromptKind, Search, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::context;
 
@@ -24,6 +25,10 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     match &state.mode {
         InputMode::Prompt(prompt) => {
             draw_prompt(state, prompt, theme, area, buf);
+            if let Some(completions) = &prompt.completions {
+                draw_completions(state, completions, theme, Rect { y: above.y.saturating_sub(1), ..area }, buf);
+                blank(theme, above, buf);
+            }
             let message = prompt.error.as_deref().map(|error| (error, theme.style(Slot::Error)));
             let toast = state.toast.as_ref().map(|toast| (toast.text.as_str(), tone(theme, toast.tone)));
             let typed = Some(prompt).filter(|prompt| prompt.kind == PromptKind::Command);
@@ -51,7 +56,10 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         | InputMode::Help(_)
         | InputMode::Detail { .. }
         | InputMode::Dialog(_) => {
-            draw_keys(state, theme, area, buf);
+            match &state.search {
+                Some(search) => draw_search(state, search, theme, area, buf),
+                None => draw_keys(state, theme, area, buf),
+            }
             // Keys stay readable: a message goes above them.
             let asked = state.asked.last().filter(|_| !shows_events(state));
             let asked = asked.map(|asked| format!("asked: {} {}", asked.line, Glyphs::of(state.ascii).ellipsis));
@@ -65,6 +73,33 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     }
 }
 
+/// The words that Tab goes through, as many as fit; the selected one is among them.
+fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row: Rect, buf: &mut Buffer) {
+    let Completions { words, selected } = completions;
+    let columns =
+        |first: usize| words[first..=*selected].iter().map(|word| usize::from(width(word)) + 2).sum::<usize>();
+    let first = (0..*selected).find(|first| columns(*first) < usize::from(row.width)).unwrap_or(*selected);
+    blank(theme, row, buf);
+    let mut pen = Pen::new(buf, row, 0, state);
+    for (at, word) in words.iter().enumerate().skip(first) {
+        pen.put(&format!(" {word} "), theme.style(if at == *selected { Slot::Cursor } else { Slot::Text }));
+    }
+}
+
+/// The words of a search: with a cursor while they are typed, then before the keys of the page.
+fn draw_search(state: &State, search: &Search, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let mut pen = Pen::new(buf, area, 0, state);
+    pen.skip(1).put("/", theme.style(Slot::Key));
+    if search.is_typed {
+        draw_line(&mut pen, &search.input, theme);
+        pen.skip(2).put("Enter done  Esc shows all", theme.style(Slot::Muted));
+    } else {
+        pen.put(state.searched(), theme.style(Slot::Input)).skip(1);
+        let rest = Rect { x: pen.column(), width: pen.left(), ..area };
+        draw_keys(state, theme, rest, buf);
+    }
+}
+
 fn shows_events(state: &State) -> bool {
     let areas = layout::areas(state.width, state.height, state);
     areas.class == Class::Full && !areas.events.is_empty()
@@ -74,6 +109,7 @@ fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let on_stage = matches!(state.mode, InputMode::Browse) && stage::shown(state).is_some();
     let in_past = matches!(state.mode, InputMode::Browse) && state.replay.is_some();
     let context = match () {
+        () if state.menu.is_some() => Context::Overlay,
         () if on_stage => Context::Stage,
         () if in_past => Context::Replay,
         () => context(&state.mode),
@@ -132,7 +168,8 @@ fn draw_prompt(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, buf: &
     if prompt.input.value().is_empty() {
         pen.skip(1).put(&prompt.kind.placeholder(state.grammar), theme.style(Slot::Placeholder));
     }
-    let hint = "Enter go  Esc cancel";
+    let hint =
+        if prompt.kind == PromptKind::Command { "Tab complete  Enter go  Esc cancel" } else { "Enter go  Esc cancel" };
     if pen.left() > width(hint) + 2 {
         let column = area.right().saturating_sub(width(hint) + 1);
         pen.to(column).put(hint, theme.style(Slot::Muted));

@@ -5,6 +5,7 @@
 //! Not here: where panels are (`layout.rs`), colours (`theme/`).
 
 mod clients;
+mod contents;
 mod detail;
 mod dialog;
 mod drills;
@@ -12,12 +13,14 @@ mod entry;
 mod events;
 mod forecasts;
 mod header;
+mod heat;
 mod help;
 mod hints;
 mod inspector;
 mod links;
 mod log;
 mod members;
+mod menu;
 mod messages;
 mod nodes;
 mod partition;
@@ -65,6 +68,9 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         InputMode::Detail { of, scroll } => detail::draw_over(state, *of, *scroll, theme, areas.body, buf),
     }
     hints::draw(state, theme, areas.hints, buf);
+    if let Some(open) = &state.menu {
+        menu::draw(state, open, theme, areas.body, buf);
+    }
 }
 
 /// The dashboard itself.
@@ -74,6 +80,10 @@ fn draw_panels(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     picture::draw(state, theme, areas.picture, buf);
     nodes::draw(state, theme, areas.nodes, buf);
     log::draw(state, theme, areas.log, buf);
+    contents::draw(state, theme, areas, buf);
+    if !areas.headline.is_empty() {
+        stage::draw_headline(state, theme, layout::inner(areas.headline, false), stage::largest_dots(state), buf);
+    }
     events::draw(state, theme, areas.events, buf);
     detail::draw(state, theme, areas.detail, buf);
     detail::draw_leader(state, theme, areas.leader, buf);

@@ -54,6 +54,17 @@ impl<'a> Context<'a> {
         Some(u8::try_from(place).map_or('Z', |place| char::from(b'A' + place.min(25))))
     }
 
+    /// In which of the two majorities a node counts while voters change.
+    pub(super) fn votes_in(&self, node: NodeId) -> Option<&'static str> {
+        let members = Some(&self.view.members).filter(|members| members.is_joint())?;
+        match (members.outgoing().contains(&node), members.voters().contains(&node)) {
+            (true, true) => Some("both"),
+            (true, false) => Some("before"),
+            (false, true) => Some("after"),
+            (false, false) => None,
+        }
+    }
+
     /// What the leader knows of a node.
     pub(super) fn peer(&self, node: &NodeView) -> Option<&'a PeerStatus> {
         self.leader?.follower(node.id)
@@ -138,6 +149,9 @@ struct Column {
     cell: Cell,
 }
 
+/// How long the columns are kept that show a partition or a change of voters: also when others were chosen.
+const ALWAYS: u8 = u8::MAX;
+
 /// A column of numbers.
 fn number(head: &'static str, keep: u8, digits: u16, cell: Cell) -> Column {
     Column { head, width: digits.max(width(head)), keep, to_right: true, indent: 0, cell }
@@ -156,18 +170,10 @@ fn all_columns(context: &Context<'_>) -> Vec<Column> {
     let index = layout::digits(layout::log_end(context.state));
     let name = layout::name_width(context.state);
     // While voters change, each decision needs a majority of those before and one of those after.
-    let votes = words("votes", 6, 19, |c, n| {
-        let members = &c.view.members;
-        let (before, after) = (members.outgoing().contains(&n.id), members.voters().contains(&n.id));
-        let word = match (before, after) {
-            (true, true) => "both",
-            (true, false) => "before",
-            (false, true) => "after",
-            (false, false) => return vec![c.unknown()],
-        };
-        vec![span(word, c.theme.style(Slot::Warn))]
+    let votes = words("votes", 6, ALWAYS, |c, n| {
+        vec![c.votes_in(n.id).map_or_else(|| c.unknown(), |word| span(word, c.theme.style(Slot::Info)))]
     });
-    let group = words("group", 5, 19, |c, n| match c.group(n.id) {
+    let group = words("group", 5, ALWAYS, |c, n| match c.group(n.id) {
         Some(group) => vec![span(group.to_string(), c.theme.style(Slot::Warn))],
         None => vec![c.unknown()],
     });
@@ -213,6 +219,14 @@ fn all_columns(context: &Context<'_>) -> Vec<Column> {
 /// The columns for which there is room, spread over it.
 fn columns(context: &Context<'_>, room: u16) -> Vec<Column> {
     let mut all = all_columns(context);
+    let chosen = &context.state.columns;
+    if !chosen.is_empty() {
+        let place = |column: &Column| chosen.iter().position(|name| *name == column.head.replace([' ', '/'], "-"));
+        all.retain(|column| column.keep == ALWAYS || place(column).is_some());
+        all.sort_by_key(place);
+        // The last ones go first where there is no room.
+        all.iter_mut().rev().zip(0..).for_each(|(column, keep)| column.keep = keep);
+    }
     let used = |all: &[Column]| all.iter().map(|column| column.width + 1).fold(0, u16::saturating_add);
     while used(&all) > room && all.len() > 1 {
         let least = (0..all.len()).min_by_key(|at| all[*at].keep).unwrap_or(0);
@@ -286,7 +300,10 @@ pub(super) fn timer_of(context: &Context<'_>, node: &NodeView, columns: u16) -> 
     }
     match status.role {
         Role::Candidate | Role::PreCandidate => {
-            let text = format!("{}/{} yes", status.votes.len(), context.view.quorum());
+            // Of two majorities, the one that lacks the most.
+            let voters = context.view.members.weakest(|voter| status.votes.contains(&voter));
+            let votes = voters.iter().filter(|voter| status.votes.contains(voter)).count();
+            let text = format!("{votes}/{} yes", voters.len() / 2 + 1);
             vec![span(text, theme.style(Slot::Candidate))]
         }
         Role::Leader => {

@@ -4,28 +4,23 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::nodes::Context;
-use super::widgets::{Frame, Pen, blank, middle, pane, span};
+use super::widgets::{Frame, Pen, blank, pane, span};
 use crate::control::{ExpectedWrites, Operation};
 use crate::insight;
 use crate::raft::NodeId;
 use crate::tui::clean::clean;
 use crate::tui::command;
 use crate::tui::layout;
-use crate::tui::partition::{Draft, GROUPS, Side};
+use crate::tui::partition::{Draft, EditorLayout, GROUPS, Side};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 
 const LETTERS: [&str; GROUPS] = ["A", "B", "C", "D", "E", "F"];
-/// Columns of a group.
-const GROUP: u16 = 4;
 
 /// The editor, over everything else.
 pub(super) fn draw(state: &State, draft: &Draft, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = Context::new(state, theme);
-    let sides = sides(draft);
-    let count = u16::try_from(draft.places.len()).unwrap_or(u16::MAX);
-    let below = u16::try_from(sides.len()).unwrap_or(0) + 4;
-    let place = middle(area, 84, count.saturating_add(below + 3));
+    let EditorLayout { place, label, first, rows } = EditorLayout::new(draft, area, layout::name_width(state));
     blank(theme, place, buf);
     let muted = theme.style(Slot::Muted);
     let note = [span("a draft: nothing changes until Enter", muted)];
@@ -33,22 +28,19 @@ pub(super) fn draw(state: &State, draft: &Draft, theme: &Theme, area: Rect, buf:
     let inner = pane(state, theme, place, buf, &frame);
 
     let heading = theme.style(Slot::Heading);
-    let label = 2 + layout::name_width(state) + 1 + 15;
     let mut pen = Pen::new(buf, inner, 0, state);
     pen.field(&[span("  node", heading)], label + 1, false);
     for (group, letter) in LETTERS.iter().enumerate() {
-        pen.field(&[span(*letter, theme.style(Slot::group(group)))], GROUP, false);
+        pen.field(&[span(*letter, theme.style(Slot::group(group)))], EditorLayout::GROUP, false);
     }
     pen.put("alone", heading);
 
-    let rows = usize::from(inner.height.saturating_sub(below).max(1)).min(draft.places.len());
-    let first = draft.cursor.saturating_sub(rows.saturating_sub(1));
     for (row, (id, side)) in draft.places.iter().enumerate().skip(first).take(rows) {
         let y = u16::try_from(row - first + 1).unwrap_or(u16::MAX);
         draw_node(&context, *id, *side, row == draft.cursor, label, inner, y, buf);
     }
     let mut y = u16::try_from(rows).unwrap_or(u16::MAX).saturating_add(2);
-    for (side, members) in &sides {
+    for (side, members) in &draft.sides() {
         draw_side(&context, *side, members, inner, y, buf);
         y += 1;
     }
@@ -75,13 +67,6 @@ pub(super) fn draw(state: &State, draft: &Draft, theme: &Theme, area: Rect, buf:
     if let Some(preset) = draft.preset {
         pen.put(&format!("   preset: {}", preset.name()), muted);
     }
-}
-
-/// The sides that have members; who is alone is a side of one.
-fn sides(draft: &Draft) -> Vec<(Side, Vec<NodeId>)> {
-    let groups = (0..GROUPS).map(Side::Group).map(|side| (side, draft.members(side)));
-    let alone = draft.members(Side::Alone).into_iter().map(|id| (Side::Alone, vec![id]));
-    groups.filter(|(_, members)| !members.is_empty()).chain(alone).collect()
 }
 
 #[expect(clippy::too_many_arguments, reason = "a row is drawn at one place, with all that the editor knows")]
@@ -114,7 +99,7 @@ fn draw_node(
         } else {
             span(context.glyphs.dot, theme.style(Slot::EntryMissing))
         };
-        pen.field(&[spans], GROUP, false);
+        pen.field(&[spans], EditorLayout::GROUP, false);
     }
     let alone = if side == Side::Alone {
         span("0", theme.style(Slot::Warn))

@@ -1,22 +1,26 @@
 //! The cluster as a picture: a card for each node, what passes between them, and the messages on their way.
 //!
 //! Lines lead from the leader to all others, and wherever a link has a fault. A message is a sign or a word that moves along its
-//! line: `+17` brings entry 17, `VOTE?` asks for a vote.
+//! line: `+17` brings entry 17, `VOTE?` asks for a vote, `~` says that a fault delays it.
 //!
 //! Kept true: what is not known is not drawn: a link on which nothing was measured and nothing is done looks like any other.
 //! Not here: places (`tui/places.rs`), which messages there are (`tui/flights.rs`).
+
+use std::collections::BTreeMap;
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
 use ratatui::style::Style;
 
+use super::heat;
 use super::links::rule_words;
 use super::nodes::{Context, timer_of};
 use super::widgets::{Frame, Pen, border, pane, span, width};
 use crate::control::{ClusterView, LinkRule, NodeView};
-use crate::insight::{self, Reachability};
+use crate::insight::{self, Presence, Reachability};
 use crate::raft::{MessageKind, NodeId};
-use crate::tui::flights::{Flight, meaning};
+use crate::tui::big::{self, Dots};
+use crate::tui::flights::{Flight, FlightFate, meaning};
 use crate::tui::glyphs::Glyphs;
 use crate::tui::layout;
 use crate::tui::places::{self, Places};
@@ -34,28 +38,47 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = Context::new(state, theme);
     let room = places::room(inner);
     let nodes = &state.view.nodes;
-    match places::places(room, nodes.len()) {
+    let places = places::places(room, nodes.len());
+    match &places {
+        Places::Heat(cells) => heat::draw(&context, cells, room, buf),
         Places::Ring(cards) => {
-            let picture = Canvas { context: &context, cards: &cards, room };
+            let picture = Canvas { context: &context, cards, room };
             picture.draw_links(buf);
-            for (node, card) in nodes.iter().zip(&cards) {
+            for (node, card) in nodes.iter().zip(cards) {
                 draw_card(&context, node, *card, buf);
             }
             picture.draw_flights(buf);
         }
         Places::Grid(cards) => {
-            for (node, card) in nodes.iter().zip(&cards) {
+            for (node, card) in nodes.iter().zip(cards) {
                 draw_card(&context, node, *card, buf);
             }
         }
         Places::Tiles(tiles) => {
-            for (node, tile) in nodes.iter().zip(&tiles) {
+            for (node, tile) in nodes.iter().zip(tiles) {
                 draw_tile(&context, node, *tile, buf);
             }
         }
     }
     if room != inner {
-        caption(&context, &mut Pen::new(buf, inner, inner.height - 1, state));
+        let pen = &mut Pen::new(buf, inner, inner.height - 1, state);
+        match places {
+            _ if state.view.members.is_joint() => majorities(&context, pen),
+            Places::Heat(_) => heat::legend(&context, pen),
+            _ => caption(&context, pen),
+        }
+    }
+}
+
+/// While voters change, each decision needs two majorities (paper §6): how many of each set are up, and how many it needs.
+fn majorities(context: &Context<'_>, pen: &mut Pen<'_>) {
+    let view = context.view;
+    let is_up = |id: &&NodeId| view.node(**id).is_some_and(|node| insight::presence(view, node) == Presence::Up);
+    pen.skip(1).put("two majorities:", context.theme.style(Slot::Title));
+    for (word, voters) in [("before", view.members.outgoing()), ("after", view.members.voters())] {
+        let (up, needed) = (voters.iter().filter(is_up).count(), voters.len() / 2 + 1);
+        let (sign, slot) = if up >= needed { (context.glyphs.good, Slot::Ok) } else { (context.glyphs.bad, Slot::Bad) };
+        pen.skip(2).put(&format!("{sign} {word} {up}/{} up, needs {needed}", voters.len()), context.theme.style(slot));
     }
 }
 
@@ -69,9 +92,13 @@ fn caption(context: &Context<'_>, pen: &mut Pen<'_>) {
         pen.put(&format!("{}{}{}", flight.from, context.glyphs.to, message.to), style);
         pen.put(&format!("  {}: ", message.kind.name()), muted);
         pen.put(&format!("\"{}\"", meaning(message)), context.theme.style(Slot::Text));
-        if message.due_us.is_none() {
-            pen.put("  never arrives", context.theme.style(Slot::Bad));
-        }
+        let (fate, slot) = match flight.fate {
+            FlightFate::Delivered => return,
+            FlightFate::Delayed => ("delayed", Slot::Warn),
+            FlightFate::Cut => ("cut: never arrives", Slot::Bad),
+            FlightFate::Lost => ("lost: never arrives", Slot::Bad),
+        };
+        pen.skip(2).put(fate, context.theme.style(slot));
     } else if state.view.pace.cluster >= state.view.pace.real && state.capabilities.pace.is_yes() {
         pen.put("< slows the cluster down until you see its messages", muted);
     }
@@ -156,14 +183,39 @@ impl Canvas<'_> {
         let is_worth = |flight: &&Flight| !flight.is_routine && flight.message.kind != MessageKind::Heartbeat;
         let flights = || self.context.state.flights.iter();
         // What matters is drawn last, over the rest.
-        for flight in flights().filter(|flight| !is_worth(flight)).chain(flights().filter(is_worth)) {
+        let mut shown: Vec<_> =
+            flights().filter(|flight| !is_worth(flight)).chain(flights().filter(is_worth)).collect();
+        if !self.context.state.motion {
+            // One arrow between two nodes, the newest. Those of heartbeats would only blink.
+            let ends = |flight: &Flight| (flight.from.min(flight.message.to), flight.from.max(flight.message.to));
+            let newest: BTreeMap<_, _> = flights().filter(is_worth).map(|flight| (ends(flight), flight)).collect();
+            shown = newest.into_values().collect();
+        }
+        for flight in shown {
             let (Some(from), Some(to)) = (self.card(flight.from), self.card(flight.message.to)) else { continue };
             let path = places::path(from, to);
             let part = if self.context.state.motion { flight.part() } else { 0.5 };
             let place = (part * path.len().saturating_sub(1) as f64).round() as usize;
             let Some(cell) = path.get(place) else { continue };
             let (text, style) = drawn(flight, self.context);
+            if !self.context.state.motion {
+                self.draw_arrow(if flight.is_lost() { &path[..place] } else { &path }, style, buf);
+            }
             self.put(buf, *cell, &text, style);
+        }
+    }
+
+    /// Arrowheads along a path, in place of a message that moves.
+    fn draw_arrow(&self, path: &[Position], style: Style, buf: &mut Buffer) {
+        let (Some(from), Some(to), glyphs) = (path.first(), path.last(), self.context.glyphs) else { return };
+        let (head, step) = match from.y.abs_diff(to.y) * 2 < from.x.abs_diff(to.x) {
+            true if from.x < to.x => (glyphs.after, 2),
+            true => (glyphs.before, 2),
+            false if from.y < to.y => (glyphs.below, 1),
+            false => (glyphs.up, 1),
+        };
+        for cell in path.iter().step_by(step) {
+            self.put(buf, *cell, head, style);
         }
     }
 }
@@ -172,7 +224,7 @@ impl Canvas<'_> {
 fn drawn(flight: &Flight, context: &Context<'_>) -> (String, Style) {
     let (message, glyphs) = (&flight.message, context.glyphs);
     let index = message.index.map(|index| index.to_string()).unwrap_or_default();
-    let (text, slot) = match message.kind {
+    let (text, slot): (String, _) = match message.kind {
         _ if flight.has_vanished() => (glyphs.bad.into(), Slot::Bad),
         MessageKind::Heartbeat => (glyphs.beat.into(), Slot::Leader),
         MessageKind::AppendEntries => (format!("+{index}"), Slot::Leader),
@@ -195,6 +247,7 @@ fn drawn(flight: &Flight, context: &Context<'_>) -> (String, Style) {
         MessageKind::LostEntries => ("lost?".into(), Slot::Warn),
         MessageKind::Removed => ("removed".into(), Slot::Warn),
     };
+    let text = if flight.fate == FlightFate::Delayed { text + "~" } else { text };
     (text, context.theme.style(slot))
 }
 
@@ -224,8 +277,22 @@ fn draw_card(context: &Context<'_>, node: &NodeView, card: Rect, buf: &mut Buffe
         let mut pen = Pen::new(buf, title, card.height - 1, context.state);
         pen.to(title.right().saturating_sub(4)).put(&format!(" {group} "), theme.style(Slot::Warn));
     }
+    if let Some(word) = context.votes_in(node.id) {
+        Pen::new(buf, title, card.height - 1, context.state).put(&format!(" {word} "), theme.style(Slot::Info));
+    }
 
-    let inner = Rect { x: card.x + 2, y: card.y + 1, width: card.width - 4, height: card.height - 2 };
+    let mut inner = Rect { x: card.x + 2, y: card.y + 1, width: card.width - 4, height: card.height - 2 };
+    let dots = Dots::of(context.state.ascii);
+    // Below large letters there must be room for two facts and the timer.
+    if inner.height >= dots.rows() + 3 {
+        let texts = node.term.map(|term| format!("{}  t{term}", node.id)).into_iter().chain([node.id.to_string()]);
+        let large = texts.map(|text| big::rows(&text, dots)).find(|rows| width(&rows[0]) <= inner.width);
+        let style = if style == theme.style(Slot::Follower) { theme.style(Slot::Border) } else { style };
+        for (row, line) in (0..).zip(large.unwrap_or_default()) {
+            Pen::new(buf, inner, row, context.state).put(&line, style);
+        }
+        inner = Rect { y: inner.y + dots.rows(), height: inner.height - dots.rows(), ..inner };
+    }
     let facts = facts(node, inner.width);
     let value = theme.style(if context.is_fresh(node) { Slot::Text } else { Slot::Muted });
     let last = inner.height.saturating_sub(1);
@@ -272,4 +339,8 @@ fn draw_tile(context: &Context<'_>, node: &NodeView, tile: Rect, buf: &mut Buffe
     pen.field(&[span(node.id.to_string(), style)], layout::name_width(context.state), false);
     let sign = Glyphs::node(context.glyphs, node);
     pen.skip(u16::from(tile.width >= 9)).put(if tile.width >= 17 { &role } else { sign }, style);
+    let lag = context.view.lag(node).filter(|lag| *lag > 0).map(|lag| format!(" lag {lag}"));
+    if let Some(lag) = lag.filter(|lag| width(lag) <= pen.left()) {
+        pen.put(&lag, theme.style(Slot::Muted));
+    }
 }

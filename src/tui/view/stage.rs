@@ -24,11 +24,7 @@ const WIDE: u16 = 150;
 
 pub(super) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let is_tall = area.height >= TALL;
-    let dots = match state.ascii {
-        true => Dots::Ascii,
-        false if is_tall && area.width >= WIDE => Dots::Double,
-        false => Dots::Half,
-    };
+    let dots = if is_tall { largest_dots(state) } else { Dots::of(state.ascii) };
     let logs = if is_tall { u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(4) } else { 0 };
     let mut below = area;
     let mut take = |rows: u16| {
@@ -46,6 +42,11 @@ pub(super) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     let logs = if left >= logs + 14 { logs } else { 0 };
     picture::draw(state, theme, Rect { height: left - logs, ..below }, buf);
     log::draw(state, theme, Rect { y: below.y + left - logs, height: logs, ..below }, buf);
+}
+
+/// The largest letters in which a headline fits the width of the screen.
+pub(super) const fn largest_dots(state: &State) -> Dots {
+    if state.width >= WIDE && !state.ascii { Dots::Double } else { Dots::of(state.ascii) }
 }
 
 fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Buffer) {
@@ -70,7 +71,7 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
 }
 
 /// Who leads, to be read from the last seat.
-fn draw_headline(state: &State, theme: &Theme, area: Rect, dots: Dots, buf: &mut Buffer) {
+pub(super) fn draw_headline(state: &State, theme: &Theme, area: Rect, dots: Dots, buf: &mut Buffer) {
     let leader = crate::drill::figures::followed_leader(&state.view);
     let (text, slot) = match leader {
         Some(leader) => (format!("{} leads  term {}", leader.id, known(leader.term)), Slot::Leader),

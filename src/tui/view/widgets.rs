@@ -13,6 +13,7 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::tui::glyphs::Glyphs;
 use crate::tui::layout;
+pub(super) use crate::tui::layout::middle;
 use crate::tui::state::{State, Tone};
 use crate::tui::theme::{Slot, Theme};
 
@@ -279,12 +280,6 @@ pub(super) fn blank(theme: &Theme, area: Rect, buf: &mut Buffer) {
         }
     }
     buf.set_style(area, theme.style(Slot::Background).patch(theme.style(Slot::Overlay)));
-}
-
-/// A rectangle of at most this size in the middle of another.
-pub(super) fn middle(area: Rect, columns: u16, rows: u16) -> Rect {
-    let (width, height) = (columns.min(area.width), rows.min(area.height));
-    Rect { x: area.x + (area.width - width) / 2, y: area.y + (area.height - height) / 2, width, height }
 }
 
 /// The style of a tone.

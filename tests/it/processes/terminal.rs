@@ -49,8 +49,8 @@ fn keys_break_and_mend_a_cluster() {
     terminal.until_shown("STOPPED");
     terminal.press(" ");
     terminal.until("running again", |picture| !picture.contains("STOPPED"));
-    terminal.press("x");
-    terminal.until_shown("x does nothing here; ? lists the keys");
+    terminal.press("X");
+    terminal.until_shown("X does nothing here; ? lists the keys");
     terminal.press("q");
     let (status, _) = terminal.end();
     assert!(status.success(), "{status:?}");
@@ -154,6 +154,25 @@ fn what_is_selected_is_copied_where_that_is_allowed() {
     terminal.until("copies the line", |_| terminal.copied().as_deref() == Some("crash n2"));
     terminal.press("q");
     terminal.until_left();
+}
+
+#[test]
+fn settings_and_keys_come_from_their_files_and_the_tour_is_offered_once() {
+    let home = tempfile::tempdir().expect("there is a folder");
+    let folder = home.path().join("raft-tui");
+    std::fs::create_dir(&folder).expect("it can be made");
+    let settings = "layout = \"table\"\ncolumns = [\"epoch\", \"digest\"]\n";
+    std::fs::write(folder.join("config.toml"), settings).expect("it can be written");
+    std::fs::write(folder.join("keys.toml"), "crash = \"K\"\n").expect("it can be written");
+    let environment = [("XDG_CONFIG_HOME", home.path().to_str().expect("it is text"))];
+    for (arguments, is_first) in [(&["--memory"][..], true), (&["sim", "--screen"], false)] {
+        let mut terminal = Terminal::start_in(120, 40, arguments, &environment);
+        let is_heading = |line: &str| line.replace(' ', "").contains("#roleepochdigest");
+        terminal.until("has the columns and the key", |all| all.lines().any(is_heading) && all.contains("K crash"));
+        assert_eq!(terminal.picture().contains("Press g h for a tour"), is_first, "{}", terminal.picture());
+        terminal.press("q");
+        terminal.until_left();
+    }
 }
 
 #[test]

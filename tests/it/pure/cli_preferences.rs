@@ -18,7 +18,7 @@ fn parse(text: &str) -> Result<Preferences, String> {
 fn mistakes_are_named_with_their_line_and_what_to_write() {
     for (text, said) in [
         ("\nthem = \"nord\"", "config.toml:2: there is no setting `them`: did you mean `theme`?"),
-        ("nodes = 99", "config.toml:1: `99` is no nodes: write nodes = 3"),
+        ("nodes = 99", "config.toml:1: `99` is not valid for nodes: write nodes = 3"),
         ("ascii = 3", "config.toml:1: `ascii` has the wrong type: write ascii = true"),
         ("[keys]\ncrsh = \"x\"", "config.toml:2: there is no action `crsh`: did you mean `crash`?"),
         ("[keys]\ncrash = \"xyz\"", "config.toml:2: `xyz` is not a key"),
@@ -37,7 +37,7 @@ fn other_keys_do_what_is_asked_and_are_shown() {
     let preferences = parse("[keys]\ncrash = [\"x\", \"g x\"]\nsubmit = \"c\"").expect("all is right");
     let look = |key: &str| {
         let key: Key = key.parse().expect("a key");
-        preferences.keymap.look_up(Context::Browse, None, key)
+        preferences.keymap.look_up(Context::Browse, key)
     };
     assert_eq!(look("x"), KeyMatch::Action(Action::Browse(BrowseAction::Crash)));
     assert_eq!(look("c"), KeyMatch::Action(Action::Browse(BrowseAction::Submit)), "the new one takes it");

@@ -64,6 +64,7 @@ mod tui_forecasts;
 mod tui_input;
 mod tui_keys;
 mod tui_members;
+mod tui_menus;
 mod tui_mouse;
 mod tui_order;
 mod tui_pages;

@@ -108,7 +108,20 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     // floor 9
     (
         "tui",
-        &["text", "units", "codec", "raft", "control", "insight", "report", "recording", "cluster", "drill", "scene"],
+        &[
+            "text",
+            "units",
+            "codec",
+            "settings",
+            "raft",
+            "control",
+            "insight",
+            "report",
+            "recording",
+            "cluster",
+            "drill",
+            "scene",
+        ],
     ),
     // floor 10
     ("export", &["text", "units", "raft", "control", "insight", "recording", "drill", "tui"]),

@@ -154,7 +154,22 @@ fn elsewhere_it_takes_an_armed_console_and_the_name_of_what_is_lost() {
 
 #[test]
 fn the_emergency_stop_ends_what_runs_from_every_screen() {
-    for script in ["!", "<f9>", "sSET k<f9>", "?part<f9>", "gt<f9>", "pbb<f9>"] {
+    for script in [
+        "!",
+        "<f9>",
+        "sSET k<f9>",
+        "?part<f9>",
+        "gt<f9>",
+        "pbb<f9>",
+        "p!",
+        "M!",
+        "D!",
+        "x!",
+        "g!",
+        "gs!",
+        "gt!",
+        "D/k<f9>",
+    ] {
         let mut screen = Screen::new(80, 24, views::busy());
         screen.keys(script);
         assert_eq!(

@@ -40,12 +40,14 @@ fn each_key_of_the_table_is_a_key_and_leads_to_its_action() {
     for row in TABLE {
         for name in row.keys {
             let pressed: Vec<Key> = name.split(' ').map(|key| key.parse().expect("a key's name")).collect();
-            let (before, key) = match pressed[..] {
-                [key] => (None, key),
-                [before, key] => (Some(before), key),
-                _ => panic!("{name} has more than two keys"),
-            };
-            assert_eq!(Keymap::default().look_up(row.context, before, key), KeyMatch::Action(row.action), "{name}");
+            let (keymap, key) = (Keymap::default(), pressed[pressed.len() - 1]);
+            if let [prefix, _] = pressed[..] {
+                assert_eq!(keymap.look_up(row.context, prefix), KeyMatch::Prefix, "{name}");
+                let next = keymap.continuations(row.context, prefix);
+                assert!(next.iter().any(|(next, found)| *next == key && found.action == row.action), "{name}");
+            } else {
+                assert_eq!(keymap.look_up(row.context, key), KeyMatch::Action(row.action), "{name}");
+            }
             assert_eq!(key.to_string(), name.split(' ').next_back().unwrap_or_default());
         }
     }
@@ -253,8 +255,8 @@ fn isolate_lets_an_isolated_node_rejoin() {
 #[test]
 fn a_key_without_meaning_says_what_to_press() {
     let mut screen = console();
-    screen.keys("x");
-    assert!(screen.shows(&["x does nothing here; ? lists the keys"]));
+    screen.keys("X");
+    assert!(screen.shows(&["X does nothing here; ? lists the keys"]));
     screen.at(10_000);
     assert!(!screen.shows(&["does nothing"]), "a message goes away by itself");
     screen.keys("7");
@@ -340,7 +342,7 @@ fn a_place_among_the_events_does_not_move_when_more_happens() {
 fn a_prefix_says_what_can_follow() {
     let mut screen = console();
     screen.keys("o");
-    assert!(screen.shows(&["o", "t theme", "g glyphs"]), "{}", screen.picture());
+    assert!(screen.shows(&["t theme", "next theme"]) && screen.shows(&["g glyphs"]), "{}", screen.picture());
     screen.keys("t");
     assert_eq!(screen.effects, [Effect::NextTheme]);
     screen.keys("og");

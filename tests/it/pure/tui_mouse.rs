@@ -38,6 +38,36 @@ fn a_click_selects_a_node_and_opens_the_selected_one() {
 }
 
 #[test]
+fn a_right_click_opens_the_menu_of_a_node() {
+    let mut screen = Screen::new(120, 40, views::healthy(5));
+    let node = place(&screen, "n4 ");
+    mouse(&mut screen, node, MouseAction::RightClick);
+    mouse(&mut screen, (119, 0), MouseAction::Click);
+    assert!(screen.state.menu.is_none() && screen.asked().is_empty(), "a click beside it only closes it");
+    mouse(&mut screen, node, MouseAction::RightClick);
+    let item = place(&screen, "i isolate");
+    mouse(&mut screen, item, MouseAction::Click);
+    assert_eq!(screen.asked(), [Operation::Isolate(Target::Node(NodeId(4)))]);
+}
+
+#[test]
+fn nodes_are_dragged_from_group_to_group() {
+    let mut screen = Screen::new(80, 24, views::healthy(5));
+    screen.keys("p");
+    let (a, heading) = place(&screen, "A   B   C");
+    mouse(&mut screen, (a, heading + 2), MouseAction::Click);
+    mouse(&mut screen, (a + 8, heading + 3), MouseAction::Drag);
+    mouse(&mut screen, (a + 4, heading + 4), MouseAction::Drag);
+    mouse(&mut screen, (a + 4, heading + 5), MouseAction::Click);
+    // A drag that began beside the nodes moves none.
+    mouse(&mut screen, (0, 0), MouseAction::Click);
+    mouse(&mut screen, (a + 8, heading + 1), MouseAction::Drag);
+    assert_eq!(screen.asked(), []);
+    let expected = raft_tui::control::grammar::parse("partition 1,3,4/2,5").expect("an operation");
+    assert_eq!(screen.keys("<enter>").asked(), [expected]);
+}
+
+#[test]
 fn the_wheel_scrolls_the_pane_below_it() {
     let mut screen = Screen::new(120, 40, views::busy()).story();
     let areas = layout::areas(120, 40, &screen.state);
@@ -59,11 +89,20 @@ fn the_wheel_scrolls_the_pane_below_it() {
 fn terminals_report_presses_and_the_wheel() {
     let mut input = TerminalInput::default();
     let mut events = Vec::new();
-    input.read(b"\x1b[<0;12;7M\x1b[<0;12;7m\x1b[<65;1;1M\x1b[<2;1;1M\x1b[<0;0;1M\x1b[<0;1M", 0, &mut events);
+    input.read(
+        b"\x1b[<0;12;7M\x1b[<0;12;7m\x1b[<65;1;1M\x1b[<1;1;1M\x1b[<2;1;1M\x1b[<32;2;1M\x1b[<0;0;1M\x1b[<0;1M",
+        0,
+        &mut events,
+    );
     let heard: Vec<_> = events.into_iter().map(|event| format!("{event:?}")).collect();
     assert_eq!(
         heard,
-        ["Mouse(Mouse { column: 11, row: 6, action: Click })", "Mouse(Mouse { column: 0, row: 0, action: Down })"]
+        [
+            "Mouse(Mouse { column: 11, row: 6, action: Click })",
+            "Mouse(Mouse { column: 0, row: 0, action: Down })",
+            "Mouse(Mouse { column: 0, row: 0, action: RightClick })",
+            "Mouse(Mouse { column: 1, row: 0, action: Drag })"
+        ]
     );
 }
 

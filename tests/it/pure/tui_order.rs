@@ -92,3 +92,18 @@ fn the_last_minute_of_all_clients_stands_where_there_is_room() {
     assert!(!small.shows(&["last 60 s"]), "{}", small.picture());
     assert!(!Screen::new(200, 60, healthy(5)).shows(&["last 60 s"]), "nothing was seen yet");
 }
+
+#[test]
+fn chosen_columns_stand_in_their_order_and_each_can_be_chosen() {
+    let heading = |width: u16, columns: &[&str]| {
+        let mut screen = Screen::new(width, 24, crate::support::views::attached());
+        screen.state.columns = columns.iter().map(ToString::to_string).collect();
+        let line = screen.picture().lines().nth(3).expect("there is a heading").replace('/', " ");
+        line.split_whitespace().skip(2).collect::<Vec<_>>().join("-")
+    };
+    assert_eq!(heading(80, &["lag", "sync-p99", "term"]), "lag-sync-p99-term");
+    let all = raft_tui::tui::order::COLUMNS;
+    assert_eq!(heading(300, &all), all.join("-"));
+    assert_eq!(heading(300, &[]), all.join("-"), "no column lacks a name");
+    assert!(all.join("-").starts_with(&heading(80, &all)), "the last ones are left out first");
+}

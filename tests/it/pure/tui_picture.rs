@@ -1,7 +1,7 @@
 //! The cluster as a picture: where nodes stand, which links are drawn, how messages move.
 
 use insta::assert_snapshot;
-use raft_tui::control::{ClusterView, LinkRule, LinkState, Links, Pace, SentMessage};
+use raft_tui::control::{ClusterView, LinkRule, LinkState, Links, Pace, RunState, SentMessage};
 use raft_tui::raft::{Index, MessageKind, NodeId};
 use raft_tui::tui::places::{Places, path, places};
 use raft_tui::tui::theme::Depth;
@@ -43,7 +43,7 @@ fn cards_stay_within_the_area_and_apart_and_up_to_nine_make_a_ring() {
             let places = places(area, count);
             let is_ring = matches!(places, Places::Ring(_));
             assert!(is_ring || count > 7 || width < 80 || height < 17, "{count} nodes in {width}x{height}");
-            let (Places::Ring(rects) | Places::Grid(rects) | Places::Tiles(rects)) = places;
+            let rects = places.all();
             assert!(!is_ring || rects.len() == count);
             for (at, rect) in rects.iter().enumerate() {
                 assert_eq!(area.intersection(*rect), *rect, "{count} nodes in {width}x{height}: {rect:?}");
@@ -109,6 +109,66 @@ fn a_message_that_a_fault_stops_ends_half_way() {
     assert!(screen.shows(&["never arrives"]), "{}", screen.picture());
     screen.at(400);
     assert_eq!(screen.picture().matches('✗').count(), before + 1, "{}", screen.picture());
+}
+
+/// The picture after these keys, while the leader sends an entry to n1 over a link with this rule.
+fn sending(script: &str, rule: Option<LinkRule>, arrives: bool) -> Screen {
+    let links = rule.map(|rule| LinkState { links: Links::One { from: N3, to: N1 }, rule }).into_iter().collect();
+    let quiet = sends(&ClusterView { links, ..slowed(5) }, message(1, MessageKind::Heartbeat, 1, true));
+    let mut screen = Screen::new(120, 40, quiet.clone());
+    screen.keys(script).view(quiet.clone());
+    screen.view(sends(&quiet, message(1, MessageKind::AppendEntries, 5, arrives)));
+    screen
+}
+
+#[test]
+fn the_fate_of_a_message_is_named() {
+    for (rule, arrives, fate) in [
+        (LinkRule::Cut { kind: None }, false, "cut: never arrives"),
+        (LinkRule::Loss { per_million: 200_000 }, false, "lost: never arrives"),
+        (LinkRule::Delay { delay_us: 80_000, jitter_us: 0 }, true, "delayed"),
+    ] {
+        let screen = sending("gc", Some(rule), arrives);
+        assert!(screen.shows(&["n3→n1", fate]), "{}", screen.picture());
+    }
+    assert!(!sending("gc", None, true).shows(&["delayed"]));
+}
+
+#[test]
+fn without_motion_a_message_is_an_arrow_that_stands_still() {
+    let mut screen = sending("gcom", None, true);
+    let first = screen.picture();
+    assert!(first.contains("+17") && first.matches(['‹', '↑']).count() >= 3, "{first}");
+    screen.at(600);
+    assert_eq!(screen.picture(), first);
+}
+
+#[test]
+fn both_majorities_are_shown_while_voters_change() {
+    let mut view = views::replacing(true);
+    for node in &mut view.nodes[..2] {
+        node.run_state = RunState::Crashed { at_us: 0 };
+    }
+    let mut screen = Screen::new(80, 24, view);
+    assert!(screen.keys("gc").shows(&["✗ before 2/4 up, needs 3", "✓ after 3/4 up, needs 3"]), "{}", screen.picture());
+}
+
+/// 200 nodes: n63 is down, and n88 lags.
+fn two_hundred() -> ClusterView {
+    let mut view = views::healthy(200);
+    view.nodes[62].run_state = RunState::Crashed { at_us: 0 };
+    views::change(&mut view.nodes[87], |own| own.status.applied = Index(11));
+    view
+}
+
+#[test]
+fn pictures_of_zoom_joint_voters_and_two_hundred_nodes() {
+    insta::with_settings!({ snapshot_path => "../../snapshots", prepend_module_to_snapshot => false, omit_expression => true }, {
+        assert_snapshot!("picture_heat_80x24", Screen::new(80, 24, two_hundred()).keys("gc").picture());
+        assert_snapshot!("picture_joint_120x40", Screen::new(120, 40, views::replacing(true)).keys("gc").picture());
+        assert_snapshot!("zoomed_picture_120x40", Screen::new(120, 40, views::busy()).keys("gcz").picture());
+        assert_snapshot!("zoomed_nodes_120x40", Screen::new(120, 40, views::busy()).keys("z").picture());
+    });
 }
 
 #[test]

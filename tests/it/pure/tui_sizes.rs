@@ -8,7 +8,12 @@ use crate::support::past;
 use crate::support::screen::Screen;
 use crate::support::views;
 
-const MODES: [&str; 17] = [
+const MODES: [&str; 22] = [
+    "x<pgdn>",
+    "g",
+    ":<shift-tab>",
+    "gs/log",
+    "D/disk<enter>",
     "",
     "z",
     "<tab>",
@@ -56,6 +61,7 @@ fn pictures() -> Vec<ClusterView> {
         views::fresh(),
         views::healthy(1),
         views::healthy(25),
+        views::healthy(31),
         past::lived(),
     ]
 }

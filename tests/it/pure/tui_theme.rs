@@ -1,8 +1,8 @@
 //! Themes: readable, resolved at each depth, and errors that say where.
 
-use raft_tui::tui::theme::color::contrast;
+use raft_tui::tui::theme::color::{contrast, difference, rgb};
 use raft_tui::tui::theme::file::ThemeFile;
-use raft_tui::tui::theme::lint::lint;
+use raft_tui::tui::theme::lint::{MEANINGS, lint};
 use raft_tui::tui::theme::{BUILT_IN, Depth, Slot, Theme};
 use ratatui::style::{Color, Modifier};
 
@@ -27,7 +27,7 @@ fn roles_lives_and_states_say_themselves_how_they_look_in_16_colours() {
             continue;
         }
         for slot in Slot::ALL.iter().map(|slot| slot.name()) {
-            if ["role.", "incarnation.", "status."].iter().any(|group| slot.starts_with(group)) {
+            if ["role.", "node.", "status."].iter().any(|group| slot.starts_with(group)) {
                 assert!(
                     file.slot(slot).is_some_and(|style| style.has_ansi),
                     "{name} says nothing of {slot} in 16 colours"
@@ -48,7 +48,7 @@ fn built_in_themes_can_be_read_and_their_colours_told_apart() {
 #[test]
 fn a_theme_that_is_hard_to_use_is_told_what_is_wrong() {
     let folder = tempfile::tempdir().expect("a folder");
-    let text = "[meta]\ninherits = \"dark\"\n[palette]\nbg = \"#101418\"\nmuted = \"#303030\"\nbad = \"#D5EC23\"\n";
+    let text = "[meta]\ninherits = \"dark\"\n[palette]\nbg = \"#101418\"\nmuted = \"#303030\"\nleader = \"#D5EC23\"\nbad = \"#D5EC23\"\n";
     std::fs::write(folder.path().join("mine.toml"), text).expect("a theme is written");
     let found = lint(&Theme::load("mine", &[folder.path()], Depth::True).expect("it can be read"));
     assert!(found.iter().any(|what| what.starts_with("ui.muted on ui.bg has a contrast of 1.")), "{found:?}");
@@ -145,4 +145,66 @@ fn a_slot_falls_back_to_its_prefix_then_to_the_parent_then_to_the_text() {
     assert_eq!(blue(Depth::Indexed), Some(Color::Indexed(232)), "the parent's colour of 256 does not fit any more");
     let missing = Theme::load("drak", &[], Depth::True).err().map_or_else(String::new, |error| error.to_string());
     assert!(missing.contains("did you mean \"dark\""), "{missing}");
+}
+
+#[test]
+fn no_hue_of_the_16_colours_has_two_meanings() {
+    for (name, _) in BUILT_IN {
+        let theme = Theme::built_in(name, Depth::Sixteen);
+        let hue = |style: ratatui::style::Style| format!("{:?}", style.fg).replace("Light", "");
+        let plain = [Slot::Info, Slot::Key].into_iter().chain((0..6).map(Slot::group)).map(|slot| theme.style(slot));
+        let mut taken: Vec<_> = plain.chain(theme.terms().iter().copied()).map(hue).collect();
+        for slot in MEANINGS {
+            assert!(!taken.contains(&hue(theme.style(slot))), "{name}: {}", slot.name());
+            taken.push(hue(theme.style(slot)));
+        }
+    }
+}
+
+#[test]
+fn without_colours_a_node_that_is_down_stands_out_the_most() {
+    for (name, _) in BUILT_IN {
+        let theme = Theme::built_in(name, Depth::Mono);
+        let is_reversed = |slot| theme.style(slot).add_modifier.contains(Modifier::REVERSED);
+        assert!(is_reversed(Slot::Down), "{name}");
+        assert!(![Slot::Leader, Slot::Candidate, Slot::Paused, Slot::Selection].into_iter().any(is_reversed), "{name}");
+    }
+}
+
+/// Protanopia, deuteranopia and tritanopia in linear RGB (Machado, Oliveira and Fernandes 2009, severity 1).
+const COLOUR_BLINDNESS: [[[f64; 3]; 3]; 3] = [
+    [[0.1523, 1.0526, -0.2049], [0.1145, 0.7863, 0.0992], [-0.0039, -0.0481, 1.0520]],
+    [[0.3673, 0.8606, -0.2280], [0.2801, 0.6725, 0.0474], [-0.0118, 0.0429, 0.9689]],
+    [[1.2555, -0.0767, -0.1788], [-0.0784, 0.9308, 0.1476], [0.0047, 0.6914, 0.3039]],
+];
+
+fn seen_with(blindness: [[f64; 3]; 3], color: (u8, u8, u8)) -> (u8, u8, u8) {
+    let linear = <[u8; 3]>::from(color).map(raft_tui::tui::theme::color::linear);
+    let channel = |row: [f64; 3]| {
+        let light: f64 = row.iter().zip(linear).map(|(weight, light)| weight * light).sum();
+        let value = if light <= 0.003_130_8 { light * 12.92 } else { 1.055 * light.powf(1.0 / 2.4) - 0.055 };
+        (value * 255.0).round() as u8
+    };
+    blindness.map(channel).into()
+}
+
+#[test]
+fn themes_for_colour_blindness_keep_their_meanings_apart() {
+    for (name, least) in [("cvd-dark", 0.12), ("cvd-light", 0.12), ("okabe-ito", 0.07), ("dark", 0.07)] {
+        let theme = Theme::built_in(name, Depth::True);
+        for blindness in COLOUR_BLINDNESS {
+            let seen = MEANINGS.map(|slot| seen_with(blindness, theme.style(slot).fg.and_then(rgb).expect("a colour")));
+            for (at, one) in seen.iter().enumerate() {
+                let nearest = seen[at + 1..].iter().map(|other| difference(*one, *other)).fold(1.0, f64::min);
+                assert!(nearest >= least, "{name}: {} is {nearest:.3} from another colour", MEANINGS[at].name());
+            }
+        }
+    }
+}
+
+#[test]
+fn the_preview_names_every_slot() {
+    let sheet = raft_tui::tui::theme::preview::preview(&Theme::built_in("nord", Depth::True));
+    let text = raft_tui::tui::capture::text(&sheet);
+    assert!(Slot::ALL.iter().all(|slot| text.split_whitespace().any(|word| word == slot.name())), "{text}");
 }

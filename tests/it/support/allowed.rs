@@ -19,7 +19,7 @@ const COPY: &[u8] = b"\x1b]52;c;";
 
 /// Modes that the console switches: the cursor, its own screen, pasting in brackets, presses of the mouse, whole frames.
 const MODES: [&str; 12] = [
-    "?2026h", "?2026l", "?25h", "?25l", "?1049h", "?1049l", "?2004h", "?2004l", "?1000h", "?1000l", "?1006h", "?1006l",
+    "?2026h", "?2026l", "?25h", "?25l", "?1049h", "?1049l", "?2004h", "?2004l", "?1002h", "?1002l", "?1006h", "?1006l",
 ];
 
 /// How many bytes before an offence are told with it.

@@ -1,0 +1,31 @@
+//! A sample sheet of a theme: the name of each slot in its own style, one group after the other.
+//!
+//! Not here: how it gets to a terminal (`tui/capture.rs`).
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::style::Style;
+
+use super::{Slot, Theme};
+
+/// Names side by side, and the columns of each.
+const PER_ROW: u16 = 4;
+const COLUMNS: u16 = 19;
+
+/// The sheet, 78 columns wide.
+#[must_use]
+pub fn preview(theme: &Theme) -> Buffer {
+    let slots = Slot::ALL.iter().map(|slot| (slot.name().to_owned(), theme.style(*slot)));
+    let terms = (1..).zip(theme.terms()).map(|(number, style)| (format!("term_cycle.{number}"), *style));
+    let samples: Vec<(String, Style)> = slots.chain(terms).collect();
+    let groups = samples.chunk_by(|(one, _), (next, _)| one.split('.').next() == next.split('.').next());
+    let rows: Vec<_> = groups.flat_map(|group| group.chunks(usize::from(PER_ROW))).collect();
+    let mut sheet = Buffer::empty(Rect::new(0, 0, PER_ROW * COLUMNS + 2, rows.len() as u16 + 2));
+    sheet.set_style(sheet.area, theme.style(Slot::Background));
+    for (y, row) in (1..).zip(rows) {
+        for (place, (name, style)) in (0..).zip(row) {
+            sheet.set_string(2 + place * COLUMNS, y, name, *style);
+        }
+    }
+    sheet
+}

@@ -1,0 +1,115 @@
+//! What saves knowing things by heart: menus, completion, and the search in lists.
+
+use insta::assert_snapshot;
+use raft_tui::control::grammar::{Grammar, parse};
+use raft_tui::control::{Operation, Target};
+use raft_tui::raft::NodeId;
+use raft_tui::tui::completion::candidates;
+use raft_tui::tui::effect::{Copied, Effect};
+
+use crate::support::screen::Screen;
+use crate::support::views;
+
+fn console() -> Screen {
+    Screen::new(80, 24, views::healthy(5)).story()
+}
+
+#[test]
+fn the_menu_of_a_node_does_what_the_typed_line_does() {
+    for (script, line) in [
+        ("2xc", "crash n2"),
+        ("2x<down><enter>", "crash n2"),
+        ("2xo<enter>", "cut n2>n3"),
+        ("3xo<enter>", "cut n3>n1"),
+        ("4xd<ctrl-w>1s<enter>", "delay n4 1s"),
+        ("x<pgdn><enter><enter>", "fail-disk n1"),
+    ] {
+        assert_eq!(console().keys(script).asked(), [parse(line).expect("an operation")], "{script}");
+    }
+    for script in ["x<esc>", "x<ctrl-c>", "xq", "xd<esc>"] {
+        let mut screen = console();
+        screen.keys(script);
+        assert!(screen.effects.is_empty() && screen.state.menu.is_none(), "{script}: {:?}", screen.effects);
+    }
+}
+
+#[test]
+fn a_menu_says_why_something_cannot_be_done_and_does_not_do_it() {
+    let mut screen = Screen::new(80, 24, views::attached());
+    assert!(screen.keys("x").shows(&["d delay", "read-only: press A"]), "{}", screen.picture());
+    assert_eq!(screen.keys("d<enter><esc>xc<enter>").asked(), []);
+}
+
+#[test]
+fn the_menu_of_a_node_closes_when_the_node_is_removed() {
+    let mut screen = console();
+    screen.keys("5x").view(views::healthy(4));
+    assert!(screen.state.menu.is_none());
+}
+
+#[test]
+fn completion_offers_the_words_of_the_grammar_and_the_nodes_of_the_cluster() {
+    let view = views::healthy(3);
+    for (line, expected) in [
+        ("cr", "crash crash-after"),
+        ("CRASH ", "n1 n2 n3 leader all"),
+        ("member re", "remove replace"),
+        ("cut n2>", "n2>n1 n2>n3"),
+        ("cut n2<>n", "n2<>n1 n2<>n3"),
+        ("cut n2 type=requestvoter", "type=RequestVoteReply"),
+        ("delay n2 80ms ", "jitter"),
+        ("read local via ", "n1 n2 n3"),
+        ("submit s", "SET"),
+        ("delay n2 ", ""),
+        ("nonsense ", ""),
+    ] {
+        assert_eq!(candidates(Grammar::default(), &view, line).join(" "), expected, "{line}");
+    }
+}
+
+#[test]
+fn tab_goes_through_the_words_that_fit() {
+    for (script, target) in [
+        (":iso<tab>l<tab>", Target::Leader),
+        (":iso<tab><tab><tab>", Target::Node(NodeId(2))),
+        (":iso<tab><tab><shift-tab>", Target::All),
+        (":iso n4<left><left><left><tab>", Target::Node(NodeId(4))),
+    ] {
+        assert_eq!(console().keys(script).keys("<enter>").asked(), [Operation::Isolate(target)], "{script}");
+    }
+}
+
+#[test]
+fn a_search_in_a_page_takes_all_letters_and_ends_with_the_page() {
+    let mut screen = console();
+    let whole = screen.keys("<enter>").picture();
+    assert_eq!(screen.keys("/crash!").asked(), []);
+    assert!(screen.shows(&["no row has these words"]), "{}", screen.picture());
+    assert_eq!(screen.keys("<esc>").picture(), whole);
+    assert_eq!(screen.keys("/crash<enter>q<enter>").picture(), whole);
+}
+
+#[test]
+fn the_drill_that_was_found_is_the_one_that_runs() {
+    let mut screen = console();
+    assert_eq!(screen.keys("D/nonsense<enter><enter><enter>").effects, []);
+    screen.keys("<esc>/isolate-fol<enter><enter><enter>");
+    assert!(matches!(screen.effects[..], [Effect::StartDrill(wish)] if wish.name == "isolate-follower"));
+}
+
+#[test]
+fn a_copied_command_is_quoted_for_the_shell() {
+    let mut screen = Screen::new(80, 24, views::attached());
+    screen.state.last_line = Some(String::from("submit SET a>b it's"));
+    let copied = String::from(r"raft-tui ctl 'submit SET a>b it'\''s'");
+    assert_eq!(screen.keys("Y").effects, [Effect::Copy(Copied::Line(copied))]);
+}
+
+#[test]
+fn pictures_of_menus_completion_and_search() {
+    insta::with_settings!({ snapshot_path => "../../snapshots", prepend_module_to_snapshot => false, omit_expression => true }, {
+        for (name, script) in [("menu_node", "2x"), ("menu_go", "g"), ("completion", ":crash <tab><tab><tab>"), ("search", "gs/leader")] {
+            assert_snapshot!(format!("{name}_80x24"), console().keys(script).picture());
+        }
+    });
+}
