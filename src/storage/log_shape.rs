@@ -79,11 +79,11 @@ impl LogShape {
 
 /// What a store has to change for a group of writes.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Plan {
+pub(super) struct Plan<'a> {
     /// Term and vote, when they change.
     pub(super) hard_state: Option<HardState>,
     /// Entries to write, by index.
-    pub(super) puts: BTreeMap<Index, Entry>,
+    pub(super) puts: BTreeMap<Index, &'a Entry>,
     /// Entries to remove at the end of the log; those that are compacted are not among them.
     pub(super) removes: BTreeSet<Index>,
     /// The newest snapshot of the group.
@@ -92,7 +92,7 @@ pub(super) struct Plan {
     pub(super) common: Option<(LogPosition, Digest)>,
 }
 
-impl Plan {
+impl Plan<'_> {
     fn cut_from(&mut self, shape: &mut LogShape, from: Index) {
         for index in shape.cut_from(from).map(Index) {
             self.puts.remove(&index);
@@ -108,7 +108,7 @@ impl Plan {
 }
 
 /// Turns `writes` into one change, and `shape` into that of the log after it.
-pub(super) fn plan(shape: &mut LogShape, writes: &[Persist]) -> Result<Plan, String> {
+pub(super) fn plan<'a>(shape: &mut LogShape, writes: &'a [Persist]) -> Result<Plan<'a>, String> {
     let mut plan = Plan::default();
     for write in writes {
         if write.hard_state.is_some() {
@@ -126,7 +126,7 @@ pub(super) fn plan(shape: &mut LogShape, writes: &[Persist]) -> Result<Plan, Str
         for entry in &write.entries {
             shape.push(entry)?;
             plan.removes.remove(&entry.index);
-            plan.puts.insert(entry.index, entry.clone());
+            plan.puts.insert(entry.index, entry);
         }
         if let Some(snapshot) = &write.snapshot {
             name_snapshot(shape, &mut plan, snapshot)?;
@@ -138,7 +138,7 @@ pub(super) fn plan(shape: &mut LogShape, writes: &[Persist]) -> Result<Plan, Str
     Ok(plan)
 }
 
-fn name_snapshot(shape: &mut LogShape, plan: &mut Plan, snapshot: &PersistSnapshot) -> Result<(), String> {
+fn name_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &PersistSnapshot) -> Result<(), String> {
     let last = snapshot.meta.last;
     if snapshot.discard_log {
         if last.index < shape.base.position.index {
@@ -165,7 +165,7 @@ fn name_snapshot(shape: &mut LogShape, plan: &mut Plan, snapshot: &PersistSnapsh
     Ok(())
 }
 
-fn compact(shape: &mut LogShape, plan: &mut Plan, to: Base) -> Result<(), String> {
+fn compact(shape: &mut LogShape, plan: &mut Plan<'_>, to: Base) -> Result<(), String> {
     let index = to.position.index;
     // At or below the base: a snapshot that replaced the log has been there already.
     if index > shape.base.position.index && shape.at(index) != Some((to.position, to.chain)) {

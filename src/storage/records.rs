@@ -63,13 +63,13 @@ pub(super) struct Bounds {
     pub(super) last: LogPosition,
     /// Fingerprint of the log up to it.
     pub(super) chain: Digest,
-    /// Compacted entries have been removed from the database up to here.
+    /// The index of `base`. Only older versions read it: they removed compacted entries one by one, from here on.
     pub(super) removed_to: Index,
 }
 
 impl Bounds {
-    pub(super) fn of(shape: &LogShape, removed_to: Index) -> Self {
-        Self { base: shape.base(), last: shape.last(), chain: shape.chain(), removed_to }
+    pub(super) fn of(shape: &LogShape) -> Self {
+        Self { base: shape.base(), last: shape.last(), chain: shape.chain(), removed_to: shape.base().position.index }
     }
 }
 

@@ -80,8 +80,11 @@ impl<'a> SnapshotPointer<'a> {
     }
 }
 
-/// A key in `log` that no entry has. It is written with batches that change no entry.
-const TOUCH: [u8; 8] = [0; 8];
+/// A change of `log` for batches that change no entry: it removes the key after the last entry, which is not in use. A key far
+/// from the end would make the next table overlap all older ones.
+fn touch(bounds: Bounds) -> (Space, Vec<u8>, Option<Vec<u8>>) {
+    (Space::Log, bounds.last.index.next().0.to_be_bytes().to_vec(), None)
+}
 
 impl Database {
     /// A database in an open store.
@@ -144,14 +147,14 @@ impl Database {
     /// Writes one batch and syncs it.
     pub(super) fn commit(&self, change: &Change<'_>) -> Result<(), StorageError> {
         let encoding = |why| StorageError::Database { doing: "encoding", why };
-        let mut batch = WriteBatch::new();
+        let mut batch = WriteBatch::with_capacity(change.removes.len() + change.puts.len() + 4);
         let key = |index: Index| index.0.to_be_bytes().to_vec();
         batch.extend(change.removes.iter().map(|index| (Space::Log, key(*index), None)));
         for entry in &change.puts {
             batch.push((Space::Log, key(entry.index), Some(entry_to_bytes(entry).map_err(encoding)?)));
         }
         if batch.is_empty() {
-            batch.push((Space::Log, TOUCH.to_vec(), Some(Vec::new())));
+            batch.push(touch(change.bounds));
         }
         let mut meta = |key: &str, value| batch.push((Space::Meta, key.as_bytes().to_vec(), Some(value)));
         match change.pointer {
@@ -164,10 +167,14 @@ impl Database {
         self.0.commit(batch)
     }
 
+    /// Frees the space of compacted entries. Bounds that begin after `last` must be durable already.
+    pub(super) fn discard(&self, last: Index) -> Result<(), StorageError> {
+        self.0.discard(last.0)
+    }
+
     /// Fills an empty database with `log`. Its owner is written last: a database without one is not used.
     pub(super) fn fill(self, owner: Owner, log: &VerifiedLog, hard_state: HardState) -> Result<Self, StorageError> {
-        let removed_to = log.shape.base().position.index;
-        let bounds = Bounds::of(&log.shape, removed_to);
+        let bounds = Bounds::of(&log.shape);
         let mut puts = Vec::new();
         let mut bytes = 0;
         for entry in &log.entries {
@@ -182,8 +189,7 @@ impl Database {
         let pointer = SnapshotPointer::to(log.snapshot.as_ref());
         self.commit(&Change { puts, removes: Vec::new(), bounds, hard_state, pointer })?;
         let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
-        let touch = (Space::Log, TOUCH.to_vec(), Some(Vec::new()));
-        self.0.commit(vec![(Space::Meta, b"owner".to_vec(), Some(sealed)), touch])?;
+        self.0.commit(vec![(Space::Meta, b"owner".to_vec(), Some(sealed)), touch(bounds)])?;
         Ok(self)
     }
 }

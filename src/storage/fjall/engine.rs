@@ -13,6 +13,7 @@
 use std::fmt::Debug;
 use std::path::Path;
 
+use fjall::config::{BlockSizePolicy, CompressionPolicy, FilterPolicy};
 use fjall::{AbstractTree as _, CompressionType, Keyspace, KeyspaceCreateOptions, PersistMode};
 
 use crate::random;
@@ -24,6 +25,8 @@ const FLUSH_BYTES: u64 = 3 << 20;
 const FLUSH_SPREAD: u64 = 768 << 10;
 /// Size from which on a commit asks for a flush itself.
 const MEMTABLE_BYTES: u64 = 4 << 20;
+/// Size of a block of a table.
+const BLOCK_BYTES: u32 = 32 << 10;
 
 /// The two keyspaces of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +47,10 @@ pub type EachEntry<'a> = dyn FnMut(Result<(&[u8], &[u8]), String>) -> bool + 'a;
 pub trait KeyValues: Send {
     /// Writes a batch and syncs it.
     fn commit(&self, batch: WriteBatch) -> Result<(), StorageError>;
+
+    /// Frees the space of entries of [`Space::Log`] up to `last`, which are never read again. Some may stay, or come back after a
+    /// crash.
+    fn discard(&self, last: u64) -> Result<(), StorageError>;
 
     /// The value of a key in [`Space::Meta`].
     fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, String>;
@@ -97,7 +104,14 @@ impl Fjall {
     pub(super) fn create(path: &Path) -> Result<Self, StorageError> {
         let inner = builder(path).open().map_err(failed("making the database"))?;
         let keyspace = |name| {
-            let options = || KeyspaceCreateOptions::default().max_memtable_size(MEMTABLE_BYTES);
+            // Tables are read once, from start to end, when the node starts: filters and small blocks would only cost time.
+            let options = || {
+                KeyspaceCreateOptions::default()
+                    .max_memtable_size(MEMTABLE_BYTES)
+                    .filter_policy(FilterPolicy::disabled())
+                    .data_block_size_policy(BlockSizePolicy::all(BLOCK_BYTES))
+                    .data_block_compression_policy(CompressionPolicy::disabled())
+            };
             inner.keyspace(name, options).map_err(failed("making a keyspace"))
         };
         let (log, meta) = (keyspace("log")?, keyspace("meta")?);
@@ -143,6 +157,16 @@ impl KeyValues for Fjall {
         }
         batch.commit().map_err(failed("writing the log"))?;
         self.flush_if_full()
+    }
+
+    /// Drops whole tables. Tombstones would cost a write for each entry, and make the worker merge every table with older ones.
+    fn discard(&self, last: u64) -> Result<(), StorageError> {
+        let (tree, last) = (&self.log.tree, last.to_be_bytes());
+        // Dropping costs syncs even if there is nothing to drop.
+        if tree.current_version().iter_tables().all(|table| **table.metadata.key_range.max() > last[..]) {
+            return Ok(());
+        }
+        tree.drop_range(..=last).map_err(fjall::Error::from).map_err(failed("compacting the log"))
     }
 
     fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, String> {

@@ -36,12 +36,10 @@ use super::records::{Bounds, may_follow};
 use super::snapshots::SnapshotFiles;
 use super::{Identity, Loaded, Snapshots, Storage, StorageError};
 use crate::mutants::mutant;
-use crate::raft::{Configuration, Epoch, HardState, Index, NodeId, Persist};
+use crate::raft::{Configuration, Epoch, HardState, NodeId, Persist};
 
 /// Free space below which nothing is written, in bytes: 256 MiB.
 pub const MIN_FREE_BYTES: u64 = 256 << 20;
-/// Compacted entries that one batch removes at most: a tombstone costs as much as a small entry.
-const REMOVES_MAX: u64 = 2_048;
 
 /// Settings of a store on disk.
 #[derive(Clone, Debug)]
@@ -84,7 +82,6 @@ pub struct FjallStorage {
     mark: Mark,
     snapshots: Arc<SnapshotFiles>,
     shape: LogShape,
-    removed_to: Index,
     min_free_bytes: u64,
     now: fn() -> Instant,
     loaded: Option<Loaded>,
@@ -127,6 +124,7 @@ impl FjallStorage {
 
     fn write(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
         self.folder.check_space(self.min_free_bytes)?;
+        let former_base = self.shape.base();
         let mut shape = std::mem::take(&mut self.shape);
         let plan = plan(&mut shape, writes).map_err(|why| StorageError::Database { doing: "planning a write", why })?;
         self.shape = shape;
@@ -153,22 +151,20 @@ impl FjallStorage {
                 self.snapshots.remove_others(Some(snapshot.meta.last), false)?;
             }
         });
-        let base = self.shape.base().position.index;
-        let removed_to = Index(base.0.min(self.removed_to.0.saturating_add(REMOVES_MAX)));
-        let mut removes: Vec<_> = (self.removed_to.0 + 1..=removed_to.0).map(Index).collect();
-        removes.extend(plan.removes);
         self.usable()?.commit(&Change {
-            puts: plan.puts.values().collect(),
-            removes,
-            bounds: Bounds::of(&self.shape, removed_to),
+            puts: plan.puts.into_values().collect(),
+            removes: plan.removes.into_iter().collect(),
+            bounds: Bounds::of(&self.shape),
             hard_state,
             pointer: plan
                 .snapshot
                 .as_ref()
                 .map_or(SnapshotPointer::Keep, |snapshot| SnapshotPointer::Set(&snapshot.meta)),
         })?;
-        self.removed_to = removed_to;
         self.raise_mark(trusted)?;
+        if self.shape.base() != former_base {
+            self.usable()?.discard(self.shape.base().position.index)?;
+        }
         if let Some(snapshot) = &plan.snapshot
             && let Err(error) = self.snapshots.remove_others(Some(snapshot.meta.last), false)
         {

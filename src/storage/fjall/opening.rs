@@ -17,7 +17,7 @@ use std::time::Instant;
 
 use super::database::{Change, Contents, Database, SnapshotPointer};
 use super::{Engine, FjallOptions, FjallStorage, Former};
-use crate::raft::{Digest, HardState, Index, LogPosition, Recovered};
+use crate::raft::{Digest, HardState, LogPosition, Recovered};
 use crate::random;
 use crate::storage::fence::{self, Fence, Stage};
 use crate::storage::files::{Doing, Files};
@@ -55,8 +55,6 @@ struct Opening {
 /// What can be used of the database.
 struct StoreContents {
     log: VerifiedLog,
-    /// Compacted entries have been removed from the database up to here.
-    removed_to: Index,
     hard_state: HardState,
 }
 
@@ -141,7 +139,6 @@ impl Opening {
             }
             Err(Unreadable::Damaged(why)) => StoreContents {
                 log: VerifiedLog { quarantine: Some(why), ..VerifiedLog::default() },
-                removed_to: Index::ZERO,
                 hard_state: self.fence.record().hard_state,
             },
         };
@@ -195,7 +192,7 @@ impl Opening {
             snapshot,
             promised,
         });
-        Ok(StoreContents { log, removed_to: contents.bounds.removed_to, hard_state })
+        Ok(StoreContents { log, hard_state })
     }
 
     /// Puts a database that lost something aside and makes a new one of what can be used.
@@ -213,18 +210,18 @@ impl Opening {
 
     /// Steps 5 and 6.
     fn finish(mut self, database: Option<Database>, found: StoreContents) -> Result<FjallStorage, StorageError> {
-        let StoreContents { log, removed_to, hard_state } = found;
-        let (database, removed_to) = match (database, &log.quarantine) {
+        let StoreContents { log, hard_state } = found;
+        let database = match (database, &log.quarantine) {
             (Some(database), None) => {
                 // A pointer to a body that is gone must not be followed again.
                 let pointer = SnapshotPointer::to(log.snapshot.as_ref());
-                let bounds = Bounds::of(&log.shape, removed_to);
+                let bounds = Bounds::of(&log.shape);
                 database.commit(&Change { puts: Vec::new(), removes: Vec::new(), bounds, hard_state, pointer })?;
-                (database, removed_to)
+                database
             }
             (database, _) => {
                 drop(database);
-                (self.rebuild(&log, hard_state)?, log.shape.base().position.index)
+                self.rebuild(&log, hard_state)?
             }
         };
         let is_mark_exact = self.mark.as_ref().is_some_and(|mark| mark.is_exact(self.mark_was_closed));
@@ -260,7 +257,6 @@ impl Opening {
             mark,
             snapshots: self.snapshots,
             shape: log.shape,
-            removed_to,
             min_free_bytes: self.min_free_bytes,
             now: self.clock,
             loaded: Some(Loaded { recovered, notes: self.notes, store: self.owner.store }),

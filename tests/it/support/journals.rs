@@ -100,6 +100,11 @@ impl KeyValues for Journal {
         Ok(())
     }
 
+    /// A journal keeps everything.
+    fn discard(&self, _: u64) -> Result<(), StorageError> {
+        Ok(())
+    }
+
     fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, String> {
         let state = self.state.lock().expect("not poisoned");
         Ok(state.content.get(&(Space::Meta, key.as_bytes().to_vec())).cloned())

@@ -305,7 +305,37 @@ fn a_snapshot_that_is_not_what_was_announced_is_refused() {
 }
 
 #[test]
-fn many_compacted_entries_go_little_by_little() {
+fn compaction_frees_the_disk_and_keeps_the_rest_of_the_log() {
+    let root = root_folder();
+    let dir = root.path().join("node-1");
+    let mut log = Log::default();
+    let mut store = open(&dir);
+    let tables = || {
+        let folders = fs::read_dir(dir.join("db/keyspaces")).expect("there are keyspaces").flatten();
+        let files = folders.flat_map(|keyspace| fs::read_dir(keyspace.path().join("tables"))).flatten().flatten();
+        files.flat_map(|file| file.metadata()).map(|file| file.len()).sum::<u64>()
+    };
+    // Each round writes 1 MiB. Tables are written and removed in the background.
+    while tables() < 40 << 20 {
+        put(&mut store, &[log.append(1, 16, 64 << 10)]);
+    }
+    for round in 0.. {
+        put(&mut store, &[log.append(1, 16, 64 << 10)]);
+        let last = log.last().index.0;
+        let meta = log.meta(last, b"all");
+        write_body(&store, meta.last, b"all");
+        put(&mut store, &[log.take(&meta, last - 100)]);
+        if tables() < 25 << 20 {
+            break;
+        }
+        assert!(round < 200, "tables still take {} bytes", tables());
+    }
+    drop(store);
+    log.assert_is(&recover(&dir));
+}
+
+#[test]
+fn compacted_entries_do_not_come_back() {
     let root = root_folder();
     let dir = root.path().join("node-1");
     let mut log = Log::default();
