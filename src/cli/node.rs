@@ -136,7 +136,7 @@ pub struct NodeArguments {
     #[arg(long)]
     lease_reads: bool,
 
-    /// Take a snapshot after this many entries [default: 50000]
+    /// Take a snapshot after this many entries; later if the state is larger than 32 MiB [default: 50000]
     #[arg(long, value_name = "ENTRIES")]
     snapshot_entries: Option<u64>,
 

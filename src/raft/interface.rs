@@ -62,7 +62,8 @@ pub struct Options {
     pub uncommitted_bytes_max: u64,
     /// Proposals are refused while the leader's state machine has this many entries or more to apply.
     pub unapplied_entries_max: u64,
-    /// Entries applied since the last snapshot after which the next is due.
+    /// Entries applied since the last snapshot after which the next is due. After a snapshot of more than 32 MiB they must also
+    /// add up to a quarter of its size.
     pub snapshot_entries: u64,
     /// Bytes of entries applied since the last snapshot after which the next is due.
     pub snapshot_bytes: u64,

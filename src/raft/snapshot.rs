@@ -23,6 +23,11 @@ use super::types::{Digest, Index, LogPosition, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::mutants::mutant;
 
+/// After a larger snapshot, the next one also waits for the log to grow by a part of its size.
+const LARGE_SNAPSHOT_BYTES: u64 = 32 << 20;
+/// That part is a quarter: the log is in memory, so waiting longer would cost more than it saves.
+const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
+
 /// Most digests of the state machine that are kept.
 const DIGESTS_MAX: usize = 1024;
 
@@ -108,13 +113,16 @@ impl Raft {
         let covered = self.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
         let entries = self.applied.0 - covered.0;
         let damaged = self.machine.damaged;
-        let due = damaged
-            || entries >= self.options.snapshot_entries
-            || (entries > 0 && self.machine.bytes_since_snapshot >= self.options.snapshot_bytes);
+        let last_bytes = self.snapshot.as_ref().map_or(0, |meta| meta.size_bytes);
+        let applied_bytes = self.machine.bytes_since_snapshot;
+        let is_long =
+            entries >= self.options.snapshot_entries || (entries > 0 && applied_bytes >= self.options.snapshot_bytes);
+        // A large state is written again only when the log has grown in proportion (thesis §5.1.2).
+        let is_worth = last_bytes <= LARGE_SNAPSHOT_BYTES || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
+        let due = damaged || (is_long && is_worth);
         // A new snapshot would force a follower that is receiving the current one to start again, so it has to wait.
         // But if the log has grown larger than the snapshot, the follower is too slow to wait for.
-        let sent_bytes = self.snapshot.as_ref().map_or(0, |meta| meta.size_bytes);
-        let few = entries < self.options.snapshot_entries.saturating_mul(4) || self.log.bytes() < sent_bytes;
+        let few = entries < self.options.snapshot_entries.saturating_mul(4) || self.log.bytes() < last_bytes;
         let wanted = few && !damaged && self.is_sending_snapshot();
         if !due || wanted || self.machine.taking {
             return;

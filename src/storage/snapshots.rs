@@ -22,7 +22,7 @@ use crate::sync::lock;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Bytes of a snapshot from a leader that are written without a sync at most.
+/// Bytes of a snapshot that are written without a sync at most. Syncs of the log wait behind them on the same disk.
 const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
 
 /// Counts the bodies that this process has begun to write.
@@ -260,8 +260,12 @@ impl Write for BodyWriter<'_> {
     fn flush(&mut self) -> io::Result<()> {
         self.handle.write_at(self.written, &self.buffer)?;
         self.hash.update(&self.buffer);
+        let before = self.written;
         self.written += self.buffer.len() as u64;
         self.buffer.clear();
+        if before / UNSYNCED_BYTES_MAX < self.written / UNSYNCED_BYTES_MAX {
+            self.handle.sync()?;
+        }
         Ok(())
     }
 }

@@ -53,7 +53,7 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
     let value_bytes = options.value_bytes.first().copied().unwrap_or(256);
     let connections = cluster.connections(options.connections).await?;
     let began = Instant::now();
-    write_keys(&connections, keys, value_bytes).await?;
+    let slowest = write_keys(&connections, keys, value_bytes).await?;
     let per_second = keys as f64 / began.elapsed().as_secs_f64();
     drop(connections);
     let (memory_kib, disk_bytes) = (cluster.peak_memory_kib(), bytes_below(&cluster.layout.folder)?);
@@ -77,6 +77,7 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
         keys,
         value_bytes,
         writes_per_second: per_second,
+        slowest_write_ms: slowest.as_secs_f64() * 1e3,
         peak_memory_kib: memory_kib,
         disk_mib_a_node: disk_bytes as f64 / options.nodes as f64 / f64::from(1 << 20),
         seconds,
@@ -107,23 +108,27 @@ async fn first_answer(connections: &[Connection], work: Work) -> anyhow::Result<
     timeout(PATIENCE, answered).await.context("nothing is answered any more")
 }
 
-/// Writes the first keys once each.
-pub(crate) async fn write_keys(connections: &[Connection], keys: u64, value_bytes: u64) -> anyhow::Result<()> {
+/// Writes the first keys once each; gives how long the slowest write took.
+pub(crate) async fn write_keys(connections: &[Connection], keys: u64, value_bytes: u64) -> anyhow::Result<Duration> {
     let values = Values::new(value_bytes);
     let mut writers = JoinSet::new();
     for (first, connection) in (0..WRITERS.min(keys)).zip(connections.iter().cycle()) {
         let (mut connection, mut values) = (connection.clone(), values.fork(first));
         writers.spawn(async move {
+            let mut slowest = Duration::ZERO;
             for key in (first..keys).step_by(WRITERS as usize) {
+                let began = Instant::now();
                 connection.write(key, values.next()).await?;
+                slowest = slowest.max(began.elapsed());
             }
-            anyhow::Ok(())
+            anyhow::Ok(slowest)
         });
     }
+    let mut slowest = Duration::ZERO;
     while let Some(written) = writers.join_next().await {
-        written?.context("writing the keys")?;
+        slowest = slowest.max(written?.context("writing the keys")?);
     }
-    Ok(())
+    Ok(slowest)
 }
 
 /// What the files below a folder take on the disk.

@@ -101,6 +101,7 @@ pub(crate) struct Restart {
     pub(crate) keys: u64,
     pub(crate) value_bytes: u64,
     pub(crate) writes_per_second: f64,
+    pub(crate) slowest_write_ms: f64,
     pub(crate) peak_memory_kib: u64,
     pub(crate) disk_mib_a_node: f64,
     pub(crate) seconds: f64,
@@ -370,8 +371,11 @@ impl Report {
         let Some(Restart { keys, value_bytes, .. }) = self.restarts.first() else { return };
         line(text, format_args!("\n## From the kill of all nodes to the first linearizable read\n"));
         line(text, format_args!("{keys} keys with {value_bytes} B each.\n"));
-        row(text, &["system", "seconds", "written a second", "peak MiB a node", "MiB on disk a node"]);
-        rule(text, 5);
+        row(
+            text,
+            &["system", "seconds", "written a second", "slowest write ms", "peak MiB a node", "MiB on disk a node"],
+        );
+        rule(text, 6);
         let systems: BTreeSet<_> = self.restarts.iter().map(|restart| restart.system.as_str()).collect();
         for system in systems {
             let of: Vec<_> = self.restarts.iter().filter(|one| one.system == system).collect();
@@ -382,6 +386,7 @@ impl Report {
                     system,
                     &spread(&|one| one.seconds),
                     &spread(&|one| one.writes_per_second),
+                    &spread(&|one| one.slowest_write_ms),
                     &spread(&|one| one.peak_memory_kib as f64 / 1_024.0),
                     &spread(&|one| one.disk_mib_a_node),
                 ],

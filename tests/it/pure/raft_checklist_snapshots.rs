@@ -605,3 +605,18 @@ fn a_snapshot_that_cannot_be_is_ignored() {
     cores.hear(n(2), n(1), 2, Message::InstallSnapshotReply(reply));
     assert_eq!(peer(&cores, n(2)).match_index, Index(2));
 }
+
+#[test]
+fn a_large_state_is_written_again_only_when_the_log_has_grown_by_a_quarter_of_it() {
+    let mut cores = Cores::with(1, |options| options.snapshot_entries = 2);
+    cores.elect(n(1));
+    // The state of this machine is all its commands: it grows by 3 MiB with each entry.
+    let mut snapshots = Vec::new();
+    for _ in 0..19 {
+        cores.propose(n(1), vec![0; 3 << 20]);
+        cores.run(1);
+        snapshots.push(cores.status(n(1)).snapshot.0);
+    }
+    snapshots.dedup();
+    assert_eq!(snapshots, [2, 4, 6, 8, 10, 12, 15, 19]);
+}
