@@ -16,6 +16,8 @@ use crate::raft::Persist;
 
 /// Syncs that take less are not worth waiting for.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
+/// A disk is slow if so many groups in a row were. On a fast disk only large groups take long, and waiting would keep them large.
+const SLOW_IN_A_ROW: u32 = 16;
 /// The longest wait.
 const WAIT_MAX: Duration = Duration::from_millis(5);
 /// After this many waits in vain, each twice as rare as the one before, they get no rarer.
@@ -63,6 +65,8 @@ pub(super) struct GroupPace {
     answered: usize,
     /// How long it took.
     took: Duration,
+    /// So many more slow groups it takes until the disk counts as slow.
+    until_slow: u32,
     /// Waits in vain in a row.
     in_vain: u32,
     /// So many groups are not waited for now.
@@ -73,12 +77,13 @@ impl GroupPace {
     /// These writes took so long.
     pub(super) fn wrote(&mut self, writes: &[Persist], took: Duration) {
         (self.answered, self.took) = (entries(writes), took);
+        self.until_slow = if took < SLOW_SYNC { SLOW_IN_A_ROW } else { self.until_slow.saturating_sub(1) };
     }
 
     /// Waits for those who were answered with the last group, if that pays. `was_queued`: this group came while that one was being
     /// written, so it is not theirs.
     pub(super) fn gather(&mut self, group: &mut Group, jobs: &Receiver<Job>, was_queued: bool) {
-        if self.took < SLOW_SYNC || self.answered == 0 || group.is_urgent() {
+        if self.until_slow > 0 || self.answered == 0 || group.is_urgent() {
             return;
         }
         if self.skip > 0 {
@@ -155,6 +160,16 @@ mod tests {
             begun == 0
         });
         assert!((2..8).contains(&waits.count()));
+    }
+
+    #[test]
+    fn a_few_slow_groups_on_a_fast_disk_make_nobody_wait() {
+        let mut pace = GroupPace::default();
+        pace.wrote(&[], SLOW_SYNC / 2);
+        for _ in 1..SLOW_IN_A_ROW {
+            assert_eq!(together(&mut pace, 8, 0, 7), 1);
+        }
+        assert_eq!(together(&mut pace, 8, 0, 7), 8, "the disk has become slow");
     }
 
     #[test]
