@@ -8,26 +8,28 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep};
 
 use super::background::{Background, Job, join, words_of};
+use super::commit_notices::CommitNotices;
 pub(crate) use super::disk_watch::{DiskWatch, slow_disk};
 use super::meters::{Histograms, LogFacts, Metrics};
 use super::opening::Opened;
+pub use super::requests::{AnswerTo, ClientRequest, PendingRequest, PendingTransfer};
 use super::tracer::{NodeSink, Tracer};
 pub use super::trouble::Trouble;
 use super::writer::{DiskAnswer, OpenStore, Writer};
-use super::{ClientOutcome, FrozenState, Node, NodeInput, NodeOutput};
+use super::{FrozenState, Node, NodeInput, NodeOutput};
 use crate::machine::StateMachine;
-use crate::machine::sessions::SessionRequest;
 use crate::raft::{
-    Epoch, Event, EventKind, Index, LogPosition, MemberChange, NodeId, Options, Raft, Status, TICK_US, Ticket,
+    Envelope, Epoch, Event, EventKind, Index, LogPosition, NodeId, Options, Raft, Status, TICK_US, Ticket,
     TransferError,
 };
 use crate::storage::faulty::FaultHandle;
@@ -126,70 +128,6 @@ pub enum Observed {
         /// Real time that it took, in microseconds.
         took_us: u64,
     },
-}
-
-/// A client's request.
-#[derive(Clone, Debug)]
-pub enum ClientRequest {
-    /// Apply this command.
-    Submit(Bytes),
-    /// Open a session, or apply a command in one.
-    InSession(SessionRequest),
-    /// Answer this query, linearizably.
-    Read {
-        /// Passed to the machine as it is.
-        query: Bytes,
-        /// Whether a leader may rely on its lease instead of asking a majority.
-        by_lease: bool,
-    },
-    /// Change the members, if the configuration is still the one at `decided_on`.
-    ChangeMembers {
-        /// The changes, which take effect together.
-        changes: Vec<MemberChange>,
-        /// Index of the configuration that they were decided on.
-        decided_on: Index,
-    },
-    /// Answer this query from the applied state of this node, however stale.
-    ReadLocal(Bytes),
-    /// Send the applied state of this node there; answered with its index.
-    Freeze(mpsc::Sender<FrozenState>),
-}
-
-impl ClientRequest {
-    /// What the node gets, and who wants its frozen state.
-    pub(crate) fn input(self, ticket: Ticket) -> (NodeInput, Option<mpsc::Sender<FrozenState>>) {
-        let input = match self {
-            Self::Submit(command) => NodeInput::Submit { ticket, command },
-            Self::InSession(request) => NodeInput::InSession { ticket, request },
-            Self::Read { query, by_lease } => NodeInput::Read { by_lease, ticket, query },
-            Self::ChangeMembers { changes, decided_on } => {
-                NodeInput::ChangeMembers { ticket, changes, decided_on: Some(decided_on) }
-            }
-            Self::ReadLocal(query) => NodeInput::ReadLocal { ticket, query },
-            Self::Freeze(to) => return (NodeInput::Freeze(ticket), Some(to)),
-        };
-        (input, None)
-    }
-}
-
-/// Takes the outcome of a request, on the node's own task: it must not wait. Dropped without one, the node stopped first.
-pub type AnswerTo = Box<dyn FnOnce(ClientOutcome) + Send>;
-
-/// A request, and where its outcome goes.
-pub struct PendingRequest {
-    /// What the client asks for.
-    pub request: ClientRequest,
-    /// Is given exactly one outcome.
-    pub answer: AnswerTo,
-}
-
-/// An operator wants another node to lead.
-#[derive(Debug)]
-pub struct PendingTransfer {
-    /// Who is to lead; `None`: whoever is best prepared.
-    pub to: Option<NodeId>,
-    /// Receives who leads now, or why this node did not hand over.
-    pub answer: oneshot::Sender<Result<NodeId, TransferError>>,
 }
 
 /// How to stop a node.
@@ -319,6 +257,7 @@ async fn run_node(
         observer: spec.observer,
         wants_commands: spec.wants_commands,
         last_command: None,
+        notices: CommitNotices::default(),
         dropped: spec.dropped,
         clients: BTreeMap::new(),
         backups: Vec::new(),
@@ -335,6 +274,7 @@ async fn run_node(
         versions: spec.versions,
     };
     let end = driver.run(&mut stopped).await;
+    driver.release_notices();
     driver.publish_last(&end);
     driver.close(end).await
 }
@@ -354,6 +294,11 @@ fn done_input(job: Job) -> Result<NodeInput, End> {
     }
 }
 
+fn send(link: &Link, envelope: Envelope) {
+    // A full queue drops the message, as a network may.
+    let _ = link.outgoing.try_send(envelope);
+}
+
 fn failed_assertion(words: &str) -> End {
     End::Halted(format!("an assertion of this node failed: {words}"), Trouble::Violation)
 }
@@ -367,6 +312,7 @@ struct Driver {
     is_quick: bool,
     clock: ClusterClock,
     link: Link,
+    notices: CommitNotices,
     background: Background,
     writer: Writer,
     disk: mpsc::UnboundedReceiver<DiskAnswer>,
@@ -405,25 +351,30 @@ impl Driver {
         if let Err(end) = self.turn(&mut inputs) {
             return end;
         }
+        // Both timers outlive a turn: setting one up costs about as much as a small turn.
+        let clock = self.clock.clone();
+        let mut tick_due = pin!(clock.sleep_until(next_tick_us));
+        let mut report_due = pin!(tokio::time::sleep(REPORT_EVERY));
         loop {
-            if self.clock.is_stopped() && self.unreported {
-                self.publish();
-            }
-            let clock = self.clock.clone();
-            // While the clock is stopped only a request to stop is handled.
-            tokio::select! {
-                biased;
-                how = &mut *stopped => return End::Requested(how.unwrap_or(Stop::Crash)),
-                () = clock.running() => {}
-            }
-            if inputs.is_empty() {
-                let report_due = self.reported_at.map_or_else(Instant::now, |at| at + REPORT_EVERY);
+            if clock.is_stopped() {
+                if self.unreported {
+                    self.publish();
+                }
+                // While the clock is stopped only a request to stop is handled.
                 tokio::select! {
                     biased;
                     how = &mut *stopped => return End::Requested(how.unwrap_or(Stop::Crash)),
-                    () = clock.sleep_until(next_tick_us) => {}
+                    () = clock.running() => {}
+                }
+            }
+            if inputs.is_empty() {
+                self.set_report_timer(report_due.as_mut());
+                tokio::select! {
+                    biased;
+                    how = &mut *stopped => return End::Requested(how.unwrap_or(Stop::Crash)),
+                    () = &mut tick_due => tick_due.set(clock.sleep_until(next_tick_us)),
                     // The last change is reported even if the node is idle from now on.
-                    () = tokio::time::sleep_until(report_due), if self.unreported => {
+                    () = &mut report_due, if self.unreported => {
                         self.publish();
                         continue;
                     }
@@ -450,6 +401,8 @@ impl Driver {
                 return End::DiskDead;
             }
             if let Some(tick) = self.tick(&mut next_tick_us) {
+                tick_due.set(clock.sleep_until(next_tick_us));
+                self.release_notices();
                 // First: what was known of them may be long past.
                 inputs.extend(self.node.wants_versions().then(|| NodeInput::Versions((self.versions)())));
                 inputs.push(tick);
@@ -457,6 +410,12 @@ impl Driver {
             if let Err(end) = self.turn(&mut inputs) {
                 return end;
             }
+        }
+    }
+
+    fn set_report_timer(&self, timer: Pin<&mut Sleep>) {
+        if let Some(due) = self.reported_at.map(|at| at + REPORT_EVERY).filter(|due| *due != timer.deadline()) {
+            timer.reset(due);
         }
     }
 
@@ -574,10 +533,7 @@ impl Driver {
 
     fn carry_out(&mut self, now_us: u64, output: NodeOutput) {
         match output {
-            NodeOutput::Send(envelope) => {
-                // A full queue drops the message, as a network may.
-                let _ = self.link.outgoing.try_send(envelope);
-            }
+            NodeOutput::Send(envelope) => self.notices.pass(envelope, |envelope| send(&self.link, envelope)),
             NodeOutput::Persist(persist) => {
                 self.disk_watch.asked(persist.point.number, Instant::now());
                 self.writer.persist(persist);
@@ -613,7 +569,13 @@ impl Driver {
                 if let EventKind::SnapshotDamaged { last } = event.kind {
                     self.snapshot_damaged = Some((last, Instant::now()));
                 }
-                self.notify(Observed::Event { node: self.id, at_us: now_us, event });
+                // These come with every entry, and no observer shows them.
+                if !matches!(
+                    event.kind,
+                    EventKind::Appended { .. } | EventKind::Durable { .. } | EventKind::Applied { .. }
+                ) {
+                    self.notify(Observed::Event { node: self.id, at_us: now_us, event });
+                }
             }
             NodeOutput::Applied { index, command } => {
                 let after = self.last_command.replace(index);
@@ -622,6 +584,10 @@ impl Driver {
                 }
             }
         }
+    }
+
+    fn release_notices(&mut self) {
+        self.notices.release(|envelope| send(&self.link, envelope));
     }
 
     /// Ends the threads, then the trace.

@@ -12,6 +12,7 @@
 
 mod applier;
 mod background;
+mod commit_notices;
 mod disk_watch;
 pub mod driver;
 mod group;
@@ -20,6 +21,7 @@ mod known;
 pub(crate) mod meters;
 pub(crate) mod opening;
 pub mod recent;
+mod requests;
 pub mod tracer;
 mod trouble;
 mod waiting;
@@ -317,7 +319,7 @@ impl Node {
     #[must_use]
     pub fn ended(&self) -> Option<(String, Trouble)> {
         let halted = self.raft.halted().map(|evidence| (evidence.to_owned(), Trouble::Violation));
-        let id = self.raft.status().id;
+        let id = self.raft.id();
         halted.or_else(|| Some((trouble::removed(id, self.removed_by?), Trouble::Removed)))
     }
 
