@@ -1,5 +1,5 @@
 //! Bytes ↔ values: the only file that names bincode. Bytes ↔ text: base64, for formats that are text.
-//! What is wrong with a line of JSON, in words.
+//! The hash of several byte strings. What is wrong with a line of JSON, in words.
 //!
 //! One format everywhere: little endian, variable-length integers, no trailing bytes, a limit on every call. It does not
 //! describe itself, so everything that is stored or sent has its own version in front.
@@ -10,6 +10,7 @@
 use bincode::Options;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 /// Largest value that may be encoded or decoded, in bytes.
 pub const LIMIT_BYTES: u64 = 64 << 20;
@@ -35,6 +36,36 @@ fn options() -> impl Options {
 
 pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     options().serialize(value).map_err(CodecError::Encode)
+}
+
+/// Encodes a value behind `head`, with one allocation.
+pub fn encode_behind<T: Serialize>(head: &[u8], value: &T) -> Result<Vec<u8>, CodecError> {
+    let size = options().serialized_size(value).map_err(CodecError::Encode)?;
+    let mut bytes = Vec::with_capacity(head.len() + size as usize);
+    bytes.extend_from_slice(head);
+    // The limit was checked with the size.
+    options().with_no_limit().serialize_into(&mut bytes, value).map_err(CodecError::Encode)?;
+    Ok(bytes)
+}
+
+/// The xxh3-128 of these bytes, one part after the other.
+#[must_use]
+pub fn hash_of_parts(parts: &[&[u8]]) -> u128 {
+    // Setting up a streaming hasher costs more than hashing a few hundred bytes.
+    let mut joined = [0; 512];
+    if parts.iter().map(|part| part.len()).sum::<usize>() > joined.len() {
+        let mut hash = Xxh3Default::new();
+        for part in parts {
+            hash.update(part);
+        }
+        return hash.digest128();
+    }
+    let mut end = 0;
+    for part in parts {
+        joined[end..end + part.len()].copy_from_slice(part);
+        end += part.len();
+    }
+    xxh3_128(&joined[..end])
 }
 
 /// Decodes a value from all of `bytes`.

@@ -534,19 +534,17 @@ impl LiveJudge {
         if era != self.era {
             return;
         }
-        let event = match *outcome {
-            ClientEnd::Wrote { entry, reply } => {
-                self.wrote(floor, entry, node);
-                HistoryEvent::of_reply(reply, None, None)
-            }
-            ClientEnd::Read { index, reply } => {
-                self.read(floor, index, node);
-                HistoryEvent::of_reply(reply, None, None)
-            }
+        match *outcome {
+            ClientEnd::Wrote { entry, .. } => self.wrote(floor, entry, node),
+            ClientEnd::Read { index, .. } => self.read(floor, index, node),
+            ClientEnd::NoEffect | ClientEnd::Unknown => {}
+        }
+        let event = || match *outcome {
+            ClientEnd::Wrote { reply, .. } | ClientEnd::Read { reply, .. } => HistoryEvent::of_reply(reply, None, None),
             ClientEnd::NoEffect => HistoryEvent::Fail { why: String::new() },
             ClientEnd::Unknown => HistoryEvent::Info { why: String::new() },
         };
-        let judged = open.zip(self.window.as_mut()).and_then(|(open, window)| window.ended(open, &event));
+        let judged = open.zip(self.window.as_mut()).and_then(|(open, window)| window.ended(open, &event()));
         if let Some(judged) = judged {
             self.note(SafetyRule::Linearizability, node, judged);
         }
@@ -565,7 +563,10 @@ impl LiveJudge {
     /// A client's read is answered by the state after `index`, through `node`.
     pub fn read(&mut self, floor: Index, index: Index, node: Option<NodeId>) {
         self.returned = self.returned.max(index);
-        let who = node.map_or_else(|| "a read".to_owned(), |node| format!("a read through {node}"));
+        let who = fmt::from_fn(|f| match node {
+            Some(node) => write!(f, "a read through {node}"),
+            None => f.write_str("a read"),
+        });
         self.note(SafetyRule::Linearizability, node, linearizable::reads_after(who, floor, index));
     }
 

@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{Xxh3, xxh3_128};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::ApplyContext;
 use crate::codec;
@@ -313,10 +313,6 @@ fn fingerprint(id: u64, session: &Session) -> u128 {
 }
 
 fn fingerprint_of_reply(id: u64, number: u64, kept: &KeptReply) -> u128 {
-    let mut hash = Xxh3::new();
-    for part in [id, number, kept.index, kept.term] {
-        hash.update(&part.to_le_bytes());
-    }
-    hash.update(&kept.reply);
-    hash.digest128()
+    let numbers = [id, number, kept.index, kept.term].map(u64::to_le_bytes);
+    codec::hash_of_parts(&[numbers.as_flattened(), &kept.reply])
 }

@@ -6,7 +6,6 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::Xxh3;
 
 use super::types::{Digest, Index, LogPosition, Term};
 
@@ -93,8 +92,5 @@ fn chain(before: Digest, position: LogPosition, kind: EntryKind, proposed_at_us:
         EntryKind::Configuration => 2,
         EntryKind::Session => 3,
     };
-    let mut hash = Xxh3::new();
-    hash.update(&head);
-    hash.update(command);
-    Digest(hash.digest128())
+    Digest(crate::codec::hash_of_parts(&[&head, command]))
 }

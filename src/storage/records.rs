@@ -147,11 +147,7 @@ pub(super) fn entry_to_bytes(entry: &Entry) -> Result<Vec<u8>, String> {
         chain: entry.chain.0,
         command: entry.command.clone(),
     };
-    let payload = codec::encode(&record).map_err(|error| error.to_string())?;
-    let mut bytes = Vec::with_capacity(1 + payload.len());
-    bytes.push(VERSION);
-    bytes.extend_from_slice(&payload);
-    Ok(bytes)
+    codec::encode_behind(&[VERSION], &record).map_err(|error| error.to_string())
 }
 
 /// Decodes the entry at `index`. Whether it is what was written shows the chain (`log_shape.rs`).

@@ -14,7 +14,7 @@
 use std::io;
 use std::pin::Pin;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use futures_util::{SinkExt, StreamExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -83,11 +83,10 @@ impl<T: Serialize> Serializer<T> for Checked {
     type Error = FrameError;
 
     fn serialize(self: Pin<&mut Self>, value: &T) -> Result<Bytes, FrameError> {
-        let value = codec::encode(value)?;
-        let mut frame = BytesMut::with_capacity(CHECKSUM_BYTES + value.len());
-        frame.put_u64_le(xxh3_64_with_seed(&value, self.seed));
-        frame.put_slice(&value);
-        Ok(frame.freeze())
+        let mut frame = codec::encode_behind(&[0; CHECKSUM_BYTES], value)?;
+        let (checksum, value) = frame.split_at_mut(CHECKSUM_BYTES);
+        checksum.copy_from_slice(&xxh3_64_with_seed(value, self.seed).to_le_bytes());
+        Ok(frame.into())
     }
 }
 

@@ -15,13 +15,12 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use imbl::OrdMap;
-use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::KvCommands;
 use super::command::{FORMAT_VERSION, KvCommand, KvQuery, KvReply, LIST_BYTES_MAX};
 use super::{KEY_MAX, VALUE_MAX};
 use crate::machine::{ApplyContext, CommandSet, Frozen, StateMachine};
-use crate::mutants;
+use crate::{codec, mutants};
 
 /// The key-value store as a state machine.
 #[derive(Clone, Debug, Default)]
@@ -118,9 +117,10 @@ impl KvStore {
         }
     }
 
-    fn put(&mut self, key: &Bytes, value: Bytes) {
+    fn put(&mut self, key: &[u8], value: Bytes) {
         self.digest = self.digest.wrapping_add(fingerprint(key, &value));
-        if let Some(former) = self.entries.insert(key.clone(), value) {
+        // A copy takes less memory than a second handle, which needs a counter on the heap.
+        if let Some(former) = self.entries.insert(Bytes::copy_from_slice(key), value) {
             self.digest = self.digest.wrapping_sub(fingerprint(key, &former));
         }
     }
@@ -172,21 +172,7 @@ impl StateMachine for KvStore {
 
 /// One entry's part in the fingerprint. The length of the key tells `ab`, `c` from `a`, `bc`.
 fn fingerprint(key: &[u8], value: &[u8]) -> u128 {
-    let length = (key.len() as u64).to_le_bytes();
-    let total = length.len() + key.len() + value.len();
-    // Most entries are small and can be hashed in one go from the stack.
-    let mut small = [0; 256];
-    if let Some(buffer) = small.get_mut(..total) {
-        buffer[..8].copy_from_slice(&length);
-        buffer[8..8 + key.len()].copy_from_slice(key);
-        buffer[8 + key.len()..].copy_from_slice(value);
-        return xxh3_128(buffer);
-    }
-    let mut hash = Xxh3::new();
-    hash.update(&length);
-    hash.update(key);
-    hash.update(value);
-    hash.digest128()
+    codec::hash_of_parts(&[&(key.len() as u64).to_le_bytes(), key, value])
 }
 
 fn write(entries: &OrdMap<Bytes, Bytes>, digest: u128, body: &mut dyn Write) -> io::Result<()> {
@@ -218,8 +204,7 @@ fn read(body: &mut dyn Read) -> io::Result<KvStore> {
         if previous.is_some_and(|previous| previous >= key) {
             return Err(damaged(format!("key {number} of the snapshot is twice there or out of order")));
         }
-        store.digest = store.digest.wrapping_add(fingerprint(&key, &value));
-        store.entries.insert(key.clone(), value);
+        store.put(&key, value);
         previous = Some(key);
     }
     if u128::from_le_bytes(array(&mut body)?) != store.digest {

@@ -205,3 +205,15 @@ fn members_that_arrive_are_made_a_configuration_or_refused() {
     }
     assert!(read(&[]).is_err());
 }
+
+/// Chains and digests are on disks and in messages: they must not depend on how the bytes are hashed.
+#[test]
+fn the_hash_of_parts_is_that_of_the_whole() {
+    let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(2_000).collect();
+    for length in 0..bytes.len() {
+        let (head, rest) = bytes[..length].split_at(length / 3);
+        let mut whole = xxhash_rust::xxh3::Xxh3::new();
+        whole.update(&bytes[..length]);
+        assert_eq!(raft_tui::codec::hash_of_parts(&[head, rest]), whole.digest128(), "{length} bytes");
+    }
+}
