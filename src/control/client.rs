@@ -83,6 +83,14 @@ pub enum ConnectionState {
     },
 }
 
+impl ConnectionState {
+    /// Whether the last try failed, and not because a node that is there still opens its store.
+    #[must_use]
+    pub fn finds_nobody(&self) -> bool {
+        matches!(self, Self::Lost { why, .. } if *why != super::protocol::Rejection::Starting.to_string())
+    }
+}
+
 /// All that is known of a node.
 #[derive(Clone, Debug)]
 pub struct NodeSnapshot {

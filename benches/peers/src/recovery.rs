@@ -23,6 +23,8 @@ use crate::values::Values;
 
 /// From one operation to the next while nothing is answered.
 const TRY_EVERY: Duration = Duration::from_millis(10);
+/// How long one try to connect to all nodes may take.
+const CONNECT_WITHIN: Duration = Duration::from_millis(300);
 /// When a cluster counts as lost.
 const PATIENCE: Duration = Duration::from_mins(2);
 /// Writes at the same time while keys are written.
@@ -66,9 +68,16 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
                 sleep(TRY_EVERY).await;
             }
         }
+        // A node of raft-tui listens before it lets clients in. New clients ask sooner than one that backs off.
+        loop {
+            if let Ok(Ok(connections)) = timeout(CONNECT_WITHIN, cluster.connections_to_all()).await {
+                return connections;
+            }
+            sleep(TRY_EVERY).await;
+        }
     };
-    timeout(PATIENCE, listening).await.context("the nodes do not listen again")?;
-    first_answer(&cluster.connections_to_all().await?, Work::Read).await?;
+    let connections = timeout(PATIENCE, listening).await.context("the nodes do not listen again")?;
+    first_answer(&connections, Work::Read).await?;
     let seconds = killed.elapsed().as_secs_f64();
     crate::say(&format!("{}, restart with {keys} keys, round {round}: {seconds:.2} s", system.name()));
     Ok(Restart {

@@ -249,7 +249,7 @@ impl Hub {
             let states: Vec<_> =
                 self.nodes.all().iter().map(|node| (&node.address, &node.snapshot.connection)).collect();
             let refused = states.iter().all(|(_, state)| matches!(state, ConnectionState::Lost { refused: true, .. }));
-            let nobody = states.iter().all(|(_, state)| matches!(state, ConnectionState::Lost { .. }));
+            let nobody = states.iter().all(|(_, state)| state.finds_nobody());
             let waited = self.clock.now().saturating_duration_since(self.started);
             if refused || nobody && waited > NOBODY_FOR || waited > FIRST_ANSWER_WITHIN {
                 let why = operations::each_once(states.iter().filter_map(|(address, state)| match state {

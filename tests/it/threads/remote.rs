@@ -5,7 +5,9 @@ use std::sync::Arc;
 use raft_tui::cluster::Session;
 use raft_tui::cluster::{AttachSpec, attach};
 use raft_tui::control::RefusalCode;
-use raft_tui::control::protocol::{ControlReply, ControlRequest, FollowDetail, FromConsole, FromNode, Member, Welcome};
+use raft_tui::control::protocol::{
+    Challenge, ControlReply, ControlRequest, FollowDetail, FromConsole, FromNode, Member, Rejection, Welcome,
+};
 use raft_tui::control::{
     Access, Answer, ClusterEvent, ClusterEventKind, Hosting, Observation, OwnReport, RunState, SessionMode, grammar,
 };
@@ -255,4 +257,19 @@ async fn masked_values_are_in_nothing_that_a_session_tells() {
         };
         assert_eq!(command, told);
     }
+}
+
+#[tokio::test]
+async fn a_node_that_opens_its_store_is_waited_for_longer_than_one_that_is_not_there() {
+    let mut node = Scripted::new().await;
+    let spec = AttachSpec::new(Arc::new(Tcp), vec![node.address().to_string()]);
+    tokio::spawn(async move {
+        loop {
+            let (mut talk, _) = node.greeted().await;
+            let _ = talk.writer.send(&Challenge::Refused(Rejection::Starting)).await;
+        }
+    });
+    let began = std::time::Instant::now();
+    let Err(error) = attach(spec).await else { panic!("it never lets anybody in") };
+    assert!(began.elapsed().as_secs() >= 5, "{error}");
 }
