@@ -57,7 +57,7 @@ pub struct ExportArguments {
     pub cast: Option<PathBuf>,
 
     /// Write what was done as a script, for `raft-tui --plain`
-    #[arg(long, value_name = "FILE", group = "form")]
+    #[arg(long, visible_alias = "scenario", value_name = "FILE", group = "form")]
     pub script: Option<PathBuf>,
 
     /// The moment of --svg, since the beginning [default: the end]

@@ -5,7 +5,7 @@
 use super::{GrammarError, Words};
 use crate::control::simulation::{Breakpoint, Release, SimulationOperation};
 use crate::control::values::{self, ValueError};
-use crate::raft::Role;
+use crate::raft::{MessageKind, Role};
 use crate::transport::faults::MessagePattern;
 
 /// The most letters of a branch's name.
@@ -50,7 +50,9 @@ impl Words<'_> {
     }
 
     fn messages(&mut self) -> Result<MessagePattern, GrammarError> {
-        Ok(MessagePattern { links: self.links()?, kind: self.kind()? })
+        // The kind may stand first, as in a sentence: `RequestVote n2>n4`.
+        let first = MessageKind::ALL.into_iter().find(|kind| self.take(kind.name()));
+        Ok(MessagePattern { links: self.links()?, kind: if first.is_some() { first } else { self.kind()? } })
     }
 
     fn branch(&mut self) -> Result<Option<String>, GrammarError> {

@@ -467,3 +467,9 @@ fn bad_disks_and_networks_are_written_as_they_are_read() {
         assert_eq!(print(&operation), line);
     }
 }
+
+#[test]
+fn the_kind_of_a_message_may_stand_before_its_link() {
+    let read = |line| parse(line).expect("an operation");
+    assert_eq!(read("break message RequestVote n2>n4"), read("break message n2>n4 type=RequestVote"));
+}
