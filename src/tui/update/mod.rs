@@ -30,10 +30,12 @@ use super::event::{Key, UiEvent};
 use super::keymap::KeyMatch;
 use super::menu::Menu;
 use super::state::{InputMode, PendingOperation, State, Toast, Tone};
-use crate::control::{Can, Operation, Request, SimulationOperation, Topic, impact};
+use crate::control::{Can, Operation, Pace, Request, SimulationOperation, Topic, impact};
 
 /// How long a short message stays, in milliseconds.
 const TOAST_MS: u64 = 4_000;
+/// A cluster that reports has sent a view within this time.
+const VIEW_WITHIN_MS: u64 = 200;
 /// Keys this soon after a paste are taken for its rest.
 const PASTE_TAIL_MS: u64 = 50;
 
@@ -233,7 +235,9 @@ fn on_paste(state: &mut State, text: &str) {
 
 fn on_tick(state: &mut State, now_ms: u64) {
     // Once a second something that counts seconds may have changed: how long a node is down, how old a wish is.
-    if now_ms / 1000 != state.now_ms / 1000 {
+    // At real pace the cluster's clock brings a frame each second already, for as long as views arrive.
+    let has_clock = state.view.pace == Pace::REAL && !state.view.stopped && now_ms < state.view_at_ms + VIEW_WITHIN_MS;
+    if now_ms / 1000 != state.now_ms / 1000 && !has_clock {
         state.dirty = true;
     }
     if state.shows_flights() && state.replay.is_none() {

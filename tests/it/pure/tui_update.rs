@@ -188,3 +188,22 @@ fn what_a_node_does_in_vain_is_one_line_that_says_how_often_and_until_when() {
     screen.observe(of(4, 92, 7_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
     assert!(screen.state.events.lines.iter().rev().take(3).all(|line| line.times == 1));
 }
+
+#[test]
+fn at_real_pace_an_idle_cluster_is_drawn_once_a_second_whether_or_not_it_reports() {
+    for reports in [true, false] {
+        let mut view = views::attached();
+        let mut screen = Screen::new(120, 40, view.clone());
+        let mut frames = 0;
+        for now_ms in (50..=10_000).step_by(50) {
+            screen.state.dirty = false;
+            screen.at(now_ms);
+            if reports {
+                view.now_us += 50_000;
+                screen.view(view.clone());
+            }
+            frames += u32::from(screen.state.dirty);
+        }
+        assert_eq!(frames, 10, "with reports: {reports}");
+    }
+}
