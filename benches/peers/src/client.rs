@@ -12,6 +12,7 @@ use bytes::Bytes;
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 use tokio::time::timeout;
 
+use crate::probe::{self, ProbeClient};
 use crate::systems::{Kind, Layout};
 
 /// Keys that are written and read in turn.
@@ -27,6 +28,7 @@ pub(crate) enum Connection {
     RaftTui(raft_tui::Client),
     Etcd(etcd_client::KvClient),
     Nats(jetstream::Context),
+    Probe(ProbeClient),
 }
 
 impl Connection {
@@ -37,6 +39,7 @@ impl Connection {
             Kind::RaftTui => Self::RaftTui(raft_tui::Client::connect(layout.client_addresses()).await?),
             Kind::Etcd => Self::Etcd(etcd_client::Client::connect([address], None).await?.kv_client()),
             Kind::Nats => Self::Nats(jetstream::new(nats(&address).await?)),
+            Kind::Probe => Self::Probe(ProbeClient::connect(&address).await?),
         })
     }
 
@@ -54,6 +57,7 @@ impl Connection {
             Self::Nats(context) => {
                 context.publish(STREAM, value).await?.await?;
             }
+            Self::Probe(client) => client.write(KvCommand::Set { key: name(key).into(), value }.encode()).await?,
         }
         Ok(())
     }
@@ -67,6 +71,7 @@ impl Connection {
             }
             Self::Etcd(client) => !client.get(name(key), None).await?.kvs().is_empty(),
             Self::Nats(_) => anyhow::bail!("NATS has no linearizable reads"),
+            Self::Probe(_) => anyhow::bail!("the probe has no reads"),
         };
         ensure!(is_there, "the key {} is missing", name(key));
         Ok(())
@@ -104,6 +109,7 @@ pub(crate) async fn leader(kind: Kind, program: &std::path::Path, layout: &Layou
         Kind::RaftTui => raft_tui_leader(program, layout).await?,
         Kind::Etcd => etcd_leader(layout).await,
         Kind::Nats => nats_leader(layout).await,
+        Kind::Probe => Some(probe::LEADER),
     };
     found.context("no node leads")
 }

@@ -7,16 +7,19 @@
 //! | `cluster.rs`, `server.rs` | clusters of real processes |
 //! | `client.rs`, `load.rs`, `values.rs` | requests, and the load generator |
 //! | `measure.rs`, `recovery.rs` | what is measured, in which order |
-//! | `figures.rs`, `report.rs` | what becomes of the figures |
+//! | `figures.rs`, `goals.rs`, `report.rs` | what becomes of the figures |
+//! | `probe/` | the same parts without Raft, as an upper bound |
 //! | `machine.rs` | the machine, its disk and its other work |
 
 mod client;
 mod cluster;
 mod figures;
+mod goals;
 mod load;
 mod machine;
 mod measure;
 mod options;
+mod probe;
 mod recovery;
 mod report;
 mod server;
@@ -32,7 +35,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use cluster::System;
 use machine::Machine;
 use measure::Bench;
-use options::Options;
+use options::{Options, Role};
 use report::{Report, SystemNote};
 use systems::Kind;
 
@@ -55,6 +58,9 @@ fn main() -> ExitCode {
 
 /// Measures and reports; false: something could not be measured.
 fn run(options: &Options) -> anyhow::Result<bool> {
+    if let Some(Role::ProbeNode(node)) = &options.role {
+        return node.run().map(|()| true);
+    }
     options.check()?;
     let systems = systems(options)?;
     let machine = Machine::look(&options.data_dir)?;
@@ -83,6 +89,9 @@ fn run(options: &Options) -> anyhow::Result<bool> {
 fn systems(options: &Options) -> anyhow::Result<Vec<System>> {
     let ours = System::new(Kind::RaftTui, &options.raft_tui)?;
     let mut systems = vec![ours.clone(), System { own_load: true, ..ours }];
+    if options.probe {
+        systems.push(System::new(Kind::Probe, &std::env::current_exe()?)?);
+    }
     for peer in &options.against {
         systems.push(System::new(peer.kind, &peer.program)?);
     }

@@ -19,6 +19,7 @@ use crate::recovery;
 use crate::report::{Profile, Report, Run, SyncCount};
 use crate::say;
 use crate::server::{Tracing, UserAndSystem, cpu_us};
+use crate::systems::Kind;
 
 /// Before each measurement.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -70,7 +71,7 @@ impl Bench<'_> {
         }
         // A new cluster for each kill, and the systems take turns.
         for number in 1..=options.failover.unwrap_or(0) {
-            for system in self.servers() {
+            for system in self.products() {
                 let took = recovery::failover(system, options, number).await;
                 let what = format!("{}, failover {number}", system.name());
                 keep(report, &what, took, |report, took| report.failovers.push(took));
@@ -92,6 +93,11 @@ impl Bench<'_> {
         self.systems.iter().filter(|system| !system.own_load && self.options.nodes <= system.kind.nodes_max())
     }
 
+    /// The servers without the probe.
+    fn products(&self) -> impl Iterator<Item = &System> {
+        self.servers().filter(|system| system.kind != Kind::Probe)
+    }
+
     async fn loads(&self, report: &mut Report, round: u64, value_bytes: u64) {
         let options = self.options;
         let profiles = [
@@ -109,7 +115,7 @@ impl Bench<'_> {
         }
         if options.open_loop {
             for (profile, share) in [(Profile::HalfOfPeak, 0.5), (Profile::MostOfPeak, 0.8)] {
-                for system in self.servers() {
+                for system in self.products() {
                     // The peak of this round; there is none if all of its measurements failed.
                     if let Some((clients, peak)) = report.peak(system.name(), round, value_bytes) {
                         let step = Step { profile, round, clients, value_bytes, per_second: Some(peak * share) };

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Parser;
 
+use crate::probe::ProbeNode;
 use crate::systems::Kind;
 
 const EXAMPLES: &str = "Examples:
@@ -24,7 +25,7 @@ The report goes to standard output, progress to standard error.";
 /// Each measurement gets a new cluster of real processes on loopback. All systems take turns within a round, and one load
 /// generator drives them all. Stop whatever else runs on the machine.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "peers", version, after_help = EXAMPLES)]
+#[command(name = "peers", version, after_help = EXAMPLES, disable_help_subcommand = true)]
 pub(crate) struct Options {
     /// The program raft-tui, a release build of the same source
     #[arg(long, value_name = "PATH", default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/release/raft-tui"))]
@@ -33,6 +34,10 @@ pub(crate) struct Options {
     /// Other systems: etcd=PATH,nats=PATH
     #[arg(long, value_name = "SYSTEMS", value_delimiter = ',')]
     pub(crate) against: Vec<Peer>,
+
+    /// Also write to the probe: the same parts without Raft, an upper bound on this machine
+    #[arg(long)]
+    pub(crate) probe: bool,
 
     /// Numbers of clients, each with one operation in flight
     #[arg(long, value_name = "COUNTS", value_delimiter = ',', default_value = "1,64,256,1000", value_parser = clap::value_parser!(u64).range(1..=10_000))]
@@ -93,6 +98,16 @@ pub(crate) struct Options {
     /// Where the nodes keep their data: a folder on a disk, not in memory
     #[arg(long, value_name = "DIR", default_value = "/var/tmp")]
     pub(crate) data_dir: PathBuf,
+
+    #[command(subcommand)]
+    pub(crate) role: Option<Role>,
+}
+
+/// What the bench starts itself as.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub(crate) enum Role {
+    #[command(hide = true)]
+    ProbeNode(ProbeNode),
 }
 
 impl Options {

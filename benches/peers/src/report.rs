@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use crate::figures::{Latencies, Spread, ratios};
+use crate::goals;
 use crate::machine::Machine;
 use crate::options::Options;
 
@@ -169,7 +170,13 @@ impl Report {
     }
 
     pub(crate) fn json(&self) -> serde_json::Result<String> {
-        serde_json::to_string_pretty(self)
+        #[derive(Serialize)]
+        struct WithRatios<'a> {
+            #[serde(flatten)]
+            report: &'a Report,
+            ratios: Vec<goals::Ratio>,
+        }
+        serde_json::to_string_pretty(&WithRatios { report: self, ratios: goals::of(self) })
     }
 
     /// The report for people.
@@ -185,6 +192,7 @@ impl Report {
         self.sync_table(&mut text);
         self.failover_table(&mut text);
         self.restart_table(&mut text);
+        goals::markdown(&mut text, &goals::of(self));
         if !self.failures.is_empty() {
             text.push_str("\n## Not measured\n\n");
             text.extend(self.failures.iter().map(|failure| format!("- {failure}\n")));
@@ -421,6 +429,24 @@ fn groups(runs: &[&Run]) -> Vec<(u64, String)> {
     }
     groups.sort_by_key(|(clients, _)| *clients);
     groups
+}
+
+/// A section with one table; nothing if there are no rows.
+pub(crate) fn table<const N: usize>(
+    text: &mut String,
+    title: &str,
+    about: &str,
+    head: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) {
+    for (number, cells) in rows.enumerate() {
+        if number == 0 {
+            line(text, format_args!("\n## {title}\n\n{about}\n"));
+            row(text, &head);
+            rule(text, N);
+        }
+        row(text, &cells.each_ref().map(String::as_str));
+    }
 }
 
 fn line(text: &mut String, written: std::fmt::Arguments<'_>) {

@@ -92,3 +92,11 @@ fn the_json_has_a_version_and_flat_latencies() {
     assert_eq!(json["runs"][0]["profile"], "writes");
     assert_eq!(json["runs"][0]["p99_us"], 0);
 }
+
+#[test]
+fn the_ratio_to_the_probe_stands_beside_its_goal() {
+    let report = report(vec![run("raft-tui", 1, 64, 70.0), run("probe", 1, 64, 100.0)]);
+    let text = report.markdown();
+    assert!(text.contains("| Writes, 64 clients : probe | 256 | **0.70** | 0.70 | 0.8, missed |"), "{text}");
+    assert!(report.json().expect("it is data").contains("\"goal\": 0.8"));
+}

@@ -14,6 +14,7 @@ pub(crate) enum Kind {
     RaftTui,
     Etcd,
     Nats,
+    Probe,
 }
 
 impl Kind {
@@ -22,6 +23,7 @@ impl Kind {
             Self::RaftTui => "raft-tui",
             Self::Etcd => "etcd",
             Self::Nats => "NATS",
+            Self::Probe => "probe",
         }
     }
 
@@ -31,18 +33,19 @@ impl Kind {
             Self::RaftTui => "a key-value store that keeps the newest value of each key in memory",
             Self::Etcd => "keeps all versions of each key (MVCC) in a B+ tree on disk (bbolt), and speaks gRPC",
             Self::Nats => "appends messages to a stream; has no linearizable reads, and does not look up keys",
+            Self::Probe => "only syncs a log on a majority: a fixed leader, no state machine, none of Raft's rules",
         }
     }
 
     /// Whether a read can be told to see all acknowledged writes.
     pub(crate) const fn reads(self) -> bool {
-        !matches!(self, Self::Nats)
+        !matches!(self, Self::Nats | Self::Probe)
     }
 
     /// JetStream has at most five replicas of a stream.
     pub(crate) const fn nodes_max(self) -> u64 {
         match self {
-            Self::RaftTui | Self::Etcd => 7,
+            Self::RaftTui | Self::Etcd | Self::Probe => 7,
             Self::Nats => 5,
         }
     }
@@ -99,6 +102,7 @@ pub(crate) fn arguments(kind: Kind, layout: &Layout, id: usize, first: bool) -> 
     match kind {
         Kind::RaftTui => raft_tui(layout, id, first),
         Kind::Etcd => etcd(layout, id),
+        Kind::Probe => probe(layout, id),
         Kind::Nats => vec!["--config".to_owned(), layout.config_path(id).display().to_string()],
     }
 }
@@ -115,6 +119,13 @@ fn raft_tui(layout: &Layout, id: usize, first: bool) -> Vec<String> {
     let flags = pairs.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]);
     let bootstrap = first.then(|| "--bootstrap".to_owned());
     std::iter::once("node".to_owned()).chain(flags).chain(bootstrap).collect()
+}
+
+fn probe(layout: &Layout, id: usize) -> Vec<String> {
+    let (addresses, data_dir) = (layout.client_addresses().join(","), layout.data_dir(id));
+    ["probe-node", "--id", &id.to_string(), "--addresses", &addresses, "--data-dir", &data_dir]
+        .map(str::to_owned)
+        .into()
 }
 
 fn etcd(layout: &Layout, id: usize) -> Vec<String> {

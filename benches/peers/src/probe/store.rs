@@ -1,0 +1,55 @@
+//! The log of a node of the probe: one key in fjall for each command, as in raft-tui.
+//!
+//! Kept true: all that waits goes into one batch with one sync; only what is synced is told.
+//! Not here: reading the log, or making it shorter.
+
+use std::path::Path;
+use std::sync::mpsc::Receiver;
+
+use bytes::Bytes;
+use fjall::config::{BlockSizePolicy, CompressionPolicy, FilterPolicy};
+use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+
+const MEMTABLE_BYTES: u64 = 16 << 20;
+/// Each node's memtable is larger by this than that of the one before, so that they do not flush in step.
+const MEMTABLE_STEP_BYTES: u64 = 2 << 20;
+const BLOCK_BYTES: u32 = 32 << 10;
+
+pub(super) struct Store {
+    log: Keyspace,
+    database: Database,
+}
+
+impl Store {
+    /// Without filters and compression, which raft-tui does not pay for either.
+    pub(super) fn create(folder: &Path, id: usize) -> anyhow::Result<Self> {
+        let database = Database::builder(folder).worker_threads(1).journal_compression(CompressionType::None).open()?;
+        let log = database.keyspace("log", || {
+            KeyspaceCreateOptions::default()
+                .max_memtable_size(MEMTABLE_BYTES + id as u64 * MEMTABLE_STEP_BYTES)
+                .filter_policy(FilterPolicy::disabled())
+                .data_block_size_policy(BlockSizePolicy::all(BLOCK_BYTES))
+                .data_block_compression_policy(CompressionPolicy::disabled())
+        })?;
+        Ok(Self { log, database })
+    }
+
+    /// Appends until nobody sends any more. After each sync it tells how many commands the log has.
+    pub(super) fn append(
+        &self,
+        waiting: &Receiver<Vec<Bytes>>,
+        synced: impl Fn(u64) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut index = 0_u64;
+        while let Ok(first) = waiting.recv() {
+            let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
+            for command in first.into_iter().chain(waiting.try_iter().flatten()) {
+                index += 1;
+                batch.insert(&self.log, &index.to_be_bytes()[..], &command[..]);
+            }
+            batch.commit()?;
+            synced(index)?;
+        }
+        Ok(())
+    }
+}
