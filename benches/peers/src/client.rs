@@ -76,6 +76,14 @@ impl Connection {
         ensure!(is_there, "the key {} is missing", name(key));
         Ok(())
     }
+
+    /// Reads a key that was written before, from a leader that trusts its lease.
+    pub(crate) async fn read_by_lease(&self, key: u64) -> anyhow::Result<()> {
+        let Self::RaftTui(client) = self else { anyhow::bail!("only raft-tui is read by lease") };
+        let reply = client.read_by_lease(KvQuery::Get { key: name(key).into() }.encode()).await?;
+        ensure!(matches!(KvReply::decode(&reply)?, KvReply::Value(Some(_))), "the key {} is missing", name(key));
+        Ok(())
+    }
 }
 
 fn name(key: u64) -> String {

@@ -45,6 +45,8 @@ pub(crate) struct System {
     pub(crate) version: String,
     /// Its load comes from `raft-tui load`, not from the load generator here.
     pub(crate) own_load: bool,
+    /// What its nodes are started with beyond the usual.
+    pub(crate) flags: &'static [&'static str],
 }
 
 impl System {
@@ -53,7 +55,7 @@ impl System {
         let output = output.with_context(|| format!("starting {}", program.display()))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let version = text.lines().next().unwrap_or("unknown").to_owned();
-        Ok(Self { kind, program: program.canonicalize()?, version, own_load: false })
+        Ok(Self { kind, program: program.canonicalize()?, version, own_load: false, flags: &[] })
     }
 
     /// Its name in the report.
@@ -67,6 +69,7 @@ impl System {
 pub(crate) struct Cluster {
     kind: Kind,
     program: PathBuf,
+    flags: &'static [&'static str],
     tracing: Tracing,
     pub(crate) layout: Layout,
     // Before the folder, which can only be removed when nobody writes to it.
@@ -80,8 +83,8 @@ impl Cluster {
         let prefix = format!("{FOLDER_PREFIX}{}-", std::process::id());
         let folder = tempfile::Builder::new().prefix(&prefix).tempdir_in(data_dir)?;
         let layout = Layout { folder: folder.path().to_owned(), ports: free_ports(nodes, std::process::id())? };
-        let (kind, program) = (system.kind, system.program.clone());
-        let mut cluster = Self { kind, program, tracing, layout, servers: BTreeMap::new(), _folder: folder };
+        let (kind, program, flags) = (system.kind, system.program.clone(), system.flags);
+        let mut cluster = Self { kind, program, flags, tracing, layout, servers: BTreeMap::new(), _folder: folder };
         for id in cluster.layout.ids() {
             if let Some(config) = systems::config(kind, &cluster.layout, id) {
                 std::fs::write(cluster.layout.config_path(id), config)?;
@@ -93,7 +96,8 @@ impl Cluster {
     }
 
     fn start_node(&mut self, id: usize, first: bool) -> anyhow::Result<()> {
-        let arguments = systems::arguments(self.kind, &self.layout, id, first);
+        let mut arguments = systems::arguments(self.kind, &self.layout, id, first);
+        arguments.extend(self.flags.iter().copied().map(str::to_owned));
         let log = self.layout.folder.join(format!("n{id}.log"));
         self.servers.insert(id, Server::start(&self.program, &arguments, &self.tracing, log)?);
         Ok(())

@@ -13,6 +13,9 @@ use crate::systems::Kind;
 
 const OURS: &str = Kind::RaftTui.name();
 const OF_THE_PROBE: f64 = 0.8;
+/// With one client.
+const LEASE_OVER_LINEARIZABLE: f64 = 1.5;
+const OVERLOAD_OF_THE_PEAK: f64 = 0.9;
 
 /// Operations a second of one measurement over those of another.
 #[derive(Clone, Debug, Serialize)]
@@ -43,6 +46,16 @@ pub(crate) fn of(report: &Report) -> Vec<Ratio> {
         let (ours, load) = (rates(profile, OURS), format!("{}, {clients} clients", profile.name()));
         let by_round = ratios(&ours, &rates(profile, Kind::Probe.name()));
         add(format!("{load} : probe"), bytes, by_round, Some(OF_THE_PROBE));
+        if profile == Profile::LeaseReads {
+            let goal = (clients == 1).then_some(LEASE_OVER_LINEARIZABLE);
+            add(format!("{load} : linearizable reads"), bytes, ratios(&ours, &rates(Profile::Reads, OURS)), goal);
+        }
+    }
+    let overloads = report.runs.iter().filter(|run| run.profile == Profile::Overload && run.system == OURS);
+    for bytes in overloads.clone().map(|run| run.value_bytes).collect::<BTreeSet<_>>() {
+        let runs = overloads.clone().filter(|run| run.value_bytes == bytes);
+        let by_round = runs.filter_map(|run| Some(run.per_second / report.peak(OURS, run.round, bytes)?.1)).collect();
+        add("Four times the clients : the peak".to_owned(), bytes, by_round, Some(OVERLOAD_OF_THE_PEAK));
     }
     all
 }

@@ -30,6 +30,7 @@ const HAND_OUT_EVERY: Duration = Duration::from_micros(200);
 pub(crate) enum Work {
     Write,
     Read,
+    LeaseRead,
 }
 
 /// How much, of what, for how long.
@@ -144,6 +145,7 @@ async fn client(
             match load.work {
                 Work::Write => connection.write(key, values.next()).await,
                 Work::Read => connection.read(key).await,
+                Work::LeaseRead => connection.read_by_lease(key).await,
             }
         };
         let answered = timeout_at(last, asked).await.unwrap_or_else(|_| Err(anyhow::anyhow!("no answer")));

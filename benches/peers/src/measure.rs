@@ -110,7 +110,14 @@ impl Bench<'_> {
                 let step = Step { profile, round, clients, value_bytes, per_second: None };
                 for system in self.systems {
                     self.step(report, system, step).await;
+                    if profile == Profile::Reads && system.kind == Kind::RaftTui && !system.own_load {
+                        let leasing = System { flags: &["--lease-reads"], ..system.clone() };
+                        self.step(report, &leasing, Step { profile: Profile::LeaseReads, ..step }).await;
+                    }
                 }
+            }
+            if profile == Profile::Writes && options.overload {
+                self.overload(report, round, value_bytes).await;
             }
         }
         if options.open_loop {
@@ -122,6 +129,16 @@ impl Bench<'_> {
                         self.step(report, system, step).await;
                     }
                 }
+            }
+        }
+    }
+
+    async fn overload(&self, report: &mut Report, round: u64, value_bytes: u64) {
+        for system in self.products() {
+            if let Some((clients, _)) = report.peak(system.name(), round, value_bytes) {
+                let step =
+                    Step { profile: Profile::Overload, round, clients: 4 * clients, value_bytes, per_second: None };
+                self.step(report, system, step).await;
             }
         }
     }
@@ -158,7 +175,11 @@ impl Bench<'_> {
 
     fn load(&self, step: Step) -> Load {
         Load {
-            work: if step.profile == Profile::Reads { Work::Read } else { Work::Write },
+            work: match step.profile {
+                Profile::Reads => Work::Read,
+                Profile::LeaseReads => Work::LeaseRead,
+                _ => Work::Write,
+            },
             clients: step.clients,
             value_bytes: step.value_bytes,
             per_second: step.per_second,
@@ -170,7 +191,7 @@ impl Bench<'_> {
     async fn measure(&self, system: &System, step: Step) -> anyhow::Result<Run> {
         let mut cluster = self.cluster(system, self.tracing(step)).await?;
         let connections = cluster.connections(self.options.connections.min(step.clients)).await?;
-        if step.profile == Profile::Reads {
+        if matches!(step.profile, Profile::Reads | Profile::LeaseReads) {
             recovery::write_keys(&connections, KEYS, step.value_bytes).await?;
         }
         let (seen, before, after) = load::run(&connections, self.load(step), || Used::now(&cluster)).await;

@@ -64,14 +64,18 @@ pub(crate) struct Options {
     pub(crate) nodes: u64,
 
     /// Leave out the writes as fast as possible
-    #[arg(long, conflicts_with = "open_loop")]
+    #[arg(long, conflicts_with_all = ["open_loop", "overload"])]
     pub(crate) no_writes: bool,
 
     /// Also write at 50 % and 80 % of the most that each system reached
     #[arg(long)]
     pub(crate) open_loop: bool,
 
-    /// Also read, linearizably
+    /// Also write with four times the clients with which each system reached most
+    #[arg(long)]
+    pub(crate) overload: bool,
+
+    /// Also read, linearizably; from raft-tui also by lease
     #[arg(long)]
     pub(crate) reads: bool,
 

@@ -28,7 +28,9 @@ pub(crate) enum Profile {
     Writes,
     HalfOfPeak,
     MostOfPeak,
+    Overload,
     Reads,
+    LeaseReads,
     SlowDisk,
 }
 
@@ -38,14 +40,16 @@ impl Profile {
             Self::Writes => "Writes",
             Self::HalfOfPeak => "Writes at 50 % of each system's peak",
             Self::MostOfPeak => "Writes at 80 % of each system's peak",
+            Self::Overload => "Writes with four times the clients of each system's peak",
             Self::Reads => "Linearizable reads",
+            Self::LeaseReads => "Lease reads (`--lease-reads`)",
             Self::SlowDisk => "Writes with a slow disk",
         }
     }
 
-    /// Whether the rate is the result, and not given.
+    /// Whether all systems get the same load.
     const fn is_compared(self) -> bool {
-        !matches!(self, Self::HalfOfPeak | Self::MostOfPeak)
+        !matches!(self, Self::HalfOfPeak | Self::MostOfPeak | Self::Overload)
     }
 }
 

@@ -100,3 +100,14 @@ fn the_ratio_to_the_probe_stands_beside_its_goal() {
     assert!(text.contains("| Writes, 64 clients : probe | 256 | **0.70** | 0.70 | 0.8, missed |"), "{text}");
     assert!(report.json().expect("it is data").contains("\"goal\": 0.8"));
 }
+
+#[test]
+fn lease_reads_are_compared_with_reads_and_overload_with_the_peak_of_its_round() {
+    let of = |profile, round, clients, rate| Run { profile, ..run("raft-tui", round, clients, rate) };
+    let mut runs = vec![of(Profile::Reads, 1, 1, 100.0), of(Profile::LeaseReads, 1, 1, 200.0)];
+    runs.extend([of(Profile::Writes, 1, 64, 100.0), of(Profile::Overload, 1, 256, 90.0)]);
+    runs.extend([of(Profile::Writes, 2, 256, 200.0), of(Profile::Overload, 2, 1_024, 140.0)]);
+    let text = report(runs).markdown();
+    assert!(text.contains("linearizable reads | 256 | **2.00** | 2.00 | 1.5, met |"), "{text}");
+    assert!(text.contains("the peak | 256 | **0.80** | 0.90 0.70 | 0.9, missed |"), "{text}");
+}
