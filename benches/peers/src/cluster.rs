@@ -154,6 +154,10 @@ impl Cluster {
         Ok(connections)
     }
 
+    pub(crate) fn process_id(&self, id: usize) -> anyhow::Result<u32> {
+        self.servers.get(&id).map(Server::process_id).context("the node does not run")
+    }
+
     /// SIGKILL for a node.
     pub(crate) fn kill(&mut self, id: usize) {
         // Dropping it kills it.

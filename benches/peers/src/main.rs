@@ -7,10 +7,12 @@
 //! | `cluster.rs`, `server.rs` | clusters of real processes |
 //! | `client.rs`, `load.rs`, `values.rs` | requests, and the load generator |
 //! | `measure.rs`, `recovery.rs` | what is measured, in which order |
+//! | `calls.rs` | system calls for one write |
 //! | `figures.rs`, `goals.rs`, `report.rs` | what becomes of the figures |
 //! | `probe/` | the same parts without Raft, as an upper bound |
 //! | `machine.rs` | the machine, its disk and its other work |
 
+mod calls;
 mod client;
 mod cluster;
 mod figures;

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
 
+use crate::calls;
 use crate::client::KEYS;
 use crate::cluster::{Cluster, System};
 use crate::figures::Latencies;
@@ -64,6 +65,9 @@ impl Bench<'_> {
         for round in 1..=options.rounds {
             for value_bytes in options.value_bytes.iter().copied() {
                 self.loads(report, round, value_bytes).await;
+                if options.system_calls {
+                    self.system_calls(report, round, value_bytes).await;
+                }
                 if options.syncs {
                     self.syncs(report, round, value_bytes).await;
                 }
@@ -245,6 +249,17 @@ impl Bench<'_> {
             ..step.of(system)
         };
         Ok(after.since(before, number("count")?, run))
+    }
+
+    async fn system_calls(&self, report: &mut Report, round: u64, value_bytes: u64) {
+        for clients in self.options.clients.iter().copied() {
+            for system in self.servers() {
+                let load = self.load(Step { profile: Profile::Writes, round, clients, value_bytes, per_second: None });
+                let counted = calls::count(system, self.options, load, round).await;
+                let what = format!("{}, calls, {clients} clients, {value_bytes} B, round {round}", system.name());
+                keep(report, &what, counted, |report, counted| report.system_calls.push(counted));
+            }
+        }
     }
 
     async fn syncs(&self, report: &mut Report, round: u64, value_bytes: u64) {

@@ -87,6 +87,10 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) syncs: bool,
 
+    /// Also count system calls and context switches for each write; needs perf, and mostly root
+    #[arg(long)]
+    pub(crate) system_calls: bool,
+
     /// Also kill leaders, so many for each system [default: 5]
     #[arg(long, value_name = "KILLS", num_args = 0..=1, default_missing_value = "5")]
     pub(crate) failover: Option<u64>,

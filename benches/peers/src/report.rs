@@ -3,11 +3,12 @@
 //! Kept true: pure; every ratio is of two measurements of the same round, and stands beside what differs in kind.
 //! Not here: measuring (`measure.rs`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use serde::Serialize;
 
+use crate::calls::{self, CallCount};
 use crate::figures::{Latencies, Spread, ratios};
 use crate::goals;
 use crate::machine::Machine;
@@ -135,6 +136,7 @@ pub(crate) struct Report {
     pub(crate) systems: Vec<SystemNote>,
     pub(crate) runs: Vec<Run>,
     pub(crate) syncs: Vec<SyncCount>,
+    pub(crate) system_calls: Vec<CallCount>,
     pub(crate) failovers: Vec<Failover>,
     pub(crate) restarts: Vec<Restart>,
     /// What could not be measured, and why.
@@ -155,6 +157,7 @@ impl Report {
             systems,
             runs: Vec::new(),
             syncs: Vec::new(),
+            system_calls: Vec::new(),
             failovers: Vec::new(),
             restarts: Vec::new(),
             failures: Vec::new(),
@@ -194,6 +197,7 @@ impl Report {
             self.load_table(&mut text, profile, value_bytes, &runs);
         }
         self.sync_table(&mut text);
+        calls::markdown(&mut text, &self.system_calls);
         self.failover_table(&mut text);
         self.restart_table(&mut text);
         goals::markdown(&mut text, &goals::of(self));
@@ -433,6 +437,20 @@ fn groups(runs: &[&Run]) -> Vec<(u64, String)> {
     }
     groups.sort_by_key(|(clients, _)| *clients);
     groups
+}
+
+/// Measurements that belong into one row, in the order of their keys.
+pub(crate) fn grouped<T, K: Ord>(all: &[T], key: impl Fn(&T) -> K) -> impl Iterator<Item = (K, Vec<&T>)> {
+    let mut groups = BTreeMap::<K, Vec<&T>>::new();
+    for one in all {
+        groups.entry(key(one)).or_default().push(one);
+    }
+    groups.into_iter()
+}
+
+/// A cell with one figure of such measurements.
+pub(crate) fn spread<T>(of: &[&T], figure: impl Fn(&T) -> f64) -> String {
+    show(Spread::of(of.iter().copied().map(figure)))
 }
 
 /// A section with one table; nothing if there are no rows.

@@ -92,6 +92,10 @@ impl Server {
         bail!("a node ended with {status}: {}", self.last_lines())
     }
 
+    pub(crate) fn process_id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// The end of its log.
     pub(crate) fn last_lines(&self) -> String {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
