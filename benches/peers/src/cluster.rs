@@ -184,6 +184,11 @@ impl Cluster {
         self.servers.values().map(Server::peak_memory_kib).max().unwrap_or(0)
     }
 
+    /// Memory of the node that has most now.
+    pub(crate) fn memory_kib(&self) -> u64 {
+        self.servers.values().map(Server::memory_kib).max().unwrap_or(0)
+    }
+
     /// Syncs of each node between two times of the system's clock.
     pub(crate) fn syncs(&self, from: f64, to: f64) -> anyhow::Result<BTreeMap<usize, usize>> {
         self.servers.iter().map(|(id, server)| Ok((*id, server.syncs(from, to)?))).collect()

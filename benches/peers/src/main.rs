@@ -8,6 +8,7 @@
 //! | `client.rs`, `load.rs`, `values.rs` | requests, and the load generator |
 //! | `measure.rs`, `recovery.rs` | what is measured, in which order |
 //! | `calls.rs` | system calls for one write |
+//! | `growth.rs`, `snapshots.rs` | long runs with a large state |
 //! | `figures.rs`, `goals.rs`, `report.rs` | what becomes of the figures |
 //! | `probe/` | the same parts without Raft, as an upper bound |
 //! | `machine.rs` | the machine, its disk and its other work |
@@ -17,6 +18,7 @@ mod client;
 mod cluster;
 mod figures;
 mod goals;
+mod growth;
 mod load;
 mod machine;
 mod measure;
@@ -25,6 +27,7 @@ mod probe;
 mod recovery;
 mod report;
 mod server;
+mod snapshots;
 mod systems;
 mod values;
 

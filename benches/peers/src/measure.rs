@@ -13,6 +13,7 @@ use crate::calls;
 use crate::client::KEYS;
 use crate::cluster::{Cluster, System};
 use crate::figures::Latencies;
+use crate::growth;
 use crate::load::{self, Load, Work};
 use crate::machine::ProcessorTime;
 use crate::options::Options;
@@ -20,6 +21,7 @@ use crate::recovery;
 use crate::report::{Profile, Report, Run, SyncCount};
 use crate::say;
 use crate::server::{Tracing, UserAndSystem, cpu_us};
+use crate::snapshots;
 use crate::systems::Kind;
 
 /// Before each measurement.
@@ -88,6 +90,24 @@ impl Bench<'_> {
                     let what = format!("{}, restart, round {round}", system.name());
                     keep(report, &what, took, |report, took| report.restarts.push(took));
                 }
+            }
+        }
+        for round in 1..=options.rounds {
+            self.long_runs(report, round).await;
+        }
+    }
+
+    async fn long_runs(&self, report: &mut Report, round: u64) {
+        for system in self.products() {
+            if let Some(writes) = self.options.growth {
+                let steps = growth::measure(system, self.options, writes, round).await;
+                let what = format!("{}, growth, round {round}", system.name());
+                keep(report, &what, steps, |report, steps| report.growth.extend(steps));
+            }
+            if let Some(keys) = self.options.snapshot_keys.filter(|_| system.kind == Kind::RaftTui) {
+                let run = snapshots::measure(system, self.options, keys, round).await;
+                let what = format!("{}, snapshots, round {round}", system.name());
+                keep(report, &what, run, |report, run| report.snapshots.push(run));
             }
         }
     }

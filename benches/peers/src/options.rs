@@ -99,6 +99,14 @@ pub(crate) struct Options {
     #[arg(long, value_name = "COUNT")]
     pub(crate) restart_keys: Option<u64>,
 
+    /// Also follow speed, memory and disk over this many writes [default: 2000000]
+    #[arg(long, value_name = "WRITES", num_args = 0..=1, default_missing_value = "2000000", value_parser = clap::value_parser!(u64).range(10..))]
+    pub(crate) growth: Option<u64>,
+
+    /// Also write to raft-tui while it takes snapshots of this many keys
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) snapshot_keys: Option<u64>,
+
     /// Write report.md and report.json to this folder
     #[arg(long, value_name = "DIR")]
     pub(crate) report: Option<PathBuf>,

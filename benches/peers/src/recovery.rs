@@ -4,6 +4,7 @@
 //! node after the other, so that no client's way of trying again decides.
 //! Not here: load (`load.rs`).
 
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -28,7 +29,7 @@ const CONNECT_WITHIN: Duration = Duration::from_millis(300);
 /// When a cluster counts as lost.
 const PATIENCE: Duration = Duration::from_mins(2);
 /// Writes at the same time while keys are written.
-const WRITERS: u64 = 256;
+pub(crate) const WRITERS: u64 = 256;
 
 /// Kills the leader of a new cluster.
 pub(crate) async fn failover(system: &System, options: &Options, number: u64) -> anyhow::Result<Failover> {
@@ -120,29 +121,44 @@ async fn first_answer(connections: &[Connection], work: Work) -> anyhow::Result<
 
 /// Writes the first keys once each; gives how long the slowest write took.
 pub(crate) async fn write_keys(connections: &[Connection], keys: u64, value_bytes: u64) -> anyhow::Result<Duration> {
+    Ok(slowest(&write_range(connections, WRITERS, 0..keys, value_bytes).await?))
+}
+
+pub(crate) fn slowest(times: &[Range<Instant>]) -> Duration {
+    times.iter().map(|time| time.end - time.start).max().unwrap_or_default()
+}
+
+/// Writes these keys once each; gives when each write began and ended.
+pub(crate) async fn write_range(
+    connections: &[Connection],
+    clients: u64,
+    keys: Range<u64>,
+    value_bytes: u64,
+) -> anyhow::Result<Vec<Range<Instant>>> {
+    let end = keys.end;
     let values = Values::new(value_bytes);
     let mut writers = JoinSet::new();
-    for (first, connection) in (0..WRITERS.min(keys)).zip(connections.iter().cycle()) {
+    for (first, connection) in keys.take(clients as usize).zip(connections.iter().cycle()) {
         let (mut connection, mut values) = (connection.clone(), values.fork(first));
         writers.spawn(async move {
-            let mut slowest = Duration::ZERO;
-            for key in (first..keys).step_by(WRITERS as usize) {
+            let mut times = Vec::new();
+            for key in (first..end).step_by(clients as usize) {
                 let began = Instant::now();
                 connection.write(key, values.next()).await?;
-                slowest = slowest.max(began.elapsed());
+                times.push(began..Instant::now());
             }
-            anyhow::Ok(slowest)
+            anyhow::Ok(times)
         });
     }
-    let mut slowest = Duration::ZERO;
+    let mut times = Vec::new();
     while let Some(written) = writers.join_next().await {
-        slowest = slowest.max(written?.context("writing the keys")?);
+        times.extend(written?.context("writing the keys")?);
     }
-    Ok(slowest)
+    Ok(times)
 }
 
 /// What the files below a folder take on the disk.
-fn bytes_below(folder: &Path) -> anyhow::Result<u64> {
+pub(crate) fn bytes_below(folder: &Path) -> anyhow::Result<u64> {
     use std::os::unix::fs::MetadataExt as _;
     ensure!(folder.is_dir(), "{} is gone", folder.display());
     let mut sum = 0;

@@ -11,8 +11,10 @@ use serde::Serialize;
 use crate::calls::{self, CallCount};
 use crate::figures::{Latencies, Spread, ratios};
 use crate::goals;
+use crate::growth::{self, GrowthStep};
 use crate::machine::Machine;
 use crate::options::Options;
+use crate::snapshots::{self, SnapshotRun};
 
 /// Raised when a field of the JSON is renamed or removed.
 const VERSION: u32 = 1;
@@ -139,6 +141,8 @@ pub(crate) struct Report {
     pub(crate) system_calls: Vec<CallCount>,
     pub(crate) failovers: Vec<Failover>,
     pub(crate) restarts: Vec<Restart>,
+    pub(crate) growth: Vec<GrowthStep>,
+    pub(crate) snapshots: Vec<SnapshotRun>,
     /// What could not be measured, and why.
     pub(crate) failures: Vec<String>,
 }
@@ -160,6 +164,8 @@ impl Report {
             system_calls: Vec::new(),
             failovers: Vec::new(),
             restarts: Vec::new(),
+            growth: Vec::new(),
+            snapshots: Vec::new(),
             failures: Vec::new(),
         }
     }
@@ -200,6 +206,8 @@ impl Report {
         calls::markdown(&mut text, &self.system_calls);
         self.failover_table(&mut text);
         self.restart_table(&mut text);
+        growth::markdown(&mut text, &self.growth);
+        snapshots::markdown(&mut text, &self.snapshots);
         goals::markdown(&mut text, &goals::of(self));
         if !self.failures.is_empty() {
             text.push_str("\n## Not measured\n\n");

@@ -122,6 +122,12 @@ impl Server {
         peak_memory_kib(&status).unwrap_or(0)
     }
 
+    /// The memory that it has now, in KiB.
+    pub(crate) fn memory_kib(&self) -> u64 {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap_or_default();
+        kib(&status, "VmRSS:").unwrap_or(0)
+    }
+
     /// How many syncs began between two times of the system's clock, in seconds since 1970.
     pub(crate) fn syncs(&self, from: f64, to: f64) -> anyhow::Result<usize> {
         let text = fs::read_to_string(&self.record).with_context(|| format!("reading {}", self.record.display()))?;
@@ -156,7 +162,11 @@ pub(crate) fn cpu_us(stat: &str, whose: UserAndSystem) -> f64 {
 }
 
 fn peak_memory_kib(status: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
+    kib(status, "VmHWM:")
+}
+
+fn kib(status: &str, name: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_whitespace().next()?.parse().ok()
 }
 

@@ -91,6 +91,11 @@ impl Layout {
         self.folder.join(format!("n{id}")).display().to_string()
     }
 
+    /// Where a node of raft-tui writes its snapshots.
+    pub(crate) fn snapshot_folder(&self, id: usize) -> PathBuf {
+        Path::new(&self.data_dir(id)).join("snap")
+    }
+
     /// The configuration file of a node, where it has one.
     pub(crate) fn config_path(&self, id: usize) -> PathBuf {
         self.folder.join(format!("n{id}.conf"))

@@ -1,0 +1,82 @@
+//! What many writes do to a cluster: its speed, memory and disk, step by step.
+//!
+//! The first half of the writes makes new keys, the second half writes them again. What still grows then is not the state.
+//!
+//! Kept true: all steps of a round meet the same cluster; a write that fails ends the measurement.
+//! Not here: what a single snapshot costs.
+
+use std::time::Instant;
+
+use serde::Serialize;
+
+use crate::cluster::{Cluster, System};
+use crate::options::Options;
+use crate::recovery::{WRITERS, bytes_below, slowest, write_range};
+use crate::report::{grouped, spread, table};
+use crate::server::Tracing;
+
+/// Steps in each half.
+const STEPS: u64 = 5;
+
+/// One step of one system.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct GrowthStep {
+    system: &'static str,
+    round: u64,
+    value_bytes: u64,
+    /// Of this step and all before.
+    writes: u64,
+    per_second: f64,
+    slowest_write_ms: f64,
+    /// Resident after the step, in the node that has most.
+    memory_kib: u64,
+    disk_mib_a_node: f64,
+}
+
+pub(crate) async fn measure(
+    system: &System,
+    options: &Options,
+    writes: u64,
+    round: u64,
+) -> anyhow::Result<Vec<GrowthStep>> {
+    let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
+    let connections = cluster.connections(options.connections).await?;
+    let (a_step, value_bytes) = (writes / (2 * STEPS), options.value_bytes[0]);
+    let mut steps = Vec::new();
+    for step in 0..2 * STEPS {
+        let (first, began) = (step % STEPS * a_step, Instant::now());
+        let times = write_range(&connections, WRITERS, first..first + a_step, value_bytes).await?;
+        let (writes, per_second) = ((step + 1) * a_step, a_step as f64 / began.elapsed().as_secs_f64());
+        cluster.check()?;
+        crate::say(&format!("{}, growth to {writes} writes, round {round}: {per_second:.0} a second", system.name()));
+        steps.push(GrowthStep {
+            system: system.name(),
+            round,
+            value_bytes,
+            writes,
+            per_second,
+            slowest_write_ms: slowest(&times).as_secs_f64() * 1e3,
+            memory_kib: cluster.memory_kib(),
+            disk_mib_a_node: bytes_below(&cluster.layout.folder)? as f64 / options.nodes as f64 / f64::from(1 << 20),
+        });
+    }
+    Ok(steps)
+}
+
+pub(crate) fn markdown(text: &mut String, all: &[GrowthStep]) {
+    let Some(GrowthStep { value_bytes, .. }) = all.first() else { return };
+    let rows = grouped(all, |one| (one.system, one.writes)).map(|((system, writes), of)| {
+        [
+            system.to_owned(),
+            writes.to_string(),
+            spread(&of, |one| one.per_second),
+            spread(&of, |one| one.slowest_write_ms),
+            spread(&of, |one| one.memory_kib as f64 / 1_024.0),
+            spread(&of, |one| one.disk_mib_a_node),
+        ]
+    });
+    let about =
+        format!("{WRITERS} clients. The first half of the writes makes new keys, the second writes them again.");
+    let head = ["system", "writes so far", "a second", "slowest write ms", "resident MiB a node", "MiB on disk a node"];
+    table(text, &format!("Growth, {value_bytes} B"), &about, head, rows);
+}

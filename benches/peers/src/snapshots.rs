@@ -1,0 +1,143 @@
+//! What clients of raft-tui notice of the snapshots of a large state.
+//!
+//! All keys are written, and then written again while the nodes take snapshots as shipped. A node takes one while its folder of
+//! snapshots has a temporary file.
+//!
+//! Kept true: a write or a gap that touches a snapshot of any node counts as during it; a run without a snapshot fails.
+//! Not here: snapshots that are sent to a follower; other systems.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use serde::Serialize;
+
+use crate::cluster::{Cluster, System};
+use crate::figures::Latencies;
+use crate::options::Options;
+use crate::recovery::{write_keys, write_range};
+use crate::report::{grouped, spread, table};
+use crate::server::Tracing;
+
+const CLIENTS: u64 = 64;
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// This still belongs to a snapshot: the node removes the one before, and shortens its log.
+const AFTERWARDS: Duration = Duration::from_millis(250);
+
+/// One run, in two parts.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct SnapshotRun {
+    round: u64,
+    keys: u64,
+    value_bytes: u64,
+    /// Those of several nodes at once count as one.
+    snapshots: usize,
+    during: Part,
+    rest: Part,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Part {
+    writes: usize,
+    #[serde(flatten)]
+    latencies: Latencies,
+    /// Between two acknowledgements, to whichever clients.
+    longest_gap_us: u64,
+}
+
+impl Part {
+    /// Of the writes and gaps that belong to it. `writes` are in the order of their ends.
+    fn of(writes: &[Range<Instant>], belongs: impl Fn(&Range<Instant>) -> bool) -> Option<Self> {
+        let us = |time: Range<Instant>| (time.end - time.start).as_micros() as u64;
+        let own: Vec<_> = writes.iter().filter(|time| belongs(time)).cloned().map(us).collect();
+        let longest_gap_us = writes.windows(2).map(|pair| pair[0].end..pair[1].end).filter(belongs).map(us).max()?;
+        Some(Self { writes: own.len(), latencies: Latencies::of(own)?, longest_gap_us })
+    }
+}
+
+fn touches(snapshots: &[Range<Instant>], time: &Range<Instant>) -> bool {
+    snapshots.iter().any(|snapshot| snapshot.start < time.end && time.start < snapshot.end)
+}
+
+pub(crate) async fn measure(system: &System, options: &Options, keys: u64, round: u64) -> anyhow::Result<SnapshotRun> {
+    let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
+    let connections = cluster.connections(options.connections).await?;
+    let value_bytes = options.value_bytes[0];
+    write_keys(&connections, keys, value_bytes).await?;
+    let folders: Vec<_> = cluster.layout.ids().map(|id| cluster.layout.snapshot_folder(id)).collect();
+    let mut snapshots = Vec::new();
+    let mut writes = tokio::select! {
+        writes = write_range(&connections, CLIENTS, 0..keys, value_bytes) => writes?,
+        error = watch(&folders, &mut snapshots) => return Err(error).context("looking for snapshots"),
+    };
+    cluster.check()?;
+    writes.sort_unstable_by_key(|time| time.end);
+    let during = Part::of(&writes, |time| touches(&snapshots, time)).context("no snapshot was seen: use more keys")?;
+    let rest = Part::of(&writes, |time| !touches(&snapshots, time)).context("snapshots were taken all the time")?;
+    crate::say(&format!("{}, {keys} keys, round {round}: {} snapshots", system.name(), snapshots.len()));
+    Ok(SnapshotRun { round, keys, value_bytes, snapshots: snapshots.len(), during, rest })
+}
+
+/// Notes when snapshots are taken, until a folder cannot be read.
+async fn watch(folders: &[PathBuf], snapshots: &mut Vec<Range<Instant>>) -> std::io::Error {
+    loop {
+        let before = Instant::now();
+        tokio::time::sleep(LOOK_EVERY).await;
+        for folder in folders {
+            let mut files = match std::fs::read_dir(folder) {
+                Ok(files) => files.flatten(),
+                Err(error) => return error,
+            };
+            if files.any(|file| file.path().extension().is_some_and(|ending| ending == "tmp")) {
+                let start = snapshots.pop_if(|last| last.end >= before).map_or(before, |last| last.start);
+                snapshots.push(start..Instant::now() + AFTERWARDS);
+            }
+        }
+    }
+}
+
+pub(crate) fn markdown(text: &mut String, all: &[SnapshotRun]) {
+    let ms = |us: u64| us as f64 / 1e3;
+    let rows = grouped(all, |one| (one.keys, one.value_bytes)).map(|((keys, bytes), of)| {
+        [
+            format!("{keys} of {bytes} B"),
+            spread(&of, |one| one.snapshots as f64),
+            spread(&of, |one| one.during.writes as f64),
+            spread(&of, |one| ms(one.during.latencies.p999_us)),
+            spread(&of, |one| ms(one.rest.latencies.p999_us)),
+            spread(&of, |one| ms(one.during.latencies.p999_us) / ms(one.rest.latencies.p999_us)),
+            spread(&of, |one| ms(one.during.longest_gap_us)),
+            spread(&of, |one| ms(one.rest.longest_gap_us)),
+        ]
+    });
+    let about =
+        format!("{CLIENTS} clients. While any node writes one and {AFTERWARDS:?} more, against the rest of the run.");
+    let head = [
+        "keys",
+        "snapshots",
+        "writes meanwhile",
+        "p99.9 ms",
+        "in the rest",
+        "ratio (goal: at most 2)",
+        "longest gap ms (goal: at most 200)",
+        "in the rest",
+    ];
+    table(text, "Writes while raft-tui takes snapshots", &about, head, rows);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stall_that_outlasts_a_snapshot_belongs_to_it() {
+        let zero = Instant::now();
+        let time = |(from, to)| zero + Duration::from_micros(from)..zero + Duration::from_micros(to);
+        let (writes, snapshots) = ([(0, 10), (10, 20), (20, 900), (900, 930)].map(time), [(50, 100)].map(time));
+        let part = |during| Part::of(&writes, |time| touches(&snapshots, time) == during).expect("it has writes");
+        assert_eq!((part(true).writes, part(true).longest_gap_us), (1, 880));
+        assert_eq!((part(false).writes, part(false).longest_gap_us), (3, 30));
+        assert!(Part::of(&writes, |time| touches(&[], time)).is_none());
+    }
+}
