@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use crate::figures::{Spread, ratios};
+use crate::memory::{COMMAND_BYTES, Layer};
 use crate::report::{Profile, Report, table};
 use crate::systems::Kind;
 
@@ -16,6 +17,8 @@ const OF_THE_PROBE: f64 = 0.8;
 /// With one client.
 const LEASE_OVER_LINEARIZABLE: f64 = 1.5;
 const OVERLOAD_OF_THE_PEAK: f64 = 0.9;
+const OVER_RAFT_RS: f64 = 3.0;
+const OVER_OPENRAFT: f64 = 1.0;
 
 /// Operations a second of one measurement over those of another.
 #[derive(Clone, Debug, Serialize)]
@@ -56,6 +59,16 @@ pub(crate) fn of(report: &Report) -> Vec<Ratio> {
         let runs = overloads.clone().filter(|run| run.value_bytes == bytes);
         let by_round = runs.filter_map(|run| Some(run.per_second / report.peak(OURS, run.round, bytes)?.1)).collect();
         add("Four times the clients : the peak".to_owned(), bytes, by_round, Some(OVERLOAD_OF_THE_PEAK));
+    }
+    let others = report.in_memory.iter().filter(|run| run.system != OURS);
+    for (layer, count, other) in others.map(|run| (run.layer, run.in_flight, run.system)).collect::<BTreeSet<_>>() {
+        let rates = |system| -> Vec<_> {
+            let runs =
+                report.in_memory.iter().filter(|run| (run.layer, run.in_flight, run.system) == (layer, count, system));
+            runs.map(|run| (run.round, run.per_second)).collect()
+        };
+        let goal = if layer == Layer::Core { OVER_RAFT_RS } else { OVER_OPENRAFT };
+        add(format!("{} : {other}", layer.name(count)), COMMAND_BYTES, ratios(&rates(OURS), &rates(other)), Some(goal));
     }
     all
 }

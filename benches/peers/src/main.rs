@@ -11,6 +11,7 @@
 //! | `growth.rs`, `snapshots.rs` | long runs with a large state |
 //! | `figures.rs`, `goals.rs`, `report.rs` | what becomes of the figures |
 //! | `probe/` | the same parts without Raft, as an upper bound |
+//! | `memory/` | the library against raft-rs and openraft, in this process |
 //! | `machine.rs` | the machine, its disk and its other work |
 
 mod calls;
@@ -22,6 +23,7 @@ mod growth;
 mod load;
 mod machine;
 mod measure;
+mod memory;
 mod options;
 mod probe;
 mod recovery;

@@ -16,6 +16,7 @@ use crate::figures::Latencies;
 use crate::growth;
 use crate::load::{self, Load, Work};
 use crate::machine::ProcessorTime;
+use crate::memory;
 use crate::options::Options;
 use crate::recovery;
 use crate::report::{Profile, Report, Run, SyncCount};
@@ -25,7 +26,7 @@ use crate::snapshots;
 use crate::systems::Kind;
 
 /// Before each measurement.
-const WARM_UP: Duration = Duration::from_secs(1);
+pub(crate) const WARM_UP: Duration = Duration::from_secs(1);
 /// How long syncs are counted.
 const SYNCS_FOR: Duration = Duration::from_secs(2);
 
@@ -73,6 +74,9 @@ impl Bench<'_> {
                 if options.syncs {
                     self.syncs(report, round, value_bytes).await;
                 }
+            }
+            if options.in_memory {
+                memory::round(report, round, Duration::from_secs(options.seconds)).await;
             }
         }
         // A new cluster for each kill, and the systems take turns.
@@ -316,7 +320,7 @@ impl Bench<'_> {
 }
 
 /// Keeps what was measured, or why it was not.
-fn keep<T>(report: &mut Report, what: &str, measured: anyhow::Result<T>, add: impl FnOnce(&mut Report, T)) {
+pub(crate) fn keep<T>(report: &mut Report, what: &str, measured: anyhow::Result<T>, add: impl FnOnce(&mut Report, T)) {
     match measured {
         Ok(measured) => add(report, measured),
         Err(error) => {

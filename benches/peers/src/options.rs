@@ -107,6 +107,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "COUNT")]
     pub(crate) snapshot_keys: Option<u64>,
 
+    /// Also compare the library that is built into this program with raft-rs and openraft, in memory
+    #[arg(long)]
+    pub(crate) in_memory: bool,
+
     /// Write report.md and report.json to this folder
     #[arg(long, value_name = "DIR")]
     pub(crate) report: Option<PathBuf>,

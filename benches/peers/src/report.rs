@@ -13,6 +13,7 @@ use crate::figures::{Latencies, Spread, ratios};
 use crate::goals;
 use crate::growth::{self, GrowthStep};
 use crate::machine::Machine;
+use crate::memory::{self, MemoryRun};
 use crate::options::Options;
 use crate::snapshots::{self, SnapshotRun};
 
@@ -143,6 +144,7 @@ pub(crate) struct Report {
     pub(crate) restarts: Vec<Restart>,
     pub(crate) growth: Vec<GrowthStep>,
     pub(crate) snapshots: Vec<SnapshotRun>,
+    pub(crate) in_memory: Vec<MemoryRun>,
     /// What could not be measured, and why.
     pub(crate) failures: Vec<String>,
 }
@@ -166,6 +168,7 @@ impl Report {
             restarts: Vec::new(),
             growth: Vec::new(),
             snapshots: Vec::new(),
+            in_memory: Vec::new(),
             failures: Vec::new(),
         }
     }
@@ -208,6 +211,7 @@ impl Report {
         self.restart_table(&mut text);
         growth::markdown(&mut text, &self.growth);
         snapshots::markdown(&mut text, &self.snapshots);
+        memory::markdown(&mut text, &self.in_memory);
         goals::markdown(&mut text, &goals::of(self));
         if !self.failures.is_empty() {
             text.push_str("\n## Not measured\n\n");

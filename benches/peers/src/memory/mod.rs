@@ -1,0 +1,172 @@
+//! raft-tui against other libraries, in this process: no disk, no sockets. There are always three nodes and commands of 256 B.
+//!
+//! Kept true: the libraries take turns within a round; one loop drives all cores, and one all clusters; only commands that
+//! were applied count.
+//! Not here: the libraries (`ours.rs`, `raft_rs.rs`, `open_raft.rs`), ratios (`goals.rs`).
+
+mod open_raft;
+mod ours;
+mod raft_rs;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use bytes::Bytes;
+use serde::Serialize;
+use tokio::task::JoinSet;
+
+use crate::measure::{WARM_UP, keep};
+use crate::report::{Report, grouped, spread, table};
+use crate::systems::Kind;
+
+pub(crate) const COMMAND_BYTES: u64 = 256;
+const NODES: u64 = 3;
+/// Turns after which cores are replaced by new ones, so that no log has to be compacted.
+const TURNS: u64 = 64;
+/// How long the last commands may take after the end.
+const LAST_ANSWERS: Duration = Duration::from_secs(10);
+
+const ABOUT: &str = "Three nodes, commands of 256 B.\n\n\
+    Cores run on one thread, and their disks answer at once. raft-rs needs a store to read from and has its `MemStorage`; the \
+    core of raft-tui keeps its log itself, and hashes it. `raft-rs` is given one proposal a call, as raft-tui is. \
+    `raft-rs, batched` is given all of a turn in one message, and has `batch_append`.\n\n\
+    Clusters run on one tokio runtime, with a machine that counts bytes. raft-tui is `Cluster::builder().in_memory()` with its \
+    client, which has sessions and time-outs and finds the leader. openraft has a queue as its log and calls as its network, \
+    and its leader is called directly.";
+
+/// What is compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Layer {
+    Core,
+    Cluster,
+}
+
+impl Layer {
+    pub(crate) fn name(self, in_flight: u64) -> String {
+        match self {
+            Self::Core => format!("Cores, {in_flight} proposals a turn"),
+            Self::Cluster => format!("Cluster in memory, {in_flight} clients"),
+        }
+    }
+}
+
+/// One measurement of one library.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct MemoryRun {
+    pub(crate) layer: Layer,
+    pub(crate) system: &'static str,
+    pub(crate) round: u64,
+    /// Proposals of a turn, or clients.
+    pub(crate) in_flight: u64,
+    pub(crate) per_second: f64,
+}
+
+/// Cores of which the first leads, with the messages between them.
+trait Cores {
+    /// Proposes so often, and delivers until all is quiet.
+    fn turn(&mut self, proposals: u64, command: &Bytes) -> anyhow::Result<()>;
+
+    /// The index up to which the leader has applied.
+    fn applied(&self) -> u64;
+}
+
+/// A way into a cluster.
+trait Submit: Clone + Send + 'static {
+    /// Returns when the leader has applied the command.
+    fn apply(&self, command: Bytes) -> impl Future<Output = anyhow::Result<()>> + Send;
+}
+
+/// Measures each library once.
+pub(crate) async fn round(report: &mut Report, round: u64, duration: Duration) {
+    let mut add = |layer: Layer, system, in_flight, rate: anyhow::Result<f64>| {
+        let what = format!("{system}, {}, round {round}", layer.name(in_flight).to_lowercase());
+        keep(report, &what, rate, |report, per_second| {
+            crate::say(&format!("{what}: {per_second:.0} a second"));
+            report.in_memory.push(MemoryRun { layer, system, round, in_flight, per_second });
+        });
+    };
+    for count in [64, 256] {
+        add(Layer::Core, Kind::RaftTui.name(), count, cores(ours::Group::new, count, duration).await);
+        for (name, is_batched) in [("raft-rs", false), ("raft-rs, batched", true)] {
+            add(Layer::Core, name, count, cores(|| raft_rs::Group::new(is_batched), count, duration).await);
+        }
+    }
+    for count in [64, 1_024] {
+        add(Layer::Cluster, Kind::RaftTui.name(), count, ours::cluster(count, duration).await);
+        add(Layer::Cluster, "openraft", count, open_raft::cluster(count, duration).await);
+    }
+}
+
+fn command() -> Bytes {
+    vec![7; COMMAND_BYTES as usize].into()
+}
+
+/// Proposals a second. Making cores, their election and dropping them are not timed.
+async fn cores<C: Cores>(
+    new: impl Fn() -> anyhow::Result<C>,
+    proposals: u64,
+    duration: Duration,
+) -> anyhow::Result<f64> {
+    let (command, begins) = (command(), Instant::now() + WARM_UP);
+    let (mut done, mut took) = (0, Duration::ZERO);
+    while took < duration {
+        let mut cores = new()?;
+        let (before, began) = (cores.applied(), Instant::now());
+        (0..TURNS).try_for_each(|_| cores.turn(proposals, &command))?;
+        if began >= begins {
+            took += began.elapsed();
+            done += TURNS * proposals;
+        }
+        ensure!(cores.applied() == before + TURNS * proposals, "not all proposals were applied");
+        // Lets Ctrl-C through.
+        tokio::task::yield_now().await;
+    }
+    Ok(done as f64 / took.as_secs_f64())
+}
+
+/// Commands a second of clients with one in flight each. Unlike `load.rs` it has no timer for each: at these rates that shows.
+async fn clients(cluster: impl Submit, count: u64, duration: Duration) -> anyhow::Result<f64> {
+    let begins = Instant::now() + WARM_UP;
+    let ends = begins + duration;
+    let mut clients = JoinSet::new();
+    for _ in 0..count {
+        let (cluster, command) = (cluster.clone(), command());
+        clients.spawn(async move {
+            let mut done = 0;
+            loop {
+                cluster.apply(command.clone()).await?;
+                let now = Instant::now();
+                if now >= ends {
+                    return Ok(done);
+                }
+                done += u64::from(now >= begins);
+            }
+        });
+    }
+    let each = tokio::time::timeout_at((ends + LAST_ANSWERS).into(), clients.join_all()).await.context("no answer")?;
+    Ok(each.into_iter().sum::<anyhow::Result<u64>>()? as f64 / duration.as_secs_f64())
+}
+
+pub(crate) fn markdown(text: &mut String, all: &[MemoryRun]) {
+    let rows = grouped(all, |one| (one.layer, one.in_flight, one.system))
+        .map(|((layer, count, system), of)| [layer.name(count), system.to_owned(), spread(&of, |one| one.per_second)]);
+    table(text, "In memory, against raft-rs 0.7 and openraft 0.10", ABOUT, ["what", "library", "a second"], rows);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_cores_apply_the_proposals_of_a_turn_within_it() -> anyhow::Result<()> {
+        let all: [&mut dyn Cores; 3] =
+            [&mut ours::Group::new()?, &mut raft_rs::Group::new(false)?, &mut raft_rs::Group::new(true)?];
+        for cores in all {
+            let before = cores.applied();
+            cores.turn(256, &command())?;
+            assert_eq!(cores.applied(), before + 256);
+        }
+        Ok(())
+    }
+}

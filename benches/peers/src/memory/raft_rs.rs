@@ -1,0 +1,87 @@
+//! Cores of raft-rs, driven as those of raft-tui are.
+//!
+//! Kept true: commands are shared, not copied; messages may be as large as those of raft-tui; nothing is logged or encoded.
+//! Not here: what is timed (`mod.rs`).
+
+use anyhow::ensure;
+use bytes::Bytes;
+use raft::eraftpb::{Entry, Message, MessageType};
+use raft::storage::MemStorage;
+use raft::{Config, RawNode, StateRole};
+
+use super::{Cores, NODES};
+
+/// As shipped, a message has one entry.
+const MESSAGE_BYTES: u64 = 1 << 20;
+
+pub(super) struct Group {
+    nodes: Vec<RawNode<MemStorage>>,
+    wire: Vec<Message>,
+    is_batched: bool,
+}
+
+impl Group {
+    pub(super) fn new(is_batched: bool) -> anyhow::Result<Self> {
+        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let nodes = (1..=NODES).map(|id| {
+            let config = Config { max_size_per_msg: MESSAGE_BYTES, batch_append: is_batched, ..Config::new(id) };
+            RawNode::new(&config, MemStorage::new_with_conf_state((1..=NODES, [])), &logger)
+        });
+        let mut group = Self { nodes: nodes.collect::<Result<_, _>>()?, wire: Vec::new(), is_batched };
+        group.nodes[0].campaign()?;
+        group.deliver()?;
+        ensure!(group.nodes[0].raft.state == StateRole::Leader, "the first node was not elected");
+        Ok(group)
+    }
+
+    /// Does what a node asks for, until it asks for nothing.
+    fn settle(&mut self, place: usize) -> raft::Result<()> {
+        let node = &mut self.nodes[place];
+        while node.has_ready() {
+            let mut ready = node.ready();
+            self.wire.extend(ready.take_messages());
+            node.store().wl().append(ready.entries())?;
+            if let Some(state) = ready.hs() {
+                node.store().wl().set_hardstate(state.clone());
+            }
+            self.wire.extend(ready.take_persisted_messages());
+            self.wire.extend(node.advance(ready).take_messages());
+            node.advance_apply();
+        }
+        Ok(())
+    }
+
+    /// Each node takes all messages that wait before it acts.
+    fn deliver(&mut self) -> anyhow::Result<()> {
+        loop {
+            (0..self.nodes.len()).try_for_each(|place| self.settle(place))?;
+            if self.wire.is_empty() {
+                return Ok(());
+            }
+            for message in self.wire.drain(..) {
+                self.nodes[message.to as usize - 1].step(message)?;
+            }
+        }
+    }
+}
+
+impl Cores for Group {
+    fn turn(&mut self, proposals: u64, command: &Bytes) -> anyhow::Result<()> {
+        let (messages, each) = if self.is_batched { (1, proposals) } else { (proposals, 1) };
+        for _ in 0..messages {
+            // `propose` makes such a message too, but needs a copy of the command.
+            let entries = (0..each).map(|_| Entry { data: command.clone(), ..Entry::default() }).collect();
+            self.nodes[0].step(Message {
+                msg_type: MessageType::MsgPropose,
+                from: 1,
+                entries,
+                ..Message::default()
+            })?;
+        }
+        self.deliver()
+    }
+
+    fn applied(&self) -> u64 {
+        self.nodes[0].raft.raft_log.applied
+    }
+}
