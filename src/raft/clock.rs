@@ -25,6 +25,11 @@ impl Clock {
         self.now_us = mutant!("M23", self.now_us.max(now_us), self.now_us + awake_us);
     }
 
+    /// Of the time up to now, at most one more tick will be counted.
+    pub(super) fn forget_gap(&mut self) {
+        self.counted_to_us = self.counted_to_us.map(|us| us.max(self.now_us.saturating_sub(TICK_US)));
+    }
+
     /// Ticks since the last call, but at most `most`.
     pub(super) fn count_ticks(&mut self, most: Ticks) -> Ticks {
         let counted_to_us = self.counted_to_us.unwrap_or_else(|| self.now_us.saturating_sub(TICK_US));

@@ -360,6 +360,10 @@ impl Raft {
         self.terms_without_leader = 0;
         self.reset_election_timer();
         self.heard_leader = Some((leader, self.now));
+        if self.options.leases {
+            // The promise to this leader begins now. Ticks that were missed before must not shorten it.
+            self.clock.forget_gap();
+        }
         self.end_transfer();
         true
     }
@@ -440,7 +444,8 @@ impl Raft {
             }
         });
         if let Some(place) = new {
-            self.append_received(entries.split_off(place))?;
+            entries.drain(..place);
+            self.append_received(entries)?;
         }
         Ok(verified)
     }

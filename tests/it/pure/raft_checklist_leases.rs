@@ -101,6 +101,22 @@ fn t51_a_voter_that_was_restarted_keeps_what_it_may_have_promised() {
 }
 
 #[test]
+fn t51_ticks_that_a_voter_missed_before_a_heartbeat_do_not_shorten_its_promise() {
+    let mut cores = led();
+    // n2 was paused. When it runs again, it takes a new heartbeat first and its tick second.
+    cores.node_mut(n(2)).clock_us += 5 * TICK_US;
+    cores.tick(n(1), 5);
+    cores.stabilize();
+    cores.step(n(2), Input::Tick);
+    cores.isolate(n(1));
+    // The last tick within the lease.
+    cores.tick(n(2), (ELECTION_TIMEOUT - 1) * 4 / 5);
+    cores.campaign(n(3));
+    cores.stabilize();
+    assert!(!cores.raft(n(3)).is_leader());
+}
+
+#[test]
 fn f21_a_follower_that_was_suspended_hears_its_leader_before_it_campaigns() {
     let mut cores = led();
     let before = cores.node(n(2)).events.len();
