@@ -2,9 +2,9 @@
 //!
 //! fjall cuts its journal at the first byte that it cannot read, and opens without an error. The mark shows that loss: a log
 //! that ends before it, or differs at it, has lost acknowledged entries. It is written after the sync of each group of
-//! writes and before their acknowledgements are sent, without a sync of its own; the first group that comes 50 ms after the
-//! last sync syncs it too, and so does the writer when none has come for 50 ms. So it is exact after a crash of the process,
-//! and after a power cut it lacks at most what was promised in the last tenth of a second.
+//! writes and before their acknowledgements are sent, without a sync of its own; it is synced beside the first group that
+//! comes 50 ms after its last sync, and by the writer when none has come for 50 ms. So it is exact after a crash of the process,
+//! and after a power cut it lacks at most what was promised within a tenth of a second.
 //!
 //! Between two syncs only one slot is written: the other one is durable.
 //!
@@ -110,7 +110,7 @@ impl Mark {
     }
 
     /// Raises the mark to a position that is durable in the log; to be called before that is acknowledged.
-    pub fn advance(&mut self, last: LogPosition, chain: Digest, now: Instant) -> Result<(), StorageError> {
+    pub fn advance(&mut self, last: LogPosition, chain: Digest) -> Result<(), StorageError> {
         let written = self.at(MarkRecord { last, chain, ..self.record() }, false);
         if self.written != written {
             self.slots.write(self.free, self.number + 1, &encode(&written, self.slots.path())?)?;
@@ -118,10 +118,13 @@ impl Mark {
             self.written = written;
             self.unsynced = true;
         }
-        if self.unsynced && now.saturating_duration_since(self.synced_at) >= SYNC_EVERY {
-            self.sync(now)?;
-        }
         Ok(())
+    }
+
+    /// Whether it is time for a sync.
+    #[must_use]
+    pub fn is_due(&self, now: Instant) -> bool {
+        self.unsynced && now.saturating_duration_since(self.synced_at) >= SYNC_EVERY
     }
 
     /// Lowers the mark to `last`, durably in both slots; to be called before the log becomes shorter.

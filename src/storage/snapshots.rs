@@ -23,7 +23,7 @@ use crate::sync::lock;
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Bytes of a snapshot that are written without a sync at most. Syncs of the log wait behind them on the same disk.
-const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
+const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
 
 /// Counts the bodies that this process has begun to write.
 static WRITES: AtomicU64 = AtomicU64::new(0);
@@ -37,6 +37,8 @@ pub struct SnapshotFiles {
     recent: Mutex<Option<(LogPosition, Arc<dyn FileHandle>)>>,
     /// The snapshot that a leader sends.
     incoming: Mutex<Option<Incoming>>,
+    /// The body that was checked when the store was opened, until the machine is restored from it.
+    verified: Mutex<Option<(LogPosition, Digest)>>,
 }
 
 #[derive(Debug)]
@@ -52,7 +54,7 @@ struct Incoming {
 impl SnapshotFiles {
     /// The files in `folder`, which must exist.
     pub fn new(files: Arc<dyn Files>, folder: PathBuf) -> Self {
-        Self { files, folder, recent: Mutex::new(None), incoming: Mutex::new(None) }
+        Self { files, folder, recent: Mutex::new(None), incoming: Mutex::new(None), verified: Mutex::new(None) }
     }
 
     /// The file of the snapshot that ends at `last`.
@@ -120,8 +122,15 @@ impl SnapshotFiles {
         self.path(last).with_extension(format!("{}.tmp", WRITES.fetch_add(1, Ordering::Relaxed)))
     }
 
+    /// Checks the body that the node starts from. The first [`Snapshots::open`] of it does not check it again.
+    pub(super) fn verify_for_start(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
+        self.verify(meta)?;
+        *lock(&self.verified) = Some((meta.last, meta.checksum));
+        Ok(())
+    }
+
     /// Checks that the body exists and is what `meta` says.
-    pub(super) fn verify(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
+    fn verify(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let path = self.path(meta.last);
         let handle = self.files.open(&path).doing("opening", &path)?;
         let mut hash = Xxh3::new();
@@ -169,6 +178,20 @@ impl SnapshotFiles {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             done => done.doing("renaming", &path),
         }
+    }
+
+    /// Removes the files that a new snapshot replaces, without waiting until their space is free.
+    pub(super) fn remove_older(&self, new: &SnapshotMeta) -> Result<(), StorageError> {
+        if new.size_bytes < UNSYNCED_BYTES_MAX {
+            return self.remove_others(Some(new.last), false);
+        }
+        // The space of a file is freed by whoever closes it last, which takes long if it is large.
+        let names = self.files.list(&self.folder).doing("listing", &self.folder)?;
+        let open: Vec<_> = names.iter().filter_map(|name| self.files.open(&self.folder.join(name)).ok()).collect();
+        self.remove_others(Some(new.last), false)?;
+        // Without a thread they are closed here.
+        let _ = std::thread::Builder::new().name("remove".into()).spawn(move || drop(open));
+        Ok(())
     }
 
     /// Removes the files that `keep` replaces. With `all` newer and temporary ones too: only while the store is being
@@ -234,7 +257,9 @@ impl Snapshots for SnapshotFiles {
     }
 
     fn open(&self, meta: &SnapshotMeta) -> Result<Box<dyn Read + Send>, StorageError> {
-        self.verify(meta)?;
+        if lock(&self.verified).take() != Some((meta.last, meta.checksum)) {
+            self.verify(meta)?;
+        }
         let path = self.path(meta.last);
         let handle = self.files.open(&path).doing("opening", &path)?;
         Ok(Box::new(io::BufReader::with_capacity(BUFFER_BYTES, BodyReader { handle, offset: 0 })))

@@ -10,8 +10,10 @@
 //! Kept true: a batch is on disk whole, synced, when [`KeyValues::commit`] returns `Ok`.
 //! Not here: keys and records (`database.rs`), opening a damaged database (`salvage.rs`).
 
+use std::cell::Cell;
 use std::fmt::Debug;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use fjall::config::{BlockSizePolicy, CompressionPolicy, FilterPolicy};
 use fjall::{AbstractTree as _, CompressionType, Keyspace, KeyspaceCreateOptions, PersistMode};
@@ -21,10 +23,14 @@ use crate::storage::StorageError;
 
 /// Size of a memtable from which on it is flushed, in bytes: 3 MiB, and up to [`FLUSH_SPREAD`] more.
 const FLUSH_BYTES: u64 = 3 << 20;
-/// Replicas write the same, and must not all flush at the same moment. Together this stays below [`MEMTABLE_BYTES`].
+/// Replicas write the same, and must not all flush at the same moment.
 const FLUSH_SPREAD: u64 = 768 << 10;
-/// Size from which on a commit asks for a flush itself.
-const MEMTABLE_BYTES: u64 = 4 << 20;
+/// A flush blocks commits for ten syncs. So the size above is multiplied by how many times longer than this a sync takes.
+const FAST_SYNC: Duration = Duration::from_micros(600);
+/// Size from which on a commit asks for a flush itself. It is fixed when a database is made.
+const MEMTABLE_BYTES: u64 = 32 << 20;
+/// A database without this key in [`Space::Meta`] was made with 4 MiB instead; fjall does not tell.
+const LARGE_MEMTABLES: &str = "large_memtables";
 /// Size of a block of a table.
 const BLOCK_BYTES: u32 = 32 << 10;
 
@@ -74,6 +80,9 @@ pub(super) struct Fjall {
     log: Keyspace,
     meta: Keyspace,
     flush_bytes: u64,
+    has_large_memtables: bool,
+    /// The fastest commit since the last flush: about one sync.
+    fastest: Cell<Duration>,
     inner: fjall::Database,
 }
 
@@ -96,9 +105,16 @@ fn builder(path: &Path) -> fjall::DatabaseBuilder<fjall::Database> {
         .journal_compression(CompressionType::None)
 }
 
+/// How many times larger memtables get where a sync takes so long. They stay below [`MEMTABLE_BYTES`].
+fn flush_factor(sync: Duration) -> u64 {
+    (sync.div_duration_f64(FAST_SYNC) as u64).clamp(1, MEMTABLE_BYTES / (FLUSH_BYTES + FLUSH_SPREAD))
+}
+
 impl Fjall {
     fn new(inner: fjall::Database, log: Keyspace, meta: Keyspace) -> Self {
-        Self { log, meta, flush_bytes: FLUSH_BYTES + random::id() as u64 % FLUSH_SPREAD, inner }
+        let flush_bytes = FLUSH_BYTES + random::id() as u64 % FLUSH_SPREAD;
+        let has_large_memtables = meta.contains_key(LARGE_MEMTABLES).unwrap_or(false);
+        Self { log, meta, flush_bytes, has_large_memtables, fastest: Cell::new(Duration::MAX), inner }
     }
 
     pub(super) fn create(path: &Path) -> Result<Self, StorageError> {
@@ -115,6 +131,7 @@ impl Fjall {
             inner.keyspace(name, options).map_err(failed("making a keyspace"))
         };
         let (log, meta) = (keyspace("log")?, keyspace("meta")?);
+        meta.insert(LARGE_MEMTABLES, []).map_err(failed("making a keyspace"))?;
         Ok(Self::new(inner, log, meta))
     }
 
@@ -133,8 +150,10 @@ impl Fjall {
 
     /// Lets the worker write full memtables to tables.
     fn flush_if_full(&self) -> Result<(), StorageError> {
+        let factor = if self.has_large_memtables { flush_factor(self.fastest.get()) } else { 1 };
         for keyspace in [&self.log, &self.meta] {
-            if keyspace.tree.active_memtable().size() >= self.flush_bytes {
+            if keyspace.tree.active_memtable().size() >= self.flush_bytes * factor {
+                self.fastest.set(Duration::MAX);
                 keyspace.rotate_memtable().map_err(failed("flushing the log"))?;
             }
         }
@@ -155,7 +174,9 @@ impl KeyValues for Fjall {
                 None => batch.remove(keyspace, key),
             }
         }
+        let started = Instant::now();
         batch.commit().map_err(failed("writing the log"))?;
+        self.fastest.set(self.fastest.get().min(started.elapsed()));
         self.flush_if_full()
     }
 

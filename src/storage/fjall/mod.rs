@@ -84,6 +84,8 @@ pub struct FjallStorage {
     shape: LogShape,
     min_free_bytes: u64,
     now: fn() -> Instant,
+    /// Its disk is simulated, and must see the same order of operations in each run.
+    is_simulated: bool,
     loaded: Option<Loaded>,
     failed: Option<String>,
     _lock: Lock,
@@ -145,13 +147,13 @@ impl FjallStorage {
         {
             mutant!("F04", self.mark.lower(position, chain, (self.now)())?);
         }
-        mutant!("F03", (), self.mark.advance(self.shape.last(), self.shape.chain(), (self.now)())?);
+        mutant!("F03", (), self.mark.advance(self.shape.last(), self.shape.chain())?);
         mutant!("Z12", (), {
             if let Some(snapshot) = &plan.snapshot {
                 self.snapshots.remove_others(Some(snapshot.meta.last), false)?;
             }
         });
-        self.usable()?.commit(&Change {
+        self.commit(&Change {
             puts: plan.puts.into_values().collect(),
             removes: plan.removes.into_iter().collect(),
             bounds: Bounds::of(&self.shape),
@@ -166,12 +168,29 @@ impl FjallStorage {
             self.usable()?.discard(self.shape.base().position.index)?;
         }
         if let Some(snapshot) = &plan.snapshot
-            && let Err(error) = self.snapshots.remove_others(Some(snapshot.meta.last), false)
+            && let Err(error) = self.snapshots.remove_older(&snapshot.meta)
         {
             // An old file only costs space; the next opening tries again.
             tracing::warn!(%error, "an old snapshot was not removed");
         }
         Ok(())
+    }
+
+    /// Writes a batch. If the mark is due, it is synced at the same time, so that no write waits for two syncs in a row.
+    fn commit(&mut self, change: &Change<'_>) -> Result<(), StorageError> {
+        let now = (self.now)();
+        let (Some(database), true) = (&self.database, self.mark.is_due(now)) else {
+            return self.usable()?.commit(change);
+        };
+        std::thread::scope(|scope| {
+            let thread = (!self.is_simulated).then(|| std::thread::Builder::new().name("mark".into()));
+            let mark = &mut self.mark;
+            let syncing = thread.and_then(|thread| thread.spawn_scoped(scope, move || mark.sync(now)).ok());
+            database.commit(change)?;
+            syncing.map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        })?;
+        // Where there was no second thread.
+        self.mark.catch_up(now)
     }
 
     fn change_hard_state(&mut self, writes: &[Persist]) -> Result<HardState, StorageError> {
@@ -196,7 +215,7 @@ impl FjallStorage {
     fn raise_mark(&mut self, trusted: bool) -> Result<(), StorageError> {
         let (last, chain) = (self.shape.last(), self.shape.chain());
         if trusted {
-            return self.mark.advance(last, chain, (self.now)());
+            return self.mark.advance(last, chain);
         }
         // In quarantine nothing counts that was written since. But the core may end it at any moment from here on, and what it
         // promises then must not be forgotten by a crash before the store has written that down.

@@ -168,7 +168,7 @@ impl Opening {
         self.notes.extend(note);
         let mut snapshot = contents.snapshot;
         if let Some(meta) = &snapshot
-            && let Err(error) = self.snapshots.verify(meta)
+            && let Err(error) = self.snapshots.verify_for_start(meta)
         {
             if !is_lost(&error) {
                 return Err(error);
@@ -233,7 +233,7 @@ impl Opening {
         let mut promised = None;
         if quarantine.is_none() {
             // What survived a crash without having been promised is promised from now on.
-            mark.advance(log.shape.last(), log.shape.chain(), self.now)?;
+            mark.advance(log.shape.last(), log.shape.chain())?;
         } else if is_mark_exact {
             mark.set(mark.record(), true, self.now)?;
             promised = Some(mark.record().last);
@@ -251,6 +251,7 @@ impl Opening {
             promised,
         };
         Ok(FjallStorage {
+            is_simulated: self.engine.is_some(),
             database: Some(database),
             folder: self.folder,
             fence: self.fence,

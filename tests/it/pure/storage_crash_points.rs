@@ -110,13 +110,13 @@ fn a_power_cut_after_the_death_of_the_process_leaves_a_mark() {
     let mut mark = Mark::create(&files, path(), record(0), now).expect("made");
     let made = files.steps();
     for index in [1, 2] {
-        mark.advance(record(index).last, record(index).chain, now).expect("advanced");
+        mark.advance(record(index).last, record(index).chain).expect("advanced");
     }
     for steps in made..=files.steps() {
         let died = files.death(steps);
         let mut mark = Mark::open(&died, path(), now).expect("opened").expect("readable");
         for index in [5, 6] {
-            mark.advance(record(index).last, record(index).chain, now).expect("advanced");
+            mark.advance(record(index).last, record(index).chain).expect("advanced");
         }
         for later in steps..=died.steps() {
             for crashed in died.crashes(later) {
@@ -187,7 +187,10 @@ fn a_crash_leaves_no_mark_ahead_of_the_log_and_none_far_behind() {
         match *step {
             Move::Advance(to, milliseconds) => {
                 now += Duration::from_millis(milliseconds);
-                mark.advance(record(to).last, record(to).chain, now).expect("advanced");
+                mark.advance(record(to).last, record(to).chain).expect("advanced");
+                if mark.is_due(now) {
+                    mark.sync(now).expect("synced");
+                }
                 if now - synced_at >= Duration::from_millis(50) {
                     (certain, synced_at) = (to, now);
                 }
@@ -240,7 +243,7 @@ fn the_death_of_the_process_leaves_the_mark_exact() {
     let now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).expect("made");
     for index in 1..20 {
-        mark.advance(record(index).last, record(index).chain, now).expect("advanced");
+        mark.advance(record(index).last, record(index).chain).expect("advanced");
         let found = Mark::open(&files, path(), now).expect("opened").expect("readable");
         assert_eq!(found.record(), record(index));
     }
@@ -258,7 +261,7 @@ fn a_mark_survives_crashes_of_several_incarnations() {
             let mut mark = Mark::open(files, path(), now).expect("opened").expect("readable");
             let start = mark.record().last.index.0;
             for index in [start + 1, start + 2] {
-                mark.advance(record(index).last, record(index).chain, now).expect("advanced");
+                mark.advance(record(index).last, record(index).chain).expect("advanced");
             }
             for crashed in files.crashes(files.steps()) {
                 let found = Mark::open(&crashed, path(), now).expect("opened").expect("readable").record();

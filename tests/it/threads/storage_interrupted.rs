@@ -265,3 +265,23 @@ fn the_fence_is_written_before_the_log_and_the_mark_after_it() {
     let order = put(&mut store, &pointer, write);
     assert_eq!(order[..2], ["snap", "mark"]);
 }
+
+#[test]
+fn the_mark_is_synced_beside_a_write_and_its_failure_fails_that_write() {
+    let root = root_folder();
+    let is_beside = || std::thread::current().name() == Some("mark");
+    let files = GatedFiles::new(move |_| if is_beside() { Err(io::Error::other("no sync")) } else { Ok(()) });
+    let options = FjallOptions { files: Arc::new(files), ..options() };
+    let mut store = FjallStorage::open(&root.path().join("node"), &identity(), options).expect("it opens");
+    let mut log = Log::default();
+    store.persist(&[log.vote(1, Some(1))]).expect("a vote needs no mark");
+    let began = std::time::Instant::now();
+    let error = loop {
+        assert!(began.elapsed().as_secs() < 60, "the mark is never synced beside a write");
+        if let Err(error) = store.persist(&[log.append(1, 1, 10)]) {
+            break error;
+        }
+    };
+    assert!(error.to_string().contains("no sync"), "{error}");
+    assert!(matches!(store.persist(&[log.append(1, 1, 10)]), Err(StorageError::Poisoned(_))));
+}
