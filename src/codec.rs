@@ -8,8 +8,7 @@
 //! Not here: checksums and frames (`storage/`, `transport/`).
 
 use bincode::Options;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 /// Largest value that may be encoded or decoded, in bytes.
@@ -69,7 +68,7 @@ pub fn hash_of_parts(parts: &[&[u8]]) -> u128 {
 }
 
 /// Decodes a value from all of `bytes`.
-pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> {
     options().deserialize(bytes).map_err(|source| CodecError::Decode { bytes: bytes.len(), source })
 }
 

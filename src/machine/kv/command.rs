@@ -18,7 +18,6 @@ use std::fmt;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::lexer::{ParseError, Word, print_word, words};
@@ -146,7 +145,7 @@ fn encode<T: Serialize>(value: &T) -> Bytes {
     codec::encode(&(FORMAT_VERSION, value)).map(Bytes::from).unwrap_or_default()
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, KvError> {
+fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, KvError> {
     match bytes.split_first() {
         None => Err(KvError::Empty),
         Some((&FORMAT_VERSION, body)) => codec::decode(body).map_err(|_| KvError::Malformed),
@@ -177,6 +176,17 @@ impl KvCommand {
             Self::Delete { key } | Self::Incr { key, .. } => check(key, &[])?,
         }
         Ok(command)
+    }
+
+    /// Key and value of a valid [`Self::Set`], without copying them.
+    pub(super) fn borrow_set(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+        /// The first variant of [`KvCommand`].
+        #[derive(Deserialize)]
+        enum Borrowed<'a> {
+            Set(&'a [u8], &'a [u8]),
+        }
+        let Borrowed::Set(key, value) = decode(bytes).ok()?;
+        check(key, &[value]).is_ok().then_some((key, value))
     }
 
     fn print(&self, cells: usize) -> String {

@@ -15,6 +15,7 @@
 mod command;
 mod lexer;
 mod mask;
+mod pair;
 mod store;
 
 use bytes::Bytes;

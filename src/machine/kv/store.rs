@@ -14,10 +14,11 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use imbl::OrdMap;
+use imbl::OrdSet;
 
 use super::KvCommands;
 use super::command::{FORMAT_VERSION, KvCommand, KvQuery, KvReply, LIST_BYTES_MAX};
+use super::pair::Pair;
 use super::{KEY_MAX, VALUE_MAX};
 use crate::machine::{ApplyContext, CommandSet, Frozen, StateMachine};
 use crate::{codec, mutants};
@@ -25,7 +26,7 @@ use crate::{codec, mutants};
 /// The key-value store as a state machine.
 #[derive(Clone, Debug, Default)]
 pub struct KvStore {
-    entries: OrdMap<Bytes, Bytes>,
+    entries: OrdSet<Pair>,
     digest: u128,
 }
 
@@ -50,38 +51,31 @@ impl KvStore {
 
     /// The value of `key`.
     #[must_use]
-    pub fn get(&self, key: &[u8]) -> Option<&Bytes> {
-        self.entries.get(key)
+    pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
+        self.entries.get(key).map(|pair| pair.parts().1)
     }
 
     /// Carries out a command.
     pub fn execute(&mut self, command: KvCommand) -> KvReply {
         match command {
-            // Depends on an address in memory, so that some nodes miss some writes.
-            KvCommand::Set { .. } if mutants::on("M46") && std::ptr::from_ref(self).addr().is_multiple_of(48) => {
-                KvReply::Stored
-            }
-            KvCommand::Set { key, value } => {
-                self.put(&key, value);
-                KvReply::Stored
-            }
+            KvCommand::Set { key, value } => self.set(&key, &value),
             KvCommand::Delete { key } => {
-                let gone = self.entries.remove(&key);
-                if let Some(value) = &gone {
-                    self.digest = self.digest.wrapping_sub(fingerprint(&key, value));
+                let gone = self.entries.remove(&key[..]);
+                if let Some((key, value)) = gone.as_ref().map(Pair::parts) {
+                    self.digest = self.digest.wrapping_sub(fingerprint(key, value));
                 }
                 KvReply::Deleted(gone.is_some())
             }
             KvCommand::Cas { key, expected, new } => {
-                let current = self.entries.get(&key).cloned();
-                if current != expected {
-                    return KvReply::Swapped { swapped: false, current };
+                let current = self.get(&key);
+                if current != expected.as_deref() {
+                    return KvReply::Swapped { swapped: false, current: current.map(Bytes::copy_from_slice) };
                 }
-                self.put(&key, new);
+                self.put(&key, &new);
                 KvReply::Swapped { swapped: true, current: None }
             }
             KvCommand::Incr { key, delta } => {
-                let number = match self.entries.get(&key).map(|value| str::from_utf8(value)) {
+                let number = match self.get(&key).map(str::from_utf8) {
                     None => Some(0),
                     Some(text) => text.ok().and_then(|text| text.parse::<i64>().ok()),
                 };
@@ -91,7 +85,7 @@ impl KvStore {
                 let Some(sum) = number.checked_add(delta) else {
                     return KvReply::Error(format!("{number} plus {delta} does not fit in 64 bits"));
                 };
-                self.put(&key, Bytes::from(sum.to_string()));
+                self.put(&key, sum.to_string().as_bytes());
                 KvReply::Number(sum)
             }
         }
@@ -101,33 +95,43 @@ impl KvStore {
     #[must_use]
     pub fn ask(&self, query: &KvQuery) -> KvReply {
         match query {
-            KvQuery::Get { key } => KvReply::Value(self.entries.get(key).cloned()),
+            KvQuery::Get { key } => KvReply::Value(self.get(key).map(Bytes::copy_from_slice)),
             KvQuery::List { prefix, limit } => {
                 let (mut found, mut bytes) = (Vec::new(), 0);
-                let from = (Bound::Included(prefix.clone()), Bound::Unbounded);
-                for (key, value) in self.entries.range(from).take_while(|(key, _)| key.starts_with(prefix)) {
+                let from = self.entries.range::<_, [u8]>((Bound::Included(&prefix[..]), Bound::Unbounded));
+                for (key, value) in from.map(Pair::parts).take_while(|(key, _)| key.starts_with(prefix)) {
                     bytes += key.len() + value.len();
                     if found.len() as u64 == *limit || (bytes > LIST_BYTES_MAX && !found.is_empty()) {
                         return KvReply::Entries(found, true);
                     }
-                    found.push((key.clone(), value.clone()));
+                    found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
                 }
                 KvReply::Entries(found, false)
             }
         }
     }
 
-    fn put(&mut self, key: &[u8], value: Bytes) {
-        self.digest = self.digest.wrapping_add(fingerprint(key, &value));
-        // A copy takes less memory than a second handle, which needs a counter on the heap.
-        if let Some(former) = self.entries.insert(Bytes::copy_from_slice(key), value) {
-            self.digest = self.digest.wrapping_sub(fingerprint(key, &former));
+    fn set(&mut self, key: &[u8], value: &[u8]) -> KvReply {
+        // Depends on an address in memory, so that some nodes miss some writes.
+        if !(mutants::on("M46") && std::ptr::from_ref(self).addr().is_multiple_of(48)) {
+            self.put(key, value);
+        }
+        KvReply::Stored
+    }
+
+    fn put(&mut self, key: &[u8], value: &[u8]) {
+        self.digest = self.digest.wrapping_add(fingerprint(key, value));
+        if let Some(former) = self.entries.insert(Pair::new(key, value)) {
+            self.digest = self.digest.wrapping_sub(fingerprint(key, former.parts().1));
         }
     }
 }
 
 impl StateMachine for KvStore {
     fn apply(&mut self, command: &[u8], _context: ApplyContext) -> Bytes {
+        if let Some((key, value)) = KvCommand::borrow_set(command) {
+            return self.set(key, value).encode();
+        }
         match KvCommand::decode(command) {
             Ok(command) => self.execute(command),
             Err(why) => KvReply::Error(why.to_string()),
@@ -175,11 +179,11 @@ fn fingerprint(key: &[u8], value: &[u8]) -> u128 {
     codec::hash_of_parts(&[&(key.len() as u64).to_le_bytes(), key, value])
 }
 
-fn write(entries: &OrdMap<Bytes, Bytes>, digest: u128, body: &mut dyn Write) -> io::Result<()> {
+fn write(entries: &OrdSet<Pair>, digest: u128, body: &mut dyn Write) -> io::Result<()> {
     let mut body = BufWriter::with_capacity(64 << 10, body);
     body.write_all(&[FORMAT_VERSION])?;
     body.write_all(&(entries.len() as u64).to_le_bytes())?;
-    for (key, value) in entries {
+    for (key, value) in entries.iter().map(Pair::parts) {
         for part in [key, value] {
             body.write_all(&(part.len() as u32).to_le_bytes())?;
             body.write_all(part)?;
@@ -197,15 +201,16 @@ fn read(body: &mut dyn Read) -> io::Result<KvStore> {
     }
     // No memory is reserved for the count, which may be wrong: entries are read one by one, while there are bytes.
     let count = u64::from_le_bytes(array(&mut body)?);
-    let (mut store, mut previous) = (KvStore::new(), None);
+    let mut store = KvStore::new();
+    let (mut previous, mut key, mut value) = (Vec::new(), Vec::new(), Vec::new());
     for number in 0..count {
-        let key = part(&mut body, "key", KEY_MAX)?;
-        let value = part(&mut body, "value", VALUE_MAX)?;
-        if previous.is_some_and(|previous| previous >= key) {
+        read_part(&mut body, "key", KEY_MAX, &mut key)?;
+        read_part(&mut body, "value", VALUE_MAX, &mut value)?;
+        if number > 0 && previous >= key {
             return Err(damaged(format!("key {number} of the snapshot is twice there or out of order")));
         }
-        store.put(&key, value);
-        previous = Some(key);
+        store.put(&key, &value);
+        std::mem::swap(&mut previous, &mut key);
     }
     if u128::from_le_bytes(array(&mut body)?) != store.digest {
         return Err(damaged("the snapshot's entries do not match its fingerprint".to_owned()));
@@ -222,14 +227,13 @@ fn array<const N: usize>(body: &mut impl Read) -> io::Result<[u8; N]> {
     Ok(array)
 }
 
-fn part(body: &mut impl Read, what: &str, max: usize) -> io::Result<Bytes> {
+fn read_part(body: &mut impl Read, what: &str, max: usize, part: &mut Vec<u8>) -> io::Result<()> {
     let length = u32::from_le_bytes(array(body)?) as usize;
     if length > max {
         return Err(damaged(format!("a {what} of {length} bytes in the snapshot: at most {max} are allowed")));
     }
-    let mut part = vec![0; length];
-    body.read_exact(&mut part)?;
-    Ok(part.into())
+    part.resize(length, 0);
+    body.read_exact(part)
 }
 
 fn damaged(message: String) -> io::Error {

@@ -58,7 +58,7 @@ fn every_command_does_what_it_says() {
     for (line, reply) in lines {
         assert_eq!(run(&mut store, line), reply, "{line}");
     }
-    assert_eq!((store.len(), store.get(b"k").map(AsRef::as_ref)), (2, Some([0xff].as_slice())));
+    assert_eq!((store.len(), store.get(b"k")), (2, Some([0xff].as_slice())));
 }
 
 #[test]
