@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 
 use super::driver::MachineFactory;
 use super::opening::rebuild;
+use super::paced::paced;
 use super::{Applier, NodeInput, read_chunk};
 use crate::machine::Frozen;
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest};
@@ -86,7 +87,7 @@ impl Background {
     pub(super) fn take_snapshot(&self, request: SnapshotRequest, digest: Digest, frozen: Frozen) {
         let snapshots = Arc::clone(&self.snapshots);
         self.run(move || {
-            let (size_bytes, checksum) = snapshots.write(request.last, frozen)?;
+            let (size_bytes, checksum) = snapshots.write(request.last, paced(frozen))?;
             let SnapshotRequest { last, chain, configuration, proposed_at_us } = request;
             let meta = SnapshotMeta { last, chain, configuration, proposed_at_us, digest, size_bytes, checksum };
             Ok(NodeInput::SnapshotWritten(meta))

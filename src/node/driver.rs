@@ -23,6 +23,7 @@ pub(crate) use super::disk_watch::{DiskWatch, slow_disk};
 use super::meters::{Histograms, LogFacts, Metrics};
 use super::opening::Opened;
 pub use super::requests::{AnswerTo, ClientRequest, PendingRequest, PendingTransfer};
+use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
 pub use super::trouble::Trouble;
 use super::writer::{DiskAnswer, OpenStore, Writer};
@@ -246,6 +247,7 @@ async fn run_node(
         node,
         outputs: Vec::new(),
         is_quick,
+        ticker: Ticker::new(now_us),
         clock: spec.clock,
         link: (spec.connect)(epoch, store),
         background: Background::new(id.to_string(), snapshots, spec.machine, done),
@@ -311,6 +313,7 @@ struct Driver {
     /// Its machine works on this task, as long as it has little to do.
     is_quick: bool,
     clock: ClusterClock,
+    ticker: Ticker,
     link: Link,
     notices: CommitNotices,
     background: Background,
@@ -345,17 +348,19 @@ struct Driver {
 
 impl Driver {
     async fn run(&mut self, stopped: &mut oneshot::Receiver<Stop>) -> End {
-        let mut next_tick_us = self.clock.now_us() + TICK_US;
         let mut inputs = Vec::new();
         // The first turn reports what was found on disk.
-        if let Err(end) = self.turn(&mut inputs) {
+        if let Err(end) = self.turn(self.clock.now_us(), &mut inputs) {
             return end;
         }
         // Both timers outlive a turn: setting one up costs about as much as a small turn.
-        let clock = self.clock.clone();
-        let mut tick_due = pin!(clock.sleep_until(next_tick_us));
+        let (clock, mut wake_at_us) = (self.clock.clone(), 0);
+        let mut tick_due = pin!(clock.sleep_until(wake_at_us));
         let mut report_due = pin!(tokio::time::sleep(REPORT_EVERY));
         loop {
+            if self.unreported && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
+                self.publish();
+            }
             if clock.is_stopped() {
                 if self.unreported {
                     self.publish();
@@ -368,16 +373,18 @@ impl Driver {
                 }
             }
             if inputs.is_empty() {
-                self.set_report_timer(report_due.as_mut());
+                // In slow motion people watch the timers.
+                let idle_ticks = || if clock.real_us(TICK_US) > TICK_US { 0 } else { self.node.idle_ticks() };
+                if std::mem::replace(&mut wake_at_us, self.ticker.wake_at_us(idle_ticks)) != wake_at_us {
+                    tick_due.set(clock.sleep_until(wake_at_us));
+                }
+                let wants_report = self.set_report_timer(report_due.as_mut());
                 tokio::select! {
                     biased;
                     how = &mut *stopped => return End::Requested(how.unwrap_or(Stop::Crash)),
-                    () = &mut tick_due => tick_due.set(clock.sleep_until(next_tick_us)),
+                    () = &mut tick_due => tick_due.set(clock.sleep_until(wake_at_us)),
                     // The last change is reported even if the node is idle from now on.
-                    () = &mut report_due, if self.unreported => {
-                        self.publish();
-                        continue;
-                    }
+                    () = &mut report_due, if wants_report => continue,
                     Some(answer) = self.disk.recv() => match self.disk_input(answer) {
                         Ok(input) => inputs.push(input),
                         Err(end) => return end,
@@ -394,40 +401,48 @@ impl Driver {
                     continue;
                 }
             }
-            if let Err(end) = self.drain(&mut inputs) {
-                return end;
-            }
-            if self.disk_watch.is_dead(Instant::now()) {
-                return End::DiskDead;
-            }
-            if let Some(tick) = self.tick(&mut next_tick_us) {
-                tick_due.set(clock.sleep_until(next_tick_us));
-                self.release_notices();
-                // First: what was known of them may be long past.
-                inputs.extend(self.node.wants_versions().then(|| NodeInput::Versions((self.versions)())));
-                inputs.push(tick);
-            }
-            if let Err(end) = self.turn(&mut inputs) {
+            if let Err(end) = self.take_all(&mut inputs) {
                 return end;
             }
         }
     }
 
-    fn set_report_timer(&self, timer: Pin<&mut Sleep>) {
+    /// Whether a change waits for its report. At real pace, an idle node reports with its next heartbeat.
+    fn set_report_timer(&self, timer: Pin<&mut Sleep>) -> bool {
+        if !self.unreported || (self.ticker.is_idle() && self.clock.real_us(TICK_US) <= TICK_US) {
+            return false;
+        }
         if let Some(due) = self.reported_at.map(|at| at + REPORT_EVERY).filter(|due| *due != timer.deadline()) {
             timer.reset(due);
         }
+        true
     }
 
-    /// The next tick, if it is due. It stands for all that were missed: the core counts time itself.
-    fn tick(&self, next_tick_us: &mut u64) -> Option<NodeInput> {
-        let late_us = self.clock.now_us().checked_sub(*next_tick_us)?;
-        let late = Duration::from_micros(self.clock.real_us(late_us));
-        if late >= STALL {
-            tracing::warn!("{} was paused for {:.1} s, or the machine is overloaded", self.id, late.as_secs_f64());
+    /// One turn with these inputs, all others that are ready, and the tick if it is due.
+    fn take_all(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), End> {
+        self.drain(inputs)?;
+        if self.disk_watch.is_dead(Instant::now()) {
+            return Err(End::DiskDead);
         }
-        *next_tick_us += (late_us / TICK_US + 1) * TICK_US;
-        Some(NodeInput::Tick)
+        let now_us = self.clock.now_us();
+        while let Some(at_us) = self.ticker.slept_through(now_us) {
+            self.turn(at_us, &mut self.tick().collect())?;
+        }
+        if let Some(late_us) = self.ticker.take_due(now_us) {
+            let late = Duration::from_micros(self.clock.real_us(late_us));
+            if late >= STALL {
+                tracing::warn!("{} was paused for {:.1} s, or the machine is overloaded", self.id, late.as_secs_f64());
+            }
+            self.release_notices();
+            inputs.extend(self.tick());
+        }
+        self.turn(now_us, inputs)
+    }
+
+    fn tick(&self) -> impl Iterator<Item = NodeInput> + use<> {
+        // First: what was known of them may be long past.
+        let versions = self.node.wants_versions().then(|| NodeInput::Versions((self.versions)()));
+        versions.into_iter().chain([NodeInput::Tick])
     }
 
     /// Takes all other inputs that are ready, up to a bound.
@@ -493,8 +508,7 @@ impl Driver {
         NodeInput::Transfer { ticket, to }
     }
 
-    fn turn(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), End> {
-        let now_us = self.clock.now_us();
+    fn turn(&mut self, now_us: u64, inputs: &mut Vec<NodeInput>) -> Result<(), End> {
         let mut outputs = std::mem::take(&mut self.outputs);
         let (node, is_quick) = (&mut self.node, self.is_quick);
         if let Some(tracer) = &mut self.tracer {
@@ -515,6 +529,9 @@ impl Driver {
         if turned.is_ok() && outputs.iter().any(is_news) {
             self.publish();
         }
+        if !outputs.iter().all(|output| matches!(output, NodeOutput::Send(_))) {
+            self.ticker.was_busy(now_us);
+        }
         outputs.drain(..).for_each(|output| self.carry_out(now_us, output));
         self.outputs = outputs;
         if let Err(panic) = turned {
@@ -523,11 +540,7 @@ impl Driver {
         if let Some((why, trouble)) = self.node.ended() {
             return Err(End::Halted(why, trouble));
         }
-        if self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
-            self.publish();
-        } else {
-            self.unreported = true;
-        }
+        self.unreported = true;
         Ok(())
     }
 

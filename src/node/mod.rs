@@ -20,8 +20,10 @@ pub(crate) mod histogram;
 mod known;
 pub(crate) mod meters;
 pub(crate) mod opening;
+mod paced;
 pub mod recent;
 mod requests;
+mod ticker;
 pub mod tracer;
 mod trouble;
 mod waiting;
@@ -339,6 +341,11 @@ impl Node {
     #[must_use]
     pub fn holds_lease(&self) -> bool {
         self.raft.lease_until_us().is_some()
+    }
+
+    /// See [`Raft::idle_ticks`].
+    pub(crate) fn idle_ticks(&self) -> u64 {
+        if self.waiting.len() == 0 { self.raft.idle_ticks() } else { 0 }
     }
 
     /// Number of clients that wait for an outcome.

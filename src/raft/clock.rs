@@ -7,6 +7,7 @@
 //! Not here: the length of cluster time against real time (`transport/clock.rs`).
 
 use super::types::{TICK_US, Ticks};
+use super::{Progress, Raft, RoleState};
 use crate::mutants::mutant;
 
 /// The clock at the newest input.
@@ -37,5 +38,32 @@ impl Clock {
         let ticks = (self.now_us.saturating_sub(counted_to_us) + TICK_US / 2) / TICK_US;
         self.counted_to_us = Some(counted_to_us + ticks * TICK_US);
         mutant!("T01", ticks.min(most), ticks)
+    }
+}
+
+impl Raft {
+    /// For so many ticks only time passes, unless there is another input; 0 where that is not certain. A caller may sleep through
+    /// them, and step them before the next input.
+    #[must_use]
+    pub fn idle_ticks(&self) -> Ticks {
+        let (last, heartbeat) = (self.log.last().index, self.options.heartbeat_ticks);
+        let is_waiting = self.transfer.is_some() || self.dispute.is_some() || self.pending_reads() > 0;
+        if is_waiting || self.applied != last || !self.unsynced.is_empty() {
+            return 0;
+        }
+        match &self.role {
+            RoleState::Leader(leader) => {
+                let follows = |peer: &Progress| peer.match_index == last && peer.silent_ticks(self.now) <= heartbeat;
+                let is_calm = leader.catch_up.is_none() && leader.progress.values().all(follows);
+                if is_calm { leader.heartbeat_at.saturating_sub(self.now + 1) } else { 0 }
+            }
+            // Until the next heartbeat is late.
+            RoleState::Follower if self.leader.is_some() => {
+                // Even a pause of the process on top of these ticks must not end the election timeout.
+                let most = self.options.election_timeout_ticks.saturating_sub(heartbeat + 1);
+                (heartbeat + 1).min(most).saturating_sub(self.election_elapsed())
+            }
+            RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate => 0,
+        }
     }
 }

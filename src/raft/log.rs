@@ -10,12 +10,17 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+
 use super::entry::Entry;
 use super::interface::Base;
 use super::status::TermRun;
 use super::types::{Digest, Index, LogPosition, Term};
 use super::versions::version_of;
 use crate::mutants::mutant;
+
+/// Compacted commands that are freed at once, and then with each tick.
+const FREED_AT_ONCE: usize = 256;
 
 /// A write that is not durable yet, with the last index of the log after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +42,8 @@ pub(super) struct Log {
     truncated: bool,
     pending: VecDeque<PendingWrite>,
     durable: Index,
+    /// Commands of compacted entries that are not freed yet: freeing a long log at once would stall the node.
+    unfreed: VecDeque<Bytes>,
 }
 
 impl Log {
@@ -51,6 +58,7 @@ impl Log {
             truncated: false,
             pending: VecDeque::new(),
             durable: base.position.index,
+            unfreed: VecDeque::new(),
         };
         for entry in entries {
             log.push(entry);
@@ -179,16 +187,14 @@ impl Log {
     /// Entries from `from` on, within both limits. The first entry is included even if it exceeds `bytes_max`.
     pub(super) fn slice(&self, from: Index, entries_max: usize, bytes_max: u64) -> Vec<Entry> {
         let Some(offset) = self.offset(from) else { return Vec::new() };
+        let rest = self.entries.range(offset.min(self.entries.len())..);
         let mut bytes = 0;
-        let mut slice = Vec::new();
-        for entry in self.entries.iter().skip(offset).take(entries_max) {
+        let fitting = rest.clone().take(entries_max).take_while(|entry| {
+            let is_first = bytes == 0;
             bytes += entry.cost_bytes();
-            if bytes > bytes_max && !slice.is_empty() {
-                break;
-            }
-            slice.push(entry.clone());
-        }
-        slice
+            is_first || bytes <= bytes_max
+        });
+        rest.take(fitting.count()).cloned().collect()
     }
 
     pub(super) fn append(&mut self, entry: Entry) {
@@ -207,6 +213,15 @@ impl Log {
         }
         self.bytes += entry.cost_bytes();
         self.entries.push_back(entry);
+        self.unfreed.pop_front();
+    }
+
+    /// Frees some of what was compacted.
+    pub(super) fn free_some(&mut self) {
+        self.unfreed.drain(..self.unfreed.len().min(FREED_AT_ONCE));
+        if self.unfreed.is_empty() {
+            self.unfreed.shrink_to_fit();
+        }
     }
 
     /// Removes the entries from `from` on. Returns the last removed index.
@@ -238,7 +253,9 @@ impl Log {
         while self.entries.front().is_some_and(|entry| entry.index <= to) {
             let gone = self.entries.pop_front().expect("the front was just looked at");
             self.bytes -= gone.cost_bytes();
+            self.unfreed.push_back(gone.command);
         }
+        self.free_some();
         self.base = Base { position: LogPosition { index: to, term }, chain };
         let gone = self.terms.partition_point(|run| run.first <= to);
         if gone > 0 {

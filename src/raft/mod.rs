@@ -534,6 +534,7 @@ impl Raft {
         self.expire_follower_reads();
         self.expire_transfer();
         self.end_dispute();
+        self.log.free_some();
     }
 
     fn on_propose(&mut self, proposal: Proposal) {

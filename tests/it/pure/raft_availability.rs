@@ -175,3 +175,28 @@ fn where_each_hears_only_some_writes_go_on_within_four_timeouts() {
     }
     assert!(elected > 100, "{elected}");
 }
+
+#[test]
+fn nothing_is_due_in_the_ticks_that_a_core_calls_idle() {
+    let mut cores = Cores::new(3);
+    cores.elect(n(1));
+    let mut longest = [0; 3];
+    for round in 0..120 {
+        match round {
+            40 => drop(cores.propose(n(1), "x")),
+            60 => cores.isolate(n(1)),
+            _ => {}
+        }
+        cores.run(1);
+        for (id, longest) in (1..).map(n).zip(&mut longest) {
+            let mut raft = cores.raft(id).clone();
+            *longest = raft.idle_ticks().max(*longest);
+            for tick in 1..=raft.idle_ticks() {
+                raft.step(cores.node(id).clock_us + tick * raft_tui::raft::TICK_US, raft_tui::raft::Input::Tick);
+                let effects = raft.take_effects();
+                assert!(effects.sends.is_empty() && effects.events.is_empty(), "{id} in round {round}: {effects:?}");
+            }
+        }
+    }
+    assert!(longest.iter().all(|ticks| *ticks >= 4), "{longest:?}");
+}

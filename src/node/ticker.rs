@@ -1,0 +1,83 @@
+//! When a node ticks (paper §5.2, §5.6).
+//!
+//! A busy node wakes for each tick. An idle one sleeps from heartbeat to heartbeat, and counts the ticks in between when it
+//! wakes: a wake-up costs far more than a tick.
+//!
+//! Kept true: the core gets the same ticks, at the same times and before the same inputs, as if the node had not slept.
+//! Not here: for how long nothing is due (`raft/clock.rs`), waiting (`driver.rs`).
+
+use crate::raft::{TICK_US, Ticks};
+
+/// A node is idle after so much cluster time with nothing but heartbeats, in microseconds.
+const IDLE_AFTER_US: u64 = 1_000_000;
+/// It sleeps through no more ticks than these, so that its reports stay fresh.
+const SLEEP_TICKS_MAX: Ticks = 6;
+
+/// The ticks of one node. All times are cluster time in microseconds.
+#[derive(Debug)]
+pub(super) struct Ticker {
+    next_us: u64,
+    /// So many ticks, from the next one on, do not wake the node.
+    asleep: Ticks,
+    busy_at_us: u64,
+}
+
+impl Ticker {
+    pub(super) const fn new(now_us: u64) -> Self {
+        Self { next_us: now_us + TICK_US, asleep: 0, busy_at_us: now_us }
+    }
+
+    /// The node has done more than heartbeats.
+    pub(super) const fn was_busy(&mut self, now_us: u64) {
+        self.busy_at_us = now_us;
+    }
+
+    pub(super) const fn is_idle(&self) -> bool {
+        self.next_us > self.busy_at_us + IDLE_AFTER_US
+    }
+
+    /// When the node has to wake, if nothing is due for `idle_ticks`.
+    pub(super) fn wake_at_us(&mut self, idle_ticks: impl FnOnce() -> Ticks) -> u64 {
+        self.asleep = if self.is_idle() { idle_ticks().min(SLEEP_TICKS_MAX) } else { 0 };
+        self.next_us + self.asleep * TICK_US
+    }
+
+    /// The time of the next tick that the node has slept through.
+    pub(super) const fn slept_through(&mut self, now_us: u64) -> Option<u64> {
+        if self.asleep == 0 || self.next_us > now_us {
+            return None;
+        }
+        self.asleep -= 1;
+        self.next_us += TICK_US;
+        Some(self.next_us - TICK_US)
+    }
+
+    /// How late the next tick is, if it is due. It stands for all that were missed: the core counts time itself.
+    pub(super) fn take_due(&mut self, now_us: u64) -> Option<u64> {
+        let late_us = now_us.checked_sub(self.next_us)?;
+        self.next_us += (late_us / TICK_US + 1) * TICK_US;
+        Some(late_us)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_idle_node_sleeps_and_a_pause_is_not_counted_as_sleep() {
+        let mut ticker = Ticker::new(0);
+        assert_eq!(ticker.wake_at_us(|| 4), TICK_US);
+        let at = |ticks| IDLE_AFTER_US + ticks * TICK_US;
+        let slept = |ticker: &mut Ticker, until| std::iter::from_fn(|| ticker.slept_through(until)).collect::<Vec<_>>();
+        ticker.take_due(at(0));
+        assert_eq!(ticker.wake_at_us(|| 4), at(5));
+        assert_eq!(slept(&mut ticker, at(2)), [at(1), at(2)], "a message wakes it early");
+        assert_eq!(ticker.take_due(at(2)), None);
+        assert_eq!(ticker.wake_at_us(|| 2), at(5));
+        assert_eq!(slept(&mut ticker, at(100)), [at(3), at(4)], "the process was paused");
+        assert_eq!(ticker.take_due(at(100)), Some(95 * TICK_US));
+        ticker.was_busy(at(100));
+        assert_eq!(ticker.wake_at_us(|| 4), at(101));
+    }
+}
