@@ -33,6 +33,9 @@ const CHECKSUM_BYTES: usize = 8;
 /// Bytes that are buffered before they are written without a flush.
 const GATHERED_BYTES: usize = 256 << 10;
 
+/// Room for one read, once long frames are allowed: a batch of entries should not take many.
+const READ_BYTES: usize = 64 << 10;
+
 /// Why a frame cannot be read or written. The connection cannot be used any more.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
@@ -150,6 +153,7 @@ impl FrameReader {
     /// Changes the longest frame that is allowed.
     pub fn set_max_bytes(&mut self, max_bytes: usize) {
         self.frames.decoder_mut().set_max_frame_length(max_bytes);
+        self.frames.read_buffer_mut().reserve(max_bytes.min(READ_BYTES));
     }
 
     /// Changes the seed of the checksums.

@@ -1,6 +1,6 @@
 //! One node in a process of its own: its disk, its wire to its peers, its control port.
 //!
-//! The node and its wire run on the caller's runtime, the control port on a thread of its own. Nothing is written into
+//! The node, its wire and its control port run on the caller's runtime. Nothing is written into
 //! the folder before the store has found it to be this node's.
 //!
 //! Kept true: a folder without a store is a new node only if that was said (`bootstrap`); nobody beyond this machine is
@@ -526,9 +526,9 @@ impl Host {
 
 /// Ends what writes and listens beside the node.
 async fn put_away(server: ControlServer, writing: Writing, events: EventBus) {
-    // The thread of the control port is joined, and with it the last hand on the audit log goes.
+    // The audit log ends when the last task of the control port has.
+    drop(server);
     let close = tokio::task::spawn_blocking(move || {
-        drop(server);
         writing.finish();
         events.close_journal();
     });

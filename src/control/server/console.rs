@@ -46,6 +46,10 @@ const NEWS_AT_ONCE: usize = 256;
 /// News wait so long for others, or for the next state: each write costs more than what is in it.
 const NEWS_EVERY: Duration = Duration::from_millis(60);
 
+/// When its requests have taken so long, or so many bytes, the node and other consoles have their turn.
+const TURN: Duration = Duration::from_micros(200);
+const TURN_BYTES: u64 = 256 << 10;
+
 /// Serves a console until it goes or breaks the rules.
 pub(super) async fn serve(state: Arc<ServerState>, peer: Peer, reader: FrameReader, writer: FrameWriter) {
     let (outbox, said) = Outbox::new();
@@ -66,7 +70,12 @@ async fn listen(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReader, 
     let mut counted = 0;
     let mut look = tokio::time::interval(LOOK_EVERY);
     look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let (mut busy, mut turn_from_bytes) = (Duration::ZERO, 0);
     loop {
+        if busy >= TURN || reader.bytes() - turn_from_bytes >= TURN_BYTES {
+            (busy, turn_from_bytes) = (Duration::ZERO, reader.bytes());
+            tokio::task::yield_now().await;
+        }
         // Who does not take his replies asks no more.
         let has_room = outbox.has_room();
         let message = tokio::select! {
@@ -105,6 +114,7 @@ async fn listen(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReader, 
                 state.ask(peer, id, if_unchanged, request, Waiter::console(outbox, id));
             }
         }
+        busy += heard.elapsed();
     }
 }
 

@@ -13,7 +13,7 @@
 //! | `requests.rs` | each request acts once |
 //! | `local.rs` | a console in the same process, without a wire |
 //!
-//! It runs on a thread and a runtime of its own, so that consoles cannot take the node's time. Whoever is too slow for
+//! It runs on the node's runtime, so a request wakes no other thread; a busy console takes turns with the node. Whoever is too slow for
 //! what it asked for loses details, and is told how many; the newest state takes the place of older ones.
 //!
 //! Kept true: consensus waits for no console; everything a console can make grow has a bound.
@@ -39,7 +39,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{broadcast, oneshot};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::audit::Audit;
@@ -274,39 +274,19 @@ pub struct ServerSpec {
     pub events: EventBus,
 }
 
-/// A server on a thread of its own. It ends when this is dropped.
+/// A server on the caller's runtime. It ends when this is dropped.
 #[derive(Debug)]
 pub struct ControlServer {
     address: SocketAddr,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<std::thread::JoinHandle<()>>,
+    task: AbortHandle,
 }
 
 impl ControlServer {
     /// Takes the place `address` and serves there.
     pub async fn start(net: Arc<dyn Net>, address: String, spec: ServerSpec) -> io::Result<Self> {
-        let (opened, open) = oneshot::channel();
-        let (stop, stopped) = oneshot::channel::<()>();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let thread = std::thread::Builder::new().name("control".into()).spawn(move || {
-            runtime.block_on(async move {
-                let listener = match net.listen(&address).await {
-                    Ok(listener) => listener,
-                    Err(error) => {
-                        let _ = opened.send(Err(error));
-                        return;
-                    }
-                };
-                let _ = opened.send(Ok(listener.address()));
-                tokio::select! {
-                    () = serve(listener, ServerState::new(spec)) => {}
-                    _ = stopped => {}
-                }
-            });
-        })?;
-        let gone = || io::Error::other("the control thread ended before it began");
-        let address = open.await.map_err(|_| gone())??;
-        Ok(Self { address, stop: Some(stop), thread: Some(thread) })
+        let listener = net.listen(&address).await?;
+        let address = listener.address();
+        Ok(Self { address, task: tokio::spawn(serve(listener, ServerState::new(spec))).abort_handle() })
     }
 
     #[must_use]
@@ -317,11 +297,7 @@ impl ControlServer {
 
 impl Drop for ControlServer {
     fn drop(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            // A panic of that thread has been told by the panic hook.
-            let _ = thread.join();
-        }
+        self.task.abort();
     }
 }
 

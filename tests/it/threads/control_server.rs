@@ -15,8 +15,9 @@ use raft_tui::control::policy::ChaosKeys;
 use raft_tui::control::protocol::{
     BackupPart, ControlReply, ControlRequest, FollowDetail, FromConsole, FromNode, Precondition, Rejection,
 };
+use raft_tui::control::server::ControlServer;
 use raft_tui::raft::{Digest, Epoch, Index, NodeId, Role, Term};
-use raft_tui::transport::net::Wire;
+use raft_tui::transport::net::{Tcp, Wire};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -555,9 +556,8 @@ async fn who_did_what_is_written_down_and_no_secret_is() {
         let node = Arc::new(Fake::default());
         (server(Arc::clone(&node), BOTH, Some(tokens()), audit, raft_tui::control::server::EventBus::default()), node)
     };
-    let net = Arc::new(raft_tui::transport::net::Tcp);
-    let started =
-        raft_tui::control::server::ControlServer::start(net, "127.0.0.1:0".into(), spec).await.expect("it listens");
+    let net = Arc::new(Tcp);
+    let started = ControlServer::start(net, "127.0.0.1:0".into(), spec).await.expect("it listens");
     let dial = || async { Box::new(tokio::net::TcpStream::connect(started.address()).await.expect("it is there")) };
     let wrong = Console::enter(dial().await, Greeting::new(Access::Chaos, Some(token(9)))).await;
     assert!(wrong.is_err());
@@ -571,7 +571,7 @@ async fn who_did_what_is_written_down_and_no_secret_is() {
     assert!(lock(&node.rules).0.is_clean());
     drop(console);
     drop(started);
-    writing.finish();
+    tokio::task::spawn_blocking(|| writing.finish()).await.expect("the log is closed");
     let text = std::fs::read_to_string(folder.path().join(audit::FILE)).expect("it is there");
     assert_eq!(audit::verify(&text), Ok(5), "{text}");
     let lines: Vec<serde_json::Value> = text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
@@ -591,4 +591,29 @@ async fn who_did_what_is_written_down_and_no_secret_is() {
     assert_eq!(audit::verify(&lines.join("\n")), Err(3), "a line that is missing is noticed");
     let mode = std::os::unix::fs::MetadataExt::mode(&folder.path().join(audit::FILE).metadata().expect("it is there"));
     assert_eq!(mode & 0o777, 0o600);
+}
+
+/// The node is another task of the same thread.
+#[tokio::test]
+async fn a_console_that_floods_the_port_lets_other_tasks_run() {
+    const FLOOD: u64 = 40_000;
+    let events = raft_tui::control::server::EventBus::default();
+    let spec = server(Arc::new(Fake::default()), BOTH, None, Audit::none(), events);
+    let started = ControlServer::start(Arc::new(Tcp), "127.0.0.1:0".into(), spec).await.expect("it listens");
+    let wire = Box::new(tokio::net::TcpStream::connect(started.address()).await.expect("it is there"));
+    let Console { mut reader, mut writer, .. } = Console::enter(wire, viewer()).await.expect("it is let in");
+    let flood = tokio::spawn(async move {
+        for _ in 0..FLOOD {
+            writer.feed(&FromConsole::Follow(FollowDetail::States { every_ms: 60_000 })).await.expect("it reads");
+        }
+        writer.send(&FromConsole::Alive { echo: 7 }).await.expect("it reads");
+        while !matches!(reader.next().await.expect("it answers").expect("it stays"), FromNode::Alive { .. }) {}
+    });
+    let mut turns = 0;
+    while !flood.is_finished() {
+        turns += 1;
+        tokio::task::yield_now().await;
+    }
+    flood.await.expect("all was answered");
+    assert!(turns > FLOOD / 2_000, "{turns}");
 }
