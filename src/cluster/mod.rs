@@ -148,6 +148,8 @@ pub struct Spec {
     pub trace: Option<TraceSink>,
     /// Follow what happens on nodes, each applied command too. Whoever only sends requests does without.
     pub follow_events: bool,
+    /// If it is set, applied commands are followed only while it says so: putting each into words takes time.
+    pub wants_commands: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
 }
 
 impl Spec {
@@ -167,6 +169,7 @@ impl Spec {
             machine: Arc::new(|| Box::new(DefaultMachine::default())),
             trace: None,
             follow_events: true,
+            wants_commands: None,
         }
     }
 

@@ -4,6 +4,7 @@
 //! Not here: the nodes (`cluster/launch/tasks.rs`), servers in processes of their own (`server.rs`).
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::broadcast;
@@ -52,6 +53,8 @@ const NOTIFICATIONS_MAX: usize = 4_096;
 pub struct Cluster {
     client: Client,
     events: broadcast::Receiver<Notification>,
+    /// Each [`Notifications`] has a clone.
+    listeners: Arc<()>,
     guard: Guard,
 }
 
@@ -89,7 +92,7 @@ impl Cluster {
     /// What happens from now on: elections, crashes, applied commands.
     #[must_use]
     pub fn events(&self) -> Notifications {
-        Notifications { received: self.events.resubscribe() }
+        Notifications { received: self.events.resubscribe(), _listening: Arc::clone(&self.listeners) }
     }
 
     /// The node that leads, as far as is known: an election may be under way.
@@ -213,16 +216,19 @@ impl ClusterBuilder {
 
     /// Starts the nodes and waits for their first leader. Must be called within a tokio runtime.
     pub async fn start(self) -> Result<Cluster, NodeError> {
-        let (session, guard) = cluster::start(self.spec)?;
-        let (session, mut happened) = SessionHandle::listening(session);
         let (publish, events) = broadcast::channel(NOTIFICATIONS_MAX);
+        let listeners = Arc::new(());
+        let counted = Arc::downgrade(&listeners);
+        let wants_commands = Arc::new(move || counted.strong_count() > 1);
+        let (session, guard) = cluster::start(Spec { wants_commands: Some(wants_commands), ..self.spec })?;
+        let (session, mut happened) = SessionHandle::listening(session);
         tokio::spawn(async move {
             while let Some(event) = happened.recv().await {
                 // Nobody may be listening now.
                 let _ = Notification::of(&event).map(|notification| publish.send(notification));
             }
         });
-        let cluster = Cluster { client: Client { session }, events, guard };
+        let cluster = Cluster { client: Client { session }, events, listeners, guard };
         match cluster.wait_for_leader(FIRST_LEADER_WITHIN).await {
             Ok(_) => Ok(cluster),
             Err(error) => Err(NodeError::NoLeader(error.to_string())),

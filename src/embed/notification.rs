@@ -74,6 +74,7 @@ impl fmt::Display for Notification {
 #[derive(Debug)]
 pub struct Notifications {
     pub(super) received: broadcast::Receiver<Notification>,
+    pub(super) _listening: std::sync::Arc<()>,
 }
 
 impl Notifications {

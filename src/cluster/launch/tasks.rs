@@ -261,6 +261,7 @@ impl Tasks {
         let open = self.store(id);
         let Some(task) = self.nodes.get_mut(&id) else { return };
         let (mesh, service) = (self.places.mesh.clone(), Arc::clone(&task.service));
+        let (is_followed, is_wanted) = (service.events.commands_wanted(), self.spec.wants_commands.clone());
         let mut handle = driver::start(driver::NodeSpec {
             options: options(id, &self.spec),
             seed: self.spec.seed,
@@ -271,7 +272,7 @@ impl Tasks {
             connect: Box::new(move |epoch, _| mesh.attach(id, epoch)),
             disk_faults: service.spec.disk.clone(),
             observer: self.observer.clone(),
-            wants_commands: service.events.commands_wanted(),
+            wants_commands: Box::new(move || is_followed() && is_wanted.as_ref().is_none_or(|is_wanted| is_wanted())),
             dropped: Arc::clone(&service.dropped),
             trace: self.spec.trace.as_ref().map(|sink| sink.of(id)),
             // All run this very program, and the log version is the newest.
