@@ -28,6 +28,8 @@ pub struct Nodes {
     children: BTreeMap<u64, Child>,
     removed: BTreeSet<u64>,
     extra: Vec<String>,
+    /// Each runs under strace, which writes `n1.calls` and so on.
+    is_traced: bool,
 }
 
 /// Loopback ports that are free now.
@@ -39,12 +41,17 @@ pub fn free_ports(count: usize) -> Vec<u16> {
 impl Nodes {
     /// Bootstraps so many, with faults allowed by both keys, and these arguments besides; `{id}` in one is the node's.
     pub fn start(count: u64, extra: &[&str]) -> Self {
+        Self::start_with(count, extra, false)
+    }
+
+    /// The same, under strace if that is wanted.
+    pub fn start_with(count: u64, extra: &[&str], is_traced: bool) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let ports = free_ports(2 * count as usize);
         let ports = (1..=count).zip(ports.chunks(2).map(|pair| (pair[0], pair[1]))).collect();
         let extra = extra.iter().map(ToString::to_string).collect();
         let mut nodes =
-            Self { folder, first: count, ports, children: BTreeMap::new(), removed: BTreeSet::new(), extra };
+            Self { folder, first: count, ports, children: BTreeMap::new(), removed: BTreeSet::new(), extra, is_traced };
         write_secret(&nodes.path("tokens"), &format!("chaos nemesis {}\n", "c4".repeat(32)));
         for id in 1..=count {
             nodes.restart(id);
@@ -112,7 +119,11 @@ impl Nodes {
     /// Starts a node that does not run.
     pub fn restart(&mut self, id: u64) {
         let dir = self.path(&format!("n{id}"));
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(if self.is_traced { "strace" } else { PROGRAM });
+        if self.is_traced {
+            // With -D the node itself is the child.
+            command.args(["-D", "-f", "-qq", "-s0", "-o"]).arg(self.path(&format!("n{id}.calls"))).arg(PROGRAM);
+        }
         command.args(["node", "--id", &id.to_string(), "--cluster", "proof", "--chaos", "--enable-chaos"]);
         if id <= self.first {
             let peers: Vec<_> = (1..=self.first).map(|id| format!("{id}={}", self.peer_address(id))).collect();
