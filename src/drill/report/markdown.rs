@@ -69,11 +69,25 @@ fn step(page: &mut String, number: usize, step: &StepReport) {
     ruled(page, "afterwards", &step.after);
 }
 
+/// What users of the cluster would have noticed, for readers who read nothing else.
+fn summary(page: &mut String, report: &DrillReport) {
+    let Some(longest_us) = report.steps.iter().map(|step| step.longest_outage_us).max() else { return };
+    let clients = &report.clients;
+    let all = clients.ok + clients.failed + clients.unknown;
+    if all == 0 {
+        return;
+    }
+    let _ = write!(page, "**In short:** the longest time without a write was {}.", duration(longest_us));
+    let _ = write!(page, " {} of {all} requests succeeded.", clients.ok);
+    let _ = write!(page, " Confirmed writes that were lost: {}.\n\n", clients.lost_writes);
+}
+
 fn drill(page: &mut String, report: &DrillReport) {
     let _ = write!(page, "\n## {}: {}\n\n", plain(&report.name), report.verdict);
     if report.reason != report.hypothesis {
         let _ = write!(page, "{}\n\n", plain(&report.reason));
     }
+    summary(page, report);
     let _ = writeln!(page, "- Hypothesis: {}", plain(&report.hypothesis));
     if let Some(why) = &report.why {
         let _ = writeln!(page, "- Why: {}", plain(why));
