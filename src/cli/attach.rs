@@ -11,9 +11,10 @@ use clap::Args;
 use super::Exit;
 use super::headless::settings::TargetError;
 use super::run::ShowArguments;
-use super::target::{ConnectArgs, Environment, Masking, TokenChoice};
+use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::cluster::{self, AttachSpec, FaultsLast};
 use crate::control::values;
+use crate::tui::attachment::Attachment;
 
 /// The cluster to attach to.
 #[derive(Clone, Debug, Args)]
@@ -31,6 +32,10 @@ pub struct AttachArguments {
     /// How long injected faults last [default: 60s, or 30s if they take away the majority]
     #[arg(long, value_name = "TIME", value_parser = fault_ttl)]
     pub fault_ttl: Option<Duration>,
+
+    /// Mark the cluster as production: the dashboard says so, in red [default: as its context says]
+    #[arg(long)]
+    pub production: bool,
 
     /// Whether values of commands are hidden.
     #[command(flatten)]
@@ -52,8 +57,7 @@ fn fault_ttl(text: &str) -> Result<Duration, String> {
 
 impl AttachArguments {
     /// The cluster, and the access to it.
-    fn spec(&self) -> anyhow::Result<AttachSpec> {
-        let found = self.connect.find(&self.addresses, &Environment::here())?;
+    fn spec(&self, found: &ClusterTarget) -> anyhow::Result<AttachSpec> {
         if let Some(nodes) = found.lab() {
             return Err(TargetError::Lab(nodes).into());
         }
@@ -67,6 +71,10 @@ impl AttachArguments {
 
 /// Attaches, and serves the dashboard until it ends. The cluster keeps running.
 pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
-    let spec = arguments.spec()?;
-    arguments.show.run(None, async move { Ok(cluster::attach(spec).await?) }, || None)
+    let found = arguments.connect.find(&arguments.addresses, &Environment::here())?;
+    let spec = arguments.spec(&found)?;
+    let is_production = arguments.production || found.cluster.production;
+    let attachment = Attachment { arguments: found.arguments(), is_production };
+    let show = ShowArguments { attachment, ..arguments.show.clone() };
+    show.run(None, async move { Ok(cluster::attach(spec).await?) }, || None)
 }

@@ -28,6 +28,7 @@ pub fn run(arguments: &SimArguments) -> anyhow::Result<Exit> {
         script = script.until(at);
     }
     let show = ShowArguments {
+        attachment: crate::tui::attachment::Attachment::default(),
         plain: false,
         json: false,
         look: arguments.look.clone(),

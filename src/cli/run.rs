@@ -121,6 +121,9 @@ pub struct ShowArguments {
     /// Where its notes go.
     #[arg(skip)]
     pub notes: Option<PathBuf>,
+    /// What `attach` knows of the cluster.
+    #[arg(skip)]
+    pub attachment: tui::attachment::Attachment,
 
     /// The log file [default: raft-tui.log in the data folder; without one, a temporary file, removed after a clean
     /// exit]
@@ -163,7 +166,12 @@ pub enum Color {
 impl ShowArguments {
     /// How the screen is wanted.
     fn screen(&self) -> TuiOptions {
+        let mut look = self.look.screen();
+        if self.attachment.is_production && look.theme == tui::current_theme::AUTO {
+            "prod-red".clone_into(&mut look.theme);
+        }
         TuiOptions {
+            attachment: self.attachment.clone(),
             tour: self.tour,
             tour_marker: crate::settings::config_folder(|name| std::env::var(name).ok())
                 .map(|folder| folder.join(".tour-offered")),
@@ -171,7 +179,7 @@ impl ShowArguments {
             notes: self.notes.clone(),
             record: self.record.clone(),
             write_report: Some(keep_report as tui::WriteReport),
-            ..self.look.screen()
+            ..look
         }
     }
 

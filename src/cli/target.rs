@@ -181,7 +181,7 @@ impl ConnectArgs {
             found = ClusterTarget { cluster: settings.get(name, &path)?.clone(), context: Some(name.clone()) };
         }
         found.cluster.endpoints = listed(found.cluster.endpoints.iter().map(String::as_str));
-        let ClusterContext { endpoints: to, token_file, tls_ca, access, name } = &mut found.cluster;
+        let ClusterContext { endpoints: to, token_file, tls_ca, access, name, .. } = &mut found.cluster;
         if !endpoints.is_empty() {
             *to = endpoints;
         }
@@ -208,13 +208,25 @@ impl ClusterTarget {
         one.strip_prefix("lab:")?.parse().ok()
     }
 
+    /// The flags that name it.
+    pub(super) fn arguments(&self) -> Vec<String> {
+        let ClusterContext { endpoints, token_file, tls_ca, .. } = &self.cluster;
+        let path = |path: &Option<PathBuf>| Some(std::path::absolute(path.as_ref()?).ok()?.display().to_string());
+        let flags = [
+            ("--endpoints", Some(endpoints.join(","))),
+            ("--token-file", path(token_file)),
+            ("--tls-ca", path(tls_ca)),
+        ];
+        flags.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?])).flatten().collect()
+    }
+
     /// How to attach to it.
     ///
     /// # Errors
     ///
     /// When a file is invalid, or no token grants the access.
     pub fn spec(&self, choice: TokenChoice) -> anyhow::Result<AttachSpec> {
-        let ClusterContext { endpoints, token_file, tls_ca, access: most, name } = &self.cluster;
+        let ClusterContext { endpoints, token_file, tls_ca, access: most, name, .. } = &self.cluster;
         let most = most.map(Access::from);
         let mut spec = AttachSpec::new(Arc::new(Tcp), endpoints.clone());
         if let (TokenChoice::For(needed), Some(most)) = (choice, most)

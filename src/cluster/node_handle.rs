@@ -48,6 +48,14 @@ pub trait NodeHandle: Send + Sync + 'static {
 
     /// What to follow from now on.
     fn follow(&self, detail: FollowDetail);
+
+    /// Ready when something happens on it, or it is lost; `None`: only looking tells.
+    fn news(&self) -> Option<BoxFuture<'static, ()>> {
+        None
+    }
+
+    /// Asks for its present state, where a snapshot may be older.
+    fn refresh(&self) {}
 }
 
 /// Opens the way to a node, given its control address.
@@ -97,6 +105,14 @@ impl NodeHandle for Wire {
 
     fn follow(&self, detail: FollowDetail) {
         lock(&self.connection).follow(detail);
+    }
+
+    fn news(&self) -> Option<BoxFuture<'static, ()>> {
+        Some(Box::pin(lock(&self.connection).news()))
+    }
+
+    fn refresh(&self) {
+        lock(&self.connection).refresh();
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
@@ -201,6 +201,7 @@ pub struct Connection {
     asker: NodeClient,
     told: mpsc::Receiver<NodeEvent>,
     detail: watch::Sender<FollowDetail>,
+    news: Arc<Notify>,
     task: AbortHandle,
 }
 
@@ -229,8 +230,24 @@ impl Connection {
         });
         let (detail, wanted) = watch::channel(spec.detail);
         let talk = ConnectionTask::new(spec, wanted, heard, tell, asked);
+        let news = Arc::clone(&talk.news);
         let task = tokio::spawn(talk.run()).abort_handle();
-        Self { asker: NodeClient { asks, heard: hears }, told, detail, task }
+        Self { asker: NodeClient { asks, heard: hears }, told, detail, news, task }
+    }
+
+    /// Asks the node to send its state now.
+    pub fn refresh(&self) {
+        self.detail.send_modify(|_| {});
+    }
+
+    /// Ready when an event waits, or when the connection is lost after this call.
+    pub fn news(&self) -> impl Future<Output = ()> + use<> {
+        let (next, has_events) = (Arc::clone(&self.news).notified_owned(), !self.told.is_empty());
+        async move {
+            if !has_events {
+                next.await;
+            }
+        }
     }
 
     /// Follows this from now on, over all connections.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 
 use super::client::{
@@ -78,6 +78,8 @@ pub(super) struct ConnectionTask {
     detail: watch::Receiver<FollowDetail>,
     heard: watch::Sender<NodeSnapshot>,
     tell: mpsc::Sender<NodeEvent>,
+    /// An event was told, or a connection lost.
+    pub(super) news: Arc<Notify>,
     missed: u64,
     asked: mpsc::Receiver<Outgoing>,
     /// Requests without an answer, by number.
@@ -140,7 +142,7 @@ impl ConnectionTask {
         asked: mpsc::Receiver<Outgoing>,
     ) -> Self {
         let (access, version, open, bytes) = (spec.access, VERSIONS.0, BTreeMap::new(), (0, 0));
-        Self { access, version, spec, detail, heard, tell, missed: 0, asked, open, bytes }
+        Self { access, version, spec, detail, heard, tell, news: Arc::default(), missed: 0, asked, open, bytes }
     }
 
     /// Connects and talks, again and again, until nobody holds the line any more.
@@ -165,6 +167,7 @@ impl ConnectionTask {
                 };
                 heard.connection = ConnectionState::Lost { why, since, refused };
             });
+            self.news.notify_waiters();
             let jitter = f64::from(random_bytes::<1>()[0]) / 510.0;
             tokio::time::sleep(back_off.mul_f64(0.5 + jitter)).await;
             back_off = (back_off * 2).min(most);
@@ -475,6 +478,7 @@ impl ConnectionTask {
         if self.missed > 0 || self.tell.try_send(told).is_err() {
             self.missed = self.missed.saturating_add(weight);
         }
+        self.news.notify_waiters();
     }
 }
 

@@ -11,6 +11,7 @@ use super::observation::{SessionMode, SessionView};
 use super::operation::{Access, Can, Capabilities, Operation};
 use super::protocol::ControlRequest;
 use super::refusal::RefusalCode;
+use super::simulation::SimulationOperation;
 use crate::mutants::mutant;
 use crate::text::sanitize_str;
 
@@ -101,7 +102,7 @@ pub const fn can(operation: &Operation, capabilities: &Capabilities) -> Can {
             capabilities.disks
         }
         Operation::FlipByte { .. } => capabilities.files,
-        Operation::Stop | Operation::Resume => capabilities.clock,
+        Operation::Stop | Operation::Resume | Operation::Simulation(SimulationOperation::Step) => capabilities.clock,
         Operation::Pace(_) => capabilities.pace,
         Operation::Simulation(_) => capabilities.simulation,
         // Where nothing needs arming, asking for it does no harm.

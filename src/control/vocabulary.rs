@@ -66,7 +66,7 @@ pub(super) const HELP: &[(&str, &str)] = &[
     ("pace 1/10|real|2", "run slower or faster than real time"),
     ("arm operate|drill [TIME] [REASON]", "get permission to change an attached cluster; drill: to inject faults too"),
     ("disarm", "give up that permission"),
-    ("step", "simulated: let time pass until something happens, then stop the clock"),
+    ("step", "let time pass until something happens, then stop the clock"),
     (
         "rewind TIME [BRANCH]",
         "simulated: go back to a moment and go on differently; what came after it stays as a branch",

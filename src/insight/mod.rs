@@ -52,8 +52,8 @@ pub use upkeep::{Upkeep, UpkeepLimits, upkeep};
 pub use verdict::{Verdict, verdict, waiting_us};
 pub use words::stepped_down;
 
-use crate::control::ClusterView;
 use crate::control::narrate::who_leads;
+use crate::control::{ClusterView, Pace};
 use crate::units::known;
 
 /// One sentence: who leads, how many nodes are up, whether writes go through.
@@ -72,6 +72,19 @@ pub fn standing(view: &ClusterView) -> String {
     let word = if verdict.is_good() { "good" } else { verdict.name() };
     let reason = explain(view).map_or("", |why| why.reason.name());
     format!("{}, {} up, {word} {reason}", who_leads(view), known(up(view)))
+}
+
+/// Whether nothing is wrong and nothing happens, at real pace: only timers and counts of heartbeats change.
+#[must_use]
+pub fn is_idle(view: &ClusterView) -> bool {
+    let applied = view.leader().and_then(|leader| leader.applied);
+    view.pace == Pace::REAL
+        && view.faults.is_empty()
+        && view.load.is_none()
+        && view.clients.waiting == 0
+        && view.nodes.iter().all(|node| node.is_running() && node.applied == applied && !node.is_stale())
+        && verdict(view) == Verdict::Idle
+        && up(view) == Some(view.nodes.len())
 }
 
 /// The verdict with its reason: `writes stalled for 4.2s: …`.

@@ -23,7 +23,7 @@ impl History {
         let now = moment(view);
         let past = Arc::make_mut(&mut self.past);
         past.now = match past.now.take() {
-            Some(open) if now.at_us < open.at_us.saturating_add(MOMENT_US) => Some(open.joined(&now)),
+            Some(open) if now.at_us / MOMENT_US <= open.at_us / MOMENT_US => Some(open.joined(&now)),
             Some(over) => {
                 let moments = Arc::make_mut(&mut past.moments);
                 if moments.len() == MOMENTS_MAX {

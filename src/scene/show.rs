@@ -221,8 +221,10 @@ impl Show {
         let filled = filled.and_then(|text| names::fill(&text, &names::roles(view), names::new_node(&members)));
         match filled.map_err(|why| why.0).and_then(|line| grammar.parse(&line).map_err(|error| error.sentence)) {
             Ok(operation) => {
-                if done == 0 {
-                    self.guess.forecast = insight::expected(view, &operation);
+                // The last one knows of those before it. It says nothing about what a client will read.
+                let is_about_data = step.question.is_some_and(|asked| matches!(asked.answer, RightAnswer::Said(_)));
+                if let Some(forecast) = insight::forecast(view, &operation).filter(|_| !is_about_data) {
+                    self.guess.forecast = insight::forecast_in_short(&forecast);
                 }
                 Some(operation)
             }

@@ -76,6 +76,10 @@ pub enum BrowseAction {
     Clients,
     Messages,
     Forecasts,
+    /// Lists all faults and alarms.
+    Faults,
+    /// Keeps the selected node or event at the top.
+    Pin,
     Command,
     Menu,
     Crash,
@@ -477,7 +481,7 @@ pub const TABLE: &[Row] = rows! {
     Browse / Browse::Read, "read", ["R"], "R", Nothing, Some("read"), "read a key, linearizable";
     Browse / Browse::Load, "load", ["a"], "a", Write, Some("load"), "automatic load on or off";
     Browse / Browse::Clock, "clock", ["space"], "Space", Clock, Some("stop"), "stop the cluster's clock, or let it run again";
-    Browse / Browse::Step, "step", ["."], ".", Simulation, Some("step"), "simulated: go on until something happens, then stop";
+    Browse / Browse::Step, "step", ["."], ".", Clock, Some("step"), "go on until something happens, then stop";
     Browse / Browse::Campaign, "campaign", ["t"], "t", Simulation, None, "simulated: let the selected node's election timeout run out";
     Browse / Browse::Slower, "slower", ["<", "-"], "<", Pace, None, "slower: 1/2, 1/5, 1/10 … 1/100";
     Browse / Browse::Faster, "faster", [">", "+"], ">", Pace, Some("pace"), "faster, up to real time";
@@ -503,6 +507,7 @@ pub const TABLE: &[Row] = rows! {
     Browse / Browse::CopyCommand, "copy-command", ["Y"], "Y", Nothing, None, "copy your last operation as a command line (with --clipboard)";
     Browse / Browse::Order, "order", ["o s"], "o s", Nothing, None, "order of the nodes: by id, trouble first, by lag";
     Browse / Browse::NextEntry, "next-entry", ["e"], "e", Nothing, None, "log: the next entry that is in conflict, missing or not committed";
+    Browse / Browse::Pin, "pin", ["*"], "*", Nothing, None, "pin the selected node or event to the top; again: unpin";
     Browse / Browse::Theme, "theme", ["o t"], "o t", Nothing, None, "next theme";
     Browse / Browse::Glyphs, "glyphs", ["o g"], "o g", Nothing, None, "ASCII or Unicode glyphs";
     Browse / Browse::Motion, "motion", ["o m"], "o m", Nothing, None, "let messages in the picture move, or draw them as arrows";
@@ -544,6 +549,7 @@ pub const TABLE: &[Row] = rows! {
     Timeline / Timeline::Events, "timeline-events", ["enter"], "Enter", Nothing, Some("events"), "the events of this moment, on the main screen";
     Timeline / Timeline::Close, "timeline-close", ["esc", "q"], "Esc", Nothing, Some("close"), "close the timeline";
     Browse / Browse::Forecasts, "forecasts", ["g f"], "g f", Nothing, None, "what was forecast of each fault, and whether it came true";
+    Browse / Browse::Faults, "faults", ["g F"], "g F", Nothing, None, "all faults and alarms, and when they end";
     Partition / Partition::Apply, "partition-apply", ["enter"], "Enter", Nothing, Some("apply"), "apply";
     Partition / Partition::Up, "partition-up", ["k", "up"], "k ↑", Nothing, None, "previous node";
     Partition / Partition::Down, "partition-down", ["j", "down", "tab"], "j ↓", Nothing, None, "next node";

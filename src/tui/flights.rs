@@ -90,6 +90,8 @@ pub struct Flights {
     matched: BTreeMap<(NodeId, NodeId), Index>,
     /// The message whose meaning is told, and for how long it has been, in milliseconds.
     told: Option<(Flight, u64)>,
+    /// The newest message that has come since; it is told next.
+    untold: Option<Flight>,
 }
 
 impl Flights {
@@ -113,6 +115,11 @@ impl Flights {
                 }
             }
         }
+        // A picture that stands still is studied: it shows only what has not arrived.
+        if view.stopped {
+            self.under_way.retain(|flight| flight.message.due_us.is_none_or(|due_us| due_us >= view.now_us));
+            self.told = self.untold.take().map(|newest| (newest, 0)).or(self.told);
+        }
     }
 
     /// What was under way at the moment of a view, each where it was.
@@ -130,12 +137,12 @@ impl Flights {
         for (from, message) in sent {
             flights.begin(view, from, message);
             if let Some(flight) = flights.under_way.back_mut() {
-                let passed_us = view.now_us - message.sent_us;
-                flight.age_ms = passed_us * u64::from(view.pace.real) / u64::from(view.pace.cluster.max(1)) / 1_000;
+                flight.age_ms = real_ms(view, view.now_us - message.sent_us);
             }
         }
         flights.under_way.retain(|flight| flight.age_ms < flight.lasts_ms);
-        flights.told.take_if(|(told, _)| told.message.sent_us + TOLD_MS.1 * 1_000 < view.now_us);
+        flights.told = flights.untold.take().map(|newest| (newest, 0)).or(flights.told);
+        flights.told.take_if(|(told, _)| real_ms(view, view.now_us - told.message.sent_us) > TOLD_MS.1);
         flights
     }
 
@@ -146,8 +153,7 @@ impl Flights {
             self.matched.insert((from, message.to), index);
         }
         let takes_us = message.due_us.map(|due_us| due_us.saturating_sub(message.sent_us));
-        let real_ms = |us: u64| us * u64::from(view.pace.real) / u64::from(view.pace.cluster.max(1)) / 1_000;
-        let lasts_ms = takes_us.map_or(LOST_MS, |us| real_ms(us).clamp(SEEN_MS.0, SEEN_MS.1));
+        let lasts_ms = takes_us.map_or(LOST_MS, |us| real_ms(view, us).clamp(SEEN_MS.0, SEEN_MS.1));
         let is_routine = is_reply && message.index <= known;
         if self.under_way.len() >= FLIGHTS_MAX {
             self.under_way.pop_front();
@@ -160,8 +166,13 @@ impl Flights {
             Some((told, for_ms)) => *for_ms >= TOLD_MS.0 || is_vote(&flight) && !is_vote(told),
             None => true,
         };
-        if may_tell && !is_routine && message.kind != MessageKind::Heartbeat {
-            self.told = Some((flight, 0));
+        if is_routine || message.kind == MessageKind::Heartbeat {
+            return;
+        }
+        if may_tell {
+            (self.told, self.untold) = (Some((flight, 0)), None);
+        } else if self.told().is_some_and(|told| meaning(&told.message) != meaning(&message)) {
+            self.untold = Some(flight);
         }
     }
 
@@ -171,8 +182,11 @@ impl Flights {
             flight.age_ms = flight.age_ms.saturating_add(by_ms);
         }
         self.under_way.retain(|flight| flight.age_ms < flight.lasts_ms);
-        if let Some((_, for_ms)) = &mut self.told {
+        if let Some((told, for_ms)) = &mut self.told {
             *for_ms = for_ms.saturating_add(by_ms);
+            if let Some(next) = self.untold.take_if(|_| *for_ms >= TOLD_MS.0) {
+                (*told, *for_ms) = (next, *for_ms - TOLD_MS.0);
+            }
         }
         self.told.take_if(|(_, for_ms)| *for_ms >= TOLD_MS.1);
     }
@@ -192,6 +206,11 @@ impl Flights {
     pub fn is_empty(&self) -> bool {
         self.under_way.is_empty()
     }
+}
+
+/// Cluster time in real time.
+fn real_ms(view: &ClusterView, us: u64) -> u64 {
+    us * u64::from(view.pace.real) / u64::from(view.pace.cluster.max(1)) / 1_000
 }
 
 /// What a message says, in words for people who do not know the protocol.

@@ -101,7 +101,18 @@ impl Keymap {
     #[must_use]
     pub fn shown(&self, row: &Row) -> Cow<'static, str> {
         let keys = self.keys(row);
-        if keys.iter().eq(row.keys.iter()) { Cow::Borrowed(row.shown) } else { Cow::Owned(keys.join(" ")) }
+        if keys.iter().eq(row.keys.iter()) {
+            Cow::Borrowed(row.shown)
+        } else {
+            Cow::Owned(keys.join(if keys.iter().any(|key| key.contains(' ')) { ", " } else { " " }))
+        }
+    }
+
+    /// The key of an action, as a sentence names it.
+    #[must_use]
+    pub fn key_of(&self, action: BrowseAction) -> &str {
+        let keys = self.rows().find(|(row, _)| row.action == Action::Browse(action)).map(|(_, keys)| keys);
+        keys.and_then(|keys| keys.first()).map_or("(no key)", |key| key)
     }
 
     /// Looks a key up in a context, and in that of all contexts.

@@ -12,6 +12,7 @@
 
 pub mod action;
 pub mod answers;
+pub mod attachment;
 pub mod big;
 pub mod branches;
 pub mod calls;
@@ -64,6 +65,7 @@ use crate::recording::{KEPT_BYTES, Record, Recording, SessionRecorder};
 use crate::scene::Scene;
 use crate::signals::{self, Signals};
 use answers::TerminalFact;
+use attachment::Attachment;
 use branches::Branches;
 use current_theme::{AUTO, CurrentTheme};
 use drill_task::DrillTask;
@@ -110,6 +112,8 @@ pub struct TuiOptions {
     pub record: Option<PathBuf>,
     /// Folders in which themes are looked for by name, before the built-in ones.
     pub theme_folders: Vec<PathBuf>,
+    /// How the cluster was reached, if it runs elsewhere.
+    pub attachment: Attachment,
     /// Keeps the reports of drills.
     pub write_report: Option<WriteReport>,
 }
@@ -132,6 +136,7 @@ impl Default for TuiOptions {
             notes: None,
             record: None,
             theme_folders: theme::usual_folders(|name| std::env::var(name).ok()),
+            attachment: Attachment::default(),
             write_report: None,
         }
     }
@@ -248,6 +253,7 @@ impl Window {
         state.ascii = options.ascii || theme.colours.ascii.unwrap_or_else(|| !glyphs::has_unicode(variable));
         state.theme.clone_from(&theme.colours.name);
         state.keymap = options.keymap.clone();
+        state.attachment = options.attachment.clone();
         state.motion = options.motion;
         state.picture = options.picture == Some(true);
         state.columns.clone_from(&options.columns);
@@ -387,7 +393,7 @@ impl Window {
         let mut second = 0;
         loop {
             let is_playing = self.past.as_ref().is_some_and(|past| past.replay.position().is_playing);
-            let wake = if self.shown().dirty || self.shown().is_moving() || is_playing {
+            let wake = if self.is_dirty() || self.shown().is_moving() || is_playing {
                 frame_due
             } else {
                 Instant::now() + until_next_second(start)
@@ -425,17 +431,30 @@ impl Window {
             if Instant::now() >= frame_due {
                 self.play();
             }
-            if self.shown().dirty && Instant::now() >= frame_due {
-                self.shown_mut().dirty = false;
+            if self.is_dirty() && Instant::now() >= frame_due {
                 let began = Instant::now();
-                let Self { past, state, theme, screen, .. } = self;
-                let state = past.as_ref().map_or(&*state, |past| &past.state);
-                if screen.draw(|area, buffer| view::draw(state, &theme.colours, area, buffer)).is_err() {
+                if self.draw().is_err() {
                     return ExitReason::TerminalClosed;
                 }
-                frame_due = began + frames::interval(is_remote, state.motion, began.elapsed());
+                frame_due = began + frames::interval(is_remote, self.shown().motion, began.elapsed());
             }
         }
+    }
+
+    fn is_dirty(&self) -> bool {
+        self.shown().dirty || self.shown().header_dirty
+    }
+
+    /// Draws what has changed.
+    fn draw(&mut self) -> io::Result<()> {
+        let is_whole = std::mem::take(&mut self.shown_mut().dirty);
+        self.shown_mut().header_dirty = false;
+        let Self { past, state, theme, screen, .. } = self;
+        let state = past.as_ref().map_or(&*state, |past| &past.state);
+        screen.draw(|last, buffer| match last {
+            Some(last) if !is_whole => view::draw_header(state, &theme.colours, last, buffer),
+            Some(_) | None => view::draw(state, &theme.colours, buffer.area, buffer),
+        })
     }
 
     /// An observation, and those that wait behind it.
@@ -468,7 +487,11 @@ impl Window {
             }
             _ => self.record(&event),
         }
+        let was_unsure = self.shown().is_typing_emoji();
         let mut effects = self.tell(event);
+        if was_unsure && !self.shown().is_typing_emoji() {
+            self.forget()?;
+        }
         while let Some(effect) = effects.pop() {
             effects.extend(self.perform(effect)?);
         }

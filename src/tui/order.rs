@@ -3,7 +3,7 @@
 //! Kept true: without a filter everything is shown; the leader is always among the rows of nodes that fit.
 //! Not here: how rows are drawn (`view/`), keys (`update/browse.rs`).
 
-use super::state::{EventLine, State};
+use super::state::{EventLine, Pane, State};
 use crate::control::NodeView;
 use crate::insight::{self, Presence};
 use crate::raft::NodeId;
@@ -74,6 +74,37 @@ pub struct Filters {
     pub events: String,
 }
 
+/// Most pins of a pane; one more takes the place of the oldest.
+const PINS_MAX: usize = 3;
+
+/// What stays at the top of its pane, whatever is filtered or scrolled.
+#[derive(Clone, Debug, Default)]
+pub struct Pins {
+    pub nodes: Vec<NodeId>,
+    /// Copies: the list forgets old events.
+    pub events: Vec<EventLine>,
+}
+
+/// Pins what is selected, or unpins it. Among events, with none selected, it unpins all if there are pins.
+pub fn toggle_pin(state: &mut State) {
+    fn toggle<T>(pins: &mut Vec<T>, new: T, is_same: impl Fn(&T, &T) -> bool) {
+        match pins.iter().position(|pin| is_same(pin, &new)) {
+            Some(at) => drop(pins.remove(at)),
+            None => pins.push(new),
+        }
+        pins.drain(..pins.len().saturating_sub(PINS_MAX));
+    }
+    let State { pins, events, .. } = state;
+    let selected = events.at.map(|at| at.selected);
+    if state.focus != Pane::Events {
+        toggle(&mut pins.nodes, state.selected, NodeId::eq);
+    } else if selected.is_none() && !pins.events.is_empty() {
+        pins.events.clear();
+    } else if let Some(line) = selected.or_else(|| events.newest()).and_then(|serial| events.line(serial)) {
+        toggle(&mut pins.events, line.clone(), |one, other| (one.at_us, &one.text) == (other.at_us, &other.text));
+    }
+}
+
 /// Whether a text has all words of a filter, in letters of any size.
 #[must_use]
 pub fn fits(filter: &str, text: &str) -> bool {
@@ -101,12 +132,13 @@ pub fn nodes(state: &State) -> Vec<&NodeView> {
         }),
         NodeOrder::Lag => nodes.sort_by_key(|node| std::cmp::Reverse(view.lag(node))),
     }
+    nodes.sort_by_key(|node| !state.pins.nodes.contains(&node.id));
     nodes
 }
 
 fn shows_node(state: &State, node: &NodeView) -> bool {
     let filter = &state.filters.nodes;
-    if filter.is_empty() {
+    if filter.is_empty() || state.pins.nodes.contains(&node.id) {
         return true;
     }
     let role = node.role_name().unwrap_or_default();
@@ -115,10 +147,12 @@ fn shows_node(state: &State, node: &NodeView) -> bool {
     fits(filter, &format!("{} {role} {} {presence} {address}", node.id, node.run_state.name()))
 }
 
-/// The nodes in so many rows: the selected one is among them, and so is the leader.
+/// The nodes in so many rows: the selected one is among them, and so is the leader; then those that are pinned.
 #[must_use]
 pub fn node_rows(state: &State, rows: usize) -> Vec<&NodeView> {
-    let all = nodes(state);
+    let mut pinned = nodes(state);
+    let count = pinned.partition_point(|node| state.pins.nodes.contains(&node.id)).min(rows.saturating_sub(2));
+    let (all, rows) = (pinned.split_off(count), rows - count);
     let first = first_row(state, &all, rows);
     let mut shown: Vec<_> = all.iter().copied().skip(first).take(rows).collect();
     let leader = state.view.leader().map(|leader| leader.id);
@@ -133,7 +167,7 @@ pub fn node_rows(state: &State, rows: usize) -> Vec<&NodeView> {
         let end = if shown[end].id == state.selected { last - end } else { end };
         shown[end] = all[at];
     }
-    shown
+    [pinned, shown].concat()
 }
 
 /// The first of so many rows, so that the selected node is among them.

@@ -128,11 +128,11 @@ impl Draft {
         let preset = Preset::ALL[next % Preset::ALL.len()];
         let leader = view.leader().map(|leader| leader.id).or_else(|| self.places.first().map(|(id, _)| *id));
         let (small, count) = ((self.places.len().saturating_sub(1)) / 2, self.places.len());
-        let mut others = 0;
+        let leader_at = self.places.iter().position(|(id, _)| Some(*id) == leader).unwrap_or(0);
         for (at, (id, side)) in self.places.iter_mut().enumerate() {
             let leads = Some(*id) == leader;
-            let place = others;
-            others += usize::from(!leads);
+            // Neighbours stay together, so that one wall in the picture divides the groups.
+            let place = (leader_at + count - at - 1) % count;
             *side = Side::Group(match preset {
                 Preset::LeaderInMinority => usize::from(!leads && place + 1 >= small.max(1)),
                 Preset::LeaderInMajority => usize::from(leads || place >= small),

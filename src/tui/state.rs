@@ -10,6 +10,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use super::attachment::Attachment;
 use super::calls::OwnCalls;
 use super::completion::Completions;
 use super::dialog::Dialog;
@@ -19,7 +20,7 @@ use super::flights::Flights;
 use super::keymap::Keymap;
 use super::members::MembersDraft;
 use super::menu::Menu;
-use super::order::{self, Filters, NodeOrder};
+use super::order::{self, Filters, NodeOrder, Pins};
 use super::partition::Draft;
 use super::replay;
 use super::stage::Presentation;
@@ -101,6 +102,8 @@ pub enum Detail {
     Messages,
     /// What was forecast, or the forecast with this number.
     Forecasts(Option<u64>),
+    /// All faults and alarms, and the nodes that do not run.
+    Faults,
 }
 
 /// What a typed line is for.
@@ -499,8 +502,13 @@ pub struct State {
     pub run_states: BTreeMap<NodeId, RunState>,
     /// The cluster is gone.
     pub gone: bool,
+    pub pins: Pins,
+    /// How the cluster was reached, if it runs elsewhere.
+    pub attachment: Attachment,
     /// Something that a view shows has changed.
     pub dirty: bool,
+    /// At least the header has to be drawn again.
+    pub header_dirty: bool,
 }
 
 impl State {
@@ -553,7 +561,10 @@ impl State {
             leaving: None,
             run_states: BTreeMap::new(),
             gone: false,
+            attachment: Attachment::default(),
+            pins: Pins::default(),
             dirty: true,
+            header_dirty: false,
         }
     }
 
@@ -576,6 +587,12 @@ impl State {
     #[must_use]
     pub fn left_us(&self, left_us: u64) -> u64 {
         left_us.saturating_sub(self.since_view_us())
+    }
+
+    /// Whether the prompt has signs on whose width terminals differ: a part of one may stay behind on the screen.
+    #[must_use]
+    pub fn is_typing_emoji(&self) -> bool {
+        matches!(&self.mode, InputMode::Prompt(prompt) if prompt.input.value().chars().any(|c| c >= '\u{1f000}'))
     }
 
     /// How old a node's last report is, in microseconds; `None` for one in this process, or before it reported.

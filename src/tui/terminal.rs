@@ -96,12 +96,12 @@ impl Screen {
         size()
     }
 
-    /// Draws a frame; only what differs from the last one is written.
-    pub fn draw(&mut self, paint: impl FnOnce(Rect, &mut Buffer)) -> io::Result<()> {
+    /// Draws a frame; `paint` also gets the last one, if that is known. Only what differs from the last one is written.
+    pub fn draw(&mut self, paint: impl FnOnce(Option<&Buffer>, &mut Buffer)) -> io::Result<()> {
         // `Terminal::draw` would write cursor commands for each frame, even if nothing differs.
         self.terminal.autoresize()?;
         let mut frame = self.terminal.get_frame();
-        paint(frame.area(), frame.buffer_mut());
+        paint(self.shown.as_ref(), frame.buffer_mut());
         // Even an empty difference would write a reset of the style.
         let same = self.shown.as_ref() == Some(frame.buffer_mut());
         if !same {

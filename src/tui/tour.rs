@@ -6,6 +6,7 @@
 //! Not here: where the line stands (`view/hints.rs`).
 
 use super::action::{self, Action, BrowseAction};
+use super::keymap::Keymap;
 use super::state::{State, Toast, Tone};
 use crate::control::{ClusterView, Hosting, NodeView, RunState};
 use crate::raft::NodeId;
@@ -77,7 +78,8 @@ impl Tour {
 
     /// What to do now and what to look at.
     #[must_use]
-    pub fn line(&self, view: &ClusterView) -> String {
+    pub fn line(&self, view: &ClusterView, keymap: &Keymap) -> String {
+        let key = |action| keymap.key_of(action);
         let led = self.leader.map_or_else(|| String::from("the leader"), |leader| leader.to_string());
         let digit = self.leader.map_or_else(String::new, |leader| format!("{} and ", leader.0));
         let text = match self.step {
@@ -85,12 +87,21 @@ impl Tour {
             0 if view.node(self.leader.unwrap_or(NodeId(0))).is_some_and(|node| is_down(&node.run_state)) => {
                 format!("{led} is gone. When no heartbeat comes, the others vote.")
             }
-            0 => format!("{led} leads, and sends heartbeats. Press {digit}c to crash it."),
-            1 => format!("{led} won the vote. Select the node that is down and press r."),
-            2 => "It caught up. Press s and type SET city Oslo: a majority must store it.".into(),
-            3 => "Press p, then P and Enter: the leader is cut off with one other node.".into(),
-            4 => format!("{led} leads the majority, the other side commits nothing. H heals it."),
-            5 => "What only the minority had was replaced. When something waits, press w.".into(),
+            0 => format!("{led} leads, and sends heartbeats. Press {digit}{} to crash it.", key(BrowseAction::Crash)),
+            1 => format!("{led} won the vote. Select the node that is down and press {}.", key(BrowseAction::Restart)),
+            2 => format!(
+                "It caught up. Press {} and type SET city Oslo: a majority must store it.",
+                key(BrowseAction::Submit)
+            ),
+            3 => format!(
+                "Press {}, then P and Enter: the leader is cut off with one other node.",
+                key(BrowseAction::Partition)
+            ),
+            4 => format!(
+                "{led} leads the majority, the other side commits nothing. {} heals it.",
+                key(BrowseAction::Heal)
+            ),
+            5 => format!("The two sides are one again. Whenever something waits, press {}.", key(BrowseAction::Why)),
             _ => "That was the tour. ? lists all keys, Esc closes this line.".into(),
         };
         let number = (self.step + 1).min(STEPS);

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 
 use super::super::Exit;
 use super::super::target::{self, AccessArg, listed};
-use super::settings::{Settings, TargetError, check_endpoint, check_name};
+use super::settings::{ClusterContext, Settings, TargetError, check_endpoint, check_name};
 use crate::control::Access;
 use crate::text::sanitize_str;
 
@@ -65,6 +65,9 @@ pub enum ContextCommand {
         /// The name that others see for this console
         #[arg(long = "name", value_name = "NAME", value_parser = target::name)]
         console: Option<String>,
+        /// Mark it as production: the dashboard says so, in red
+        #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
+        production: Option<bool>,
     },
     /// Delete a context
     Delete {
@@ -90,20 +93,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
                 writeln!(out, "no context is current; see `raft-tui context list`")?;
                 return Ok(Exit::Failed);
             };
-            let cluster = settings.get(name, path)?;
-            let shown = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
-            writeln!(out, "name        {}", sanitize_str(name))?;
-            writeln!(out, "endpoints   {}", sanitize_str(&cluster.endpoints.join(",")))?;
-            let access = cluster.access.map(|most| Access::from(most).to_string());
-            let said = [
-                ("token file", shown(&cluster.token_file)),
-                ("tls ca", shown(&cluster.tls_ca)),
-                ("access", access),
-                ("as", cluster.name.clone()),
-            ];
-            for (what, value) in said {
-                writeln!(out, "{what:<12}{}", sanitize_str(&value.unwrap_or_else(|| "none".into())))?;
-            }
+            show(name, settings.get(name, path)?, out)?;
         }
         ContextCommand::Use { name } => {
             settings.get(name, path)?;
@@ -111,7 +101,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
             settings.save(path)?;
             writeln!(out, "{} is in use", sanitize_str(name))?;
         }
-        ContextCommand::Set { name, endpoints, token_file, tls_ca, access, console } => {
+        ContextCommand::Set { name, endpoints, token_file, tls_ca, access, console, production } => {
             check_name(name)?;
             let endpoints = &listed(endpoints.iter().map(String::as_str));
             endpoints.iter().try_for_each(|endpoint| check_endpoint(endpoint))?;
@@ -128,6 +118,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
             cluster.tls_ca = tls_ca.as_ref().map(whole).transpose()?.or(cluster.tls_ca);
             cluster.access = access.or(cluster.access);
             cluster.name = console.clone().or(cluster.name);
+            cluster.production = production.unwrap_or(cluster.production);
             settings.contexts.insert(name.clone(), cluster);
             settings.current.get_or_insert_with(|| name.clone());
             settings.save(path)?;
@@ -142,4 +133,24 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
         }
     }
     Ok(Exit::Fine)
+}
+
+fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::Result<()> {
+    let shown = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    writeln!(out, "name        {}", sanitize_str(name))?;
+    writeln!(out, "endpoints   {}", sanitize_str(&cluster.endpoints.join(",")))?;
+    let access = cluster.access.map(|most| Access::from(most).to_string());
+    let said = [
+        ("token file", shown(&cluster.token_file)),
+        ("tls ca", shown(&cluster.tls_ca)),
+        ("access", access),
+        ("as", cluster.name.clone()),
+    ];
+    for (what, value) in said {
+        writeln!(out, "{what:<12}{}", sanitize_str(&value.unwrap_or_else(|| "none".into())))?;
+    }
+    if cluster.production {
+        writeln!(out, "production  yes")?;
+    }
+    Ok(())
 }

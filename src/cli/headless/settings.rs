@@ -50,6 +50,9 @@ pub struct ClusterContext {
     /// The name that others see for this console.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// The dashboard warns that it is in production.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub production: bool,
 }
 
 /// The content of the file.

@@ -4,7 +4,7 @@
 //! way, although older reports still have it.
 //! Not here: what is kept of them (`faults.rs`), which majority a fault takes (`control/impact.rs`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +47,34 @@ const fn is_early((_, answer): &(NodeId, Answered)) -> bool {
 }
 
 impl Hub {
+    /// Puts this session's faults where they should be and are not.
+    pub(super) fn keep_faults(&mut self) {
+        if self.own.all.is_empty() {
+            return;
+        }
+        let now = self.clock.now();
+        let (mut live, mut states) = (BTreeMap::new(), BTreeMap::new());
+        for node in self.nodes.ids() {
+            if let Some(epoch) = self.nodes.greeted(node) {
+                live.insert(node, epoch);
+                let state = self.nodes.live(node).and_then(|node| node.snapshot.node_state.clone());
+                states.extend(state.map(|state| (node, state)));
+            }
+        }
+        self.own.forget_healed(self.spec.session, &states, now);
+        for (node, fault) in self.own.due(&live, now) {
+            let number = fault.number;
+            let Some(epoch) = live.get(&node).copied() else { continue };
+            let asked = self.ask_nodes(vec![(node, ControlRequest::Fault(fault), None)], ANSWER_WITHIN);
+            self.later(asked, move |hub, answers| {
+                let (taken, now) = (refusals(&answers).is_empty(), hub.clock.now());
+                if let Some(fault) = hub.own.get(number) {
+                    fault.place(node, epoch, taken, now);
+                }
+            });
+        }
+    }
+
     /// The rules on links, as nodes report them. What a node reported before something was healed counts only as far as this
     /// session still wants it: in a cluster of its own nobody else puts rules on links.
     pub(super) fn links(&self, states: &[Arc<NodeState>]) -> Vec<LinkState> {

@@ -11,10 +11,11 @@
 //! | `operations.rs`, `targets.rs` | what an operator asks, and which nodes are meant |
 //! | `inject.rs`, `faults.rs` | faults on links and disks; what is kept of them |
 //! | `clients.rs` | clients find the leader and ask once |
+//! | `idle.rs` | fewer looks while nothing happens |
 //! | `before.rs` | what was before the session |
 //! | `backups.rs` | the state of the cluster in a file |
 //! | `safety.rs` | whether the rules of Raft hold |
-//! | `conditions.rs` | what is waited for |
+//! | `conditions.rs`, `step.rs` | what is waited for |
 //! | `view.rs` | what can never be until somebody acts |
 //!
 //! Kept true: each operation gets one answer; what is in the view was reported by a node; a session that ends heals its
@@ -27,12 +28,14 @@ mod before;
 pub(super) mod clients;
 mod conditions;
 mod faults;
+mod idle;
 mod inject;
 mod members;
 mod nodes;
 mod operations;
 mod safety;
 mod sessions;
+mod step;
 mod targets;
 pub(super) mod view;
 
@@ -157,6 +160,7 @@ pub(super) struct Hub {
     armed_nodes: BTreeMap<NodeId, (Epoch, Instant)>,
     load: Option<(Option<OperationId>, Load)>,
     waits: Vec<Wait>,
+    steps: Vec<step::Step>,
     /// Who asked for the state of the cluster, or for what it explains, and when.
     statuses: Vec<(OperationId, Instant, Option<Topic>)>,
     pending: Vec<operations::Pending>,
@@ -175,6 +179,8 @@ pub(super) struct Hub {
     observed: Option<mpsc::Receiver<Observation>>,
     published: watch::Sender<Arc<ClusterView>>,
     published_at: Instant,
+    /// When something happened or was asked last.
+    busy_at: Instant,
     views: u64,
     continuations: mpsc::UnboundedSender<Continuation>,
     continued: Option<mpsc::UnboundedReceiver<Continuation>>,
@@ -213,6 +219,7 @@ impl Hub {
             armed_nodes: BTreeMap::new(),
             load: None,
             waits: Vec::new(),
+            steps: Vec::new(),
             statuses: Vec::new(),
             pending: Vec::new(),
             run_states: BTreeMap::new(),
@@ -230,6 +237,7 @@ impl Hub {
             observed: Some(observed),
             published,
             published_at: started,
+            busy_at: started,
             views: 0,
             continuations,
             continued: Some(continued),
@@ -294,7 +302,14 @@ impl Hub {
         while !self.ended {
             if self.clock.now() >= next_look {
                 self.on_tick();
-                let every = if self.statuses.is_empty() { VIEW_EVERY } else { VIEW_WHEN_ASKED };
+                if continued.is_empty()
+                    && let Some(request) = self.idle(&mut asked).await
+                {
+                    self.take(request).await;
+                    continue;
+                }
+                let every =
+                    if self.statuses.is_empty() && self.steps.is_empty() { VIEW_EVERY } else { VIEW_WHEN_ASKED };
                 next_look = (next_look + every).max(self.clock.now());
             }
             tokio::select! {
@@ -302,14 +317,21 @@ impl Hub {
                 biased;
                 Some(then) = continued.recv() => then(&mut self),
                 request = asked.recv() => match request {
-                    Some(request) if request.operation == crate::control::Operation::Quit => self.leave(request.id).await,
-                    Some(request) => self.operate(request),
+                    Some(request) => self.take(request).await,
                     None => self.leave(0).await,
                 },
                 () = self.clock.sleep_until(next_look) => {}
             }
         }
         self.launcher.worst()
+    }
+
+    async fn take(&mut self, request: Request) {
+        self.busy_at = self.clock.now();
+        match request.operation {
+            crate::control::Operation::Quit => self.leave(request.id).await,
+            _ => self.operate(request),
+        }
     }
 
     /// Heals what this session did, and ends what ends with it.
@@ -347,10 +369,12 @@ impl Hub {
         let (events, missed) = self.nodes.take_events(self.clock.cluster_now().0);
         self.miss(missed);
         crate::sync::lock(&self.judge).miss(missed);
+        let ends_step = self.ends_step(&events);
         let any = !events.is_empty();
         for event in events {
             self.on_event(event);
         }
+        self.settle_steps(ends_step);
         if self.load.as_ref().is_some_and(|(_, load)| load.view(0).is_none()) {
             self.load = None;
         }
@@ -444,6 +468,7 @@ impl Hub {
 
     fn tell_at(&mut self, at_us: u64, what: ClusterEventKind) {
         self.events += 1;
+        self.busy_at = self.clock.now();
         let event = Arc::new(ClusterEvent { number: self.events, at_us, what });
         self.history.event(&event);
         self.score.event(&event);
@@ -521,34 +546,6 @@ impl Hub {
             tokio::spawn(async move {
                 for (node, refused) in operations::refusals(&asked.await) {
                     tracing::warn!(%node, %refused, "not armed");
-                }
-            });
-        }
-    }
-
-    /// Puts this session's faults where they should be and are not.
-    fn keep_faults(&mut self) {
-        if self.own.all.is_empty() {
-            return;
-        }
-        let now = self.clock.now();
-        let (mut live, mut states) = (BTreeMap::new(), BTreeMap::new());
-        for node in self.nodes.ids() {
-            if let Some(epoch) = self.nodes.greeted(node) {
-                live.insert(node, epoch);
-                let state = self.nodes.live(node).and_then(|node| node.snapshot.node_state.clone());
-                states.extend(state.map(|state| (node, state)));
-            }
-        }
-        self.own.forget_healed(self.spec.session, &states, now);
-        for (node, fault) in self.own.due(&live, now) {
-            let number = fault.number;
-            let Some(epoch) = live.get(&node).copied() else { continue };
-            let asked = self.ask_nodes(vec![(node, ControlRequest::Fault(fault), None)], ANSWER_WITHIN);
-            self.later(asked, move |hub, answers| {
-                let (taken, now) = (operations::refusals(&answers).is_empty(), hub.clock.now());
-                if let Some(fault) = hub.own.get(number) {
-                    fault.place(node, epoch, taken, now);
                 }
             });
         }

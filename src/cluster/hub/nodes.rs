@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -205,6 +206,16 @@ impl Nodes {
         for node in &self.open {
             let reports = now.is_some() && node.id() == now;
             node.handle.follow(if reports { FollowDetail::Everything { every_ms } } else { self.detail });
+        }
+    }
+
+    /// Nodes whose events are followed send their states so often from now on.
+    pub(super) fn report_every(&mut self, every: Duration) {
+        let wanted_ms = every.as_millis() as u32;
+        if let FollowDetail::Events { every_ms } = &mut self.detail
+            && std::mem::replace(every_ms, wanted_ms) != wanted_ms
+        {
+            self.choose_reporter();
         }
     }
 

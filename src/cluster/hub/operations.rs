@@ -24,6 +24,7 @@ use super::{ANSWER_WITHIN, Armed, Hub};
 use crate::cluster::node_handle::Answered;
 use crate::control::grammar::Grammar;
 use crate::control::protocol::{ControlReply, ControlRequest, Precondition};
+use crate::control::simulation::SimulationOperation;
 use crate::control::{
     Access, Answer, Can, ClusterEventKind, Judgement, Operation, OperationId, Pace, PastForecast, RefusalCode, Refused,
     Request, RunState, Target, policy,
@@ -214,6 +215,7 @@ impl Hub {
             Operation::Pace(pace) => return self.set_pace(pace),
             Operation::Arm { access, duration_us, reason } => return self.arm(id, access, duration_us, reason),
             Operation::Disarm => return Ok(self.disarm(id)),
+            Operation::Simulation(SimulationOperation::Step) => self.begin_step(id),
             // Carried out by whoever holds the simulation.
             Operation::Simulation(_) => {
                 return Err(Refused::new(RefusalCode::Unsupported, "time moves by itself here"));
@@ -509,10 +511,7 @@ impl Hub {
     }
 
     fn set_stopped(&mut self, stopped: bool) -> Progress {
-        self.launcher.set_stopped(stopped);
-        if !stopped {
-            self.own.put_again(|_| true);
-        }
+        self.stop_clock(stopped);
         let what = if stopped { "the cluster's clock is stopped" } else { "the cluster's clock runs" };
         self.tell(ClusterEventKind::Clock { what: what.into() });
         Progress::Done(what.into())

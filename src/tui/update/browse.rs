@@ -1,7 +1,7 @@
 //! The main screen: moving about, and acting on the selected node.
 
 use super::{ask, dialog, drills, log, members, partition, prompt, replay, stage, toast, toasted};
-use crate::control::{Hosting, Links, Operation, Pace, RunState, SimulationOperation, Target};
+use crate::control::{Links, Operation, Pace, RunState, SimulationOperation, Target, impact};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
 use crate::tui::command;
@@ -19,7 +19,6 @@ use crate::tui::tour::Tour;
 
 /// Carries an action out.
 pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effect> {
-    let target = Target::Node(state.selected);
     match action {
         BrowseAction::Up => vertical(state, -1),
         BrowseAction::Down => vertical(state, 1),
@@ -40,6 +39,7 @@ pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effe
         BrowseAction::Help => state.mode = InputMode::Help(Help::default()),
         BrowseAction::Why => ask_why(state),
         BrowseAction::Tour => state.tour = Some(Tour::begin(&state.view)),
+        BrowseAction::Faults => show(state, Detail::Faults),
         BrowseAction::Forecasts => show(state, Detail::Forecasts(None)),
         BrowseAction::Safety => show(state, Detail::Safety),
         BrowseAction::Timeline => open_timeline(state),
@@ -53,8 +53,8 @@ pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effe
         BrowseAction::Messages => show(state, Detail::Messages),
         BrowseAction::Command => prompt::open(state, PromptKind::Command),
         BrowseAction::Menu => (state.menu, state.toast) = (Some(Menu::of_node(state, None)), None),
-        BrowseAction::Crash => return ask(state, Operation::Crash(target)),
-        BrowseAction::Restart => return ask(state, Operation::Restart(target)),
+        BrowseAction::Crash => return ask(state, Operation::Crash(Target::Node(state.selected))),
+        BrowseAction::Restart => return ask(state, Operation::Restart(Target::Node(state.selected))),
         BrowseAction::Pause => return pause(state),
         BrowseAction::Arm => dialog::arm(state),
         BrowseAction::Isolate => return isolate(state),
@@ -70,14 +70,14 @@ pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effe
         BrowseAction::Read => prompt::open(state, PromptKind::Read),
         BrowseAction::Load if state.view.load.is_some() => return ask(state, Operation::LoadStop),
         BrowseAction::Load => prompt::open(state, PromptKind::Load),
-        BrowseAction::Clock if state.view.stopped => return ask(state, Operation::Resume),
-        BrowseAction::Clock => return ask(state, Operation::Stop),
+        BrowseAction::Clock => return ask(state, if state.view.stopped { Operation::Resume } else { Operation::Stop }),
         BrowseAction::Slower | BrowseAction::Faster => return pace(state, action == BrowseAction::Faster),
         BrowseAction::Filter => prompt::open_filter(state),
         BrowseAction::Past => return vec![Effect::Replay(Seek::Step { forward: false })],
         BrowseAction::SaveRecording => return vec![Effect::SaveRecording],
         BrowseAction::Copy => return selected(state).map(|of| Effect::Copy(Copied::Page(of))).into_iter().collect(),
         BrowseAction::CopyCommand => return copy_command(state),
+        BrowseAction::Pin => order::toggle_pin(state),
         BrowseAction::Order => next_order(state),
         BrowseAction::Theme => return vec![Effect::NextTheme],
         BrowseAction::Glyphs => state.ascii = !state.ascii,
@@ -136,14 +136,13 @@ fn picture(state: &mut State) {
     state.focus = Pane::Nodes;
 }
 
-/// Copies the last operation as it would be written in a shell; where the cluster is in this process, as in a script.
+/// Copies the last operation as it would be written in a shell.
 fn copy_command(state: &mut State) -> Vec<Effect> {
     let Some(line) = &state.last_line else {
         return toasted(state, "nothing to copy: you have not changed anything yet");
     };
-    let is_own = state.view.session.hosting == Hosting::InProcess;
-    // Without quotes a shell would take `n3>n2` for a redirection.
-    let line = if is_own { line.clone() } else { format!("raft-tui ctl '{}'", line.replace('\'', r"'\''")) };
+    let is_fault = state.grammar.parse(line).is_ok_and(|operation| impact::ends_with_session(&operation));
+    let line = state.attachment.shell_command(&state.view, line, is_fault);
     vec![Effect::Copy(Copied::Line(line))]
 }
 

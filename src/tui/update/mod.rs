@@ -35,7 +35,7 @@ use crate::control::{Can, Operation, Pace, Request, SimulationOperation, Topic, 
 /// How long a short message stays, in milliseconds.
 const TOAST_MS: u64 = 4_000;
 /// A cluster that reports has sent a view within this time.
-const VIEW_WITHIN_MS: u64 = 200;
+const VIEW_WITHIN_MS: u64 = 1_200;
 /// Keys this soon after a paste are taken for its rest.
 const PASTE_TAIL_MS: u64 = 50;
 

@@ -9,6 +9,7 @@ use crate::control::narrate::{self, Severity};
 use crate::control::{
     Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, NodeView, Observation, Operation,
 };
+use crate::insight;
 use crate::raft::{EventKind, NodeId};
 use crate::recording::Record;
 use crate::tui::clean::clean;
@@ -16,6 +17,9 @@ use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::state::{Detail, EventLine, InputMode, PendingOperation, Routine, State, Tone};
 use crate::tui::undo::UndoStep;
+
+/// The panels of an idle cluster are drawn so often, in microseconds; the header with its verdict and clock each second.
+const IDLE_PANELS_EVERY_US: u64 = 5_000_000;
 
 /// Whether the nodes stand as before. At real pace timers, ages and counts run faster than anybody reads them: they do not
 /// count, and are drawn once a second with everything that shows seconds. A slower cluster is followed by eye.
@@ -45,9 +49,14 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
         && (old.session.hosting, old.session.chaos, &old.alarms)
             == (view.session.hosting, view.session.chaos, &view.alarms)
         && (&old.session.mode, old.session.values_masked) == (&view.session.mode, view.session.values_masked)
-        && old.now_us / 1_000_000 == view.now_us / 1_000_000
         && old.dropped_details == view.dropped_details;
     state.dirty |= !same;
+    let passes = |every_us: u64| old.now_us / every_us != view.now_us / every_us;
+    if passes(1_000_000) {
+        let is_idle = matches!(state.mode, InputMode::Browse) && insight::is_idle(old) && insight::is_idle(&view);
+        state.header_dirty = true;
+        state.dirty |= !is_idle || passes(IDLE_PANELS_EVERY_US);
+    }
     if view.node(state.selected).is_none()
         && let Some(first) = view.nodes.first()
     {
@@ -108,7 +117,7 @@ pub(super) fn on_observation(state: &mut State, observation: Observation) -> Vec
                 sentence += &command::not_healed(&state.view);
             }
             // Views come now and then: an answer is not older than what happened before it.
-            let latest = state.events.lines.back().map_or(0, |line| line.at_us);
+            let latest = state.events.lines.back().filter(|line| !line.earlier).map_or(0, |line| line.at_us);
             let at_us = state.view.now_us.max(latest);
             let text = format!("$ {}: {sentence}", asked.line);
             let recorded = Record::Answer { at_us, line: masked(state, &asked, &text), is_good: answer.is_good() };

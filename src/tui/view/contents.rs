@@ -47,7 +47,7 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         pen.put(&format!("{at:<10}"), muted);
         match state.told.command(index) {
             Some((command, _)) => pen.put(command, theme.style(Slot::Text)),
-            None if word == "applied" => pen.put("no command, or from before this console", muted),
+            None if word == "applied" => pen.put("Raft's own entry, or a command not seen", muted),
             None => pen.put(context.glyphs.unknown, muted),
         };
     }

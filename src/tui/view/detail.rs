@@ -84,7 +84,7 @@ const fn columns_of(of: Detail) -> u16 {
     match of {
         Detail::Safety | Detail::Links | Detail::Clients | Detail::Messages => safety::COLUMNS,
         Detail::Forecasts(_) => forecasts::COLUMNS,
-        Detail::Node | Detail::Entry(_) | Detail::Event(_) | Detail::Why => 76,
+        Detail::Node | Detail::Entry(_) | Detail::Event(_) | Detail::Why | Detail::Faults => 76,
     }
 }
 
@@ -157,6 +157,7 @@ fn page(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, Vec<
         Detail::Entry(index) => {
             (format!("Entry {index}"), entry::lines(state, theme, index, columns.saturating_sub(4)))
         }
+        Detail::Faults => (String::from("Faults"), side::faults(state, theme, u16::MAX)),
         Detail::Clients => (String::from("Clients"), clients::lines(state, theme, columns.saturating_sub(4))),
         Detail::Messages => (String::from("Messages"), messages::lines(state, theme, columns.saturating_sub(4))),
         Detail::Links => (String::from("Links"), links::lines(state, theme, columns.saturating_sub(4))),

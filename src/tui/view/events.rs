@@ -35,6 +35,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let focused = state.focus == Pane::Events;
     let frame = Frame { title: "Events", note: &note, focused, boxed: areas.boxed };
     let inner = pane(state, theme, area, buf, &frame);
+    let inner = draw_pins(state, theme, inner, buf);
     let mut row = 0;
     // At most half of the panel, so that what happens is always seen too.
     let wishes = usize::from(inner.height.div_ceil(2)).min(state.asked.len());
@@ -84,6 +85,17 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         }
         serial = now.checked_sub(1).and_then(older);
     }
+}
+
+/// Pinned events, in at most half of the rows. Returns the rest.
+fn draw_pins(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+    let rows = (state.pins.events.len() as u16).min(area.height / 2);
+    for (row, line) in (0..rows).zip(state.pins.events.iter().rev()) {
+        let mut pen = Pen::new(buf, area, row, state);
+        pen.put("* ", theme.style(Slot::Key)).field(&[span(time(state, line), theme.style(Slot::Muted))], TIME, false);
+        pen.skip(1).put(&line.text, tone(theme, line.tone));
+    }
+    Rect { y: area.y + rows, height: area.height - rows, ..area }
 }
 
 /// What stands in the frame: whether values are masked, and what is shown.

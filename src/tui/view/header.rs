@@ -7,7 +7,7 @@ use ratatui::layout::Rect;
 use ratatui::style::Style;
 
 use super::safety;
-use super::widgets::{Pen, Span, cut, span, spans_width};
+use super::widgets::{Pen, Span, cut, cut_at_word, span, spans_width};
 use crate::control::{
     Access, ActiveFault, Alarm, ClusterView, Hosting, Latency, NodeView, RunState, STALE_US, SessionMode, Topic, policy,
 };
@@ -147,7 +147,12 @@ fn campaigning(view: &ClusterView) -> Option<&NodeView> {
 }
 
 /// Where the nodes run.
-fn hosting(view: &ClusterView, theme: &Theme) -> Statement {
+fn hosting(state: &State, theme: &Theme) -> Statement {
+    if state.attachment.is_production {
+        let band = |word| vec![span(word, theme.style(Slot::Violation))];
+        return Statement { keep: GROWS, long: band(" PRODUCTION "), short: band(" PROD ") };
+    }
+    let view = &state.view;
     let slot = match view.session.hosting {
         Hosting::InProcess => Slot::InProcess,
         Hosting::Processes => Slot::Processes,
@@ -251,6 +256,23 @@ fn pace(state: &State, theme: &Theme, glyphs: &Glyphs) -> Vec<Span> {
     vec![span(format!("{number}{word} {}", glyphs.running), style)]
 }
 
+fn nodes_up(view: &ClusterView, theme: &Theme) -> Statement {
+    let nodes_up = insight::up(view);
+    let up = format!("{}/{} up", nodes_up.map_or_else(|| String::from("?"), |up| up.to_string()), view.nodes.len());
+    // These run and report; it is the leader that does not hear them.
+    let is_cut_off = |node: &&NodeView| {
+        node.is_running()
+            && !node.is_stale()
+            && view.leader().is_some_and(|leader| view.is_cut(node.id, leader.id))
+            && insight::presence(view, node) != insight::Presence::Up
+    };
+    let cut_off = view.nodes.iter().filter(is_cut_off).count();
+    let long = if cut_off == 0 { up.clone() } else { format!("{up}, {cut_off} cut off") };
+    let up_slot = if nodes_up == Some(view.nodes.len()) { Slot::Ok } else { Slot::Warn };
+    let style = theme.style(up_slot);
+    Statement { keep: 8, long: vec![span(long, style)], short: vec![span(up, style)] }
+}
+
 /// Who leads, how many are up, how fast time runs.
 pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let glyphs = Glyphs::of(state.ascii);
@@ -263,9 +285,6 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let is_short = view.session.hosting == Hosting::Attached && area.width < ROOMY;
     right.push(if is_short { span(" ", bar) } else { span(format!(" {clock} "), bar) });
 
-    let nodes_up = insight::up(view);
-    let up = format!("{}/{} up", nodes_up.map_or_else(|| String::from("?"), |up| up.to_string()), view.nodes.len());
-    let up_slot = if nodes_up == Some(view.nodes.len()) { Slot::Ok } else { Slot::Warn };
     // Whoever attaches somewhere has to see where.
     let name = match view.branch.as_str() {
         "" | "main" => clean(&view.name),
@@ -277,12 +296,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     } else {
         say(2, vec![span(name, muted)])
     };
-    let mut statements = vec![
-        say(3, vec![span("raft-tui", bar)]),
-        name,
-        hosting(view, theme),
-        say(8, vec![span(up, theme.style(up_slot))]),
-    ];
+    let mut statements = vec![say(3, vec![span("raft-tui", bar)]), name, hosting(state, theme), nodes_up(view, theme)];
     if view.members.is_joint() {
         let style = theme.style(Slot::Warn);
         let half = |voters: &[NodeId]| format!("{} of {}", voters.len() / 2 + 1, voters.len());
@@ -399,6 +413,8 @@ fn safety(view: &ClusterView, theme: &Theme) -> Statement {
     let keep = match slot {
         Slot::Violation => 10,
         Slot::Unknown => 8,
+        // A demo breaks things to show that it holds.
+        _ if !view.faults.is_empty() && view.session.hosting != Hosting::Attached => 8,
         _ => 6,
     };
     say(keep, vec![span(word, theme.style(slot))])
@@ -483,13 +499,9 @@ fn faults(state: &State, theme: &Theme, columns: u16, glyphs: &Glyphs) -> Option
     }
     let list: Vec<String> = faults.iter().map(|fault| fault_words(state, fault)).collect();
     let text = format!("FAULTS {}: {}", faults.len(), list.join("; "));
-    let first: Vec<String> = faults.iter().map(|fault| clean(&fault.text)).collect();
+    let all = faults.iter().map(|fault| clean(&fault.text)).collect::<Vec<_>>().join("; ");
     let left = faults[0].left_us.map(|us| format!(" {}", seconds(state.left_us(us))));
-    let named = format!(
-        "{}{}",
-        cut(&first.join("; "), 18 + columns.saturating_sub(USUAL) / 3, glyphs),
-        left.unwrap_or_default()
-    );
+    let named = cut_at_word(&all, 19 + columns.saturating_sub(USUAL) / 3, glyphs) + &left.unwrap_or_default();
     let short = vec![span(format!("FAULTS {}: {named}", faults.len()), style)];
     Some(Statement { keep: 8, long: vec![span(text, style)], short })
 }

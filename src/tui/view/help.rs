@@ -6,7 +6,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::hints::draw_line;
-use super::widgets::{Frame, Pen, blank, middle, pane, span};
+use super::widgets::{Frame, Pen, blank, middle, pane, span, width, wrap};
 use crate::control::Can;
 use crate::tui::action::Row;
 use crate::tui::glyphs::Glyphs;
@@ -43,7 +43,10 @@ fn lines(found: &[HelpEntry]) -> Vec<Line<'_>> {
 pub(super) fn draw(state: &State, help: &Help, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let found = find(state, help.filter.value());
     let lines = lines(&found);
-    let place = middle(area, COLUMNS, u16::try_from(lines.len()).unwrap_or(u16::MAX).max(2).saturating_add(3));
+    let columns = COLUMNS.min(area.width).saturating_sub(4);
+    let whole = found.get(help.selected).map(|entry| whole_text(entry, columns)).unwrap_or_default();
+    let place =
+        middle(area, COLUMNS, u16::try_from(lines.len() + whole.len()).unwrap_or(u16::MAX).max(2).saturating_add(3));
     blank(theme, place, buf);
     let muted = theme.style(Slot::Muted);
     let note = [span("type to search  Enter runs  Esc closes", muted)];
@@ -52,7 +55,10 @@ pub(super) fn draw(state: &State, help: &Help, theme: &Theme, area: Rect, buf: &
     let mut pen = Pen::new(buf, inner, 0, state);
     pen.skip(1).put("search ", theme.style(Slot::Key));
     draw_line(&mut pen, &help.filter, theme);
-    let room = usize::from(inner.height.saturating_sub(1));
+    let room = usize::from(inner.height.saturating_sub(1)).saturating_sub(whole.len());
+    for (row, text) in (1..inner.height).skip(room).zip(&whole) {
+        Pen::new(buf, inner, row, state).skip(2).put(text, theme.style(Slot::Info));
+    }
     if found.is_empty() {
         Pen::new(buf, inner, 2, state).skip(1).put("no key does that; Backspace to search on", muted);
     }
@@ -71,6 +77,16 @@ pub(super) fn draw(state: &State, help: &Help, theme: &Theme, area: Rect, buf: &
             }
         }
     }
+}
+
+/// What an entry says, in lines for below the list; none if it fits into its row.
+fn whole_text(entry: &HelpEntry, columns: u16) -> Vec<String> {
+    let (before, text): (u16, &str) = match entry {
+        HelpEntry::Key(row) => (KEYS, row.help),
+        HelpEntry::Operation(how, what) => (width(how) + 2, what),
+        HelpEntry::Sign(sign, what) | HelpEntry::Word(sign, what) => (KEYS.max(width(sign) + 2), what),
+    };
+    if before + width(text) <= columns { Vec::new() } else { wrap(text, columns) }
 }
 
 fn draw_found(state: &State, theme: &Theme, found: &HelpEntry, selected: bool, area: Rect, buf: &mut Buffer) {

@@ -64,10 +64,12 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
             let asked = state.asked.last().filter(|_| !shows_events(state));
             let asked = asked.map(|asked| format!("asked: {} {}", asked.line, Glyphs::of(state.ascii).ellipsis));
             let toast = state.toast.as_ref().map(|toast| (toast.text.clone(), tone(theme, toast.tone)));
-            let tour = || Some((state.tour.as_ref()?.line(&state.view), theme.style(Slot::Key)));
-            if let Some((text, style)) = toast.or_else(|| Some((asked?, theme.style(Slot::Info)))).or_else(tour) {
-                blank(theme, above, buf);
-                Pen::new(buf, above, 0, state).skip(1).put(&text, style);
+            let message = toast.or_else(|| Some((asked?, theme.style(Slot::Info))));
+            let tour = state.tour.as_ref().map(|tour| (tour.line(&state.view, &state.keymap), theme.style(Slot::Key)));
+            for (up, (text, style)) in (1..).zip(tour.into_iter().chain(message)) {
+                let row = Rect { y: area.y.saturating_sub(up), ..area };
+                blank(theme, row, buf);
+                Pen::new(buf, row, 0, state).skip(1).put(&text, style);
             }
         }
     }

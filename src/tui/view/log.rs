@@ -82,7 +82,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
 }
 
 /// What stands in the frame, the longest form first.
-fn notes(state: &State, theme: &Theme, glyphs: &Glyphs, entries: &[Option<u64>]) -> [Vec<Span>; 3] {
+fn notes(state: &State, theme: &Theme, glyphs: &Glyphs, entries: &[Option<u64>]) -> [Vec<Span>; 4] {
     let end = layout::log_end(state);
     let muted = theme.style(Slot::Muted);
     let follow = if state.log == LogScroll::Follow { "follow" } else { "F follow" };
@@ -95,9 +95,8 @@ fn notes(state: &State, theme: &Theme, glyphs: &Glyphs, entries: &[Option<u64>])
     let range = span(range, muted);
     let mut note = legend(theme, glyphs.missing);
     note.extend([span("   ", muted), range.clone()]);
-    let mut middle = short_legend(theme);
-    middle.extend([span("  ", muted), range.clone()]);
-    [note, middle, vec![range]]
+    let short = |with_pending| [short_legend(theme, with_pending), vec![span("  ", muted), range.clone()]].concat();
+    [note, short(true), short(false), vec![range]]
 }
 
 impl Matrix<'_> {
@@ -212,7 +211,7 @@ fn draw_leader_line(context: &Context<'_>, inner: Rect, buf: &mut Buffer) {
     }
 }
 
-fn short_legend(theme: &Theme) -> Vec<Span> {
+fn short_legend(theme: &Theme, with_pending: bool) -> Vec<Span> {
     let muted = theme.style(Slot::Muted);
     let term = theme.term(0);
     vec![
@@ -220,6 +219,8 @@ fn short_legend(theme: &Theme) -> Vec<Span> {
         span(" applied ", muted),
         span("(t)", term.patch(theme.style(Slot::EntryCommitted))),
         span(" committed ", muted),
+        span(if with_pending { "t" } else { "" }, term.patch(theme.style(Slot::EntryPending))),
+        span(if with_pending { " pending " } else { "" }, muted),
         span("!t!", theme.style(Slot::EntryConflict)),
         span(" conflict", muted),
     ]

@@ -46,7 +46,7 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
     }
-    buf.set_style(area, theme.style(Slot::Background));
+    widgets::fill(buf, area, theme.style(Slot::Background));
     let areas = layout::areas(area.width, area.height, state);
     if areas.class == Class::Line {
         small::draw(state, theme, areas.header, buf);
@@ -71,6 +71,20 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if let Some(open) = &state.menu {
         menu::draw(state, open, theme, areas.body, buf);
     }
+}
+
+/// Draws only the header anew, over the last frame; the whole screen where that has no such header.
+pub fn draw_header(state: &State, theme: &Theme, last: &Buffer, buf: &mut Buffer) {
+    let areas = layout::areas(buf.area.width, buf.area.height, state);
+    if last.area != buf.area || areas.class == Class::Line || state.stage.is_some() {
+        return draw(state, theme, buf.area, buf);
+    }
+    let top = Rect { height: areas.header.bottom().max(areas.verdict.bottom()), ..buf.area };
+    let below = top.area() as usize;
+    buf.content[below..].clone_from_slice(&last.content[below..]);
+    buf.set_style(top, theme.style(Slot::Background));
+    header::draw(state, theme, areas.header, buf);
+    header::draw_verdict(state, theme, areas.verdict, buf);
 }
 
 /// The dashboard itself.

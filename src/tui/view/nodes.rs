@@ -308,7 +308,9 @@ pub(super) fn timer_of(context: &Context<'_>, node: &NodeView, columns: u16) -> 
         }
         Role::Leader => {
             let word = if columns >= 18 { "heartbeat in" } else { "hb" };
-            vec![span(format!("{word} {}", duration(status.heartbeat_in * TICK_US)), theme.style(Slot::Muted))]
+            let time = duration(status.heartbeat_in * TICK_US);
+            let text = if usize::from(columns) > word.len() + time.len() { format!("{word} {time}") } else { time };
+            vec![span(text, theme.style(Slot::Muted))]
         }
         Role::Follower => election_timer(context, status, columns),
     }
@@ -377,6 +379,9 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     };
     if state.order != NodeOrder::Id {
         shown = format!("{}  {shown}", state.order.name());
+    }
+    if !state.pins.nodes.is_empty() {
+        shown = format!("pinned {}  {shown}", crate::raft::names(&state.pins.nodes));
     }
     let note = [span(shown, muted)];
     let focused = state.focus == Pane::Nodes;

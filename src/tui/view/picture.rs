@@ -6,11 +6,12 @@
 //! Kept true: what is not known is not drawn: a link on which nothing was measured and nothing is done looks like any other.
 //! Not here: places (`tui/places.rs`), which messages there are (`tui/flights.rs`).
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
-use ratatui::style::Style;
+use ratatui::style::{Modifier, Style};
 
 use super::heat;
 use super::links::rule_words;
@@ -42,7 +43,9 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     match &places {
         Places::Heat(cells) => heat::draw(&context, cells, room, buf),
         Places::Ring(cards) => {
-            let picture = Canvas { context: &context, cards, room };
+            let picture =
+                Canvas { context: &context, cards, room, has_walls: has_walls(&context), labels: RefCell::default() };
+            picture.draw_walls(buf);
             picture.draw_links(buf);
             for (node, card) in nodes.iter().zip(cards) {
                 draw_card(&context, node, *card, buf);
@@ -109,6 +112,21 @@ struct Canvas<'a> {
     context: &'a Context<'a>,
     cards: &'a [Rect],
     room: Rect,
+    has_walls: bool,
+    /// Where words and crosses stand, with a cell on each side: two that touch would read as one.
+    labels: RefCell<Vec<Rect>>,
+}
+
+/// Whether there is a partition whose groups each stand together on the ring. Otherwise a wall would also divide a group.
+fn has_walls(context: &Context<'_>) -> bool {
+    let groups: Vec<_> = context.view.nodes.iter().filter_map(|node| context.group(node.id)).collect();
+    let borders = groups.iter().zip(groups.iter().cycle().skip(1)).filter(|(one, next)| one != next).count();
+    borders > 0 && borders == groups.iter().collect::<BTreeSet<_>>().len()
+}
+
+/// A style through which the bold or dim of what was drawn before does not show.
+fn alone(style: Style) -> Style {
+    Style::new().remove_modifier(Modifier::BOLD | Modifier::DIM).patch(style)
 }
 
 /// What is known of a link in one direction.
@@ -122,18 +140,53 @@ impl Canvas<'_> {
         self.cards.get(at).copied()
     }
 
-    /// Writes a text in the row of a cell, as near to it as no card is in the way; nothing if there is no room.
+    fn is_free(&self, place: Rect) -> bool {
+        self.room.intersection(place) == place
+            && !self.cards.iter().chain(self.labels.borrow().iter()).any(|taken| taken.intersects(place))
+    }
+
+    /// Draws one sign of a line, unless something else is there. Labels may cover it.
+    fn dot(&self, buf: &mut Buffer, at: Position, sign: &str, style: Style) {
+        if self.is_free(Rect::new(at.x, at.y, 1, 1)) {
+            buf[at].set_symbol(sign).set_style(alone(style));
+        }
+    }
+
+    /// Writes a label in the row of a cell, as near to it as no card or label is in the way; nothing if there is no room.
     fn put(&self, buf: &mut Buffer, at: Position, text: &str, style: Style) {
         let columns = width(text);
-        let is_free = |start: &u16| {
-            let mut cells = (*start..start.saturating_add(columns)).map(|x| Position { x, y: at.y });
-            cells.all(|cell| self.room.contains(cell) && !self.cards.iter().any(|card| card.contains(cell)))
-        };
         let middle = at.x.saturating_sub(columns / 2);
-        let nearest = (0..=columns).flat_map(|by| [middle.saturating_add(by), middle.saturating_sub(by)]);
-        let Some(start) = nearest.into_iter().find(is_free) else { return };
+        let mut nearest = (0..=columns + 1).flat_map(|by| [middle.saturating_add(by), middle.saturating_sub(by)]);
+        let Some(start) = nearest.find(|x| self.is_free(Rect::new(*x, at.y, columns, 1))) else { return };
+        self.labels.borrow_mut().push(Rect::new(start.saturating_sub(1), at.y, columns + 2, 1));
         for (x, sign) in (start..).zip(text.chars()) {
-            buf[(x, at.y)].set_char(sign).set_style(style);
+            buf[(x, at.y)].set_char(sign).set_style(alone(style));
+        }
+    }
+
+    /// A wall between the groups of a partition: on the cells that are as near to one group as to another.
+    fn draw_walls(&self, buf: &mut Buffer) {
+        let cards = self.context.view.nodes.iter().zip(self.cards);
+        let groups: Vec<_> = cards.filter_map(|(node, card)| Some((card, self.context.group(node.id)?))).collect();
+        if !self.has_walls {
+            return;
+        }
+        let group_at = |x: u16, y: u16| {
+            let gap = |at: u16, from: u16, end: u16| u64::from(at.abs_diff(at.clamp(from, end - 1)));
+            // A cell is twice as high as it is wide.
+            let distance = |card: &Rect| gap(x, card.x, card.right()).pow(2) + 4 * gap(y, card.y, card.bottom()).pow(2);
+            groups.iter().min_by_key(|(card, _)| distance(card)).map(|(_, group)| group)
+        };
+        let sign = if self.context.state.ascii { "#" } else { "░" };
+        for cell in self.room.positions() {
+            let around = [(cell.x.saturating_sub(1), cell.y), (cell.x + 1, cell.y), (cell.x, cell.y + 1)];
+            let here = group_at(cell.x, cell.y);
+            // Below a card there may be only one free row.
+            let above = Position { y: cell.y.saturating_sub(1), ..cell };
+            let card_above = self.cards.iter().any(|card| card.contains(above)).then_some((above.x, above.y));
+            if around.into_iter().chain(card_above).any(|(x, y)| group_at(x, y) != here) {
+                self.dot(buf, cell, sign, self.context.theme.style(Slot::Bad));
+            }
         }
     }
 
@@ -160,7 +213,7 @@ impl Canvas<'_> {
         // Signs in every cell of a level line would stand closer than those of a steep one.
         let is_level = from.y.abs_diff(to.y) * 2 < from.x.abs_diff(to.x);
         for cell in path.iter().step_by(if is_level { 2 } else { 1 }).filter(|_| !(there && back)) {
-            self.put(buf, *cell, context.glyphs.dot, context.theme.style(Slot::Border));
+            self.dot(buf, *cell, context.glyphs.dot, context.theme.style(Slot::Border));
         }
         let at = |part: usize| path.get(path.len() * part / 4).copied();
         let bad = context.theme.style(Slot::Bad);
@@ -171,7 +224,8 @@ impl Canvas<'_> {
             (false, true) => at(1),
             (false, false) => None,
         };
-        if let Some(cell) = cross {
+        let is_walled = self.has_walls && context.group(one.id) != context.group(other.id);
+        if let Some(cell) = cross.filter(|_| !is_walled) {
             self.put(buf, cell, context.glyphs.bad, bad);
         }
         if let (Some(rule), Some(cell), false) = (rule, at(2), there && back) {
@@ -182,9 +236,9 @@ impl Canvas<'_> {
     fn draw_flights(&self, buf: &mut Buffer) {
         let is_worth = |flight: &&Flight| !flight.is_routine && flight.message.kind != MessageKind::Heartbeat;
         let flights = || self.context.state.flights.iter();
-        // What matters is drawn last, over the rest.
+        // What matters gets its place first, the newest before all.
         let mut shown: Vec<_> =
-            flights().filter(|flight| !is_worth(flight)).chain(flights().filter(is_worth)).collect();
+            flights().filter(|flight| !is_worth(flight)).chain(flights().filter(is_worth)).rev().collect();
         if !self.context.state.motion {
             // One arrow between two nodes, the newest. Those of heartbeats would only blink.
             let ends = |flight: &Flight| (flight.from.min(flight.message.to), flight.from.max(flight.message.to));
@@ -215,7 +269,7 @@ impl Canvas<'_> {
             false => (glyphs.up, 1),
         };
         for cell in path.iter().step_by(step) {
-            self.put(buf, *cell, head, style);
+            self.dot(buf, *cell, head, style);
         }
     }
 }
@@ -271,14 +325,14 @@ fn draw_card(context: &Context<'_>, node: &NodeView, card: Rect, buf: &mut Buffe
     {
         name.truncate(space);
     }
-    pen.put(&name, style).put(" ", style);
+    pen.put(&name, alone(style)).put(" ", style);
     if let Some(group) = context.group(node.id) {
         // At the lower border: the upper one is full.
         let mut pen = Pen::new(buf, title, card.height - 1, context.state);
-        pen.to(title.right().saturating_sub(4)).put(&format!(" {group} "), theme.style(Slot::Warn));
+        pen.to(title.right().saturating_sub(4)).put(&format!(" {group} "), alone(theme.style(Slot::Warn)));
     }
     if let Some(word) = context.votes_in(node.id) {
-        Pen::new(buf, title, card.height - 1, context.state).put(&format!(" {word} "), theme.style(Slot::Info));
+        Pen::new(buf, title, card.height - 1, context.state).put(&format!(" {word} "), alone(theme.style(Slot::Info)));
     }
 
     let mut inner = Rect { x: card.x + 2, y: card.y + 1, width: card.width - 4, height: card.height - 2 };

@@ -6,6 +6,7 @@ use ratatui::layout::Rect;
 use super::header::{alarm_words, fault_words};
 use super::widgets::{Frame, Pen, Span, pane, span};
 use crate::control::{Access, Hosting, Operation, policy};
+use crate::tui::action::BrowseAction;
 use crate::tui::clean::clean;
 use crate::tui::command;
 use crate::tui::glyphs::Glyphs;
@@ -68,7 +69,8 @@ fn draw_lines(state: &State, theme: &Theme, title: &str, lines: &[Vec<Span>], ar
         Pen::new(buf, room, u16::try_from(row).unwrap_or(u16::MAX), state).spans(line);
     }
     if lines.len() > height {
-        let more = format!("{} more lines: Enter on a node shows all", lines.len() - fits);
+        let more =
+            format!("{} more lines: {} shows all", lines.len() - fits, state.keymap.key_of(BrowseAction::Faults));
         Pen::new(buf, room, room.height.saturating_sub(1), state).put(&more, theme.style(Slot::Muted));
     }
 }
@@ -129,7 +131,7 @@ pub(super) fn trouble(state: &State, theme: &Theme, with_meaning: bool) -> Vec<V
         lines.push(line);
         if let Some((_, what)) = command::usage(state.grammar, &fault.text).filter(|_| with_meaning) {
             // What follows a colon is an example.
-            let what = what.split(':').next().unwrap_or_default().to_owned();
+            let what = what.split([':', ';']).next().unwrap_or_default().to_owned();
             lines.push(vec![span(format!("   {what}"), muted)]);
         }
     }
@@ -137,7 +139,7 @@ pub(super) fn trouble(state: &State, theme: &Theme, with_meaning: bool) -> Vec<V
         lines.push(vec![span(format!("{node} is {word}"), bad), span(format!("  {key}"), muted)]);
     }
     if !state.view.faults.is_empty() && policy::of(&Operation::Heal).is_met(&state.view.session) {
-        lines.push(vec![span("H heals all faults", muted)]);
+        lines.push(vec![span(format!("{} heals all faults", state.keymap.key_of(BrowseAction::Heal)), muted)]);
     }
     for alarm in &state.view.alarms {
         let since = if alarm.number > 0 { format!("  since {}", clock(alarm.since_us)) } else { String::new() };
@@ -147,7 +149,7 @@ pub(super) fn trouble(state: &State, theme: &Theme, with_meaning: bool) -> Vec<V
 }
 
 /// The same in a panel of so many rows, in which all faults come before what they do.
-fn faults(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> {
+pub(super) fn faults(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
     let mut lines = trouble(state, theme, true);
     if lines.len() > usize::from(rows) {
@@ -156,7 +158,13 @@ fn faults(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> {
     let is_allowed = state.view.session.mode.allows(Access::Chaos);
     if lines.is_empty() {
         lines.push(vec![span("no faults", muted)]);
-        let how = if is_allowed { "i isolate  p partition  : any other" } else { "A arms for a drill" };
+        let [isolate, partition, arm] = [BrowseAction::Isolate, BrowseAction::Partition, BrowseAction::Arm]
+            .map(|action| state.keymap.key_of(action));
+        let how = if is_allowed {
+            format!("{isolate} isolate  {partition} partition  : any other")
+        } else {
+            format!("{arm} arms for a drill")
+        };
         lines.push(vec![span(how, muted)]);
     }
     if !state.view.data_dir.is_empty() {

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use ratatui::buffer::Buffer;
+use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};
 use unicode_segmentation::UnicodeSegmentation;
@@ -16,6 +16,9 @@ use crate::tui::layout;
 pub(super) use crate::tui::layout::middle;
 use crate::tui::state::{State, Tone};
 use crate::tui::theme::{Slot, Theme};
+
+/// A word that does not fit is left out whole, unless more than so many columns of it would.
+const WORD_MAX: u16 = 12;
 
 /// Text in one style.
 pub(super) type Span = (Cow<'static, str>, Style);
@@ -107,6 +110,21 @@ pub(super) fn wrap(text: &str, columns: u16) -> Vec<String> {
     lines
 }
 
+/// So many cells of a row, which must be in the buffer. Faster than looking up each.
+fn cells(buf: &mut Buffer, x: u16, y: u16, columns: u16) -> &mut [Cell] {
+    let first = if columns == 0 { 0 } else { buf.index_of(x, y) };
+    &mut buf.content[first..first + usize::from(columns)]
+}
+
+/// Gives an area a style, row by row.
+pub(super) fn fill(buf: &mut Buffer, area: Rect, style: Style) {
+    for row in area.intersection(buf.area).rows() {
+        for cell in cells(buf, row.x, row.y, row.width) {
+            cell.set_style(style);
+        }
+    }
+}
+
 /// Writes a line from left to right.
 pub(super) struct Pen<'b> {
     buf: &'b mut Buffer,
@@ -139,15 +157,18 @@ impl<'b> Pen<'b> {
         let room = self.left();
         // Most texts: their characters need not be looked up.
         if text.len() <= usize::from(room) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-            for byte in text.bytes() {
-                self.buf[(self.x, self.y)].set_char(char::from(byte)).set_style(style);
-                self.x += 1;
+            let columns = text.len() as u16;
+            for (cell, at) in cells(self.buf, self.x, self.y, columns).iter_mut().zip(0..) {
+                cell.set_symbol(text.get(at..=at).unwrap_or_default()).set_style(style);
             }
+            self.x += columns;
             return self;
         }
         if room > 0 {
             let text = self.glyphs.spell(text);
-            let text = cut(&text, room, self.glyphs);
+            let at_word = (width(&text) > room).then(|| cut_at_word(&text, room, self.glyphs));
+            let at_word = at_word.filter(|kept| width(kept) + WORD_MAX >= room);
+            let text = at_word.map_or_else(|| cut(&text, room, self.glyphs), Cow::Owned);
             (self.x, _) = self.buf.set_stringn(self.x, self.y, text, usize::from(room), style);
         }
         self
@@ -247,9 +268,10 @@ pub(super) fn border(area: Rect, buf: &mut Buffer, glyphs: &Glyphs, is_heavy: bo
         (glyphs.horizontal, glyphs.vertical, glyphs.corners)
     };
     let (right, bottom) = (area.right() - 1, area.bottom() - 1);
-    for x in area.x..area.right() {
-        buf[(x, area.y)].set_symbol(line).set_style(style);
-        buf[(x, bottom)].set_symbol(line).set_style(style);
+    for y in [area.y, bottom] {
+        for cell in cells(buf, area.x, y, area.width) {
+            cell.set_symbol(line).set_style(style);
+        }
     }
     if area.height > 1 && area.width > 1 {
         for y in area.y..area.bottom() {

@@ -16,6 +16,7 @@ mod hardship;
 mod headless;
 mod hostile;
 mod identity;
+mod idle;
 mod injectors;
 mod kill;
 mod members;

@@ -151,7 +151,9 @@ fn what_is_selected_is_copied_where_that_is_allowed() {
     terminal.press("c");
     terminal.until_shown("n2 is down");
     terminal.press("Y");
-    terminal.until("copies the line", |_| terminal.copied().as_deref() == Some("crash n2"));
+    terminal.until("copies the line", |_| {
+        terminal.copied().as_deref() == Some("raft-tui ctl 'crash n2' --endpoints lab:3 --yes")
+    });
     terminal.press("q");
     terminal.until_left();
 }

@@ -89,6 +89,7 @@ restart all
 restart one
 
 step
+resume
 rewind 1s
 branch
 compare main
@@ -314,6 +315,8 @@ impl World {
             _ if line.contains("arm") => "armed or not",
             // On a busy machine a write may have waited, or the leader have changed.
             _ if line == "why outage" || line == "why elections" => "what was before",
+            // Something may happen meanwhile, or nothing.
+            _ if line == "step" => text.split(" after ").next().unwrap_or_default(),
             // Whoever is best prepared.
             _ if line == "step-down" || line.starts_with("wait leader") => text.trim_start_matches(|c| c != ' '),
             _ => text,

@@ -44,7 +44,7 @@ fn other_keys_do_what_is_asked_and_are_shown() {
     assert_eq!(look("s"), KeyMatch::Nothing);
     let mut screen = Screen::new(120, 40, views::healthy(5));
     screen.state.keymap = preferences.keymap;
-    assert!(screen.shows(&["x g x crash", "c submit"]), "{}", screen.picture());
+    assert!(screen.shows(&["x, g x crash", "c submit"]), "{}", screen.picture());
     screen.keys("2x");
     assert_eq!(screen.asked().len(), 1);
 }

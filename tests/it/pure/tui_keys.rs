@@ -126,7 +126,7 @@ fn presets_and_lonely_nodes() {
     let sides = |groups: &[&[u64]]| {
         Operation::Partition(groups.iter().map(|group| group.iter().copied().map(NodeId).collect()).collect())
     };
-    assert_eq!(screen.asked(), [sides(&[&[1, 3], &[2, 4, 5]])], "the leader in the minority");
+    assert_eq!(screen.asked(), [sides(&[&[2, 3], &[1, 4, 5]])], "the leader in the minority");
     screen.keys("ppp<enter>");
     assert_eq!(screen.asked(), [sides(&[&[1, 2], &[3, 4, 5]])], "the leader in the majority");
     screen.keys("p40<enter>");

@@ -106,6 +106,30 @@ fn a_copied_command_is_quoted_for_the_shell() {
 }
 
 #[test]
+fn a_copied_fault_names_its_cluster_and_how_long_it_lasts() {
+    let copied = |view| {
+        let mut screen = Screen::new(80, 24, view);
+        screen.state.attachment.arguments = vec!["--endpoints".into(), "a:1,b:2".into()];
+        screen.state.last_line = Some(String::from("cut n3>n2"));
+        let [Effect::Copy(Copied::Line(line))] = &screen.keys("Y").effects[..] else { panic!("nothing was copied") };
+        line.clone()
+    };
+    assert_eq!(copied(views::healthy(5)), "raft-tui ctl 'cut n3>n2' --endpoints lab:5 --yes");
+    let attached = copied(views::drill());
+    assert!(attached.contains("' --endpoints a:1,b:2 --arm ") && attached.ends_with(" --hold 30s"), "{attached}");
+}
+
+#[test]
+fn production_is_named_and_all_faults_have_a_page() {
+    let mut screen = Screen::new(80, 24, views::drill());
+    assert!(!screen.shows(&["PROD"]));
+    screen.state.attachment.is_production = true;
+    assert!(screen.shows(&["PROD"]), "{}", screen.picture());
+    screen.keys("gF");
+    assert!(views::drill().faults.iter().all(|fault| screen.shows(&[&format!("#{} {}", fault.number, fault.text)])));
+}
+
+#[test]
 fn pictures_of_menus_completion_and_search() {
     insta::with_settings!({ snapshot_path => "../../snapshots", prepend_module_to_snapshot => false, omit_expression => true }, {
         for (name, script) in [("menu_node", "2x"), ("menu_go", "g"), ("completion", ":crash <tab><tab><tab>"), ("search", "gs/leader")] {

@@ -107,3 +107,21 @@ fn chosen_columns_stand_in_their_order_and_each_can_be_chosen() {
     assert_eq!(heading(300, &[]), all.join("-"), "no column lacks a name");
     assert!(all.join("-").starts_with(&heading(80, &all)), "the last ones are left out first");
 }
+
+#[test]
+fn what_is_pinned_stays_on_top_through_scrolling_and_filters() {
+    let mut screen = Screen::new(120, 40, healthy(25)).story();
+    let rows = |screen: &Screen| node_rows(&screen.state, 4).iter().map(|node| node.id.0).collect::<Vec<_>>();
+    screen.keys("7*G");
+    assert_eq!(rows(&screen), [7, 3, 24, 25]);
+    screen.keys("/n12<enter>");
+    assert_eq!(rows(&screen), [7, 12]);
+    assert!(screen.shows(&["pinned n7"]), "{}", screen.picture());
+    screen.state.selected = NodeId(7);
+    assert_eq!(rows(screen.keys("*")), [12]);
+
+    screen.keys("<tab><tab>*/nothing-has-this<enter>");
+    let pinned: String = screen.state.events.lines.back().expect("something happened").text.chars().take(20).collect();
+    assert!(screen.shows(&[&pinned]), "{}", screen.picture());
+    assert!(!screen.keys("*").shows(&[&pinned]));
+}

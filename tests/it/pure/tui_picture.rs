@@ -219,3 +219,45 @@ fn the_picture_at_three_sizes() {
         assert_snapshot!("picture_partitioned_80x24_mono", screen.picture_and_styles());
     });
 }
+
+#[test]
+fn labels_on_one_link_do_not_run_together_and_the_newest_is_told_next() {
+    let mut screen = sending("gc", None, true);
+    let next = SentMessage { index: Some(Index(18)), ..message(1, MessageKind::AppendEntries, 6, true) };
+    screen.view(sends(&screen.state.view.clone(), next));
+    screen.at(500);
+    let picture = screen.picture();
+    let labels: Vec<_> = picture.split([' ', '·']).filter(|word| word.starts_with("+1")).collect();
+    assert!(labels.len() == 2 && labels.iter().all(|label| ["+17", "+18"].contains(label)), "{picture}");
+    assert!(screen.shows(&["entries up to 17"]), "{picture}");
+    screen.at(1_600);
+    assert!(screen.shows(&["entries up to 18"]), "{}", screen.picture());
+}
+
+#[test]
+fn an_idle_cluster_has_its_header_drawn_each_second_and_its_panels_every_fifth() {
+    let mut idle = ClusterView { pace: Pace::REAL, now_us: 0, ..views::healthy(3) };
+    idle.nodes.iter_mut().for_each(|node| views::change(node, |own| own.metrics.applied_per_second = 0.0));
+    let mut screen = Screen::new(120, 40, idle.clone());
+    for second in 1..=5 {
+        let last = screen.buffer();
+        (screen.state.dirty, screen.state.header_dirty) = (false, false);
+        screen.view(ClusterView { now_us: second * 1_000_000, ..idle.clone() });
+        assert_eq!((screen.state.header_dirty, screen.state.dirty), (true, second == 5));
+        let mut drawn = ratatui::buffer::Buffer::empty(last.area);
+        raft_tui::tui::view::draw_header(&screen.state, &screen.theme, &last, &mut drawn);
+        assert!(drawn != last && drawn == screen.buffer(), "only the clock has moved");
+    }
+}
+
+#[test]
+fn a_wall_divides_groups_only_where_each_stands_together() {
+    let has_wall = |minority: [u64; 2]| {
+        let pairs = (1..=5).flat_map(|from| (1..=5).map(move |to| (from, to)));
+        let cut = pairs.filter(|(from, to)| minority.contains(from) != minority.contains(to)).map(|(from, to)| {
+            LinkState { links: Links::One { from: NodeId(from), to: NodeId(to) }, rule: LinkRule::Cut { kind: None } }
+        });
+        Screen::new(120, 40, ClusterView { links: cut.collect(), ..slowed(5) }).keys("gc").shows(&["░"])
+    };
+    assert!(has_wall([1, 2]) && has_wall([5, 1]) && !has_wall([1, 3]));
+}

@@ -269,3 +269,20 @@ async fn a_status_has_all_that_was_answered_before() {
     }
     cluster.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn steps_lead_real_nodes_through_an_election() {
+    let mut cluster = Driven::start(fast(3));
+    cluster.all_good(&["wait leader", "wait converged", "crash leader", "stop"]).await;
+    for _ in 0..200 {
+        let before_us = cluster.view().now_us;
+        cluster.good("step").await;
+        let view = cluster.view();
+        assert!(view.stopped && view.now_us >= before_us);
+        if view.leader().is_some() {
+            cluster.end().await;
+            return;
+        }
+    }
+    panic!("nobody was elected");
+}

@@ -1,0 +1,41 @@
+//! How the console has reached its cluster, and the shell command that does the same.
+//!
+//! Kept true: a copied command names files of secrets, never their contents.
+//! Not here: flags and contexts (`cli/target.rs`).
+
+use crate::control::{ClusterView, Hosting, SessionMode};
+
+/// What the command line says of a cluster that runs elsewhere.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Attachment {
+    /// The arguments that lead another command to the same cluster.
+    pub arguments: Vec<String>,
+    /// The header says so, and the theme is red unless another was chosen.
+    pub is_production: bool,
+}
+
+impl Attachment {
+    /// An operation as a command for a shell. For the console's own cluster, it runs on a new one of the same size.
+    #[must_use]
+    pub fn shell_command(&self, view: &ClusterView, line: &str, is_fault: bool) -> String {
+        let lab = format!("lab:{}", view.nodes.len());
+        let mut words = vec!["raft-tui", "ctl", line];
+        if view.session.hosting == Hosting::Attached {
+            // No `--yes`: whoever pastes this has to decide again about the leader or the majority.
+            words.extend(self.arguments.iter().map(String::as_str));
+            if let SessionMode::Armed { reason, .. } = &view.session.mode {
+                words.extend(["--arm", reason]);
+            }
+            words.extend(is_fault.then_some(["--hold", "30s"]).into_iter().flatten());
+        } else {
+            words.extend(["--endpoints", &lab, "--yes"]);
+        }
+        words.into_iter().map(shell_word).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// Without quotes a shell would take `n3>n2` for a redirection.
+fn shell_word(word: &str) -> String {
+    let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_.,:/".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}

@@ -1,0 +1,41 @@
+//! An idle cluster is looked at once a second, and nothing that happens to it is missed.
+
+use std::sync::Arc;
+
+use raft_tui::cluster::{AttachSpec, attach};
+use raft_tui::control::Access;
+use raft_tui::control::tokens::Tokens;
+use raft_tui::insight;
+use raft_tui::transport::net::Tcp;
+
+use crate::support::nodes::{Nodes, PATIENCE};
+use crate::support::session::Driven;
+
+/// Waits for three views in a row that are about a second apart, and that all have fresh reports.
+async fn until_idle(cluster: &mut Driven) {
+    let (began, mut in_a_row) = (std::time::Instant::now(), 0);
+    while in_a_row < 3 {
+        assert!(began.elapsed() < PATIENCE, "never idle: {}", insight::summary(&cluster.view()));
+        let last = cluster.view();
+        let next = cluster.until("another view", |view| view.version > last.version).await;
+        let is_rare = next.version == last.version + 1 && next.real_us > last.real_us + 700_000;
+        let is_fresh = next.nodes.iter().zip(&last.nodes).all(|(new, old)| new.reported_us > old.reported_us);
+        in_a_row = if is_rare && is_fresh && insight::is_idle(&next) { in_a_row + 1 } else { 0 };
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_cluster_takes_operations_and_replaces_a_leader_that_hangs() {
+    let nodes = Nodes::start(3, &["--election-timeout", "1s"]);
+    let tokens = Tokens::read(&nodes.path("tokens")).expect("they were written");
+    let token = Some(Arc::new(tokens.holders()[0].token.clone()));
+    let spec = AttachSpec { token, access: Access::Chaos, ..AttachSpec::new(Arc::new(Tcp), vec![nodes.control(1)]) };
+    let mut cluster = Driven::over(attach(spec).await.expect("it answers"));
+    until_idle(&mut cluster).await;
+    cluster.all_good(&["arm drill 10m test", "submit SET a 1", "wait converged"]).await;
+    until_idle(&mut cluster).await;
+    let led = cluster.until("a leader", |view| view.leader().is_some()).await.leader().expect("one leads").id;
+    nodes.pause(led.0);
+    cluster.until("another leader", |view| view.leader().is_some_and(|leader| leader.id != led)).await;
+    assert_eq!(cluster.value("read a").await, "1");
+}
