@@ -166,16 +166,31 @@ impl Canvas<'_> {
 
     /// A wall between the groups of a partition: on the cells that are as near to one group as to another.
     fn draw_walls(&self, buf: &mut Buffer) {
-        let cards = self.context.view.nodes.iter().zip(self.cards);
-        let groups: Vec<_> = cards.filter_map(|(node, card)| Some((card, self.context.group(node.id)?))).collect();
         if !self.has_walls {
             return;
         }
-        let group_at = |x: u16, y: u16| {
+        let cards = self.context.view.nodes.iter().zip(self.cards);
+        let cards: Vec<_> = cards.filter_map(|(node, card)| Some((*card, self.context.group(node.id)?))).collect();
+        // A group also holds the ground between its cards, so that no wall crosses a link that works.
+        let mut ground: Vec<_> = cards.iter().map(|(card, group)| (*card, group)).collect();
+        for (at, (card, group)) in cards.iter().enumerate() {
+            let next = cards[at + 1..].iter().chain(&cards[..at]).find(|(_, other)| other == group);
+            let path = next.map(|(next, _)| places::path(*card, *next)).unwrap_or_default();
+            for row in path.chunk_by(|one, other| one.y == other.y) {
+                let cells = row.iter().map(|cell| Rect::new(cell.x, cell.y, 1, 1));
+                ground.extend(cells.reduce(Rect::union).map(|part| (part, group)));
+            }
+        }
+        let nearest = |Position { x, y }| {
             let gap = |at: u16, from: u16, end: u16| u64::from(at.abs_diff(at.clamp(from, end - 1)));
             // A cell is twice as high as it is wide.
-            let distance = |card: &Rect| gap(x, card.x, card.right()).pow(2) + 4 * gap(y, card.y, card.bottom()).pow(2);
-            groups.iter().min_by_key(|(card, _)| distance(card)).map(|(_, group)| group)
+            let distance = |part: &Rect| gap(x, part.x, part.right()).pow(2) + 4 * gap(y, part.y, part.bottom()).pow(2);
+            ground.iter().min_by_key(|(part, _)| distance(part)).map(|(_, group)| *group)
+        };
+        let (room, groups) = (self.room, self.room.positions().map(nearest).collect::<Vec<_>>());
+        let group_at = |x: u16, y: u16| {
+            let within = |at: u16, from: u16, size: u16| usize::from(at.saturating_sub(from).min(size - 1));
+            groups[within(y, room.y, room.height) * usize::from(room.width) + within(x, room.x, room.width)]
         };
         let sign = if self.context.state.ascii { "#" } else { "░" };
         for cell in self.room.positions() {
