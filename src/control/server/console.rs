@@ -74,6 +74,8 @@ async fn listen(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReader, 
     loop {
         if busy >= TURN || reader.bytes() - turn_from_bytes >= TURN_BYTES {
             (busy, turn_from_bytes) = (Duration::ZERO, reader.bytes());
+            // Twice: a reply that was just queued wakes this task again before sockets and timers are polled.
+            tokio::task::yield_now().await;
             tokio::task::yield_now().await;
         }
         // Who does not take his replies asks no more.
