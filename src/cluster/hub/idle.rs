@@ -22,8 +22,9 @@ const IDLE_AFTER: Duration = Duration::from_secs(3);
 const VIEW_EVERY_US: u64 = 1_000_000;
 /// Time between two states that nobody asked for.
 const UNASKED_EVERY: Duration = Duration::from_secs(5);
-/// How long the states are waited for, and how often they are looked for beyond a round trip.
+/// The longest wait for the states.
 const STATES_WITHIN: Duration = Duration::from_millis(500);
+/// Time between two checks whether they have come.
 const LOOK_EVERY: Duration = Duration::from_millis(3);
 
 impl Hub {

@@ -25,7 +25,7 @@ use crate::storage::StorageError;
 const FLUSH_BYTES: u64 = 3 << 20;
 /// Replicas write the same, and must not all flush at the same moment.
 const FLUSH_SPREAD: u64 = 768 << 10;
-/// A flush blocks commits for ten syncs. So the size above is multiplied by how many times longer than this a sync takes.
+/// A flush blocks commits for ten syncs. Where a sync takes n times this long, flushes are n times as rare.
 const FAST_SYNC: Duration = Duration::from_micros(600);
 /// Size from which on a commit asks for a flush itself. It is fixed when a database is made.
 const MEMTABLE_BYTES: u64 = 32 << 20;

@@ -124,7 +124,7 @@ fn has_walls(context: &Context<'_>) -> bool {
     borders > 0 && borders == groups.iter().collect::<BTreeSet<_>>().len()
 }
 
-/// A style through which the bold or dim of what was drawn before does not show.
+/// This style, without the bold or dim that the cell had before.
 fn alone(style: Style) -> Style {
     Style::new().remove_modifier(Modifier::BOLD | Modifier::DIM).patch(style)
 }

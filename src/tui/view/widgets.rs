@@ -17,7 +17,7 @@ pub(super) use crate::tui::layout::middle;
 use crate::tui::state::{State, Tone};
 use crate::tui::theme::{Slot, Theme};
 
-/// A word that does not fit is left out whole, unless more than so many columns of it would.
+/// A line is cut between words if that leaves at most this many columns empty.
 const WORD_MAX: u16 = 12;
 
 /// Text in one style.
