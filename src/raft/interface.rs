@@ -67,7 +67,7 @@ pub struct Options {
     pub snapshot_entries: u64,
     /// Bytes of entries applied since the last snapshot after which the next is due.
     pub snapshot_bytes: u64,
-    /// Entries that are kept in the log behind a snapshot, for followers that are slightly behind.
+    /// Entries that are kept in the log behind a snapshot, for followers that are slightly behind; 32 MiB of them at most.
     pub keep_entries: u64,
     /// Most bytes of entries handed to the state machine at once.
     pub apply_bytes_max: u64,

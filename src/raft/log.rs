@@ -104,6 +104,19 @@ impl Log {
         self.entries.iter().skip(from).take(count).map(Entry::cost_bytes).sum()
     }
 
+    /// The lowest index after which the entries up to `last` are within both limits.
+    pub(super) fn before_tail(&self, last: Index, entries_max: u64, bytes_max: u64) -> Index {
+        let (mut index, mut bytes) = (last, 0);
+        while let Some(entry) = self.get(index).filter(|_| last.0 - index.0 < entries_max) {
+            bytes += entry.cost_bytes();
+            if bytes > bytes_max {
+                break;
+            }
+            index = index.previous();
+        }
+        index
+    }
+
     pub(super) fn durable(&self) -> Index {
         self.durable
     }
@@ -187,14 +200,14 @@ impl Log {
     /// Entries from `from` on, within both limits. The first entry is included even if it exceeds `bytes_max`.
     pub(super) fn slice(&self, from: Index, entries_max: usize, bytes_max: u64) -> Vec<Entry> {
         let Some(offset) = self.offset(from) else { return Vec::new() };
-        let rest = self.entries.range(offset.min(self.entries.len())..);
+        let offset = offset.min(self.entries.len());
         let mut bytes = 0;
-        let fitting = rest.clone().take(entries_max).take_while(|entry| {
+        let fitting = self.entries.range(offset..).take(entries_max).take_while(|entry| {
             let is_first = bytes == 0;
             bytes += entry.cost_bytes();
             is_first || bytes <= bytes_max
         });
-        rest.take(fitting.count()).cloned().collect()
+        self.entries.range(offset..offset + fitting.count()).cloned().collect()
     }
 
     pub(super) fn append(&mut self, entry: Entry) {

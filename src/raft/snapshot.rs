@@ -28,6 +28,9 @@ const LARGE_SNAPSHOT_BYTES: u64 = 32 << 20;
 /// That part is a quarter: the log is in memory, so waiting longer would cost more than it saves.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
 
+/// Bounds `keep_entries`: the log is in memory, and a few thousand large commands are gigabytes.
+const KEEP_BYTES_MAX: u64 = 32 << 20;
+
 /// Most digests of the state machine that are kept.
 const DIGESTS_MAX: usize = 1024;
 
@@ -192,7 +195,7 @@ impl Raft {
             return;
         }
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
-        let mut keep_from = Index(meta.last.index.0.saturating_sub(self.options.keep_entries));
+        let mut keep_from = self.log.before_tail(meta.last.index, self.options.keep_entries, KEEP_BYTES_MAX);
         // If a follower lacks entries, sending them is cheaper than the snapshot, as long as the log is smaller.
         if mutant!("B03", self.log.bytes() < meta.size_bytes, true) {
             keep_from = keep_from.min(self.common_match());

@@ -544,6 +544,18 @@ fn t67_the_policy_counts_bytes_too_and_is_armed_again_after_each_snapshot() {
 }
 
 #[test]
+fn t67_large_entries_behind_a_snapshot_are_kept_up_to_32_mib() {
+    let mut cores = Cores::with(1, |options| options.keep_entries = 5_000);
+    cores.campaign(n(1));
+    let long = "x".repeat(1_000_000);
+    for _ in 0..40 {
+        cores.propose(n(1), &long);
+    }
+    cores.snapshot(n(1));
+    assert_eq!((cores.status(n(1)).first_index, cores.status(n(1)).snapshot), (Index(9), Index(41)), "33 fit");
+}
+
+#[test]
 fn t67_a_policy_that_says_never_is_no_accident() {
     let mut cores = Cores::with(1, |options| {
         options.snapshot_entries = u64::MAX;
