@@ -37,14 +37,19 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     options().serialize(value).map_err(CodecError::Encode)
 }
 
-/// Encodes a value behind `head`, with one allocation.
-pub fn encode_behind<T: Serialize>(head: &[u8], value: &T) -> Result<Vec<u8>, CodecError> {
+/// Replaces `bytes` by `head` and the value, with one allocation at most.
+pub fn encode_behind<T: Serialize>(head: &[u8], value: &T, bytes: &mut Vec<u8>) -> Result<(), CodecError> {
     let size = options().serialized_size(value).map_err(CodecError::Encode)?;
-    let mut bytes = Vec::with_capacity(head.len() + size as usize);
+    bytes.clear();
+    bytes.reserve_exact(head.len() + size as usize);
     bytes.extend_from_slice(head);
     // The limit was checked with the size.
-    options().with_no_limit().serialize_into(&mut bytes, value).map_err(CodecError::Encode)?;
-    Ok(bytes)
+    options().with_no_limit().serialize_into(bytes, value).map_err(CodecError::Encode)
+}
+
+/// For `serialize_with`: by itself, serde writes a slice byte by byte.
+pub(crate) fn byte_string<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
 }
 
 /// The xxh3-128 of these bytes, one part after the other.

@@ -158,17 +158,17 @@ impl NodeClient {
         let sent = Arc::new(AtomicBool::new(false));
         let asked = Outgoing { request, if_unchanged, sent: Arc::clone(&sent), answer };
         let is_taken = self.asks.try_send(asked).is_ok();
-        let client = self.clone();
+        let heard = self.heard.clone();
         async move {
             if is_taken {
-                return client.answer(answered, &sent, within).await;
+                return Self::answer(&heard, answered, &sent, within).await;
             }
             Err(RequestError { maybe_acted: false, why: "too many requests are waiting for this node".into() })
         }
     }
 
     async fn answer(
-        &self,
+        heard: &watch::Receiver<NodeSnapshot>,
         mut answered: oneshot::Receiver<Result<ControlReply, RequestError>>,
         sent: &AtomicBool,
         within: Duration,
@@ -181,7 +181,7 @@ impl NodeClient {
         if let Ok(answer) = answered.try_recv() {
             return answer;
         }
-        let why = match &self.heard.borrow().connection {
+        let why = match &heard.borrow().connection {
             ConnectionState::Lost { why, .. } => why.clone(),
             ConnectionState::Connecting => "the node was not reached in time".into(),
             ConnectionState::Live => "the node did not answer in time".into(),

@@ -59,13 +59,21 @@ impl SessionRequest {
     /// The bytes of the log entry: nothing to open a session, else the stamp, little endian, and the command.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        self.encode_in(&mut BytesMut::new(), 0)
+    }
+
+    /// The same, cut from `block`. If that lacks the room, it is replaced by one of at least `block_bytes`.
+    pub(crate) fn encode_in(&self, block: &mut BytesMut, block_bytes: usize) -> Bytes {
         let Self::Submit { stamp, command } = self else { return Bytes::new() };
-        let mut entry = BytesMut::with_capacity(STAMP_BYTES + command.len());
-        for number in [stamp.session, stamp.number, stamp.unanswered] {
-            entry.put_u64_le(number);
+        let bytes = STAMP_BYTES + command.len();
+        if block.capacity() < bytes {
+            *block = BytesMut::with_capacity(block_bytes.next_multiple_of(bytes).max(bytes));
         }
-        entry.put_slice(command);
-        entry.freeze()
+        for number in [stamp.session, stamp.number, stamp.unanswered] {
+            block.put_u64_le(number);
+        }
+        block.put_slice(command);
+        block.split().freeze()
     }
 
     /// What an entry asks for; `None` if its bytes are too short for a stamp.

@@ -16,6 +16,9 @@ use crate::machine::sessions::KeptReply;
 use crate::machine::{ApplyContext, InSession, ReplicatedState};
 use crate::raft::{Digest, Entry, EntryKind, Index, LogPosition, Ticket};
 
+/// Outcomes for which room is made at once. A slow machine does few of the entries that wait.
+const RESERVED_MAX: usize = 1_024;
+
 /// The replicated state, and what is to be done with it.
 pub struct Applier {
     state: ReplicatedState,
@@ -81,6 +84,7 @@ impl Applier {
 
     /// Answers queries, then applies entries, until all is done or `has_time` says no. It is asked before each.
     pub fn work(&mut self, has_time: &mut dyn FnMut() -> bool) {
+        self.done.applied.reserve(self.entries.len().min(RESERVED_MAX));
         while !self.is_idle() && has_time() {
             if let Some((ticket, query)) = self.queries.pop_front() {
                 let answer = self.answer(&query);

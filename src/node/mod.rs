@@ -33,7 +33,7 @@ pub mod writer;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use crate::machine::sessions::SessionRequest;
@@ -50,6 +50,9 @@ use applier::{AppliedEntry, Done};
 use meters::{LogFacts, Meters};
 use trouble::Trouble;
 use waiting::WaitingClients;
+
+/// Small commands of sessions share allocations of about this size. A log frees them together too.
+const BLOCK_BYTES: usize = 4 << 10;
 
 /// Everything that can happen to a node.
 pub enum NodeInput {
@@ -282,6 +285,8 @@ pub struct Node {
     /// A received snapshot, and the number of the write that makes it durable.
     installing: Option<(u64, SnapshotMeta)>,
     waiting: WaitingClients,
+    /// Room for the next commands of sessions.
+    block: BytesMut,
     meters: Meters,
     /// The entry that removed this node from the cluster.
     removed_by: Option<Index>,
@@ -306,6 +311,7 @@ impl Node {
             persisted: 0,
             installing: None,
             waiting: WaitingClients::new(client_timeout_ticks * TICK_US),
+            block: BytesMut::new(),
             meters: Meters::default(),
             removed_by: None,
         }
@@ -448,7 +454,8 @@ impl Node {
             }
             NodeInput::Submit { ticket, command } => self.propose(now_us, ticket, EntryKind::Command, command),
             NodeInput::InSession { ticket, request } => {
-                self.propose(now_us, ticket, EntryKind::Session, request.encode());
+                let command = request.encode_in(&mut self.block, BLOCK_BYTES);
+                self.propose(now_us, ticket, EntryKind::Session, command);
             }
             NodeInput::ChangeMembers { ticket, changes, decided_on } => {
                 self.waiting.submitted(now_us, ticket);

@@ -114,6 +114,7 @@ pub struct AppendEntries {
     /// Hash chain of the leader's log at `prev`; `None` if the leader no longer has it.
     pub prev_chain: Option<Digest>,
     /// Entries from `prev.index + 1` on, without gaps.
+    #[serde(deserialize_with = "super::entry::deserialize_all")]
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub commit: Index,

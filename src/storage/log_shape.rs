@@ -7,7 +7,7 @@
 //! Kept true: after a plan the log is contiguous and chained from its base.
 //! Not here: bytes (`records.rs`), disks.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use crate::raft::{Base, Digest, Entry, HardState, Index, LogPosition, Persist, PersistSnapshot, Term};
 
@@ -82,8 +82,8 @@ impl LogShape {
 pub(super) struct Plan<'a> {
     /// Term and vote, when they change.
     pub(super) hard_state: Option<HardState>,
-    /// Entries to write, by index.
-    pub(super) puts: BTreeMap<Index, &'a Entry>,
+    /// Entries to write, in order.
+    pub(super) puts: Vec<&'a Entry>,
     /// Entries to remove at the end of the log; those that are compacted are not among them.
     pub(super) removes: BTreeSet<Index>,
     /// The newest snapshot of the group.
@@ -94,10 +94,8 @@ pub(super) struct Plan<'a> {
 
 impl Plan<'_> {
     fn cut_from(&mut self, shape: &mut LogShape, from: Index) {
-        for index in shape.cut_from(from).map(Index) {
-            self.puts.remove(&index);
-            self.removes.insert(index);
-        }
+        self.removes.extend(shape.cut_from(from).map(Index));
+        self.puts.retain(|entry| entry.index < from);
     }
 
     fn keep_in_common(&mut self, position: LogPosition, chain: Digest) {
@@ -126,8 +124,8 @@ pub(super) fn plan<'a>(shape: &mut LogShape, writes: &'a [Persist]) -> Result<Pl
         for entry in &write.entries {
             shape.push(entry)?;
             plan.removes.remove(&entry.index);
-            plan.puts.insert(entry.index, entry);
         }
+        plan.puts.extend(&write.entries);
         if let Some(snapshot) = &write.snapshot {
             name_snapshot(shape, &mut plan, snapshot)?;
         }
@@ -176,7 +174,7 @@ fn compact(shape: &mut LogShape, plan: &mut Plan<'_>, to: Base) -> Result<(), St
         if let Some((term, chain)) = shape.entries.pop_front() {
             shape.base = Base { position: LogPosition { index, term }, chain };
         }
-        plan.puts.remove(&index);
     }
+    plan.puts.retain(|entry| entry.index > index);
     Ok(())
 }

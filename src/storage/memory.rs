@@ -42,7 +42,7 @@ impl Contents {
         for index in plan.removes {
             self.entries.remove(&index);
         }
-        self.entries.extend(plan.puts.into_iter().map(|(index, entry)| (index, entry.clone())));
+        self.entries.extend(plan.puts.into_iter().map(|entry| (entry.index, entry.clone())));
         let first = self.shape.first();
         while self.entries.first_key_value().is_some_and(|(index, _)| *index < first) {
             self.entries.pop_first();

@@ -74,12 +74,13 @@ impl Bounds {
 }
 
 #[derive(Serialize, Deserialize)]
-struct EntryRecord {
+struct EntryRecord<'a> {
     term: u64,
     kind: u8,
     proposed_at_us: u64,
     chain: u128,
-    command: Bytes,
+    #[serde(serialize_with = "codec::byte_string")]
+    command: &'a [u8],
 }
 
 #[derive(Serialize, Deserialize)]
@@ -133,7 +134,8 @@ fn unseal_up_to<T: DeserializeOwned>(newest: u8, bytes: &[u8]) -> Result<T, Unre
     }
 }
 
-pub(super) fn entry_to_bytes(entry: &Entry) -> Result<Vec<u8>, String> {
+/// Replaces `bytes` by the record of an entry.
+pub(super) fn encode_entry(entry: &Entry, bytes: &mut Vec<u8>) -> Result<(), String> {
     let record = EntryRecord {
         term: entry.term.0,
         kind: match entry.kind {
@@ -145,9 +147,9 @@ pub(super) fn entry_to_bytes(entry: &Entry) -> Result<Vec<u8>, String> {
         },
         proposed_at_us: entry.proposed_at_us,
         chain: entry.chain.0,
-        command: entry.command.clone(),
+        command: &entry.command,
     };
-    codec::encode_behind(&[VERSION], &record).map_err(|error| error.to_string())
+    codec::encode_behind(&[VERSION], &record, bytes).map_err(|error| error.to_string())
 }
 
 /// Decodes the entry at `index`. Whether it is what was written shows the chain (`log_shape.rs`).
@@ -160,7 +162,7 @@ pub(super) fn entry_from_bytes(index: Index, bytes: &[u8]) -> Result<Entry, Unre
     if *version != VERSION {
         return Err(format!("entry {index} has version {version}").into());
     }
-    let record: EntryRecord = codec::decode(payload).map_err(|error| format!("entry {index}: {error}"))?;
+    let record: EntryRecord<'_> = codec::decode(payload).map_err(|error| format!("entry {index}: {error}"))?;
     let kind = match record.kind {
         0 => EntryKind::NoOp,
         1 => EntryKind::Command,
@@ -173,7 +175,7 @@ pub(super) fn entry_from_bytes(index: Index, bytes: &[u8]) -> Result<Entry, Unre
         index,
         kind,
         proposed_at_us: record.proposed_at_us,
-        command: record.command,
+        command: Bytes::copy_from_slice(record.command),
         chain: Digest(record.chain),
     })
 }
@@ -276,8 +278,10 @@ mod tests {
         let bounds = Bounds { base, last: position, chain: Digest(9), removed_to: Index(6) };
         let hard = HardState { current_term: Term(3), voted_for: Some(NodeId(2)) };
         let owner = Owner { cluster: 1, node: NodeId(2), store: 3 };
+        let mut record = b"the entry before".to_vec();
+        encode_entry(&entry, &mut record).expect("encoded");
         let written = [
-            entry_to_bytes(&entry).expect("encoded"),
+            record,
             snapshot_to_bytes(&snapshot).expect("encoded"),
             seal(&bounds).expect("encoded"),
             seal(&hard).expect("encoded"),
@@ -317,7 +321,7 @@ mod tests {
         assert!(matches!(unseal::<HardState>(&sealed), Err(Unreadable::Newer(_))));
         sealed[10] ^= 1;
         assert!(matches!(unseal::<HardState>(&sealed), Err(Unreadable::Damaged(_))));
-        let record = |kind| EntryRecord { term: 1, kind, proposed_at_us: 0, chain: 0, command: Bytes::new() };
+        let record = |kind| EntryRecord { term: 1, kind, proposed_at_us: 0, chain: 0, command: &[] };
         for (version, kind) in [(VERSION, 5), (VERSION + 1, 0)] {
             let bytes = [vec![version], codec::encode(&record(kind)).expect("encoded")].concat();
             assert!(matches!(entry_from_bytes(Index(1), &bytes), Err(Unreadable::Newer(_))), "{version} {kind}");

@@ -86,7 +86,8 @@ impl<T: Serialize> Serializer<T> for Checked {
     type Error = FrameError;
 
     fn serialize(self: Pin<&mut Self>, value: &T) -> Result<Bytes, FrameError> {
-        let mut frame = codec::encode_behind(&[0; CHECKSUM_BYTES], value)?;
+        let mut frame = Vec::new();
+        codec::encode_behind(&[0; CHECKSUM_BYTES], value, &mut frame)?;
         let (checksum, value) = frame.split_at_mut(CHECKSUM_BYTES);
         checksum.copy_from_slice(&xxh3_64_with_seed(value, self.seed).to_le_bytes());
         Ok(frame.into())

@@ -200,9 +200,10 @@ impl ServerState {
     /// Whether it is allowed, and was decided on what still holds.
     fn may(&self, peer: &Peer, request: &ControlRequest, if_unchanged: Option<Precondition>) -> Result<(), Refused> {
         let now_ms = self.now_ms();
-        let armed = self.lock().sessions.get(&peer.session).and_then(|session| session.armed.clone());
-        policy::check(request, peer.access, self.spec.keys, armed.as_ref(), now_ms)
-            .map_err(|error| forbidden(&error))?;
+        let inner = self.lock();
+        let armed = inner.sessions.get(&peer.session).and_then(|session| session.armed.as_ref());
+        policy::check(request, peer.access, self.spec.keys, armed, now_ms).map_err(|error| forbidden(&error))?;
+        drop(inner);
         let Some(if_unchanged) = if_unchanged else { return Ok(()) };
         match self.spec.node.standing() {
             Some((now, leader)) if !if_unchanged.holds(now) => {

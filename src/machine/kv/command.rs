@@ -246,7 +246,8 @@ impl KvReply {
     /// As bytes for the client.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        encode(self)
+        // The usual reply needs no allocation.
+        if *self == Self::Stored { Bytes::from_static(&[FORMAT_VERSION, 0]) } else { encode(self) }
     }
 
     /// From bytes of a node.

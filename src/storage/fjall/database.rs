@@ -9,12 +9,14 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
+use fjall::Slice;
+
 use super::engine::{Fjall, KeyValues, Space, WriteBatch};
 use crate::raft::{Entry, HardState, Index, SnapshotMeta};
 use crate::storage::StorageError;
 use crate::storage::judge::VerifiedLog;
 use crate::storage::records::{
-    Bounds, Owner, Unreadable, entry_from_bytes, entry_to_bytes, seal, snapshot_from_bytes, snapshot_to_bytes, unseal,
+    Bounds, Owner, Unreadable, encode_entry, entry_from_bytes, seal, snapshot_from_bytes, snapshot_to_bytes, unseal,
 };
 
 /// Bytes of entries in one batch when a new database is filled, about.
@@ -82,8 +84,12 @@ impl<'a> SnapshotPointer<'a> {
 
 /// A change of `log` for batches that change no entry: it removes the key after the last entry, which is not in use. A key far
 /// from the end would make the next table overlap all older ones.
-fn touch(bounds: Bounds) -> (Space, Vec<u8>, Option<Vec<u8>>) {
-    (Space::Log, bounds.last.index.next().0.to_be_bytes().to_vec(), None)
+fn touch(bounds: Bounds) -> (Space, Slice, Option<Slice>) {
+    (Space::Log, key(bounds.last.index.next()), None)
+}
+
+fn key(index: Index) -> Slice {
+    Slice::new(&index.0.to_be_bytes())
 }
 
 impl Database {
@@ -148,15 +154,16 @@ impl Database {
     pub(super) fn commit(&self, change: &Change<'_>) -> Result<(), StorageError> {
         let encoding = |why| StorageError::Database { doing: "encoding", why };
         let mut batch = WriteBatch::with_capacity(change.removes.len() + change.puts.len() + 4);
-        let key = |index: Index| index.0.to_be_bytes().to_vec();
         batch.extend(change.removes.iter().map(|index| (Space::Log, key(*index), None)));
+        let mut record = Vec::new();
         for entry in &change.puts {
-            batch.push((Space::Log, key(entry.index), Some(entry_to_bytes(entry).map_err(encoding)?)));
+            encode_entry(entry, &mut record).map_err(encoding)?;
+            batch.push((Space::Log, key(entry.index), Some(Slice::new(&record))));
         }
         if batch.is_empty() {
             batch.push(touch(change.bounds));
         }
-        let mut meta = |key: &str, value| batch.push((Space::Meta, key.as_bytes().to_vec(), Some(value)));
+        let mut meta = |key: &str, value: Vec<u8>| batch.push((Space::Meta, key.into(), Some(value.into())));
         match change.pointer {
             SnapshotPointer::Keep => {}
             SnapshotPointer::Set(snapshot) => meta("snap", snapshot_to_bytes(snapshot).map_err(encoding)?),
@@ -189,7 +196,7 @@ impl Database {
         let pointer = SnapshotPointer::to(log.snapshot.as_ref());
         self.commit(&Change { puts, removes: Vec::new(), bounds, hard_state, pointer })?;
         let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
-        self.0.commit(vec![(Space::Meta, b"owner".to_vec(), Some(sealed)), touch(bounds)])?;
+        self.0.commit(vec![(Space::Meta, "owner".into(), Some(sealed.into())), touch(bounds)])?;
         Ok(self)
     }
 }

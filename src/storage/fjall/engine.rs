@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use fjall::config::{BlockSizePolicy, CompressionPolicy, FilterPolicy};
-use fjall::{AbstractTree as _, CompressionType, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::{AbstractTree as _, CompressionType, Keyspace, KeyspaceCreateOptions, PersistMode, Slice};
 
 use crate::random;
 use crate::storage::StorageError;
@@ -44,7 +44,7 @@ pub enum Space {
 }
 
 /// Changes that become durable together; `None` removes a key.
-pub type WriteBatch = Vec<(Space, Vec<u8>, Option<Vec<u8>>)>;
+pub type WriteBatch = Vec<(Space, Slice, Option<Slice>)>;
 
 /// Takes keys with their values, and says whether it wants more.
 pub type EachEntry<'a> = dyn FnMut(Result<(&[u8], &[u8]), String>) -> bool + 'a;

@@ -154,7 +154,7 @@ impl FjallStorage {
             }
         });
         self.commit(&Change {
-            puts: plan.puts.into_values().collect(),
+            puts: plan.puts,
             removes: plan.removes.into_iter().collect(),
             bounds: Bounds::of(&self.shape),
             hard_state,

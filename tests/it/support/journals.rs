@@ -90,7 +90,8 @@ impl Engine for Journals {
 impl KeyValues for Journal {
     fn commit(&self, batch: WriteBatch) -> Result<(), StorageError> {
         let mut state = self.state.lock().expect("not poisoned");
-        let batch: Vec<_> = batch.into_iter().map(|(space, key, value)| (space == Space::Log, key, value)).collect();
+        let batch: Vec<_> =
+            batch.iter().map(|(space, key, value)| (*space == Space::Log, &key[..], value.as_deref())).collect();
         let payload = codec::encode(&batch).expect("it is small");
         let checksum = xxh3_64_with_seed(&payload, state.checksum);
         let record = [&(payload.len() as u32).to_le_bytes()[..], &checksum.to_le_bytes(), &payload].concat();
