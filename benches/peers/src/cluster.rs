@@ -95,7 +95,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    fn start_node(&mut self, id: usize, first: bool) -> anyhow::Result<()> {
+    /// Starts a node; unless it is its `first` start, with the data that it has.
+    pub(crate) fn start_node(&mut self, id: usize, first: bool) -> anyhow::Result<()> {
         let mut arguments = systems::arguments(self.kind, &self.layout, id, first);
         arguments.extend(self.flags.iter().copied().map(str::to_owned));
         let log = self.layout.folder.join(format!("n{id}.log"));

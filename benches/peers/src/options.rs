@@ -103,7 +103,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "WRITES", num_args = 0..=1, default_missing_value = "2000000", value_parser = clap::value_parser!(u64).range(10..))]
     pub(crate) growth: Option<u64>,
 
-    /// Also write to raft-tui while it takes snapshots of this many keys
+    /// Also write to raft-tui while it takes and sends snapshots of this many keys
     #[arg(long, value_name = "COUNT")]
     pub(crate) snapshot_keys: Option<u64>,
 

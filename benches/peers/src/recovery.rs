@@ -102,18 +102,18 @@ async fn first_answer(connections: &[Connection], work: Work) -> anyhow::Result<
     let answered = async {
         loop {
             tokio::select! {
-                            _ = ticks.tick() => {
-                                let mut connection = next.next().expect("there is a connection").clone();
-                                asked.spawn(async move {
-                                    match work {
-                                        Work::Write => connection.write(0, Bytes::from_static(b"after")).await,
-                                        Work::Read => connection.read(0).await,
-            Work::LeaseRead => connection.read_by_lease(0).await,
-                                    }
-                                });
-                            }
-                            Some(Ok(Ok(()))) = asked.join_next() => return,
+                _ = ticks.tick() => {
+                    let mut connection = next.next().expect("there is a connection").clone();
+                    asked.spawn(async move {
+                        match work {
+                            Work::Write => connection.write(0, Bytes::from_static(b"after")).await,
+                            Work::Read => connection.read(0).await,
+                            Work::LeaseRead => connection.read_by_lease(0).await,
                         }
+                    });
+                }
+                Some(Ok(Ok(()))) = asked.join_next() => return,
+            }
         }
     };
     timeout(PATIENCE, answered).await.context("nothing is answered any more")

@@ -1,16 +1,16 @@
 //! What clients of raft-tui notice of the snapshots of a large state.
 //!
-//! All keys are written, and then written again while the nodes take snapshots as shipped. A node takes one while its folder of
-//! snapshots has a temporary file.
+//! All keys are written while a follower is down. Then they are written again, while that follower is sent a snapshot and the
+//! nodes take theirs as shipped. A node takes one while its folder of snapshots has a temporary file.
 //!
 //! Kept true: a write or a gap that touches a snapshot of any node counts as during it; a run without a snapshot fails.
-//! Not here: snapshots that are sent to a follower; other systems.
+//! Not here: other systems.
 
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use serde::Serialize;
 
 use crate::cluster::{Cluster, System};
@@ -25,15 +25,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// This still belongs to a snapshot: the node removes the one before, and shortens its log.
 const AFTERWARDS: Duration = Duration::from_millis(250);
 
-/// One run, in two parts.
+/// One run, in three parts.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct SnapshotRun {
     round: u64,
     keys: u64,
     value_bytes: u64,
-    /// Those of several nodes at once count as one.
-    snapshots: usize,
-    during: Part,
+    /// From the start of the follower until it had applied all that it had missed.
+    caught_up_seconds: f64,
+    sent: Part,
+    taken: Part,
     rest: Part,
 }
 
@@ -64,19 +65,39 @@ pub(crate) async fn measure(system: &System, options: &Options, keys: u64, round
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     let connections = cluster.connections(options.connections).await?;
     let value_bytes = options.value_bytes[0];
+    let follower = if cluster.leader().await? == 1 { 2 } else { 1 };
+    cluster.kill(follower);
     write_keys(&connections, keys, value_bytes).await?;
+    cluster.start_node(follower, false)?;
     let folders: Vec<_> = cluster.layout.ids().map(|id| cluster.layout.snapshot_folder(id)).collect();
+    let writes = write_range(&connections, CLIENTS, 0..keys, value_bytes);
+    let both = async { tokio::try_join!(writes, catch_up(system, &cluster, follower, keys)) };
     let mut snapshots = Vec::new();
-    let mut writes = tokio::select! {
-        writes = write_range(&connections, CLIENTS, 0..keys, value_bytes) => writes?,
+    let (mut writes, sending) = tokio::select! {
+        both = both => both?,
         error = watch(&folders, &mut snapshots) => return Err(error).context("looking for snapshots"),
     };
     cluster.check()?;
     writes.sort_unstable_by_key(|time| time.end);
-    let during = Part::of(&writes, |time| touches(&snapshots, time)).context("no snapshot was seen: use more keys")?;
-    let rest = Part::of(&writes, |time| !touches(&snapshots, time)).context("snapshots were taken all the time")?;
-    crate::say(&format!("{}, {keys} keys, round {round}: {} snapshots", system.name(), snapshots.len()));
-    Ok(SnapshotRun { round, keys, value_bytes, snapshots: snapshots.len(), during, rest })
+    let is_sent = |time: &_| touches(std::slice::from_ref(&sending), time);
+    let later = |is_taken| Part::of(&writes, |time| !is_sent(time) && touches(&snapshots, time) == is_taken);
+    let sent = Part::of(&writes, is_sent).context("nothing was written while the follower caught up")?;
+    let taken = later(true).context("no snapshot was seen: use more keys")?;
+    let rest = later(false).context("snapshots were taken all the time")?;
+    let caught_up_seconds = (sending.end - sending.start).as_secs_f64();
+    crate::say(&format!("{}, {keys} keys, round {round}: caught up in {caught_up_seconds:.1} s", system.name()));
+    Ok(SnapshotRun { round, keys, value_bytes, caught_up_seconds, sent, taken, rest })
+}
+
+/// The time from now until a node has applied an entry.
+async fn catch_up(system: &System, cluster: &Cluster, id: usize, index: u64) -> anyhow::Result<Range<Instant>> {
+    let began = Instant::now();
+    let mut command = tokio::process::Command::new(&system.program);
+    command.args(["ctl", "--endpoints", &cluster.layout.client_addresses().join(",")]);
+    command.args(["wait", "applied", &format!("n{id}"), &index.to_string(), "timeout", "120s"]);
+    let output = command.kill_on_drop(true).output().await?;
+    ensure!(output.status.success(), "n{id} did not catch up: {}", String::from_utf8_lossy(&output.stderr).trim());
+    Ok(began..Instant::now())
 }
 
 /// Notes when snapshots are taken, until a folder cannot be read.
@@ -99,23 +120,29 @@ async fn watch(folders: &[PathBuf], snapshots: &mut Vec<Range<Instant>>) -> std:
 
 pub(crate) fn markdown(text: &mut String, all: &[SnapshotRun]) {
     let ms = |us: u64| us as f64 / 1e3;
-    let rows = grouped(all, |one| (one.keys, one.value_bytes)).map(|((keys, bytes), of)| {
-        [
-            format!("{keys} of {bytes} B"),
-            spread(&of, |one| one.snapshots as f64),
-            spread(&of, |one| one.during.writes as f64),
-            spread(&of, |one| ms(one.during.latencies.p999_us)),
-            spread(&of, |one| ms(one.rest.latencies.p999_us)),
-            spread(&of, |one| ms(one.during.latencies.p999_us) / ms(one.rest.latencies.p999_us)),
-            spread(&of, |one| ms(one.during.longest_gap_us)),
-            spread(&of, |one| ms(one.rest.longest_gap_us)),
-        ]
+    let rows = grouped(all, |one| (one.keys, one.value_bytes)).flat_map(|((keys, bytes), of)| {
+        let row = |what: String, part: fn(&SnapshotRun) -> Part| {
+            [
+                format!("{keys} of {bytes} B"),
+                what,
+                spread(&of, |one| part(one).writes as f64),
+                spread(&of, |one| ms(part(one).latencies.p999_us)),
+                spread(&of, |one| ms(one.rest.latencies.p999_us)),
+                spread(&of, |one| ms(part(one).latencies.p999_us) / ms(one.rest.latencies.p999_us)),
+                spread(&of, |one| ms(part(one).longest_gap_us)),
+                spread(&of, |one| ms(one.rest.longest_gap_us)),
+            ]
+        };
+        let sent = format!("sent, for {} s", spread(&of, |one| one.caught_up_seconds));
+        [row("taken".to_owned(), |one| one.taken), row(sent, |one| one.sent)]
     });
-    let about =
-        format!("{CLIENTS} clients. While any node writes one and {AFTERWARDS:?} more, against the rest of the run.");
+    let about = format!(
+        "{CLIENTS} clients, against the rest of the run. Taken: while any node writes one, and {AFTERWARDS:?} more. Sent: from \
+         the start of a follower that has missed all keys until it has applied them."
+    );
     let head = [
         "keys",
-        "snapshots",
+        "snapshot",
         "writes meanwhile",
         "p99.9 ms",
         "in the rest",
@@ -123,7 +150,7 @@ pub(crate) fn markdown(text: &mut String, all: &[SnapshotRun]) {
         "longest gap ms (goal: at most 200)",
         "in the rest",
     ];
-    table(text, "Writes while raft-tui takes snapshots", &about, head, rows);
+    table(text, "Writes while raft-tui takes and sends snapshots", &about, head, rows);
 }
 
 #[cfg(test)]
