@@ -1,4 +1,4 @@
-//! How long a frame takes: nine nodes at 120x40 (goal: p99 below 4 ms) and at 200x60 (below 8 ms).
+//! How long a frame takes: nine nodes, and the picture of a partition, at 120x40 (goal: p99 below 4 ms) and at 200x60 (below 8 ms).
 //!
 //! Drawing means what the loop does: the views into a buffer, the differences to the last frame, the bytes for them.
 #![allow(missing_docs, dead_code, unreachable_pub, clippy::print_stdout, reason = "a bench prints what it measured")]
@@ -53,9 +53,9 @@ struct Console {
 }
 
 impl Console {
-    fn new(width: u16, height: u16) -> Self {
+    fn new(width: u16, height: u16, is_picture: bool) -> Self {
         // Two pictures in turn, so that timers, log and rates change with each frame.
-        let first = views::healthy(9);
+        let first = if is_picture { views::partitioned() } else { views::healthy(9) };
         let mut second = first.clone();
         for node in &mut second.nodes {
             views::change(node, |own| {
@@ -71,6 +71,7 @@ impl Console {
         for observation in views::story() {
             update(&mut state, UiEvent::Observed(observation));
         }
+        state.picture = is_picture;
         let written = Rc::new(Cell::new(0));
         let viewport = Viewport::Fixed(Rect { x: 0, y: 0, width, height });
         let terminal =
@@ -93,9 +94,10 @@ impl Console {
 
 fn main() {
     let mut criterion = Criterion::default().warm_up_time(Duration::from_millis(500)).configure_from_args();
-    for (width, height) in [(120, 40), (200, 60)] {
-        let mut console = Console::new(width, height);
-        criterion.bench_function(&format!("draw 9 nodes {width}x{height}"), |bencher| bencher.iter(|| console.frame()));
+    for (width, height, is_picture) in [(120, 40, false), (200, 60, false), (120, 40, true), (200, 60, true)] {
+        let what = if is_picture { "a partition" } else { "9 nodes" };
+        let mut console = Console::new(width, height, is_picture);
+        criterion.bench_function(&format!("draw {what} {width}x{height}"), |bencher| bencher.iter(|| console.frame()));
         let mut times: Vec<Duration> = (0..FRAMES)
             .map(|_| {
                 let start = Instant::now();
@@ -106,7 +108,7 @@ fn main() {
         let bytes = console.written.replace(0) / console.frames.max(1);
         times.sort_unstable();
         println!(
-            "draw 9 nodes {width}x{height}: p50 {:?} p99 {:?} of {FRAMES} frames, {bytes} bytes a frame",
+            "draw {what} {width}x{height}: p50 {:?} p99 {:?} of {FRAMES} frames, {bytes} bytes a frame",
             times[FRAMES / 2],
             times[FRAMES * 99 / 100]
         );

@@ -373,7 +373,7 @@ fn down(nodes: &[NodeId], measured: &Measured) -> (bool, String) {
         let start = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).and_then(|reading| reading.epoch);
         match (start(&measured.before), start(&measured.after)) {
             (Some(before), Some(after)) if after > before => {
-                said.push(format!("{node} was down, and came back as start {} after {}", after.0, before.0));
+                said.push(format!("{node} was down, and has started again (epoch {})", after.0));
             }
             _ => return (false, format!("{node} was reported down, but it has not started again since")),
         }

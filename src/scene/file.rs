@@ -23,6 +23,8 @@ pub struct Scene {
     pub paper: Option<String>,
     /// It goes on from where the scene before it ends.
     pub continues: bool,
+    /// It is about entries: on a small screen the logs get their rows before the picture.
+    pub shows_logs: bool,
     /// The fewest nodes that it takes.
     pub nodes_min: usize,
     pub steps: Vec<SceneStep>,
@@ -80,6 +82,8 @@ struct SceneTable {
     paper: Option<Text>,
     #[serde(default)]
     continues: bool,
+    #[serde(default)]
+    logs: bool,
     nodes: Option<Spanned<usize>>,
 }
 
@@ -192,6 +196,7 @@ pub fn parse(text: &str) -> Result<Scene, DrillFileError> {
         title,
         paper: scene.paper.as_ref().map(sentence).transpose()?,
         continues: scene.continues,
+        shows_logs: scene.logs,
         nodes_min,
         steps: steps.iter().map(step).collect::<Read<_>>()?,
     })

@@ -373,6 +373,7 @@ pub fn may(operation: &Operation, capabilities: Capabilities, mode: &SessionMode
     let needed = policy::of(operation).armed_for();
     match policy::can(operation, &capabilities) {
         Can::Yes if mode.allows(needed) => Can::Yes,
+        Can::Yes if mode.allows(Access::Operator) => Can::No("not armed for faults: press A and arm for a drill"),
         Can::Yes if needed == Access::Chaos => Can::No("read-only: press A and arm for a drill"),
         Can::Yes => Can::No("read-only: press A to arm"),
         Can::No(why) => Can::No(why),

@@ -3,7 +3,7 @@
 //! Kept true: a copied command names files of secrets, never their contents.
 //! Not here: flags and contexts (`cli/target.rs`).
 
-use crate::control::{ClusterView, Hosting, SessionMode};
+use crate::control::{ClusterView, Hosting, Operation, SessionMode, impact};
 
 /// What the command line says of a cluster that runs elsewhere.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct Attachment {
 impl Attachment {
     /// An operation as a command for a shell. For the console's own cluster, it runs on a new one of the same size.
     #[must_use]
-    pub fn shell_command(&self, view: &ClusterView, line: &str, is_fault: bool) -> String {
+    pub fn shell_command(&self, view: &ClusterView, line: &str, operation: Option<&Operation>) -> String {
         let lab = format!("lab:{}", view.nodes.len());
         let mut words = vec!["raft-tui", "ctl", line];
         if view.session.hosting == Hosting::Attached {
@@ -26,7 +26,13 @@ impl Attachment {
             if let SessionMode::Armed { reason, .. } = &view.session.mode {
                 words.extend(["--arm", reason]);
             }
+            let is_fault = operation.is_some_and(impact::ends_with_session);
             words.extend(is_fault.then_some(["--hold", "30s"]).into_iter().flatten());
+        } else if let Some(Operation::Restart(target)) = operation {
+            // In a new cluster all nodes run.
+            return format!(
+                r"printf 'crash {target}\nrestart {target}\n' | raft-tui ctl --script - --endpoints {lab} --yes"
+            );
         } else {
             words.extend(["--endpoints", &lab, "--yes"]);
         }

@@ -7,6 +7,7 @@ use ratatui::layout::{Position, Rect};
 
 use super::action::{self, Action, BrowseAction, Context, Row};
 use super::event::Key;
+use super::order;
 use super::state::State;
 use crate::control::Can;
 use crate::raft::NodeId;
@@ -70,6 +71,9 @@ pub struct Menu {
     /// The key that was pressed, or the node.
     pub title: String,
     pub items: Vec<MenuItem>,
+    /// What was typed after `/`. From then on letters are text, and choose nothing.
+    pub filter: Option<String>,
+    /// Its place among those that are shown.
     pub selected: usize,
     /// Where the mouse opened it; `None`: it stands above the key hints.
     pub at: Option<Position>,
@@ -81,7 +85,7 @@ impl Menu {
     pub fn of_prefix(state: &State, context: Context, prefix: Key) -> Self {
         let items = state.keymap.continuations(context, prefix);
         let items = items.into_iter().map(|(key, row)| MenuItem::of_action(state, key, row)).collect();
-        Self { title: prefix.to_string(), items, selected: 0, at: None }
+        Self { title: prefix.to_string(), items, filter: None, selected: 0, at: None }
     }
 
     /// What can be done to the selected node.
@@ -97,7 +101,13 @@ impl Menu {
             let can = action::may(&state.grammar.parse(&line).ok()?, state.capabilities, &state.view.session.mode);
             Some(MenuItem { key: Key::char(key), name, help, can, choice: MenuChoice::Line(line) })
         });
-        Self { title: node.to_string(), items: actions.chain(faults).collect(), selected: 0, at }
+        Self { title: node.to_string(), items: actions.chain(faults).collect(), filter: None, selected: 0, at }
+    }
+
+    /// The items that the filter leaves.
+    pub fn shown(&self) -> impl Iterator<Item = &MenuItem> {
+        let filter = self.filter.as_deref().unwrap_or_default();
+        self.items.iter().filter(move |item| order::fits(filter, &format!("{} {}", item.name, item.help)))
     }
 
     /// Where it stands within `body`, with its frame.

@@ -1,7 +1,7 @@
 //! The main screen: moving about, and acting on the selected node.
 
 use super::{ask, dialog, drills, log, members, partition, prompt, replay, stage, toast, toasted};
-use crate::control::{Links, Operation, Pace, RunState, SimulationOperation, Target, impact};
+use crate::control::{Links, Operation, Pace, RunState, SimulationOperation, Target};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
 use crate::tui::command;
@@ -132,6 +132,9 @@ fn next_order(state: &mut State) {
 
 /// The picture in the place of the table of nodes, or the other way round.
 fn picture(state: &mut State) {
+    if crate::tui::stage::shown(state).is_some() {
+        return toast(state, Tone::Info, String::from("the table of nodes is on the whole dashboard: press Esc"));
+    }
     (state.picture, state.flights) = (!state.picture, Flights::default());
     state.focus = Pane::Nodes;
 }
@@ -141,8 +144,7 @@ fn copy_command(state: &mut State) -> Vec<Effect> {
     let Some(line) = &state.last_line else {
         return toasted(state, "nothing to copy: you have not changed anything yet");
     };
-    let is_fault = state.grammar.parse(line).is_ok_and(|operation| impact::ends_with_session(&operation));
-    let line = state.attachment.shell_command(&state.view, line, is_fault);
+    let line = state.attachment.shell_command(&state.view, line, state.grammar.parse(line).ok().as_ref());
     vec![Effect::Copy(Copied::Line(line))]
 }
 

@@ -6,14 +6,18 @@ use super::{perform, prompt, stop_all, toasted};
 use crate::control::Can;
 use crate::tui::action::{Action, BrowseAction, Context, GlobalAction, OverlayAction};
 use crate::tui::effect::Effect;
-use crate::tui::event::{Key, Mouse, MouseAction};
+use crate::tui::event::{Code, Key, Mouse, MouseAction};
 use crate::tui::keymap::KeyMatch;
 use crate::tui::layout;
 use crate::tui::menu::{Menu, MenuChoice, MenuItem};
 use crate::tui::state::{PromptKind, State};
 
 /// The key of an item chooses it; a key without a meaning closes the menu.
-pub(super) fn on_key(state: &mut State, menu: Menu, key: Key) -> Vec<Effect> {
+pub(super) fn on_key(state: &mut State, mut menu: Menu, key: Key) -> Vec<Effect> {
+    if edits_filter(state, &mut menu.filter, key) {
+        state.menu = Some(Menu { selected: 0, ..menu });
+        return Vec::new();
+    }
     if let Some(item) = menu.items.iter().find(|item| item.key == key) {
         return choose(state, item);
     }
@@ -24,6 +28,19 @@ pub(super) fn on_key(state: &mut State, menu: Menu, key: Key) -> Vec<Effect> {
         KeyMatch::Prefix | KeyMatch::Nothing if state.keymap.means(key, BrowseAction::StopAll) => stop_all(state),
         KeyMatch::Prefix | KeyMatch::Nothing => toasted(state, &format!("{key} is not in this menu; ? lists the keys")),
     }
+}
+
+/// Whether the key begins or changes the filter.
+fn edits_filter(state: &State, filter: &mut Option<String>, key: Key) -> bool {
+    match (filter.as_mut(), key.code) {
+        (None, _) if state.keymap.means(key, BrowseAction::Filter) => *filter = Some(String::new()),
+        (Some(text), Code::Backspace) => _ = text.pop(),
+        (Some(text), Code::Char(c)) if !key.ctrl && !key.alt && !state.keymap.means(key, BrowseAction::StopAll) => {
+            text.push(c);
+        }
+        _ => return false,
+    }
+    true
 }
 
 /// A click on an item chooses it; a click elsewhere closes the menu.
@@ -41,13 +58,15 @@ pub(super) fn on_mouse(state: &mut State, menu: Menu, mouse: Mouse) -> Vec<Effec
 }
 
 fn act(state: &mut State, menu: Menu, action: OverlayAction) -> Vec<Effect> {
-    let last = menu.items.len().saturating_sub(1);
+    let last = menu.shown().count().saturating_sub(1);
     let selected = match action {
         OverlayAction::Up => menu.selected.saturating_sub(1),
         OverlayAction::Down => (menu.selected + 1).min(last),
         OverlayAction::PageUp => 0,
         OverlayAction::PageDown => last,
-        OverlayAction::Run => return menu.items.get(menu.selected).map(|item| choose(state, item)).unwrap_or_default(),
+        OverlayAction::Run => {
+            return menu.shown().nth(menu.selected).map(|item| choose(state, item)).unwrap_or_default();
+        }
         OverlayAction::Close => return Vec::new(),
     };
     state.menu = Some(Menu { selected, ..menu });

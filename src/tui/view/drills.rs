@@ -36,7 +36,7 @@ pub(super) fn draw(state: &State, drills: &Drills, theme: &Theme, area: Rect, bu
         (None, Some((_, drill))) if drills.is_open => {
             (drill.name.clone(), "nothing has begun", planned(state, drills, theme, columns), drills.scroll)
         }
-        (None, _) => (String::from("Drills"), "/ searches  Enter shows what it does", list(drills, theme), 0),
+        (None, _) => (String::from("Drills"), "/ searches  Enter shows what it does", list(drills, theme, columns), 0),
     };
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX);
     let place = middle(area, COLUMNS, rows.saturating_add(2));
@@ -49,9 +49,11 @@ pub(super) fn draw(state: &State, drills: &Drills, theme: &Theme, area: Rect, bu
     let is_list = state.drill.is_none() && !drills.is_open;
     let selected = if is_list { u16::try_from(drills.selected).unwrap_or(0) } else { 0 };
     let most = rows.saturating_sub(inner.height);
-    let first = at.max((selected + 1).saturating_sub(inner.height)).min(most);
+    let wrapped = if is_list { rows.saturating_sub(u16::try_from(drills.all.len().max(1)).unwrap_or(rows)) } else { 0 };
+    let selected = selected..selected + wrapped + 1;
+    let first = at.max(selected.end.saturating_sub(inner.height)).min(most);
     for (row, line) in (0..inner.height).zip(lines.iter().skip(usize::from(first))) {
-        if is_list && row + first == selected {
+        if is_list && selected.contains(&(row + first)) {
             buf.set_style(Rect { y: inner.y + row, height: 1, ..inner }, theme.style(Slot::Selection));
         }
         Pen::new(buf, inner, row, state).spans(line);
@@ -66,15 +68,20 @@ fn say(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, value: &str, 
     }
 }
 
-fn list(drills: &Drills, theme: &Theme) -> Lines {
-    let line = |(name, drill): &(&'static str, crate::drill::Drill)| {
-        let name = format!("{name:<width$}", width = usize::from(NAME));
-        vec![span(name, theme.style(Slot::Key)), span(drill.hypothesis.clone(), theme.style(Slot::Text))]
-    };
+/// One line for each drill; the selected one has as many as its hypothesis takes.
+fn list(drills: &Drills, theme: &Theme, columns: u16) -> Lines {
     if drills.all.is_empty() {
         return vec![vec![span("no drill has these words", theme.style(Slot::Muted))]];
     }
-    drills.all.iter().map(line).collect()
+    let mut lines = Lines::new();
+    for (at, (name, drill)) in drills.all.iter().enumerate() {
+        let columns = if at == drills.selected { columns.saturating_sub(NAME) } else { u16::MAX };
+        for (row, part) in wrap(&drill.hypothesis, columns).into_iter().enumerate() {
+            let name = format!("{:<width$}", if row == 0 { name } else { "" }, width = usize::from(NAME));
+            lines.push(vec![span(name, theme.style(Slot::Key)), span(part, theme.style(Slot::Text))]);
+        }
+    }
+    lines
 }
 
 /// What the selected drill would do now.

@@ -14,7 +14,7 @@ use crate::tui::layout;
 use crate::tui::order;
 use crate::tui::state::{EventLine, Pane, Routine, State};
 use crate::tui::theme::{Slot, Theme};
-use crate::units::clock;
+use crate::units::{clock, duration};
 
 /// Columns of the time.
 const TIME: u16 = 9;
@@ -135,11 +135,11 @@ pub(super) fn time(state: &State, line: &EventLine) -> String {
     part.strip_prefix("20").filter(|day| day.contains('-')).unwrap_or(part).to_owned()
 }
 
-/// How often routine happened, if more than once; and until when, where that is not the line's own time.
+/// How often routine happened, if more than once; and for how long.
 fn times(line: &EventLine) -> String {
     match line.times {
         0 | 1 => String::new(),
-        times if line.last_us > line.at_us => format!("  x{times}, last {}", clock(line.last_us)),
+        times if line.last_us > line.at_us => format!("  x{times} in {}", duration(line.last_us - line.at_us)),
         times => format!("  x{times}"),
     }
 }

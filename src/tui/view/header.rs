@@ -29,6 +29,7 @@ const USUAL: u16 = 80;
 const ROOMY: u16 = 100;
 
 /// A statement, with a shorter form, and how long it is kept when there is no room.
+#[derive(Clone)]
 struct Statement {
     keep: u8,
     long: Vec<Span>,
@@ -270,7 +271,9 @@ fn nodes_up(view: &ClusterView, theme: &Theme) -> Statement {
     let long = if cut_off == 0 { up.clone() } else { format!("{up}, {cut_off} cut off") };
     let up_slot = if nodes_up == Some(view.nodes.len()) { Slot::Ok } else { Slot::Warn };
     let style = theme.style(up_slot);
-    Statement { keep: 8, long: vec![span(long, style)], short: vec![span(up, style)] }
+    let is_crowded = view.session.hosting == Hosting::Attached || view.self_declared_leaders().len() != 1;
+    let short = if is_crowded { up } else { long.clone() };
+    Statement { keep: 8, long: vec![span(long, style)], short: vec![span(short, style)] }
 }
 
 /// Who leads, how many are up, how fast time runs.
@@ -407,14 +410,19 @@ fn tolerates(view: &ClusterView, theme: &Theme) -> Statement {
     say(keep, vec![span(text, theme.style(slot))])
 }
 
+/// A demo breaks things to show that safety holds: that must stay in sight.
+fn is_broken_demo(view: &ClusterView) -> bool {
+    let is_broken = !view.faults.is_empty() || !view.nodes.iter().all(NodeView::is_running);
+    is_broken && view.session.hosting != Hosting::Attached
+}
+
 /// Whether the rules of Raft hold. The evidence is among the alarms.
 fn safety(view: &ClusterView, theme: &Theme) -> Statement {
     let (word, slot) = safety::word(&view.safety);
     let keep = match slot {
         Slot::Violation => 10,
         Slot::Unknown => 8,
-        // A demo breaks things to show that it holds.
-        _ if !view.faults.is_empty() && view.session.hosting != Hosting::Attached => 8,
+        _ if is_broken_demo(view) => 8,
         _ => 6,
     };
     say(keep, vec![span(word, theme.style(slot))])
@@ -474,7 +482,7 @@ pub(super) fn draw_verdict(state: &State, theme: &Theme, area: Rect, buf: &mut B
     }
     let line = theme.style(Slot::Border);
     let room = area.width.saturating_sub(2);
-    let mut chosen = choose(statements, room, 3);
+    let mut chosen = choose_for_verdict(view, statements, room);
     // Where there is room left.
     let used = chosen.iter().map(|statement| spans_width(statement) + 3).fold(0, u16::saturating_add);
     chosen.extend(lately(state, theme, BARS).filter(|lately| used.saturating_add(spans_width(lately)) <= room));
@@ -487,6 +495,19 @@ pub(super) fn draw_verdict(state: &State, theme: &Theme, area: Rect, buf: &mut B
             pen.put(" ", line).put(glyphs.separator, line).put(" ", line);
         }
     }
+}
+
+/// The first two statements are writes and safety. In a demo, rate and latency go if that makes room for safety.
+fn choose_for_verdict(view: &ClusterView, mut statements: Vec<Statement>, room: u16) -> Vec<Vec<Span>> {
+    if !is_broken_demo(view) || !insight::verdict(view).is_good() {
+        return choose(statements, room, 3);
+    }
+    let (safety, chosen) = (statements[1].long.clone(), choose(statements.clone(), room, 3));
+    if chosen.contains(&safety) {
+        return chosen;
+    }
+    statements[0].short.truncate(1);
+    Some(choose(statements, room, 3)).filter(|shorter| shorter.contains(&safety)).unwrap_or(chosen)
 }
 
 fn faults(state: &State, theme: &Theme, columns: u16, glyphs: &Glyphs) -> Option<Statement> {

@@ -97,7 +97,10 @@ fn network(traffic: &Traffic) -> Vec<(&'static str, String)> {
         let lost: Vec<_> =
             lost.iter().filter(|(_, count)| *count > 0).map(|(why, count)| format!("{count} {why}")).collect();
         let lost = if lost.is_empty() { String::new() } else { format!("; dropped: {}", lost.join(", ")) };
-        facts.push(("traffic", format!("{} {} messages{bytes}{lost}", peer.id, peer.received)));
+        facts.push((
+            "traffic",
+            format!("{} {}{bytes}{lost}", peer.id, counted(peer.received as usize, "message", "messages")),
+        ));
     }
     if traffic.turned_away + traffic.malformed > 0 {
         facts.push(("port", format!("{} turned away, {} malformed", traffic.turned_away, traffic.malformed)));

@@ -52,7 +52,8 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
     }
-    let areas = layout::areas(state.width, state.height, state);
+    // The stage has its own place for it.
+    let areas = layout::Areas { log: area, ..layout::areas(state.width, state.height, state) };
     let context = Context::new(state, theme);
     let entries = shown(state, areas.log_columns(state));
     let forms = notes(state, theme, context.glyphs, &entries);

@@ -141,7 +141,7 @@ fn voters_line(context: &Context<'_>, word: &'static str, voters: &[NodeId], new
     vec![
         span(format!("{word:<8}"), muted),
         span(format!("{:<24}", names.join(" ")), theme.style(Slot::Text)),
-        span(format!(" {has} {up}/{majority}"), theme.style(slot)),
+        span(format!(" {has} {up} up, needs {majority}"), theme.style(slot)),
         span(may_fail, muted),
     ]
 }

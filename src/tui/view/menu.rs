@@ -5,6 +5,7 @@ use ratatui::layout::Rect;
 
 use super::widgets::{Frame, Pen, blank, cut_at_word, pane, span, width};
 use crate::control::Can;
+use crate::tui::clean::clean;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::menu::Menu;
 use crate::tui::state::State;
@@ -13,11 +14,17 @@ use crate::tui::theme::{Slot, Theme};
 pub(super) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &mut Buffer) {
     let place = menu.place(body);
     blank(theme, place, buf);
-    let note = [span("press a key  Esc closes", theme.style(Slot::Muted))];
+    let note = match &menu.filter {
+        Some(filter) => [span(format!("/{}  Esc closes", clean(filter)), theme.style(Slot::Info))],
+        None => [span("press a key  / searches  Esc closes", theme.style(Slot::Muted))],
+    };
     let inner = pane(state, theme, place, buf, &Frame { title: &menu.title, note: &note, focused: true, boxed: true });
     let glyphs = Glyphs::of(state.ascii);
     let names = menu.items.iter().map(|item| width(item.name)).max().unwrap_or(0);
-    let items = menu.items.iter().enumerate().skip(menu.first_shown(inner.height));
+    if menu.shown().next().is_none() {
+        Pen::new(buf, inner, 0, state).skip(2).put("nothing has these words", theme.style(Slot::Muted));
+    }
+    let items = menu.shown().enumerate().skip(menu.first_shown(inner.height));
     for (row, (at, item)) in (0..inner.height).zip(items) {
         if at == menu.selected {
             buf.set_style(Rect { y: inner.y + row, height: 1, ..inner }, theme.style(Slot::Selection));

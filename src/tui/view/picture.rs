@@ -25,6 +25,7 @@ use crate::tui::flights::{Flight, FlightFate, meaning};
 use crate::tui::glyphs::Glyphs;
 use crate::tui::layout;
 use crate::tui::places::{self, Places};
+use crate::tui::stage;
 use crate::tui::state::{Pane, State};
 use crate::tui::theme::{Slot, Theme};
 
@@ -33,7 +34,8 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         return;
     }
     let boxed = layout::areas(state.width, state.height, state).boxed;
-    let note = [span("1-9 select  g c table", theme.style(Slot::Muted))];
+    let keys = if stage::shown(state).is_some() { "1-9 select" } else { "1-9 select  g c table" };
+    let note = [span(keys, theme.style(Slot::Muted))];
     let frame = Frame { title: "Cluster", note: &note, focused: state.focus == Pane::Nodes, boxed };
     let inner = pane(state, theme, area, buf, &frame);
     let context = Context::new(state, theme);

@@ -11,12 +11,15 @@ use super::{log, picture};
 use crate::scene::Show;
 use crate::tui::big::{self, Dots};
 use crate::tui::glyphs::Glyphs;
+use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::units::known;
 
-/// Rows from which on there is room for larger letters and the logs.
+/// Rows from which on there is room for larger letters.
 const TALL: u16 = 36;
+/// Rows of a picture in which messages can be followed.
+const RING: u16 = 14;
 /// Rows for what is said.
 const WORDS: u16 = 6;
 /// Columns that the largest headline takes in the largest letters.
@@ -25,7 +28,6 @@ const WIDE: u16 = 150;
 pub(super) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let is_tall = area.height >= TALL;
     let dots = if is_tall { largest_dots(state) } else { Dots::of(state.ascii) };
-    let logs = if is_tall { u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(4) } else { 0 };
     let mut below = area;
     let mut take = |rows: u16| {
         let rows = rows.min(below.height);
@@ -39,9 +41,23 @@ pub(super) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     take(u16::from(is_tall));
     draw_words(state, show, theme, take(WORDS), buf);
     let left = below.height;
-    let logs = if left >= logs + 14 { logs } else { 0 };
+    let logs = log_rows(state, show, left);
     picture::draw(state, theme, Rect { height: left - logs, ..below }, buf);
     log::draw(state, theme, Rect { y: below.y + left - logs, height: logs, ..below }, buf);
+}
+
+/// How many of the `left` rows the logs get. The picture has the others.
+fn log_rows(state: &State, show: &Show, left: u16) -> u16 {
+    let frame = 1 + u16::from(layout::areas(state.width, state.height, state).boxed);
+    let least = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(1 + frame);
+    if left.saturating_sub(least) > RING {
+        // With the leader's line.
+        least + 1
+    } else if show.scenes.get(show.scene).is_some_and(|scene| scene.shows_logs) {
+        least.min(left.saturating_sub(frame + 2))
+    } else {
+        0
+    }
 }
 
 /// The largest letters in which a headline fits the width of the screen.

@@ -19,6 +19,8 @@ fn the_menu_of_a_node_does_what_the_typed_line_does() {
     for (script, line) in [
         ("2xc", "crash n2"),
         ("2x<down><enter>", "crash n2"),
+        ("2x/isol<enter>", "isolate n2"),
+        ("x/diskk<backspace><down><enter><enter>", "fill-disk n1"),
         ("2xo<enter>", "cut n2>n3"),
         ("3xo<enter>", "cut n3>n1"),
         ("4xd<ctrl-w>1s<enter>", "delay n4 1s"),
@@ -26,7 +28,7 @@ fn the_menu_of_a_node_does_what_the_typed_line_does() {
     ] {
         assert_eq!(console().keys(script).asked(), [parse(line).expect("an operation")], "{script}");
     }
-    for script in ["x<esc>", "x<ctrl-c>", "xq", "xd<esc>"] {
+    for script in ["x<esc>", "x<ctrl-c>", "xq", "xd<esc>", "x/disk<esc>", "x/zzz<enter>"] {
         let mut screen = console();
         screen.keys(script);
         assert!(screen.effects.is_empty() && screen.state.menu.is_none(), "{script}: {:?}", screen.effects);
@@ -117,6 +119,14 @@ fn a_copied_fault_names_its_cluster_and_how_long_it_lasts() {
     assert_eq!(copied(views::healthy(5)), "raft-tui ctl 'cut n3>n2' --endpoints lab:5 --yes");
     let attached = copied(views::drill());
     assert!(attached.contains("' --endpoints a:1,b:2 --arm ") && attached.ends_with(" --hold 30s"), "{attached}");
+}
+
+#[test]
+fn a_copied_restart_crashes_the_node_of_the_new_cluster_first() {
+    let mut screen = console();
+    screen.state.last_line = Some(String::from("restart n3"));
+    let line = r"printf 'crash n3\nrestart n3\n' | raft-tui ctl --script - --endpoints lab:5 --yes";
+    assert_eq!(screen.keys("Y").effects, [Effect::Copy(Copied::Line(line.to_owned()))]);
 }
 
 #[test]

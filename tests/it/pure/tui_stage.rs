@@ -138,3 +138,15 @@ fn the_stage_is_drawn_at_every_size() {
         }
     }
 }
+
+#[test]
+fn a_scene_about_entries_shows_all_logs_on_small_screens_too() {
+    let scene = file::parse(&SCENE.replace("[scene]", "[scene]\nlogs = true")).expect("it is right");
+    for (width, height) in [(80, 24), (100, 30), (120, 36), (200, 60)] {
+        let mut screen = Screen::new(width, height, whole());
+        screen.state.stage = Presentation::begin(vec![scene.clone()]);
+        screen.view(whole());
+        assert!(["n1", "n5"].iter().all(|node| screen.shows(&[node, "[7]"])), "{}", screen.picture());
+        assert!(screen.keys("gc").shows(&["press Esc"]), "{}", screen.picture());
+    }
+}

@@ -179,7 +179,7 @@ fn what_a_node_does_in_vain_is_one_line_that_says_how_often_and_until_when() {
     let told: Vec<_> = vain.iter().map(|line| (line.node, line.times, line.at_us, line.last_us)).collect();
     let of_all = |node| (Some(NodeId(node)), 14, 3_000_000, 5_600_000);
     assert_eq!(told, [of_all(4), of_all(4), of_all(5)]);
-    assert!(screen.shows(&["n4 asks whether it could win term", "x14, last 00:05.600"]), "{}", screen.picture());
+    assert!(screen.shows(&["n4 asks whether it could win term", "x14 in 2.6s"]), "{}", screen.picture());
     assert!(lines.iter().zip(lines.iter().skip(1)).all(|(one, next)| one.at_us <= next.at_us), "in their order");
 
     // Something else, or a while, and it is told anew.

@@ -124,7 +124,7 @@ async fn bad_disks_and_worse_links_are_proved_and_survived() {
     let proofs: Vec<_> = report.steps.iter().filter_map(|step| step.proof.as_ref()).collect();
     let [stalled, full, damaged, narrow] = proofs.as_slice() else { panic!("{report:#?}") };
     assert!(stalled.evidence.contains("had waited"), "{stalled:?}");
-    assert!(full.evidence.contains("came back"), "{full:?}");
+    assert!(full.evidence.contains("started again"), "{full:?}");
     assert!(damaged.evidence.contains("damaged"), "{damaged:?}");
     assert!(narrow.evidence.contains("carried"), "{narrow:?}");
 }
