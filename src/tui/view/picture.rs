@@ -47,12 +47,12 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         Places::Ring(cards) => {
             let picture =
                 Canvas { context: &context, cards, room, has_walls: has_walls(&context), labels: RefCell::default() };
-            picture.draw_walls(buf);
+            let walls = picture.draw_walls(buf);
             picture.draw_links(buf);
             for (node, card) in nodes.iter().zip(cards) {
                 draw_card(&context, node, *card, buf);
             }
-            picture.draw_flights(buf);
+            picture.draw_flights(&walls, buf);
         }
         Places::Grid(cards) => {
             for (node, card) in nodes.iter().zip(cards) {
@@ -166,10 +166,11 @@ impl Canvas<'_> {
         }
     }
 
-    /// A wall between the groups of a partition: on the cells that are as near to one group as to another.
-    fn draw_walls(&self, buf: &mut Buffer) {
+    /// A wall between the groups of a partition: on the cells that are as near to one group as to another. Returns them.
+    fn draw_walls(&self, buf: &mut Buffer) -> BTreeSet<Position> {
+        let mut walls = BTreeSet::new();
         if !self.has_walls {
-            return;
+            return walls;
         }
         let cards = self.context.view.nodes.iter().zip(self.cards);
         let cards: Vec<_> = cards.filter_map(|(node, card)| Some((*card, self.context.group(node.id)?))).collect();
@@ -203,8 +204,10 @@ impl Canvas<'_> {
             let card_above = self.cards.iter().any(|card| card.contains(above)).then_some((above.x, above.y));
             if around.into_iter().chain(card_above).any(|(x, y)| group_at(x, y) != here) {
                 self.dot(buf, cell, sign, self.context.theme.style(Slot::Bad));
+                walls.insert(cell);
             }
         }
+        walls
     }
 
     fn draw_links(&self, buf: &mut Buffer) {
@@ -250,7 +253,7 @@ impl Canvas<'_> {
         }
     }
 
-    fn draw_flights(&self, buf: &mut Buffer) {
+    fn draw_flights(&self, walls: &BTreeSet<Position>, buf: &mut Buffer) {
         let is_worth = |flight: &&Flight| !flight.is_routine && flight.message.kind != MessageKind::Heartbeat;
         let flights = || self.context.state.flights.iter();
         // What matters gets its place first, the newest before all.
@@ -266,7 +269,10 @@ impl Canvas<'_> {
             let (Some(from), Some(to)) = (self.card(flight.from), self.card(flight.message.to)) else { continue };
             let path = places::path(from, to);
             let part = if self.context.state.motion { flight.part() } else { 0.5 };
-            let place = (part * path.len().saturating_sub(1) as f64).round() as usize;
+            // What does not arrive ends half way, so a wall counts as half of the way.
+            let wall = path.iter().position(|cell| flight.is_lost() && walls.contains(cell));
+            let length = wall.map_or_else(|| path.len().saturating_sub(1), |wall| 2 * wall);
+            let place = (part * length as f64).round() as usize;
             let Some(cell) = path.get(place) else { continue };
             let (text, style) = drawn(flight, self.context);
             if !self.context.state.motion {

@@ -250,14 +250,32 @@ fn an_idle_cluster_has_its_header_drawn_each_second_and_its_panels_every_fifth()
     }
 }
 
+fn cut_off(minority: [u64; 2]) -> ClusterView {
+    let pairs = (1..=5).flat_map(|from| (1..=5).map(move |to| (from, to)));
+    let cut = pairs.filter(|(from, to)| minority.contains(from) != minority.contains(to)).map(|(from, to)| LinkState {
+        links: Links::One { from: NodeId(from), to: NodeId(to) },
+        rule: LinkRule::Cut { kind: None },
+    });
+    ClusterView { links: cut.collect(), ..slowed(5) }
+}
+
 #[test]
 fn a_wall_divides_groups_only_where_each_stands_together() {
-    let has_wall = |minority: [u64; 2]| {
-        let pairs = (1..=5).flat_map(|from| (1..=5).map(move |to| (from, to)));
-        let cut = pairs.filter(|(from, to)| minority.contains(from) != minority.contains(to)).map(|(from, to)| {
-            LinkState { links: Links::One { from: NodeId(from), to: NodeId(to) }, rule: LinkRule::Cut { kind: None } }
-        });
-        Screen::new(120, 40, ClusterView { links: cut.collect(), ..slowed(5) }).keys("gc").shows(&["░"])
-    };
+    let has_wall = |minority| Screen::new(120, 40, cut_off(minority)).keys("gc").shows(&["░"]);
     assert!(has_wall([1, 2]) && has_wall([5, 1]) && !has_wall([1, 3]));
+}
+
+#[test]
+fn a_message_to_the_other_group_ends_at_the_wall() {
+    for to in [1, 4, 5] {
+        let quiet = sends(&cut_off([2, 3]), message(2, MessageKind::Heartbeat, 1, true));
+        let mut screen = Screen::new(120, 40, quiet.clone());
+        screen.keys("gc").view(quiet.clone());
+        let before = screen.picture();
+        screen.view(sends(&quiet, message(to, MessageKind::AppendEntries, 5, false)));
+        screen.at(400);
+        let after = screen.picture();
+        let mut cells = before.lines().zip(after.lines()).flat_map(|(before, after)| before.chars().zip(after.chars()));
+        assert!(cells.any(|cell| cell == ('░', '✗')), "to n{to}:\n{after}");
+    }
 }
