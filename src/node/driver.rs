@@ -179,9 +179,9 @@ pub struct Report {
 }
 
 /// Controls a running node.
-pub struct Handle {
+pub struct Handle<A> {
     /// Takes requests from clients; a full queue means that the node is busy.
-    pub requests: mpsc::Sender<PendingRequest>,
+    pub requests: mpsc::Sender<PendingRequest<A>>,
     /// Takes requests to hand leadership over.
     pub transfers: mpsc::Sender<PendingTransfer>,
     /// The newest report; `None` until the store is open.
@@ -191,7 +191,7 @@ pub struct Handle {
     stop: Option<oneshot::Sender<Stop>>,
 }
 
-impl Handle {
+impl<A> Handle<A> {
     /// Asks the node to stop; `ended` completes when it has.
     pub fn stop(&mut self, how: Stop) {
         if let Some(stop) = self.stop.take() {
@@ -202,7 +202,7 @@ impl Handle {
 }
 
 /// Starts a node.
-pub fn start(spec: NodeSpec) -> Handle {
+pub fn start<A: AnswerTo>(spec: NodeSpec) -> Handle<A> {
     let (requests, incoming) = mpsc::channel(4096);
     let (transfers, asked) = mpsc::channel(16);
     let (report, reports) = watch::channel(None);
@@ -211,9 +211,9 @@ pub fn start(spec: NodeSpec) -> Handle {
     Handle { requests, transfers, report: reports, ended, stop: Some(stop) }
 }
 
-async fn run_node(
+async fn run_node<A: AnswerTo>(
     spec: NodeSpec,
-    (requests, transfers): (mpsc::Receiver<PendingRequest>, mpsc::Receiver<PendingTransfer>),
+    (requests, transfers): (mpsc::Receiver<PendingRequest<A>>, mpsc::Receiver<PendingTransfer>),
     report: watch::Sender<Option<Arc<Report>>>,
     mut stopped: oneshot::Receiver<Stop>,
 ) -> Ended {
@@ -305,7 +305,7 @@ fn failed_assertion(words: &str) -> End {
     End::Halted(format!("an assertion of this node failed: {words}"), Trouble::Violation)
 }
 
-struct Driver {
+struct Driver<A> {
     id: NodeId,
     node: Node,
     /// Room for what a turn puts out.
@@ -319,14 +319,14 @@ struct Driver {
     background: Background,
     writer: Writer,
     disk: mpsc::UnboundedReceiver<DiskAnswer>,
-    requests: mpsc::Receiver<PendingRequest>,
+    requests: mpsc::Receiver<PendingRequest<A>>,
     transfers: mpsc::Receiver<PendingTransfer>,
     jobs: mpsc::UnboundedReceiver<Job>,
     observer: mpsc::Sender<Observed>,
     wants_commands: Box<dyn Fn() -> bool + Send>,
     last_command: Option<Index>,
     dropped: Arc<AtomicU64>,
-    clients: BTreeMap<Ticket, AnswerTo>,
+    clients: BTreeMap<Ticket, A>,
     /// Clients that wait for the frozen state.
     backups: Vec<(Ticket, mpsc::Sender<FrozenState>)>,
     /// Those that wait for a transfer of leadership.
@@ -346,7 +346,7 @@ struct Driver {
     versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
 }
 
-impl Driver {
+impl<A: AnswerTo> Driver<A> {
     async fn run(&mut self, stopped: &mut oneshot::Receiver<Stop>) -> End {
         let mut inputs = Vec::new();
         // The first turn reports what was found on disk.
@@ -439,7 +439,7 @@ impl Driver {
         self.turn(now_us, inputs)
     }
 
-    fn tick(&self) -> impl Iterator<Item = NodeInput> + use<> {
+    fn tick(&self) -> impl Iterator<Item = NodeInput> + use<A> {
         // First: what was known of them may be long past.
         let versions = self.node.wants_versions().then(|| NodeInput::Versions((self.versions)()));
         versions.into_iter().chain([NodeInput::Tick])
@@ -482,13 +482,13 @@ impl Driver {
         }
     }
 
-    fn accept(&mut self, pending: PendingRequest) -> Option<NodeInput> {
-        let PendingRequest { request, answer } = pending;
+    fn accept(&mut self, pending: PendingRequest<A>) -> Option<NodeInput> {
+        let PendingRequest { request, asker } = pending;
         let ticket = Ticket(self.tickets + 1);
         if let ClientRequest::ReadLocal(query) = &request
             && let Some(outcome) = self.is_quick.then(|| self.node.read_local(query)).flatten()
         {
-            answer(outcome);
+            asker.answer(outcome);
             return None;
         }
         let (input, frozen) = request.input(ticket);
@@ -497,7 +497,7 @@ impl Driver {
             self.backups.push((ticket, to));
         }
         self.tickets += 1;
-        self.clients.insert(ticket, answer);
+        self.clients.insert(ticket, asker);
         Some(input)
     }
 
@@ -564,8 +564,8 @@ impl Driver {
                 }
             }
             NodeOutput::Answer(ticket, outcome) => {
-                if let Some(answer) = self.clients.remove(&ticket) {
-                    answer(outcome);
+                if let Some(asker) = self.clients.remove(&ticket) {
+                    asker.answer(outcome);
                 }
             }
             NodeOutput::Transferred(ticket, outcome) => {

@@ -54,14 +54,17 @@ impl ClientRequest {
 }
 
 /// Takes the outcome of a request, on the node's own task: it must not wait. Dropped without one, the node stopped first.
-pub type AnswerTo = Box<dyn FnOnce(ClientOutcome) + Send>;
+pub trait AnswerTo: Send + 'static {
+    /// Passes the outcome on.
+    fn answer(self, outcome: ClientOutcome);
+}
 
 /// A request, and where its outcome goes.
-pub struct PendingRequest {
+pub struct PendingRequest<A> {
     /// What the client asks for.
     pub request: ClientRequest,
     /// Is given exactly one outcome.
-    pub answer: AnswerTo,
+    pub asker: A,
 }
 
 /// An operator wants another node to lead.

@@ -50,7 +50,7 @@ use address_book::AddressBook;
 #[cfg(feature = "metrics")]
 pub use monitoring::Monitoring;
 pub(super) use preflight::is_local;
-use service::{HostedNode, HostedNodeSpec};
+use service::{Asker, HostedNode, HostedNodeSpec};
 
 /// How long a leader gets to hand over when it is asked to end.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(2);
@@ -236,7 +236,7 @@ impl From<StorageError> for HostError {
 pub struct Host {
     node: Arc<HostedNode>,
     peers: Peers,
-    handle: driver::Handle,
+    handle: driver::Handle<Asker>,
     server: ControlServer,
     writing: Writing,
     crashes: mpsc::Receiver<()>,
@@ -399,7 +399,7 @@ fn console_door(tls: Arc<Tls>) -> Secure {
 }
 
 /// Waits until the store is open; then the node takes part.
-async fn opened(handle: &mut driver::Handle, node: &HostedNode, peers: &Peers) -> Result<(), HostError> {
+async fn opened(handle: &mut driver::Handle<Asker>, node: &HostedNode, peers: &Peers) -> Result<(), HostError> {
     let mut report = handle.report.clone();
     let ended = tokio::select! {
         seen = report.wait_for(Option::is_some) => match seen.map(drop) {

@@ -149,7 +149,7 @@ pub(in crate::cluster) struct HostedNodeSpec {
 
 /// The present start of the node, once its store is open, or the last one.
 struct Open {
-    requests: mpsc::Sender<PendingRequest>,
+    requests: mpsc::Sender<PendingRequest<Asker>>,
     transfers: mpsc::Sender<PendingTransfer>,
     report: watch::Receiver<Option<Arc<Report>>>,
 }
@@ -197,13 +197,13 @@ impl HostedNode {
     }
 
     /// Its store is open: it takes part from now on.
-    pub(in crate::cluster) fn opened(&self, handle: &Handle) {
+    pub(in crate::cluster) fn opened(&self, handle: &Handle<Asker>) {
         self.attach(handle.requests.clone(), handle.transfers.clone(), handle.report.clone());
     }
 
     pub(in crate::cluster) fn attach(
         &self,
-        requests: mpsc::Sender<PendingRequest>,
+        requests: mpsc::Sender<PendingRequest<Asker>>,
         transfers: mpsc::Sender<PendingTransfer>,
         report: watch::Receiver<Option<Arc<Report>>>,
     ) {
@@ -339,29 +339,42 @@ impl HostedNode {
     /// Asks the node; where nothing comes, it has stopped.
     pub(in crate::cluster) fn ask(&self, request: ClientRequest) -> oneshot::Receiver<ClientOutcome> {
         let (tell, told) = oneshot::channel();
-        // Whoever asked may have gone.
-        self.send(request, Box::new(move |outcome| drop(tell.send(outcome))));
+        self.send(request, Asker::Task(tell));
         told
     }
 
     /// Gives a request to the node; one that does not run, or has too many, is no reason to wait.
-    fn send(&self, request: ClientRequest, answer: AnswerTo) {
+    fn send(&self, request: ClientRequest, asker: Asker) {
         let not_running = || ClientOutcome::NotApplied { why: ClientOutcome::NOT_RUNNING.into() };
         let Some(requests) = lock(&self.open).as_ref().map(|open| open.requests.clone()) else {
-            return answer(not_running());
+            return asker.answer(not_running());
         };
-        match requests.try_send(PendingRequest { request, answer }) {
+        match requests.try_send(PendingRequest { request, asker }) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(refused)) => {
-                (refused.answer)(ClientOutcome::Busy { uncommitted_bytes: 0 });
+                refused.asker.answer(ClientOutcome::Busy { uncommitted_bytes: 0 });
             }
-            Err(mpsc::error::TrySendError::Closed(refused)) => (refused.answer)(not_running()),
+            Err(mpsc::error::TrySendError::Closed(refused)) => refused.asker.answer(not_running()),
         }
     }
 }
 
-fn outcome_to(to: ReplyTo) -> AnswerTo {
-    Box::new(move |outcome| to.reply(ControlReply::Client(outcome)))
+/// Who waits for the outcome of a request.
+pub(in crate::cluster) enum Asker {
+    /// A client of the control server.
+    Client(ReplyTo),
+    /// A task in this process.
+    Task(oneshot::Sender<ClientOutcome>),
+}
+
+impl AnswerTo for Asker {
+    fn answer(self, outcome: ClientOutcome) {
+        match self {
+            Self::Client(to) => to.reply(ControlReply::Client(outcome)),
+            // Whoever asked may have gone.
+            Self::Task(tell) => drop(tell.send(outcome)),
+        }
+    }
 }
 
 impl NodeService for HostedNode {
@@ -441,13 +454,13 @@ impl NodeService for HostedNode {
     }
 
     fn submit(&self, command: Bytes, to: ReplyTo) {
-        self.send(ClientRequest::Submit(command), outcome_to(to));
+        self.send(ClientRequest::Submit(command), Asker::Client(to));
     }
 
     fn in_session(&self, request: SessionRequest, to: ReplyTo) {
         match (request == SessionRequest::Open).then(|| self.cannot_open_sessions()).flatten() {
             Some(refusal) => to.reply(refusal),
-            None => self.send(ClientRequest::InSession(request), outcome_to(to)),
+            None => self.send(ClientRequest::InSession(request), Asker::Client(to)),
         }
     }
 
@@ -467,7 +480,7 @@ impl NodeService for HostedNode {
             }
             Level::Local => ClientRequest::ReadLocal(query),
         };
-        self.send(request, outcome_to(to));
+        self.send(request, Asker::Client(to));
     }
 
     fn freeze(&self) -> BoxFuture<'static, Result<FrozenState, Refused>> {
@@ -480,8 +493,8 @@ impl NodeService for HostedNode {
             let read = ClientRequest::Read { query: Bytes::new(), by_lease: false };
             for request in [read, ClientRequest::Freeze(to)] {
                 let (tell, answered) = oneshot::channel();
-                let answer = Box::new(move |outcome| drop(tell.send(outcome)));
-                let sent = requests.try_send(PendingRequest { request, answer });
+                let asker = Asker::Task(tell);
+                let sent = requests.try_send(PendingRequest { request, asker });
                 sent.map_err(|_| Refused::new(RefusalCode::NotReady, "the node is busy, or does not run"))?;
                 match answered.await.map_err(|_| gone())? {
                     ClientOutcome::Value { .. } => {}

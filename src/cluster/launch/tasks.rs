@@ -15,7 +15,7 @@ use super::folder::Folder;
 use super::own::{self, OwnNode, merged};
 use super::{Launcher, Origin};
 use crate::cluster::clock::SessionClock;
-use crate::cluster::host::service::{HostedNode, Network};
+use crate::cluster::host::service::{Asker, HostedNode, Network};
 use crate::cluster::hub::{FaultsLast, Hub, HubSpec};
 use crate::cluster::node_handle::{Dial, NodeHandle};
 use crate::cluster::{ClusterError, Guard, NODES_MAX, Session, Spec};
@@ -176,7 +176,7 @@ struct Task {
     handle: Arc<dyn NodeHandle>,
     memory: MemoryDisk,
     /// Its present start, if it was not asked to end.
-    incarnation: Option<driver::Handle>,
+    incarnation: Option<driver::Handle<Asker>>,
     /// Counts its starts in this run.
     starts: u64,
     /// It was asked to end and has not closed its store yet.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::cluster::host::service::HostedNode;
+use crate::cluster::host::service::{Asker, HostedNode};
 use crate::cluster::launch::own::merged;
 use crate::control::{ClusterEventKind, RunState};
 use crate::node::driver::{self, AnswerTo, Observed, PendingRequest, PendingTransfer, Report, Trouble};
@@ -31,7 +31,7 @@ const DROPS_EVERY: Duration = Duration::from_secs(1);
 /// A simulated host, through the starts of its node.
 pub(super) struct Host {
     pub(super) service: Arc<HostedNode>,
-    pub(super) requests: mpsc::Sender<PendingRequest>,
+    pub(super) requests: mpsc::Sender<PendingRequest<Asker>>,
     pub(super) transfers: mpsc::Sender<PendingTransfer>,
     pub(super) report: watch::Sender<Option<Arc<Report>>>,
     pub(super) reported_at: Option<Instant>,
@@ -48,7 +48,7 @@ pub(super) struct Host {
     pub(super) last_command: Option<Index>,
     /// Its place in the network of the probes.
     pub(super) link: Option<Link>,
-    pub(super) clients: BTreeMap<Ticket, AnswerTo>,
+    pub(super) clients: BTreeMap<Ticket, Asker>,
     pub(super) backups: BTreeMap<Ticket, mpsc::Sender<FrozenState>>,
     pub(super) operators: BTreeMap<Ticket, oneshot::Sender<Result<NodeId, TransferError>>>,
 }
@@ -122,7 +122,7 @@ impl Shared {
     pub(super) async fn serve(
         &self,
         node: NodeId,
-        mut requests: mpsc::Receiver<PendingRequest>,
+        mut requests: mpsc::Receiver<PendingRequest<Asker>>,
         mut transfers: mpsc::Receiver<PendingTransfer>,
     ) {
         loop {
@@ -180,7 +180,7 @@ impl Inner {
     }
 
     /// Asks a node for a client.
-    fn ask(&mut self, node: NodeId, PendingRequest { request, answer }: PendingRequest) {
+    fn ask(&mut self, node: NodeId, PendingRequest { request, asker }: PendingRequest<Asker>) {
         let mut backup = None;
         let ticket = self.world.ask(node, |ticket| {
             let (input, to) = request.input(ticket);
@@ -189,10 +189,10 @@ impl Inner {
         });
         match (ticket, self.hosts.get_mut(&node)) {
             (Some(ticket), Some(host)) => {
-                host.clients.insert(ticket, answer);
+                host.clients.insert(ticket, asker);
                 host.backups.extend(backup.map(|to| (ticket, to)));
             }
-            _ => answer(ClientOutcome::NotApplied { why: ClientOutcome::NOT_RUNNING.into() }),
+            _ => asker.answer(ClientOutcome::NotApplied { why: ClientOutcome::NOT_RUNNING.into() }),
         }
         self.settle();
     }
@@ -335,8 +335,8 @@ impl Inner {
             }
             HostEventKind::Answered(ticket, outcome) => {
                 host.backups.remove(&ticket);
-                if let Some(answer) = host.clients.remove(&ticket) {
-                    answer(outcome);
+                if let Some(asker) = host.clients.remove(&ticket) {
+                    asker.answer(outcome);
                 }
             }
             HostEventKind::Frozen(ticket, state) => {
