@@ -7,7 +7,7 @@
 //! Kept true: an unsynced write survives only if all before it do.
 //! Not here: how slow or faulty a disk is (`faults.rs`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{Cursor, Read};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -31,7 +31,7 @@ use crate::sync::lock;
 #[derive(Clone, Debug, Default)]
 struct Contents {
     shape: LogShape,
-    entries: BTreeMap<Index, Entry>,
+    entries: VecDeque<Entry>,
     snapshot: Option<SnapshotMeta>,
 }
 
@@ -39,18 +39,17 @@ impl Contents {
     /// Applies writes; returns the last common position when the log lost something at its end.
     fn apply(&mut self, writes: &[Persist]) -> Result<Option<(LogPosition, Digest)>, String> {
         let plan = plan(&mut self.shape, writes)?;
-        for index in plan.removes {
-            self.entries.remove(&index);
-        }
-        self.entries.extend(plan.puts.into_iter().map(|entry| (entry.index, entry.clone())));
-        let first = self.shape.first();
-        while self.entries.first_key_value().is_some_and(|(index, _)| *index < first) {
-            self.entries.pop_first();
-        }
+        self.cut_from(plan.puts.first().map_or_else(|| self.shape.last().index.next(), |entry| entry.index));
+        self.entries.extend(plan.puts.into_iter().cloned());
+        while self.entries.pop_front_if(|entry| entry.index < self.shape.first()).is_some() {}
         if let Some(snapshot) = plan.snapshot {
             self.snapshot = Some(snapshot.meta);
         }
         Ok(plan.common)
+    }
+
+    fn cut_from(&mut self, from: Index) {
+        while self.entries.pop_back_if(|entry| entry.index >= from).is_some() {}
     }
 
     /// Applies writes that were accepted before, on top of the same contents.
@@ -189,10 +188,7 @@ impl MemoryDisk {
     /// Damage: synced entries from `from` on are lost, without a trace in the log. Only for a disk that is not open.
     pub fn lose_synced_from(&self, from: Index) {
         let mut state = self.lock();
-        let lost: Vec<_> = state.synced.entries.range(from..).map(|(index, _)| *index).collect();
-        for index in lost {
-            state.synced.entries.remove(&index);
-        }
+        state.synced.cut_from(from);
         state.synced.shape.cut_from(from);
         state.written = state.synced.clone();
     }
@@ -202,7 +198,7 @@ impl MemoryDisk {
         let mut state = self.lock();
         let Disk { synced, written, .. } = &mut *state;
         for contents in [synced, written] {
-            if let Some(entry) = contents.entries.get_mut(&index) {
+            if let Some(entry) = contents.entries.iter_mut().find(|entry| entry.index == index) {
                 entry.proposed_at_us ^= 1;
             }
         }
@@ -372,7 +368,7 @@ impl Storage for MemoryStorage {
             base: contents.shape.base(),
             last: contents.shape.last(),
             chain: contents.shape.chain(),
-            entries: contents.entries.into_values().collect(),
+            entries: contents.entries.into(),
             unreadable: None,
             snapshot,
             // In quarantine it is known already that less is here than was promised.
@@ -388,7 +384,7 @@ impl Storage for MemoryStorage {
         }
         state.synced = Contents {
             shape: judged.shape.clone(),
-            entries: judged.entries.iter().map(|entry| (entry.index, entry.clone())).collect(),
+            entries: judged.entries.clone().into(),
             snapshot: judged.snapshot.clone(),
         };
         state.written = state.synced.clone();
