@@ -126,6 +126,10 @@ impl SessionHandle {
                 () = self.operations.closed() => AskResult::NoAnswer,
             };
         }
+        Box::pin(self.ask_hub(operation, within)).await
+    }
+
+    async fn ask_hub(&self, operation: Operation, within: Option<Duration>) -> AskResult {
         // The cluster knows whether a command was sent when time is up, so it is given a moment to say so.
         let is_client = matches!(operation, Operation::Submit { .. } | Operation::Read { .. });
         let patience = within.map(|within| if is_client { within + LAST_WORDS } else { within });

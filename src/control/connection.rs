@@ -8,10 +8,12 @@
 //! Not here: who asks and how long he waits (`client.rs`), what a node may say (`validate.rs`).
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 
@@ -314,7 +316,7 @@ impl ConnectionTask {
                         _ => None,
                     };
                     // Clients who get many answers need not be told of each that the node is there.
-                    let is_news = !matches!(said, FromNode::Answered { .. }) || told_at.elapsed() >= TOLD_EVERY;
+                    let is_news = !matches!(said, FromNode::Answered { .. }) || heard_at - told_at >= TOLD_EVERY;
                     let anew = self.on_said(said, &mut following)?;
                     if is_news {
                         told_at = heard_at;
@@ -411,7 +413,13 @@ impl ConnectionTask {
         }
         let ask = FromConsole::Ask { id: number, if_unchanged: *if_unchanged, request: request.clone() };
         open.sent_to = Some(incarnation);
-        match timeout(WRITE_WITHIN, writer.feed(&ask)).await {
+        let mut feeding = pin!(writer.feed(&ask));
+        // Mostly the buffer has room, and no timer is needed.
+        let fed = match feeding.as_mut().now_or_never() {
+            Some(fed) => Ok(fed),
+            None => timeout(WRITE_WITHIN, feeding).await,
+        };
+        match fed {
             Ok(Err(FrameError::TooLong { bytes, max })) => {
                 if let Some(open) = self.open.remove(&number) {
                     let why = format!("the request has {bytes} bytes, and at most {max} are allowed");

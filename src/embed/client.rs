@@ -102,7 +102,7 @@ impl Client {
         let operation = Operation::Submit { command: command.into(), via: None };
         let mut asked = self.session.ask(operation.clone(), None).await;
         if matches!(asked, AskResult::Answered(Answer::Refused { code: RefusalCode::NotArmed, .. })) {
-            self.arm().await.map_err(SubmitError::NotApplied)?;
+            Box::pin(self.arm()).await.map_err(SubmitError::NotApplied)?;
             asked = self.session.ask(operation, None).await;
         }
         match asked {

@@ -4,6 +4,8 @@
 //! so it is asked again, at the next leader too, until there is an answer or time is up. Without a session only what was
 //! certainly not appended is asked again.
 //!
+//! What is rare is boxed: the future of a request is copied whole by each layer that calls it, so it has to be small.
+//!
 //! Kept true: a command is applied at most once for each time it was submitted.
 //! Not here: numbers (`sessions.rs`), how a node is asked (`node_handle.rs`), what it does with a request (`node/`).
 
@@ -172,9 +174,13 @@ impl Clients {
     async fn submit_once(&self, command: Bytes, via: Option<NodeId>, began: Began) -> Answer {
         let numbered = match via {
             Some(_) => None,
-            None => match self.number(began).await {
-                Ok(numbered) => numbered,
-                Err(answer) => return answer,
+            None => match self.shared.sessions.place(began.at_us) {
+                Place::Numbered(numbered) => Some(numbered),
+                Place::Without => None,
+                Place::NotOpen => match Box::pin(self.number(began)).await {
+                    Ok(numbered) => numbered,
+                    Err(answer) => return answer,
+                },
             },
         };
         let Some(numbered) = numbered else { return self.ask(&ControlRequest::Submit { command }, via, began).await };
@@ -196,10 +202,19 @@ impl Clients {
         ask: impl AsyncFnOnce(Bytes, Began) -> Answer,
     ) -> Answer {
         let began = self.begin(within);
-        if !self.shared.translates.load(Ordering::Relaxed) {
-            return ask(request, began).await;
+        match self.shared.translates.load(Ordering::Relaxed).then(|| Translation::from_bytes(&request)).flatten() {
+            Some(typed) => Box::pin(self.ask_typed(typed, via, began, ask)).await,
+            None => ask(request, began).await,
         }
-        let Some(typed) = Translation::from_bytes(&request) else { return ask(request, began).await };
+    }
+
+    async fn ask_typed(
+        &self,
+        typed: Translation,
+        via: Option<NodeId>,
+        began: Began,
+        ask: impl AsyncFnOnce(Bytes, Began) -> Answer,
+    ) -> Answer {
         let request = match self.ask(&ControlRequest::Translate(typed), via, began).await {
             Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. } => reply,
             // It says what is wrong with the text, or that nobody is there.
