@@ -3,6 +3,7 @@
 //! Kept true: a write returns when it is acknowledged; a read sees all writes that were acknowledged before.
 //! Not here: how many clients there are, and when they ask (`load.rs`).
 
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -86,6 +87,25 @@ impl Connection {
     }
 }
 
+/// A linearizable read of the first key, by a new client, from the state of this node.
+pub(crate) async fn read_at(kind: Kind, program: &Path, layout: &Layout, id: usize) -> anyhow::Result<()> {
+    if kind == Kind::RaftTui {
+        // Its library only reads from the leader.
+        return run_raft_tui(program, &layout.client_address(id), &format!("read {} --via n{id}", name(0))).await;
+    }
+    Connection::open(kind, layout, id).await?.read(0).await
+}
+
+/// Runs a command of raft-tui, whose words are separated by spaces.
+pub(crate) async fn run_raft_tui(program: &Path, endpoints: &str, line: &str) -> anyhow::Result<()> {
+    let mut command = tokio::process::Command::new(program);
+    command.args(line.split(' ')).args(["--endpoints", endpoints]);
+    let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await?;
+    let said = [output.stdout, output.stderr].concat();
+    ensure!(output.status.success(), "`raft-tui {line}` failed: {}", String::from_utf8_lossy(&said).trim());
+    Ok(())
+}
+
 fn name(key: u64) -> String {
     format!("key-{key:08}")
 }
@@ -112,7 +132,7 @@ pub(crate) async fn prepare(kind: Kind, layout: &Layout) -> anyhow::Result<()> {
 }
 
 /// The id of the node that leads, as the cluster says.
-pub(crate) async fn leader(kind: Kind, program: &std::path::Path, layout: &Layout) -> anyhow::Result<usize> {
+pub(crate) async fn leader(kind: Kind, program: &Path, layout: &Layout) -> anyhow::Result<usize> {
     let found = match kind {
         Kind::RaftTui => raft_tui_leader(program, layout).await?,
         Kind::Etcd => etcd_leader(layout).await,
@@ -122,7 +142,7 @@ pub(crate) async fn leader(kind: Kind, program: &std::path::Path, layout: &Layou
     found.context("no node leads")
 }
 
-async fn raft_tui_leader(program: &std::path::Path, layout: &Layout) -> anyhow::Result<Option<usize>> {
+async fn raft_tui_leader(program: &Path, layout: &Layout) -> anyhow::Result<Option<usize>> {
     let mut command = tokio::process::Command::new(program);
     command.args(["status", "-o", "json", "--endpoints", &layout.client_addresses().join(",")]);
     let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await?;

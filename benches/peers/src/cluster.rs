@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::{self, Connection};
 use crate::server::{Server, Tracing, free_ports};
-use crate::systems::{self, Kind, Layout};
+use crate::systems::{self, Kind, Layout, Start};
 
 /// How long a cluster may take until it takes writes.
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -89,15 +89,20 @@ impl Cluster {
             if let Some(config) = systems::config(kind, &cluster.layout, id) {
                 std::fs::write(cluster.layout.config_path(id), config)?;
             }
-            cluster.start_node(id, true)?;
+            cluster.start_node(id, Start::First)?;
         }
         cluster.wait_until_writes().await?;
         Ok(cluster)
     }
 
-    /// Starts a node; unless it is its `first` start, with the data that it has.
-    pub(crate) fn start_node(&mut self, id: usize, first: bool) -> anyhow::Result<()> {
-        let mut arguments = systems::arguments(self.kind, &self.layout, id, first);
+    /// Finds ports for one more node; gives its id.
+    pub(crate) fn add_ports(&mut self) -> anyhow::Result<usize> {
+        self.layout.ports.extend(free_ports(1, std::process::id() + 1)?);
+        Ok(self.layout.ports.len())
+    }
+
+    pub(crate) fn start_node(&mut self, id: usize, start: Start) -> anyhow::Result<()> {
+        let mut arguments = systems::arguments(self.kind, &self.layout, id, start);
         arguments.extend(self.flags.iter().copied().map(str::to_owned));
         let log = self.layout.folder.join(format!("n{id}.log"));
         self.servers.insert(id, Server::start(&self.program, &arguments, &self.tracing, log)?);
@@ -133,6 +138,11 @@ impl Cluster {
     /// The node that leads.
     pub(crate) async fn leader(&self) -> anyhow::Result<usize> {
         client::leader(self.kind, &self.program, &self.layout).await
+    }
+
+    /// A node that does not.
+    pub(crate) async fn follower(&self) -> anyhow::Result<usize> {
+        Ok(if self.leader().await? == 1 { 2 } else { 1 })
     }
 
     /// Connections for writes: to the leader, so that no system has to forward them.
@@ -172,7 +182,7 @@ impl Cluster {
 
     /// Starts all nodes again, with the data that they have.
     pub(crate) fn start_again(&mut self) -> anyhow::Result<()> {
-        self.layout.ids().try_for_each(|id| self.start_node(id, false))
+        self.layout.ids().try_for_each(|id| self.start_node(id, Start::Again))
     }
 
     /// Processor time of all nodes, in microseconds.

@@ -1,7 +1,7 @@
 //! Ratios beside their goals.
 //!
 //! Kept true: pure; each ratio is of two figures of the same round; what was not measured has no row.
-//! Not here: the ratios to etcd and NATS (`report.rs`).
+//! Not here: ratios to etcd and NATS that have no goal (`report.rs`), the goals of snapshots (`snapshots.rs`).
 
 use std::collections::BTreeSet;
 
@@ -9,82 +9,207 @@ use serde::Serialize;
 
 use crate::figures::{Spread, ratios};
 use crate::memory::{COMMAND_BYTES, Layer};
-use crate::report::{Profile, Report, table};
+use crate::report::{Profile, Report, Restart, Run, table};
 use crate::systems::Kind;
 
-const OURS: &str = Kind::RaftTui.name();
-const OF_THE_PROBE: f64 = 0.8;
-/// With one client.
-const LEASE_OVER_LINEARIZABLE: f64 = 1.5;
-const OVERLOAD_OF_THE_PEAK: f64 = 0.9;
-const OVER_RAFT_RS: f64 = 3.0;
-const OVER_OPENRAFT: f64 = 1.0;
+use Goal::{AtLeast, AtMost};
 
-/// Operations a second of one measurement over those of another.
+const OURS: &str = Kind::RaftTui.name();
+const ETCD: &str = Kind::Etcd.name();
+
+#[derive(Clone, Copy)]
+enum Goal {
+    AtLeast(f64),
+    AtMost(f64),
+}
+
+/// Operations a second, in times those of etcd.
+const fn over_etcd(profile: Profile, nodes: u64, value_bytes: u64, clients: u64) -> Option<f64> {
+    #[expect(clippy::match_same_arms, reason = "one line for each goal")]
+    Some(match (profile, nodes, value_bytes, clients) {
+        (Profile::Writes, 3, 256, 1) => 3.0,
+        (Profile::Writes, 3, 256, 64) => 5.0,
+        (Profile::Writes, 3, 256, 256) => 6.0,
+        (Profile::Writes, 3, 256, 1_000) => 7.0,
+        (Profile::Writes, 3, 16, 256) => 5.0,
+        (Profile::Writes, 3, 4_096, 256) => 3.0,
+        (Profile::Writes, 3, 65_536, 256) => 2.0,
+        (Profile::Writes, 5 | 7, 256, 256) => 5.0,
+        (Profile::SlowDisk, 3, 256, 1) => 1.05,
+        (Profile::SlowDisk, 3, 256, 64) => 1.3,
+        (Profile::SlowDisk, 3, 256, 256) => 2.3,
+        (Profile::SlowDisk, 3, 256, 1_000) => 4.0,
+        (Profile::Reads, 3, 256, 1) => 3.0,
+        (Profile::Reads, 3, 256, 64 | 256) => 4.0,
+        _ => return None,
+    })
+}
+
+/// A figure with its name, and its goal in times that of etcd: at most.
+type Cost<T> = (&'static str, fn(&T) -> f64, f64);
+
+/// Of writes, with these numbers of clients.
+const WRITE_COSTS: [(Cost<Run>, &[u64]); 4] = [
+    (("p50", |run| run.latencies.p50_us as f64, 0.4), &[1]),
+    (("p99", |run| run.latencies.p99_us as f64, 0.2), &[64, 256]),
+    (("p99.9", |run| run.latencies.p999_us as f64, 0.5), &[256]),
+    (("servers' CPU", |run| run.server_cpu_us, 0.19), &[256]),
+];
+
+const RESTART_COSTS: [Cost<Restart>; 5] = [
+    ("Time to restart all nodes", |one| one.seconds, 0.25),
+    ("Time to restart a follower", |one| one.follower_seconds, 0.33),
+    ("Time to fill a new member", |one| one.new_member_seconds, 0.5),
+    ("Peak memory", |one| one.peak_memory_kib as f64, 0.5),
+    ("Disk space", |one| one.disk_mib_a_node, 0.5),
+];
+
+/// A figure of one measurement over that of another.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Ratio {
     what: String,
     value_bytes: u64,
     by_round: Vec<f64>,
     median: f64,
-    /// At least; `null`: there is none.
-    goal: Option<f64>,
+    goal: f64,
+    /// Less is better.
+    at_most: bool,
+    met: bool,
 }
 
 /// All that the figures of a report allow.
 pub(crate) fn of(report: &Report) -> Vec<Ratio> {
-    let mut all = Vec::new();
-    let mut add = |what: String, value_bytes, by_round: Vec<f64>, goal| {
-        if let Some(Spread { median, .. }) = Spread::of(by_round.iter().copied()) {
-            all.push(Ratio { what, value_bytes, by_round, median, goal });
-        }
-    };
+    let mut ratios = Ratios { report, all: Vec::new() };
     let loads: BTreeSet<_> = report.runs.iter().map(|run| (run.profile, run.value_bytes, run.clients)).collect();
     for (profile, bytes, clients) in loads {
-        let rates = |profile, system: &str| -> Vec<_> {
+        ratios.load(profile, bytes, clients);
+    }
+    ratios.overload();
+    ratios.in_memory();
+    ratios.failover();
+    ratios.restart();
+    ratios.all
+}
+
+struct Ratios<'a> {
+    report: &'a Report,
+    all: Vec<Ratio>,
+}
+
+impl Ratios<'_> {
+    fn add(&mut self, what: String, value_bytes: u64, by_round: Vec<f64>, goal: Goal) {
+        let Some(Spread { median, .. }) = Spread::of(by_round.iter().copied()) else { return };
+        let (goal, at_most, met) = match goal {
+            AtLeast(goal) => (goal, false, median >= goal),
+            AtMost(goal) => (goal, true, median <= goal),
+        };
+        self.all.push(Ratio { what, value_bytes, by_round, median, goal, at_most, met });
+    }
+
+    fn load(&mut self, profile: Profile, bytes: u64, clients: u64) {
+        let report = self.report;
+        let figures = |(profile, system): (Profile, &str), figure: fn(&Run) -> f64| -> Vec<_> {
             let runs = report.runs.iter().filter(|run| run.system == system);
             let runs = runs.filter(|run| (run.profile, run.value_bytes, run.clients) == (profile, bytes, clients));
-            runs.map(|run| (run.round, run.per_second)).collect()
+            runs.map(|run| (run.round, figure(run))).collect()
         };
-        let (ours, load) = (rates(profile, OURS), format!("{}, {clients} clients", profile.name()));
-        let by_round = ratios(&ours, &rates(profile, Kind::Probe.name()));
-        add(format!("{load} : probe"), bytes, by_round, Some(OF_THE_PROBE));
-        if profile == Profile::LeaseReads {
-            let goal = (clients == 1).then_some(LEASE_OVER_LINEARIZABLE);
-            add(format!("{load} : linearizable reads"), bytes, ratios(&ours, &rates(Profile::Reads, OURS)), goal);
+        let mut compare = |what: &str, other, figure, goal| {
+            let by_round = ratios(&figures((profile, OURS), figure), &figures(other, figure));
+            self.add(format!("{}, {clients} clients{what}", profile.name()), bytes, by_round, goal);
+        };
+        let rate: fn(&Run) -> f64 = |run| run.per_second;
+        if let Some(goal) = over_etcd(profile, report.nodes, bytes, clients) {
+            compare(" : etcd", (profile, ETCD), rate, AtLeast(goal));
+        }
+        compare(" : probe", (profile, Kind::Probe.name()), rate, AtLeast(0.8));
+        match profile {
+            Profile::Writes if (report.nodes, bytes) == (3, 256) => {
+                compare(" : NATS", (profile, Kind::Nats.name()), rate, AtLeast(1.2));
+                for ((name, figure, goal), _) in WRITE_COSTS.into_iter().filter(|(_, at)| at.contains(&clients)) {
+                    compare(&format!(", {name} : etcd"), (profile, ETCD), figure, AtMost(goal));
+                }
+            }
+            Profile::LeaseReads if clients == 1 => {
+                compare(" : linearizable reads", (Profile::Reads, OURS), rate, AtLeast(1.5));
+            }
+            Profile::Watched => compare(" : without", (Profile::Writes, OURS), rate, AtLeast(0.98)),
+            _ => {}
         }
     }
-    let overloads = report.runs.iter().filter(|run| run.profile == Profile::Overload && run.system == OURS);
-    for bytes in overloads.clone().map(|run| run.value_bytes).collect::<BTreeSet<_>>() {
-        let runs = overloads.clone().filter(|run| run.value_bytes == bytes);
-        let by_round = runs.filter_map(|run| Some(run.per_second / report.peak(OURS, run.round, bytes)?.1)).collect();
-        add("Four times the clients : the peak".to_owned(), bytes, by_round, Some(OVERLOAD_OF_THE_PEAK));
+
+    fn overload(&mut self) {
+        let report = self.report;
+        let overloads = report.runs.iter().filter(|run| run.profile == Profile::Overload && run.system == OURS);
+        for bytes in overloads.clone().map(|run| run.value_bytes).collect::<BTreeSet<_>>() {
+            let runs = overloads.clone().filter(|run| run.value_bytes == bytes);
+            let by_round =
+                runs.filter_map(|run| Some(run.per_second / report.peak(OURS, run.round, bytes)?.1)).collect();
+            self.add("Four times the clients : the peak".to_owned(), bytes, by_round, AtLeast(0.9));
+        }
     }
-    let others = report.in_memory.iter().filter(|run| run.system != OURS);
-    for (layer, count, other) in others.map(|run| (run.layer, run.in_flight, run.system)).collect::<BTreeSet<_>>() {
-        let rates = |system| -> Vec<_> {
-            let runs =
-                report.in_memory.iter().filter(|run| (run.layer, run.in_flight, run.system) == (layer, count, system));
-            runs.map(|run| (run.round, run.per_second)).collect()
+
+    fn in_memory(&mut self) {
+        let all = &self.report.in_memory;
+        let others = all.iter().filter(|run| run.system != OURS);
+        for (layer, count, other) in others.map(|run| (run.layer, run.in_flight, run.system)).collect::<BTreeSet<_>>() {
+            let rates = |system| -> Vec<_> {
+                let runs = all.iter().filter(|run| (run.layer, run.in_flight, run.system) == (layer, count, system));
+                runs.map(|run| (run.round, run.per_second)).collect()
+            };
+            let goal = AtLeast(if layer == Layer::Core { 3.0 } else { 1.0 });
+            self.add(
+                format!("{} : {other}", layer.name(count)),
+                COMMAND_BYTES,
+                ratios(&rates(OURS), &rates(other)),
+                goal,
+            );
+        }
+    }
+
+    /// Timeouts are random, so all kills together count as one round.
+    fn failover(&mut self) {
+        let all = &self.report.failovers;
+        let times = |system, equal| {
+            Spread::of(all.iter().filter(|one| one.system == system && one.equal_timers == equal).map(|one| one.ms))
         };
-        let goal = if layer == Layer::Core { OVER_RAFT_RS } else { OVER_OPENRAFT };
-        add(format!("{} : {other}", layer.name(count)), COMMAND_BYTES, ratios(&rates(OURS), &rates(other)), Some(goal));
+        let mut add = |what, ratio, goal| self.add(format!("Failover time, {what}"), 0, vec![ratio], AtMost(goal));
+        if let Some((ours, etcd)) = times(OURS, false).zip(times(ETCD, false)) {
+            add("timers as shipped : etcd", ours.median / etcd.median, 0.5);
+        }
+        if let Some((ours, etcd)) = times(OURS, true).zip(times(ETCD, false)) {
+            add("150 ms : etcd as shipped", ours.median / etcd.median, 0.2);
+        }
+        if let Some((ours, etcd)) = times(OURS, true).zip(times(ETCD, true)) {
+            add("equal timers : etcd", ours.median / etcd.median, 1.0);
+            add("equal timers, the longest : etcd", ours.max / etcd.max, 1.0);
+        }
     }
-    all
+
+    fn restart(&mut self) {
+        let all = &self.report.restarts;
+        let Some(Restart { keys, value_bytes, .. }) = all.first() else { return };
+        for (name, figure, goal) in RESTART_COSTS {
+            let figures = |system| -> Vec<_> {
+                all.iter().filter(|one| one.system == system).map(|one| (one.round, figure(one))).collect()
+            };
+            self.add(
+                format!("{name}, {keys} keys : etcd"),
+                *value_bytes,
+                ratios(&figures(OURS), &figures(ETCD)),
+                AtMost(goal),
+            );
+        }
+    }
 }
 
 pub(crate) fn markdown(text: &mut String, all: &[Ratio]) {
-    let rows = all.iter().map(|Ratio { what, value_bytes, by_round, median, goal }| {
+    let rows = all.iter().map(|Ratio { what, value_bytes, by_round, median, goal, at_most, met }| {
         let by_round: Vec<_> = by_round.iter().map(|ratio| format!("{ratio:.2}")).collect();
-        let judged = goal.map(|goal| format!("{goal}, {}", if *median >= goal { "met" } else { "missed" }));
-        [
-            what.clone(),
-            value_bytes.to_string(),
-            format!("**{median:.2}**"),
-            by_round.join(" "),
-            judged.unwrap_or_default(),
-        ]
+        let judged =
+            format!("{}{goal}, {}", if *at_most { "at most " } else { "" }, if *met { "met" } else { "missed" });
+        let bytes = if *value_bytes == 0 { "-".to_owned() } else { value_bytes.to_string() };
+        [what.clone(), bytes, format!("**{median:.2}**"), by_round.join(" "), judged]
     });
-    let about = "Operations a second of raft-tui, over those of what stands behind the colon.";
+    let about = "raft-tui over what stands behind the colon: operations a second, unless the row names another figure.";
     table(text, "Ratios and their goals", about, ["what", "bytes", "ratio", "by round", "goal"], rows);
 }

@@ -7,6 +7,8 @@
 //! | `cluster.rs`, `server.rs` | clusters of real processes |
 //! | `client.rs`, `load.rs`, `values.rs` | requests, and the load generator |
 //! | `measure.rs`, `recovery.rs` | what is measured, in which order |
+//! | `followers.rs` | a follower that is restarted, or replaced |
+//! | `console.rs` | a console that watches meanwhile |
 //! | `calls.rs` | system calls for one write |
 //! | `growth.rs`, `snapshots.rs` | long runs with a large state |
 //! | `figures.rs`, `goals.rs`, `report.rs` | what becomes of the figures |
@@ -17,7 +19,9 @@
 mod calls;
 mod client;
 mod cluster;
+mod console;
 mod figures;
+mod followers;
 mod goals;
 mod growth;
 mod load;

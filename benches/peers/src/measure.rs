@@ -12,6 +12,7 @@ use anyhow::{Context as _, ensure};
 use crate::calls;
 use crate::client::KEYS;
 use crate::cluster::{Cluster, System};
+use crate::console::Console;
 use crate::figures::Latencies;
 use crate::growth;
 use crate::load::{self, Load, Work};
@@ -81,8 +82,9 @@ impl Bench<'_> {
         }
         // A new cluster for each kill, and the systems take turns.
         for number in 1..=options.failover.unwrap_or(0) {
-            for system in self.products() {
-                let took = recovery::failover(system, options, number).await;
+            let equal = |system: &System| Some(System { flags: system.kind.equal_timers()?, ..system.clone() });
+            for system in self.products().cloned().chain(self.products().filter_map(equal)) {
+                let took = recovery::failover(&system, options, number).await;
                 let what = format!("{}, failover {number}", system.name());
                 keep(report, &what, took, |report, took| report.failovers.push(took));
             }
@@ -138,7 +140,11 @@ impl Bench<'_> {
                 let step = Step { profile, round, clients, value_bytes, per_second: None };
                 for system in self.systems {
                     self.step(report, system, step).await;
-                    if profile == Profile::Reads && system.kind == Kind::RaftTui && !system.own_load {
+                    let is_ours = system.kind == Kind::RaftTui && !system.own_load;
+                    if profile == Profile::Writes && is_ours && options.watched {
+                        self.step(report, system, Step { profile: Profile::Watched, ..step }).await;
+                    }
+                    if profile == Profile::Reads && is_ours {
                         let leasing = System { flags: &["--lease-reads"], ..system.clone() };
                         self.step(report, &leasing, Step { profile: Profile::LeaseReads, ..step }).await;
                     }
@@ -222,7 +228,13 @@ impl Bench<'_> {
         if matches!(step.profile, Profile::Reads | Profile::LeaseReads) {
             recovery::write_keys(&connections, KEYS, step.value_bytes).await?;
         }
+        let (address, home) = (cluster.layout.client_address(1), &cluster.layout.folder);
+        let console = match step.profile {
+            Profile::Watched => Some(Console::attach(&system.program, &address, home).await?),
+            _ => None,
+        };
         let (seen, before, after) = load::run(&connections, self.load(step), || Used::now(&cluster)).await;
+        console.map_or(Ok(()), |mut console| console.check())?;
         cluster.check()?;
         let latencies = Latencies::of(seen.latencies_us).with_context(|| {
             format!("nothing was answered: {}", seen.failure.clone().unwrap_or_else(|| "no failure either".to_owned()))

@@ -64,7 +64,7 @@ pub(crate) struct Options {
     pub(crate) nodes: u64,
 
     /// Leave out the writes as fast as possible
-    #[arg(long, conflicts_with_all = ["open_loop", "overload"])]
+    #[arg(long, conflicts_with_all = ["open_loop", "overload", "watched"])]
     pub(crate) no_writes: bool,
 
     /// Also write at 50 % and 80 % of the most that each system reached
@@ -74,6 +74,10 @@ pub(crate) struct Options {
     /// Also write with four times the clients with which each system reached most
     #[arg(long)]
     pub(crate) overload: bool,
+
+    /// Also write to raft-tui while a console is attached
+    #[arg(long)]
+    pub(crate) watched: bool,
 
     /// Also read, linearizably; from raft-tui also by lease
     #[arg(long)]
@@ -91,11 +95,11 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) system_calls: bool,
 
-    /// Also kill leaders, so many for each system [default: 5]
+    /// Also kill leaders, so many for each system, with timers as shipped and with equal ones [default: 5]
     #[arg(long, value_name = "KILLS", num_args = 0..=1, default_missing_value = "5")]
     pub(crate) failover: Option<u64>,
 
-    /// Also write this many keys, kill the whole cluster, and start it again
+    /// Also write this many keys, then restart all nodes, restart a follower, and replace one
     #[arg(long, value_name = "COUNT")]
     pub(crate) restart_keys: Option<u64>,
 

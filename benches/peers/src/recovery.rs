@@ -16,6 +16,7 @@ use tokio::time::{interval, sleep, timeout};
 
 use crate::client::Connection;
 use crate::cluster::{Cluster, System};
+use crate::followers;
 use crate::load::Work;
 use crate::options::Options;
 use crate::report::{Failover, Restart};
@@ -27,7 +28,7 @@ const TRY_EVERY: Duration = Duration::from_millis(10);
 /// How long one try to connect to all nodes may take.
 const CONNECT_WITHIN: Duration = Duration::from_millis(300);
 /// When a cluster counts as lost.
-const PATIENCE: Duration = Duration::from_mins(2);
+pub(crate) const PATIENCE: Duration = Duration::from_mins(2);
 /// Writes at the same time while keys are written.
 pub(crate) const WRITERS: u64 = 256;
 
@@ -47,10 +48,15 @@ pub(crate) async fn failover(system: &System, options: &Options, number: u64) ->
     first_answer(&survivors, Work::Write).await?;
     let ms = killed.elapsed().as_secs_f64() * 1e3;
     crate::say(&format!("{}, failover {number}: {ms:.0} ms", system.name()));
-    Ok(Failover { system: system.name().to_owned(), number, ms })
+    Ok(Failover {
+        system: system.name().to_owned(),
+        equal_timers: Some(system.flags) == system.kind.equal_timers(),
+        number,
+        ms,
+    })
 }
 
-/// Writes keys, kills all nodes, starts them again, and reads.
+/// Writes keys, kills all nodes, starts them again, and reads. Then restarts a follower, and replaces one.
 pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round: u64) -> anyhow::Result<Restart> {
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     let value_bytes = options.value_bytes.first().copied().unwrap_or(256);
@@ -81,6 +87,9 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
     first_answer(&connections, Work::Read).await?;
     let seconds = killed.elapsed().as_secs_f64();
     crate::say(&format!("{}, restart with {keys} keys, round {round}: {seconds:.2} s", system.name()));
+    drop(connections);
+    let follower_seconds = followers::restart(system, &mut cluster).await.context("restarting a follower")?;
+    let new_member_seconds = followers::replace(system, &mut cluster).await.context("replacing a follower")?;
     Ok(Restart {
         system: system.name().to_owned(),
         round,
@@ -91,6 +100,8 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
         peak_memory_kib: memory_kib,
         disk_mib_a_node: disk_bytes as f64 / options.nodes as f64 / f64::from(1 << 20),
         seconds,
+        follower_seconds,
+        new_member_seconds,
     })
 }
 
@@ -112,7 +123,7 @@ async fn first_answer(connections: &[Connection], work: Work) -> anyhow::Result<
                         }
                     });
                 }
-                Some(Ok(Ok(()))) = asked.join_next() => return,
+                Some(answer) = asked.join_next() => if matches!(answer, Ok(Ok(()))) { return },
             }
         }
     };

@@ -30,6 +30,7 @@ const BUSY_CORES: f64 = 0.1;
 pub(crate) enum Profile {
     #[default]
     Writes,
+    Watched,
     HalfOfPeak,
     MostOfPeak,
     Overload,
@@ -42,6 +43,7 @@ impl Profile {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Writes => "Writes",
+            Self::Watched => "Writes with a console attached",
             Self::HalfOfPeak => "Writes at 50 % of each system's peak",
             Self::MostOfPeak => "Writes at 80 % of each system's peak",
             Self::Overload => "Writes with four times the clients of each system's peak",
@@ -98,6 +100,8 @@ pub(crate) struct SyncCount {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Failover {
     pub(crate) system: String,
+    /// Otherwise they are as shipped.
+    pub(crate) equal_timers: bool,
     pub(crate) number: u64,
     pub(crate) ms: f64,
 }
@@ -114,6 +118,10 @@ pub(crate) struct Restart {
     pub(crate) peak_memory_kib: u64,
     pub(crate) disk_mib_a_node: f64,
     pub(crate) seconds: f64,
+    /// From the start of one killed follower to its first linearizable read.
+    pub(crate) follower_seconds: f64,
+    /// The same for a new member with an empty folder.
+    pub(crate) new_member_seconds: f64,
 }
 
 /// A system, as it was measured.
@@ -381,45 +389,42 @@ impl Report {
     }
 
     fn failover_table(&self, text: &mut String) {
-        if self.failovers.is_empty() {
-            return;
-        }
-        text.push_str("\n## From the kill of the leader to the next acknowledged write\n\n");
-        text.push_str("Most of it is the election timeout, which is as shipped in each system.\n\n");
-        row(text, &["system", "kills", "ms"]);
-        rule(text, 3);
-        let systems: BTreeSet<_> = self.failovers.iter().map(|failover| failover.system.as_str()).collect();
-        for system in systems {
-            let of: Vec<_> = self.failovers.iter().filter(|one| one.system == system).map(|one| one.ms).collect();
-            row(text, &[system, &of.len().to_string(), &show(Spread::of(of.iter().copied()))]);
-        }
+        let rows =
+            grouped(&self.failovers, |one| (one.equal_timers, one.system.clone())).map(|((equal, system), of)| {
+                let timers = if equal { "equal" } else { "as shipped" };
+                [timers.to_owned(), system, of.len().to_string(), spread(&of, |one| one.ms)]
+            });
+        let about = "Most of it is the election timeout. Equal timers: 150 to 300 ms, and a heartbeat every 10 ms.";
+        let title = "From the kill of the leader to the next acknowledged write";
+        table(text, title, about, ["timers", "system", "kills", "ms"], rows);
     }
 
     fn restart_table(&self, text: &mut String) {
         let Some(Restart { keys, value_bytes, .. }) = self.restarts.first() else { return };
-        line(text, format_args!("\n## From the kill of all nodes to the first linearizable read\n"));
-        line(text, format_args!("{keys} keys with {value_bytes} B each.\n"));
-        row(
-            text,
-            &["system", "seconds", "written a second", "slowest write ms", "peak MiB a node", "MiB on disk a node"],
-        );
-        rule(text, 6);
-        let systems: BTreeSet<_> = self.restarts.iter().map(|restart| restart.system.as_str()).collect();
-        for system in systems {
-            let of: Vec<_> = self.restarts.iter().filter(|one| one.system == system).collect();
-            let spread = |figure: &dyn Fn(&Restart) -> f64| show(Spread::of(of.iter().map(|one| figure(one))));
-            row(
-                text,
-                &[
-                    system,
-                    &spread(&|one| one.seconds),
-                    &spread(&|one| one.writes_per_second),
-                    &spread(&|one| one.slowest_write_ms),
-                    &spread(&|one| one.peak_memory_kib as f64 / 1_024.0),
-                    &spread(&|one| one.disk_mib_a_node),
-                ],
-            );
-        }
+        let rows = grouped(&self.restarts, |one| one.system.clone()).map(|(system, of)| {
+            [
+                system,
+                spread(&of, |one| one.seconds),
+                spread(&of, |one| one.follower_seconds),
+                spread(&of, |one| one.new_member_seconds),
+                spread(&of, |one| one.writes_per_second),
+                spread(&of, |one| one.slowest_write_ms),
+                spread(&of, |one| one.peak_memory_kib as f64 / 1_024.0),
+                spread(&of, |one| one.disk_mib_a_node),
+            ]
+        });
+        let head = [
+            "system",
+            "all nodes s",
+            "one follower s",
+            "a new member s",
+            "written a second",
+            "slowest write ms",
+            "peak MiB a node",
+            "MiB on disk a node",
+        ];
+        let about = format!("{keys} keys with {value_bytes} B each.");
+        table(text, "From a restart to the first linearizable read", &about, head, rows);
     }
 
     fn settings(&self, text: &mut String) {

@@ -111,3 +111,21 @@ fn lease_reads_are_compared_with_reads_and_overload_with_the_peak_of_its_round()
     assert!(text.contains("linearizable reads | 256 | **2.00** | 2.00 | 1.5, met |"), "{text}");
     assert!(text.contains("the peak | 256 | **0.80** | 0.90 0.70 | 0.9, missed |"), "{text}");
 }
+
+#[test]
+fn a_rate_meets_its_goal_from_above_and_a_cost_from_below() {
+    let of = |system, rate, server_cpu_us| Run { server_cpu_us, ..run(system, 1, 256, rate) };
+    let text = report(vec![of("raft-tui", 500.0, 10.0), of("etcd", 100.0, 100.0)]).markdown();
+    assert!(text.contains("256 clients : etcd | 256 | **5.00** | 5.00 | 6, missed |"), "{text}");
+    assert!(text.contains("CPU : etcd | 256 | **0.10** | 0.10 | at most 0.19, met |"), "{text}");
+}
+
+#[test]
+fn failovers_with_equal_timers_are_kept_apart_from_the_others() {
+    let kills =
+        [("raft-tui", false, 400.0), ("etcd", false, 1_000.0), ("raft-tui", true, 220.0), ("etcd", true, 200.0)];
+    let kills = kills.map(|(system, equal_timers, ms)| Failover { system: system.into(), equal_timers, number: 1, ms });
+    let text = Report { failovers: kills.into(), ..report(Vec::new()) }.markdown();
+    assert!(text.contains("timers as shipped : etcd | - | **0.40** | 0.40 | at most 0.5, met |"), "{text}");
+    assert!(text.contains("equal timers : etcd | - | **1.10** | 1.10 | at most 1, missed |"), "{text}");
+}

@@ -10,15 +10,17 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use serde::Serialize;
 
+use crate::client::run_raft_tui;
 use crate::cluster::{Cluster, System};
 use crate::figures::Latencies;
 use crate::options::Options;
 use crate::recovery::{write_keys, write_range};
 use crate::report::{grouped, spread, table};
 use crate::server::Tracing;
+use crate::systems::Start;
 
 const CLIENTS: u64 = 64;
 const LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -65,10 +67,10 @@ pub(crate) async fn measure(system: &System, options: &Options, keys: u64, round
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     let connections = cluster.connections(options.connections).await?;
     let value_bytes = options.value_bytes[0];
-    let follower = if cluster.leader().await? == 1 { 2 } else { 1 };
+    let follower = cluster.follower().await?;
     cluster.kill(follower);
     write_keys(&connections, keys, value_bytes).await?;
-    cluster.start_node(follower, false)?;
+    cluster.start_node(follower, Start::Again)?;
     let folders: Vec<_> = cluster.layout.ids().map(|id| cluster.layout.snapshot_folder(id)).collect();
     let writes = write_range(&connections, CLIENTS, 0..keys, value_bytes);
     let both = async { tokio::try_join!(writes, catch_up(system, &cluster, follower, keys)) };
@@ -92,11 +94,8 @@ pub(crate) async fn measure(system: &System, options: &Options, keys: u64, round
 /// The time from now until a node has applied an entry.
 async fn catch_up(system: &System, cluster: &Cluster, id: usize, index: u64) -> anyhow::Result<Range<Instant>> {
     let began = Instant::now();
-    let mut command = tokio::process::Command::new(&system.program);
-    command.args(["ctl", "--endpoints", &cluster.layout.client_addresses().join(",")]);
-    command.args(["wait", "applied", &format!("n{id}"), &index.to_string(), "timeout", "120s"]);
-    let output = command.kill_on_drop(true).output().await?;
-    ensure!(output.status.success(), "n{id} did not catch up: {}", String::from_utf8_lossy(&output.stderr).trim());
+    let line = format!("ctl wait applied n{id} {index} timeout 120s");
+    run_raft_tui(&system.program, &cluster.layout.client_addresses().join(","), &line).await?;
     Ok(began..Instant::now())
 }
 

@@ -42,6 +42,15 @@ impl Kind {
         !matches!(self, Self::Nats | Self::Probe)
     }
 
+    /// Flags for an election timeout of 150 to 300 ms, with heartbeats and ticks of 10 ms. NATS has none.
+    pub(crate) const fn equal_timers(self) -> Option<&'static [&'static str]> {
+        match self {
+            Self::RaftTui => Some(&["--election-timeout", "150ms", "--heartbeat", "10ms"]),
+            Self::Etcd => Some(&["--election-timeout", "150", "--heartbeat-interval", "10"]),
+            Self::Nats | Self::Probe => None,
+        }
+    }
+
     /// JetStream has at most five replicas of a stream.
     pub(crate) const fn nodes_max(self) -> u64 {
         match self {
@@ -78,13 +87,17 @@ impl Layout {
         self.ids().map(|id| self.client_address(id)).collect()
     }
 
-    fn peer_address(&self, id: usize) -> String {
+    pub(crate) fn peer_address(&self, id: usize) -> String {
         format!("127.0.0.1:{}", self.ports[id - 1].peers)
     }
 
     /// One text a node, separated by commas.
     fn each(&self, text: impl Fn(usize) -> String) -> String {
-        self.ids().map(text).collect::<Vec<_>>().join(",")
+        self.each_but(&[], text)
+    }
+
+    fn each_but(&self, left_out: &[usize], text: impl Fn(usize) -> String) -> String {
+        self.ids().filter(|id| !left_out.contains(id)).map(text).collect::<Vec<_>>().join(",")
     }
 
     fn data_dir(&self, id: usize) -> String {
@@ -102,27 +115,41 @@ impl Layout {
     }
 }
 
-/// The arguments with which a node starts; `first` is true when its folder is still empty.
-pub(crate) fn arguments(kind: Kind, layout: &Layout, id: usize, first: bool) -> Vec<String> {
+/// How a node starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    /// With an empty folder, in a new cluster.
+    First,
+    /// With the data that it has.
+    Again,
+    /// With an empty folder, as the new member that replaces this one.
+    InPlaceOf(usize),
+}
+
+/// The arguments with which a node starts.
+pub(crate) fn arguments(kind: Kind, layout: &Layout, id: usize, start: Start) -> Vec<String> {
     match kind {
-        Kind::RaftTui => raft_tui(layout, id, first),
-        Kind::Etcd => etcd(layout, id),
+        Kind::RaftTui => raft_tui(layout, id, start),
+        Kind::Etcd => etcd(layout, id, start),
         Kind::Probe => probe(layout, id),
         Kind::Nats => vec!["--config".to_owned(), layout.config_path(id).display().to_string()],
     }
 }
 
-fn raft_tui(layout: &Layout, id: usize, first: bool) -> Vec<String> {
+fn raft_tui(layout: &Layout, id: usize, start: Start) -> Vec<String> {
     let pairs = [
         ("--id", id.to_string()),
         ("--cluster", "peers".to_owned()),
-        ("--peers", layout.each(|id| format!("{id}={}", layout.peer_address(id)))),
+        match start {
+            Start::InPlaceOf(old) => ("--join", layout.each_but(&[old, id], |id| layout.peer_address(id))),
+            Start::First | Start::Again => ("--peers", layout.each(|id| format!("{id}={}", layout.peer_address(id)))),
+        },
         ("--listen", layout.peer_address(id)),
         ("--control", layout.client_address(id)),
         ("--data-dir", layout.data_dir(id)),
     ];
     let flags = pairs.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]);
-    let bootstrap = first.then(|| "--bootstrap".to_owned());
+    let bootstrap = (start == Start::First).then(|| "--bootstrap".to_owned());
     std::iter::once("node".to_owned()).chain(flags).chain(bootstrap).collect()
 }
 
@@ -133,7 +160,8 @@ fn probe(layout: &Layout, id: usize) -> Vec<String> {
         .into()
 }
 
-fn etcd(layout: &Layout, id: usize) -> Vec<String> {
+fn etcd(layout: &Layout, id: usize, start: Start) -> Vec<String> {
+    let (state, gone) = if let Start::InPlaceOf(old) = start { ("existing", vec![old]) } else { ("new", Vec::new()) };
     let (clients, peers) =
         (format!("http://{}", layout.client_address(id)), format!("http://{}", layout.peer_address(id)));
     let pairs = [
@@ -143,8 +171,8 @@ fn etcd(layout: &Layout, id: usize) -> Vec<String> {
         ("--advertise-client-urls", clients),
         ("--listen-peer-urls", peers.clone()),
         ("--initial-advertise-peer-urls", peers),
-        ("--initial-cluster", layout.each(|id| format!("n{id}=http://{}", layout.peer_address(id)))),
-        ("--initial-cluster-state", "new".to_owned()),
+        ("--initial-cluster", layout.each_but(&gone, |id| format!("n{id}=http://{}", layout.peer_address(id)))),
+        ("--initial-cluster-state", state.to_owned()),
         // As shipped, it refuses writes from 2 GiB on; this is the most that its makers suggest.
         ("--quota-backend-bytes", (8_u64 << 30).to_string()),
         ("--logger", "zap".to_owned()),
@@ -175,7 +203,7 @@ pub(crate) fn settings(kind: Kind, program: &Path, nodes: u64) -> String {
     let ports = (1..=nodes as u16).map(|id| Ports { clients: 7_000 + id, peers: 7_100 + id }).collect();
     let layout = Layout { folder: "DIR".into(), ports };
     let name = program.file_name().unwrap_or_default().to_string_lossy();
-    let line = format!("{name} {}", arguments(kind, &layout, 1, true).join(" "));
+    let line = format!("{name} {}", arguments(kind, &layout, 1, Start::First).join(" "));
     config(kind, &layout, 1).map_or_else(|| line.clone(), |config| format!("{line}\n\n{}", config.trim_end()))
 }
 
@@ -186,8 +214,8 @@ mod tests {
     #[test]
     fn only_an_empty_folder_is_bootstrapped() {
         let layout = Layout { folder: "DIR".into(), ports: vec![Ports { clients: 1, peers: 2 }] };
-        let has_flag = |first| arguments(Kind::RaftTui, &layout, 1, first).contains(&"--bootstrap".to_owned());
-        assert!(has_flag(true) && !has_flag(false));
+        let has_flag = |start| arguments(Kind::RaftTui, &layout, 1, start).contains(&"--bootstrap".to_owned());
+        assert!(has_flag(Start::First) && !has_flag(Start::Again) && !has_flag(Start::InPlaceOf(2)));
     }
 
     #[test]

@@ -1,0 +1,60 @@
+//! `raft-tui attach` on a pseudo-terminal of 120x40, to see what watching costs a cluster.
+//!
+//! Kept true: all that it draws is read, so it never waits for its terminal; it is killed when it is dropped.
+//! Not here: what the dashboard costs by itself (`benches/screen.rs`).
+
+use std::io::Read as _;
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use portable_pty::{Child, CommandBuilder, PtySize, native_pty_system};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use crate::recovery::PATIENCE;
+
+pub(crate) struct Console(Box<dyn Child + Send + Sync>);
+
+impl Console {
+    /// Returns when it shows a leader. Its own files go to `home`.
+    pub(crate) async fn attach(program: &Path, address: &str, home: &Path) -> anyhow::Result<Self> {
+        let terminal = native_pty_system().openpty(PtySize { rows: 40, cols: 120, ..PtySize::default() })?;
+        let mut command = CommandBuilder::new(program);
+        command.args(["attach", address]);
+        command.env_clear();
+        command.env("HOME", home);
+        command.env("TERM", "xterm-256color");
+        command.env("LANG", "C.UTF-8");
+        let console = Self(terminal.slave.spawn_command(command)?);
+        let mut screen = terminal.master.try_clone_reader()?;
+        drop(terminal);
+        let (tell, shown) = oneshot::channel();
+        std::thread::spawn(move || {
+            let (mut drawn, mut buffer) = (Vec::new(), [0; 4_096]);
+            while !String::from_utf8_lossy(&drawn).contains("LEADER") {
+                let Ok(count @ 1..) = screen.read(&mut buffer) else { return };
+                drawn.extend_from_slice(&buffer[..count]);
+            }
+            let _ = tell.send(());
+            // Fails when the console has ended.
+            let _ = std::io::copy(&mut screen, &mut std::io::sink());
+        });
+        timeout(PATIENCE, shown).await.context("the console shows no leader")?.context("the console has ended")?;
+        Ok(console)
+    }
+
+    /// Fails if it has ended by itself.
+    pub(crate) fn check(&mut self) -> anyhow::Result<()> {
+        ensure!(self.0.try_wait()?.is_none(), "the console has ended");
+        Ok(())
+    }
+}
+
+impl Drop for Console {
+    fn drop(&mut self) {
+        if self.check().is_ok() {
+            let _ = self.0.kill();
+            let _ = self.0.wait();
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! How long a follower needs until it answers a linearizable read: after a kill, and as a new member with an empty folder.
+//!
+//! Kept true: the time counts from the start of its process; nobody writes meanwhile; all systems are asked equally often.
+//! Not here: the whole cluster, and its leader (`recovery.rs`).
+
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use tokio::task::JoinSet;
+use tokio::time::{interval, sleep, timeout};
+
+use crate::client;
+use crate::cluster::{Cluster, System};
+use crate::recovery::PATIENCE;
+use crate::systems::{Kind, Start};
+
+/// From one read to the next. Each has a new client, so that no client's back-off decides.
+const TRY_EVERY: Duration = Duration::from_millis(100);
+const TRY_WITHIN: Duration = Duration::from_millis(500);
+
+/// Kills a follower and starts it again; gives seconds.
+pub(crate) async fn restart(system: &System, cluster: &mut Cluster) -> anyhow::Result<f64> {
+    for id in cluster.layout.ids() {
+        first_read(system, cluster, id).await?;
+    }
+    let follower = cluster.follower().await?;
+    cluster.kill(follower);
+    let began = Instant::now();
+    cluster.start_node(follower, Start::Again)?;
+    first_read(system, cluster, follower).await?;
+    Ok(began.elapsed().as_secs_f64())
+}
+
+/// Kills a follower, and puts a new member in its place; gives seconds.
+pub(crate) async fn replace(system: &System, cluster: &mut Cluster) -> anyhow::Result<f64> {
+    let (leader, old) = (cluster.leader().await?, cluster.follower().await?);
+    cluster.kill(old);
+    let new = cluster.add_ports()?;
+    let (leader, address) = (cluster.layout.client_address(leader), cluster.layout.peer_address(new));
+    // etcd is told of a member before it starts, raft-tui after.
+    if system.kind == Kind::Etcd {
+        replace_in_etcd(&leader, old, &address).await?;
+    }
+    let began = Instant::now();
+    cluster.start_node(new, Start::InPlaceOf(old))?;
+    let told = async {
+        if system.kind == Kind::RaftTui {
+            let line = format!("ctl member replace n{old} n{new} {address} --arm bench --yes --timeout 120s");
+            client::run_raft_tui(&system.program, &leader, &line).await?;
+        }
+        Ok(())
+    };
+    let read = async { first_read(system, cluster, new).await.map(|()| began.elapsed().as_secs_f64()) };
+    Ok(tokio::try_join!(told, read)?.1)
+}
+
+async fn replace_in_etcd(leader: &str, old: usize, address: &str) -> anyhow::Result<()> {
+    let mut client = etcd_client::Client::connect([leader], None).await?;
+    let listed = client.member_list().await?;
+    let old = listed.members().iter().find(|member| member.name() == format!("n{old}")).context("it is no member")?;
+    // It refuses changes until its members have been connected for some seconds.
+    let changed = async {
+        while client.member_remove(old.id()).await.is_err() {
+            sleep(TRY_EVERY).await;
+        }
+        while client.member_add([address], None).await.is_err() {
+            sleep(TRY_EVERY).await;
+        }
+    };
+    timeout(PATIENCE, changed).await.context("etcd does not change its members")
+}
+
+async fn first_read(system: &System, cluster: &Cluster, id: usize) -> anyhow::Result<()> {
+    let (mut asked, mut ticks) = (JoinSet::new(), interval(TRY_EVERY));
+    let answered = async {
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {
+                    let (kind, program, layout) = (system.kind, system.program.clone(), cluster.layout.clone());
+                    asked.spawn(async move { timeout(TRY_WITHIN, client::read_at(kind, &program, &layout, id)).await });
+                }
+                Some(read) = asked.join_next() => if matches!(read, Ok(Ok(Ok(())))) { return },
+            }
+        }
+    };
+    timeout(PATIENCE, answered).await.with_context(|| format!("n{id} answers no read"))
+}
