@@ -15,12 +15,14 @@ use crate::raft::{Base, Digest, Entry, HardState, Index, LogPosition, Persist, P
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct LogShape {
     base: Base,
-    entries: VecDeque<(Term, Digest)>,
+    chains: VecDeque<Digest>,
+    /// The index from which on each term holds, for terms above that of the base.
+    terms: Vec<(Index, Term)>,
 }
 
 impl LogShape {
     pub(super) fn new(base: Base) -> Self {
-        Self { base, entries: VecDeque::new() }
+        Self { base, chains: VecDeque::new(), terms: Vec::new() }
     }
 
     pub(super) fn base(&self) -> Base {
@@ -36,11 +38,11 @@ impl LogShape {
     }
 
     pub(super) fn chain(&self) -> Digest {
-        self.entries.back().map_or(self.base.chain, |(_, chain)| *chain)
+        self.chains.back().copied().unwrap_or(self.base.chain)
     }
 
     fn last_index(&self) -> Index {
-        Index(self.base.position.index.0 + self.entries.len() as u64)
+        Index(self.base.position.index.0 + self.chains.len() as u64)
     }
 
     /// Position and fingerprint at `index`, from the base on.
@@ -49,14 +51,17 @@ impl LogShape {
         if offset == 0 {
             return Some((self.base.position, self.base.chain));
         }
-        self.entries.get(offset as usize - 1).map(|(term, chain)| (LogPosition { index, term: *term }, *chain))
+        let term =
+            self.terms.iter().rfind(|(first, _)| *first <= index).map_or(self.base.position.term, |(_, term)| *term);
+        self.chains.get(offset as usize - 1).map(|chain| (LogPosition { index, term }, *chain))
     }
 
     /// Removes the entries from `from` on; returns their indexes.
     pub(super) fn cut_from(&mut self, from: Index) -> std::ops::RangeInclusive<u64> {
         let last = self.last_index();
-        let keep = from.0.saturating_sub(self.first().0).min(self.entries.len() as u64);
-        self.entries.truncate(keep as usize);
+        let keep = from.0.saturating_sub(self.first().0).min(self.chains.len() as u64);
+        self.chains.truncate(keep as usize);
+        self.terms.retain(|(first, _)| *first < from);
         self.last_index().0 + 1..=last.0
     }
 
@@ -72,7 +77,10 @@ impl LogShape {
         if !entry.continues(self.chain()) {
             return Err(format!("the chain breaks at entry {}", entry.position()));
         }
-        self.entries.push_back((entry.term, entry.chain));
+        if entry.term > last.term {
+            self.terms.push((entry.index, entry.term));
+        }
+        self.chains.push_back(entry.chain);
         Ok(())
     }
 }
@@ -84,7 +92,7 @@ pub(super) struct Plan<'a> {
     pub(super) hard_state: Option<HardState>,
     /// Entries to write, in order.
     pub(super) puts: Vec<&'a Entry>,
-    /// Entries to remove at the end of the log; those that are compacted are not among them.
+    /// Entries to remove at the end of the log, before `puts` are written; those that are compacted are not among them.
     pub(super) removes: BTreeSet<Index>,
     /// The newest snapshot of the group.
     pub(super) snapshot: Option<PersistSnapshot>,
@@ -123,7 +131,6 @@ pub(super) fn plan<'a>(shape: &mut LogShape, writes: &'a [Persist]) -> Result<Pl
         }
         for entry in &write.entries {
             shape.push(entry)?;
-            plan.removes.remove(&entry.index);
         }
         plan.puts.extend(&write.entries);
         if let Some(snapshot) = &write.snapshot {
@@ -169,11 +176,10 @@ fn compact(shape: &mut LogShape, plan: &mut Plan<'_>, to: Base) -> Result<(), St
     if index > shape.base.position.index && shape.at(index) != Some((to.position, to.chain)) {
         return Err(format!("compaction to {} does not fit the log, which ends at {}", to.position, shape.last()));
     }
-    while shape.base.position.index < index {
-        let index = shape.first();
-        if let Some((term, chain)) = shape.entries.pop_front() {
-            shape.base = Base { position: LogPosition { index, term }, chain };
-        }
+    if index > shape.base.position.index {
+        shape.chains.drain(..(index.0 - shape.base.position.index.0) as usize);
+        shape.terms.retain(|(first, _)| *first > index);
+        shape.base = to;
     }
     plan.puts.retain(|entry| entry.index > index);
     Ok(())

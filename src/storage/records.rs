@@ -18,8 +18,10 @@ use crate::raft::{
     NodeId, SnapshotMeta, Term,
 };
 
-/// Version of all records below.
+/// Version of all records, unless another is named below.
 const VERSION: u8 = 1;
+/// Version of a segment of the log. That of [`VERSION`] has one entry, and is still read.
+const VERSION_OF_SEGMENTS: u8 = 2;
 /// Version of a snapshot of a cluster whose members have changed: a program that does not know such clusters must not open
 /// it.
 const VERSION_OF_CHANGED_MEMBERS: u8 = 2;
@@ -134,50 +136,62 @@ fn unseal_up_to<T: DeserializeOwned>(newest: u8, bytes: &[u8]) -> Result<T, Unre
     }
 }
 
-/// Replaces `bytes` by the record of an entry.
-pub(super) fn encode_entry(entry: &Entry, bytes: &mut Vec<u8>) -> Result<(), String> {
-    let record = EntryRecord {
-        term: entry.term.0,
-        kind: match entry.kind {
-            EntryKind::NoOp => 0,
-            EntryKind::Command => 1,
-            EntryKind::Configuration if entry.version() >= LOG_VERSION_SINCE => VERSIONED_CONFIGURATION,
-            EntryKind::Configuration => 2,
-            EntryKind::Session => 3,
-        },
-        proposed_at_us: entry.proposed_at_us,
-        chain: entry.chain.0,
-        command: &entry.command,
-    };
-    codec::encode_behind(&[VERSION], &record, bytes).map_err(|error| error.to_string())
+impl<'a> EntryRecord<'a> {
+    fn of(entry: &'a Entry) -> Self {
+        Self {
+            term: entry.term.0,
+            kind: match entry.kind {
+                EntryKind::NoOp => 0,
+                EntryKind::Command => 1,
+                EntryKind::Configuration if entry.version() >= LOG_VERSION_SINCE => VERSIONED_CONFIGURATION,
+                EntryKind::Configuration => 2,
+                EntryKind::Session => 3,
+            },
+            proposed_at_us: entry.proposed_at_us,
+            chain: entry.chain.0,
+            command: &entry.command,
+        }
+    }
+
+    /// The entry at `index`, which was decoded from `payload`.
+    fn entry(&self, index: Index, payload: &Bytes) -> Result<Entry, Unreadable> {
+        let kind = match self.kind {
+            0 => EntryKind::NoOp,
+            1 => EntryKind::Command,
+            2 | VERSIONED_CONFIGURATION => EntryKind::Configuration,
+            3 => EntryKind::Session,
+            other => return Err(Unreadable::Newer(format!("entry {index} is of the unknown kind {other}"))),
+        };
+        Ok(Entry {
+            term: Term(self.term),
+            index,
+            kind,
+            proposed_at_us: self.proposed_at_us,
+            command: payload.slice_ref(self.command),
+            chain: Digest(self.chain),
+        })
+    }
 }
 
-/// Decodes the entry at `index`. Whether it is what was written shows the chain (`log_shape.rs`).
-pub(super) fn entry_from_bytes(index: Index, bytes: &[u8]) -> Result<Entry, Unreadable> {
-    let (version, payload) = bytes.split_first().ok_or_else(|| format!("entry {index} is empty"))?;
-    // The database has verified these bytes already, so they are what was written.
-    if *version > VERSION {
-        return Err(Unreadable::Newer(format!("entry {index} has version {version}")));
-    }
-    if *version != VERSION {
-        return Err(format!("entry {index} has version {version}").into());
-    }
-    let record: EntryRecord<'_> = codec::decode(payload).map_err(|error| format!("entry {index}: {error}"))?;
-    let kind = match record.kind {
-        0 => EntryKind::NoOp,
-        1 => EntryKind::Command,
-        2 | VERSIONED_CONFIGURATION => EntryKind::Configuration,
-        3 => EntryKind::Session,
-        other => return Err(Unreadable::Newer(format!("entry {index} is of the unknown kind {other}"))),
+/// Replaces `bytes` by the record of consecutive entries.
+pub(super) fn encode_segment(entries: &[&Entry], bytes: &mut Vec<u8>) -> Result<(), String> {
+    let records: Vec<_> = entries.iter().copied().map(EntryRecord::of).collect();
+    codec::encode_behind(&[VERSION_OF_SEGMENTS], &records, bytes).map_err(|error| error.to_string())
+}
+
+/// Decodes the entries from `first` on. The chain shows whether they are what was written (`log_shape.rs`).
+pub(super) fn segment_from_bytes(first: Index, bytes: &[u8]) -> Result<Vec<Entry>, Unreadable> {
+    let (version, payload) = bytes.split_first().ok_or_else(|| format!("entry {first} is empty"))?;
+    let payload = Bytes::copy_from_slice(payload);
+    let records: Result<Vec<EntryRecord<'_>>, _> = match *version {
+        0 => return Err(format!("entry {first} has version 0").into()),
+        VERSION => codec::decode(&payload).map(|record| vec![record]),
+        VERSION_OF_SEGMENTS => codec::decode(&payload),
+        // The database has verified these bytes already, so they are what was written.
+        newer => return Err(Unreadable::Newer(format!("entry {first} has version {newer}"))),
     };
-    Ok(Entry {
-        term: Term(record.term),
-        index,
-        kind,
-        proposed_at_us: record.proposed_at_us,
-        command: Bytes::copy_from_slice(record.command),
-        chain: Digest(record.chain),
-    })
+    let records = records.map_err(|error| format!("entry {first}: {error}"))?;
+    (first.0..).zip(records).map(|(index, record)| record.entry(Index(index), &payload)).collect()
 }
 
 pub(super) fn snapshot_to_bytes(meta: &SnapshotMeta) -> Result<Vec<u8>, String> {
@@ -279,7 +293,8 @@ mod tests {
         let hard = HardState { current_term: Term(3), voted_for: Some(NodeId(2)) };
         let owner = Owner { cluster: 1, node: NodeId(2), store: 3 };
         let mut record = b"the entry before".to_vec();
-        encode_entry(&entry, &mut record).expect("encoded");
+        let next = Entry { index: Index(8), kind: EntryKind::NoOp, command: Bytes::new(), ..entry.clone() };
+        encode_segment(&[&entry, &next], &mut record).expect("encoded");
         let written = [
             record,
             snapshot_to_bytes(&snapshot).expect("encoded"),
@@ -288,14 +303,16 @@ mod tests {
             seal(&owner).expect("encoded"),
         ];
         let golden = [
-            "01fb2c010105fe000000000000000000000000100000000753455420612062",
+            "0202fb2c010105fe000000000000000000000000100000000753455420612062fb2c010005fe0000000000000000000000001000000000",
             "012b99613fb9cef68007fb2c010903010203050afbe8030b",
             "01bd56df64b1b1a8ef07fb2c010907fb2c010906",
             "01236aa78ddeaf3d1f030102",
             "013b73ae32769bceeb010203",
         ];
         assert_eq!(written.each_ref().map(|bytes| hex(bytes)), golden);
-        assert_eq!(entry_from_bytes(Index(7), &written[0]), Ok(entry));
+        assert_eq!(segment_from_bytes(Index(7), &written[0]), Ok(vec![entry.clone(), next]));
+        let of_version_1 = b"\x01\xfb\x2c\x01\x01\x05\xfe\0\0\0\0\0\0\0\0\0\0\0\0\x10\0\0\0\x07SET a b";
+        assert_eq!(segment_from_bytes(Index(7), of_version_1), Ok(vec![entry]));
         assert_eq!(snapshot_from_bytes(&written[1]), Ok(snapshot));
         assert_eq!(unseal(&written[2]), Ok(bounds));
         assert_eq!(unseal(&written[3]), Ok(hard));
@@ -322,9 +339,9 @@ mod tests {
         sealed[10] ^= 1;
         assert!(matches!(unseal::<HardState>(&sealed), Err(Unreadable::Damaged(_))));
         let record = |kind| EntryRecord { term: 1, kind, proposed_at_us: 0, chain: 0, command: &[] };
-        for (version, kind) in [(VERSION, 5), (VERSION + 1, 0)] {
+        for (version, kind) in [(VERSION, 5), (VERSION_OF_SEGMENTS + 1, 0)] {
             let bytes = [vec![version], codec::encode(&record(kind)).expect("encoded")].concat();
-            assert!(matches!(entry_from_bytes(Index(1), &bytes), Err(Unreadable::Newer(_))), "{version} {kind}");
+            assert!(matches!(segment_from_bytes(Index(1), &bytes), Err(Unreadable::Newer(_))), "{version} {kind}");
         }
     }
 

@@ -1,10 +1,11 @@
-//! The log and what belongs to it as keys and records, in two keyspaces: `log`, index → entry, and `meta` with bounds, snapshot
+//! The log and what belongs to it as keys and records, in two keyspaces: `log`, index → segment, and `meta` with bounds, snapshot
 //! pointer, owner and a copy of term and vote.
 //!
 //! Both are in every batch, so that neither keeps journals of the other alive, and a journal that is cut cuts both alike.
 //!
 //! Kept true: what one [`Database::commit`] changes is on disk together, synced, when it returns `Ok`.
-//! Not here: the store below (`engine.rs`), opening a damaged database (`salvage.rs`), the bytes of records (`records.rs`).
+//! Not here: the store below (`engine.rs`), opening a damaged database (`salvage.rs`), the bytes of records (`records.rs`),
+//! segments (`segments.rs`).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -12,11 +13,12 @@ use std::path::Path;
 use fjall::Slice;
 
 use super::engine::{Fjall, KeyValues, Space, WriteBatch};
+use super::segments;
 use crate::raft::{Entry, HardState, Index, SnapshotMeta};
 use crate::storage::StorageError;
 use crate::storage::judge::VerifiedLog;
 use crate::storage::records::{
-    Bounds, Owner, Unreadable, encode_entry, entry_from_bytes, seal, snapshot_from_bytes, snapshot_to_bytes, unseal,
+    Bounds, Owner, Unreadable, encode_segment, seal, segment_from_bytes, snapshot_from_bytes, snapshot_to_bytes, unseal,
 };
 
 /// Bytes of entries in one batch when a new database is filled, about.
@@ -62,6 +64,7 @@ pub(super) struct Contents {
 /// What one batch changes.
 pub(super) struct Change<'a> {
     pub(super) puts: Vec<&'a Entry>,
+    /// All entries that the log loses at its end, also those that `puts` replace.
     pub(super) removes: Vec<Index>,
     pub(super) bounds: Bounds,
     pub(super) hard_state: HardState,
@@ -129,12 +132,14 @@ impl Database {
         let mut unreadable = None;
         let (first, last) = (bounds.base.position.index.next(), bounds.last.index);
         if first <= last {
-            self.0.log(first.0, last.0, &mut |found| {
-                let entry = found.map_err(Unreadable::from).and_then(|(key, value)| {
-                    let index = <[u8; 8]>::try_from(key).map_err(|_| "the log has a key that is no index")?;
-                    entry_from_bytes(Index(u64::from_be_bytes(index)), value)
+            self.0.log(segments::lowest_key(first).0, last.0, &mut |found| {
+                let joined = found.map_err(Unreadable::from).and_then(|(key, value)| {
+                    let key = <[u8; 8]>::try_from(key).map_err(|_| "the log has a key that is no index")?;
+                    let key = Index(u64::from_be_bytes(key));
+                    segments::join(&mut entries, key, segment_from_bytes(key, value)?, first..=last);
+                    Ok(())
                 });
-                entry.map(|entry| entries.push(entry)).map_err(|why| unreadable = Some(why)).is_ok()
+                joined.map_err(|why| unreadable = Some(why)).is_ok()
             });
         }
         let unreadable = match unreadable {
@@ -153,12 +158,18 @@ impl Database {
     /// Writes one batch and syncs it.
     pub(super) fn commit(&self, change: &Change<'_>) -> Result<(), StorageError> {
         let encoding = |why| StorageError::Database { doing: "encoding", why };
-        let mut batch = WriteBatch::with_capacity(change.removes.len() + change.puts.len() + 4);
-        batch.extend(change.removes.iter().map(|index| (Space::Log, key(*index), None)));
+        let mut batch = WriteBatch::with_capacity(change.removes.len() + 4);
         let mut record = Vec::new();
-        for entry in &change.puts {
-            encode_entry(entry, &mut record).map_err(encoding)?;
-            batch.push((Space::Log, key(entry.index), Some(Slice::new(&record))));
+        for segment in segments::split(&change.puts) {
+            encode_segment(segment, &mut record).map_err(encoding)?;
+            batch.push((Space::Log, key(segment[0].index), Some(Slice::new(&record))));
+        }
+        // A batch must not both write and remove a key.
+        let written = batch.len();
+        for removed in change.removes.iter().copied().map(key) {
+            if batch[..written].binary_search_by(|(_, key, _)| key.cmp(&removed)).is_err() {
+                batch.push((Space::Log, removed, None));
+            }
         }
         if batch.is_empty() {
             batch.push(touch(change.bounds));
@@ -174,9 +185,9 @@ impl Database {
         self.0.commit(batch)
     }
 
-    /// Frees the space of compacted entries. Bounds that begin after `last` must be durable already.
-    pub(super) fn discard(&self, last: Index) -> Result<(), StorageError> {
-        self.0.discard(last.0)
+    /// Frees the space of compacted entries. Bounds that begin with `first` must be durable already.
+    pub(super) fn discard_before(&self, first: Index) -> Result<(), StorageError> {
+        segments::lowest_key(first).0.checked_sub(1).map_or(Ok(()), |last| self.0.discard(last))
     }
 
     /// Fills an empty database with `log`. Its owner is written last: a database without one is not used.
@@ -198,5 +209,69 @@ impl Database {
         let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
         self.0.commit(vec![(Space::Meta, "owner".into(), Some(sealed.into())), touch(bounds)])?;
         Ok(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::raft::{EntryKind, LogPosition, NodeId};
+    use crate::storage::fjall::EachEntry;
+    use crate::storage::log_shape::LogShape;
+
+    /// Discards all that it may, and at once. fjall mostly keeps more, which would hide a key that is still needed.
+    #[derive(Default)]
+    struct Strict(RefCell<BTreeMap<(Space, Slice), Slice>>);
+
+    impl KeyValues for Strict {
+        fn commit(&self, batch: WriteBatch) -> Result<(), StorageError> {
+            let mut all = self.0.borrow_mut();
+            for (space, key, value) in batch {
+                match value {
+                    Some(value) => all.insert((space, key), value),
+                    None => all.remove(&(space, key)),
+                };
+            }
+            Ok(())
+        }
+
+        fn discard(&self, last: u64) -> Result<(), StorageError> {
+            self.0.borrow_mut().retain(|(space, at), _| *space == Space::Meta || *at > key(Index(last)));
+            Ok(())
+        }
+
+        fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, String> {
+            Ok(self.0.borrow().get(&(Space::Meta, key.into())).map(|value| value.to_vec()))
+        }
+
+        fn log(&self, first: u64, last: u64, each: &mut EachEntry<'_>) {
+            let [first, last] = [first, last].map(|index| (Space::Log, key(Index(index))));
+            self.0.borrow().range(first..=last).all(|((_, key), value)| each(Ok((key, value))));
+        }
+    }
+
+    #[test]
+    fn compaction_keeps_the_segment_in_which_the_log_begins() {
+        let mut log = VerifiedLog::default();
+        for index in 1..=600 {
+            let position = LogPosition::new(index, 1);
+            let entry = Entry::chained(log.shape.chain(), position, EntryKind::Command, 0, "x".into());
+            log.shape.push(&entry).expect("it is the next one");
+            log.entries.push(entry);
+        }
+        let (owner, hard_state) = (Owner { cluster: 1, node: NodeId(1), store: 1 }, HardState::default());
+        let database = Database::new(Box::<Strict>::default()).fill(owner, &log, hard_state).expect("it is written");
+        for first in [2, 255, 256, 257, 511, 512, 600] {
+            let (position, chain) = log.shape.at(Index(first - 1)).expect("it is in the log");
+            let start = Bounds::of(&LogShape::new(crate::raft::Base { position, chain }));
+            let bounds = Bounds { last: log.shape.last(), chain: log.shape.chain(), ..start };
+            let pointer = SnapshotPointer::Keep;
+            let change = Change { puts: Vec::new(), removes: Vec::new(), bounds, hard_state, pointer };
+            database.commit(&change).and_then(|()| database.discard_before(Index(first))).expect("it is written");
+            assert_eq!(database.read().expect("it is whole").entries, log.entries[first as usize - 1..], "{first}");
+        }
     }
 }

@@ -37,7 +37,7 @@ const BLOCK_BYTES: u32 = 32 << 10;
 /// The two keyspaces of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Space {
-    /// Index → entry.
+    /// Index → the entries from there on.
     Log,
     /// All else.
     Meta,

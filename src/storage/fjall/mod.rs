@@ -9,6 +9,7 @@
 //! | --- | --- |
 //! | `opening.rs` | the order of one opening |
 //! | `database.rs` | the log as keys and records |
+//! | `segments.rs` | which entries share a key |
 //! | `engine.rs` | the database below: fjall |
 //!
 //! Kept true: what `persist` has acknowledged is found again, or the node is in quarantine.
@@ -17,6 +18,7 @@
 mod database;
 mod engine;
 mod opening;
+mod segments;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -165,7 +167,7 @@ impl FjallStorage {
         })?;
         self.raise_mark(trusted)?;
         if self.shape.base() != former_base {
-            self.usable()?.discard(self.shape.base().position.index)?;
+            self.usable()?.discard_before(self.shape.first())?;
         }
         if let Some(snapshot) = &plan.snapshot
             && let Err(error) = self.snapshots.remove_older(&snapshot.meta)

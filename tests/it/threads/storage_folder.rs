@@ -155,7 +155,7 @@ fn write_as_version(dir: &Path, keyspace: &str, key: &[u8], version: impl Fn(u8)
 #[test]
 fn a_database_with_records_of_a_newer_version_is_refused_and_left_whole() {
     let root = root_folder();
-    for (keyspace, key) in [("meta", &b"hard"[..]), ("meta", b"bounds"), ("log", &20_u64.to_be_bytes())] {
+    for (keyspace, key) in [("meta", &b"hard"[..]), ("meta", b"bounds"), ("log", &1_u64.to_be_bytes())] {
         let (dir, log) = lived(&made(root.path().join(format!("{keyspace}-{}", key.len()))));
         write_as_version(&dir, keyspace, key, |version| version + 1);
         for _ in 0..2 {
