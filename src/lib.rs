@@ -38,6 +38,7 @@ pub mod codec;
 pub mod durable;
 #[doc(hidden)]
 pub mod mutants;
+mod queue_map;
 #[doc(hidden)]
 pub mod random;
 #[doc(hidden)]

@@ -23,6 +23,7 @@ use super::{
     CheckResult, Property, Violation, broken, leader_append_only, linearizable, order, promises, state_machine_safety,
 };
 use crate::history::{EncodedCall, HistoryEvent};
+use crate::queue_map::QueueMap;
 use crate::raft::{Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Status, Term};
 
 /// Facts of each kind that are kept, the newest.
@@ -265,7 +266,7 @@ pub struct LiveJudge {
     committed_in: CommittedIn,
     digests: Agreement<Index, Digest, NodeId>,
     /// Entries of writes that clients were told of.
-    promised: BTreeMap<Index, Term>,
+    promised: QueueMap<Index, Term>,
     /// The highest index that any client was told.
     returned: Index,
     missed: u64,
@@ -288,7 +289,7 @@ impl Default for LiveJudge {
             committed: Agreement::at_most(FACTS_MAX),
             committed_in: CommittedIn::default(),
             digests: Agreement::at_most(FACTS_MAX),
-            promised: BTreeMap::new(),
+            promised: QueueMap::default(),
             returned: Index::ZERO,
             missed: 0,
             missed_at_us: None,
@@ -457,13 +458,13 @@ impl LiveJudge {
         if until < status.first_index {
             return;
         }
-        let told = self.promised.range(status.first_index..=until).rev().take(COMPARED_MAX);
-        let here = told.filter_map(|(index, term)| Some((index, term, term_at(status, *index)?)));
+        let told = self.promised.up_to(until).rev().take(COMPARED_MAX);
+        let here = told.filter_map(|(index, term)| Some((index, term, term_at(status, index)?)));
         let (mut any, mut lost) = (false, None);
         for (index, term, here) in here {
             any = true;
             if here != *term {
-                lost = Some((*index, *term, here));
+                lost = Some((index, *term, here));
             }
         }
         let checked = lost.map_or(Ok(()), |(index, term, here)| {
@@ -554,9 +555,8 @@ impl LiveJudge {
     pub fn wrote(&mut self, floor: Index, entry: LogPosition, node: Option<NodeId>) {
         self.returned = self.returned.max(entry.index);
         self.promised.insert(entry.index, entry.term);
-        while self.promised.len() > FACTS_MAX {
-            self.promised.pop_first();
-        }
+        let is_full = self.promised.len() > FACTS_MAX;
+        self.promised.pop_first_if(|_, _| is_full);
         self.note(SafetyRule::Linearizability, node, linearizable::writes_after("a write", floor, entry.index));
     }
 

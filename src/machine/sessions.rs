@@ -23,6 +23,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::ApplyContext;
 use crate::codec;
 use crate::mutants::mutant;
+use crate::queue_map::QueueMap;
 
 /// Length of an encoded [`Stamp`].
 const STAMP_BYTES: usize = 24;
@@ -140,7 +141,7 @@ struct Session {
     active_at: u64,
     active_us: u64,
     unanswered: u64,
-    replies: BTreeMap<u64, KeptReply>,
+    replies: QueueMap<u64, KeptReply>,
 }
 
 /// The sessions by id, as a snapshot has them.
@@ -191,7 +192,7 @@ impl Sessions {
     /// Opens a session, whose id is the index of this entry.
     pub fn open(&mut self, context: ApplyContext) {
         self.expire(context);
-        let session = Session { active_at: 0, active_us: 0, unanswered: 0, replies: BTreeMap::new() };
+        let session = Session { active_at: 0, active_us: 0, unanswered: 0, replies: QueueMap::default() };
         self.open.insert(context.index, Arc::new(session));
         self.touch(context.index, 0, context);
         self.hold_limits();
@@ -201,7 +202,7 @@ impl Sessions {
     pub fn decide(&mut self, stamp: Stamp, context: ApplyContext) -> Decision {
         self.expire(context);
         let Some(session) = self.touch(stamp.session, stamp.unanswered, context) else { return Decision::Expired };
-        if let Some(kept) = session.replies.get(&stamp.number) {
+        if let Some(kept) = session.replies.get(stamp.number) {
             return Decision::Repeated(kept.clone());
         }
         if mutant!("X03", stamp.number < session.unanswered, false) {
@@ -229,15 +230,14 @@ impl Sessions {
         session.active_at = context.index;
         session.active_us = micros(context.time);
         session.unanswered = session.unanswered.max(unanswered);
-        while let Some(first) = session
-            .replies
-            .first_entry()
-            .filter(|first| mutant!("Z16", *first.key() < session.unanswered, *first.key() <= session.unanswered))
-        {
-            let (number, kept) = first.remove_entry();
+        let unanswered = session.unanswered;
+        let is_had = |number, _: &KeptReply| mutant!("Z16", number < unanswered, number <= unanswered);
+        while let Some((number, kept)) = session.replies.pop_first_if(is_had) {
             self.kept_bytes -= cost(&kept);
             self.digest = self.digest.wrapping_sub(fingerprint_of_reply(id, number, &kept));
         }
+        // The limits count replies, not the room that a burst has left behind.
+        session.replies.shrink();
         self.by_activity.insert(session.active_at, id);
         self.digest = self.digest.wrapping_add(fingerprint(id, session));
         Some(session)
@@ -265,9 +265,9 @@ impl Sessions {
         let Some((_, id)) = self.by_activity.pop_first() else { return };
         let Some(session) = self.open.remove(&id) else { return };
         self.digest = self.digest.wrapping_sub(fingerprint(id, &session));
-        for (number, kept) in &session.replies {
+        for (number, kept) in session.replies.iter() {
             self.kept_bytes -= cost(kept);
-            self.digest = self.digest.wrapping_sub(fingerprint_of_reply(id, *number, kept));
+            self.digest = self.digest.wrapping_sub(fingerprint_of_reply(id, number, kept));
         }
     }
 
@@ -282,9 +282,9 @@ impl Sessions {
         let mut sessions = Self::new(limits);
         for (id, session) in open {
             sessions.digest = sessions.digest.wrapping_add(fingerprint(id, &session));
-            for (number, kept) in &session.replies {
+            for (number, kept) in session.replies.iter() {
                 sessions.kept_bytes += cost(kept);
-                sessions.digest = sessions.digest.wrapping_add(fingerprint_of_reply(id, *number, kept));
+                sessions.digest = sessions.digest.wrapping_add(fingerprint_of_reply(id, number, kept));
             }
             mutant!("Z17", sessions.by_activity.insert(session.active_at, id));
             sessions.open.insert(id, Arc::new(session));

@@ -176,6 +176,7 @@ impl Rate {
 /// Progress of an entry that a client proposed on this node.
 #[derive(Clone, Copy, Debug)]
 struct Stages {
+    index: Index,
     proposed_us: u64,
     durable: bool,
     committed: bool,
@@ -200,7 +201,8 @@ pub(crate) struct Meters {
     pub(crate) to_commit: Samples,
     /// From the proposal until the entry is applied, in cluster time.
     pub(crate) to_apply: Samples,
-    followed: BTreeMap<Index, Stages>,
+    /// In the order of the log.
+    followed: VecDeque<Stages>,
     /// The newest round of heartbeats that was sent to each follower and not answered, and when.
     heartbeats: BTreeMap<NodeId, (u64, u64)>,
     round_trip: BTreeMap<NodeId, Histogram>,
@@ -315,11 +317,15 @@ impl Meters {
         self.recent.event(event);
         match (&event.kind, event.cause) {
             (EventKind::Appended { last, .. }, Cause::Client(_)) if self.followed.len() < FOLLOWED_MAX => {
-                let stages = Stages { proposed_us: now_us, durable: false, committed: false };
-                self.followed.insert(last.index, stages);
+                self.followed.push_back(Stages {
+                    index: last.index,
+                    proposed_us: now_us,
+                    durable: false,
+                    committed: false,
+                });
             }
             (EventKind::Committed { index }, _) => {
-                for stages in self.followed.range_mut(..=*index).map(|(_, stages)| stages) {
+                for stages in self.followed.iter_mut().take_while(|stages| stages.index <= *index) {
                     if !std::mem::replace(&mut stages.committed, true) {
                         self.to_commit.add(now_us.saturating_sub(stages.proposed_us));
                     }
@@ -360,7 +366,7 @@ impl Meters {
 
     /// The log is durable up to `index`.
     pub(crate) fn durable(&mut self, index: Index, now_us: u64) {
-        for stages in self.followed.range_mut(..=index).map(|(_, stages)| stages) {
+        for stages in self.followed.iter_mut().take_while(|stages| stages.index <= index) {
             if !std::mem::replace(&mut stages.durable, true) {
                 self.to_durable.add(now_us.saturating_sub(stages.proposed_us));
             }
@@ -369,7 +375,7 @@ impl Meters {
 
     /// The entry at `index` was applied.
     pub(crate) fn applied(&mut self, index: Index, now_us: u64) {
-        if let Some(stages) = self.followed.remove(&index) {
+        while let Some(stages) = self.followed.pop_front_if(|stages| stages.index <= index) {
             self.to_apply.add(now_us.saturating_sub(stages.proposed_us));
             self.commands.add(1);
         }

@@ -6,12 +6,11 @@
 //! Kept true: each ticket gets one outcome.
 //! Not here: finding the leader and retrying (`cluster/`).
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use super::ClientOutcome;
 use crate::mutants::mutant;
+use crate::queue_map::QueueMap;
 use crate::raft::{COMMAND_BYTES_MAX, Index, LogPosition, Outcome, Ticket};
 
 type Answer<'a> = &'a mut dyn FnMut(Ticket, ClientOutcome);
@@ -31,16 +30,16 @@ enum Wait {
 pub(super) struct WaitingClients {
     timeout_us: u64,
     /// With the cluster time in microseconds until which each waits.
-    tickets: BTreeMap<Ticket, (u64, Wait)>,
+    tickets: QueueMap<Ticket, (u64, Wait)>,
     /// Commands by index and term; several may wait for the same index.
-    commands: BTreeMap<(Index, crate::raft::Term), Ticket>,
+    commands: QueueMap<(Index, crate::raft::Term), Ticket>,
 }
 
 impl WaitingClients {
     /// No clients. Each waits for at most so many microseconds of cluster time.
     #[must_use]
     pub(super) fn new(timeout_us: u64) -> Self {
-        Self { timeout_us, tickets: BTreeMap::new(), commands: BTreeMap::new() }
+        Self { timeout_us, tickets: QueueMap::default(), commands: QueueMap::default() }
     }
 
     /// Number of waiting clients.
@@ -66,7 +65,7 @@ impl WaitingClients {
 
     /// The core's answer to a request. Returns the query if the machine may answer it now.
     pub(super) fn replied(&mut self, ticket: Ticket, outcome: Outcome, answer: Answer<'_>) -> Option<Bytes> {
-        let (_, wait) = self.tickets.get_mut(&ticket)?;
+        let (_, wait) = self.tickets.get_mut(ticket)?;
         let client_outcome = match (outcome, &mut *wait) {
             (Outcome::Appended(position), Wait::Command(at)) => {
                 *at = Some(position);
@@ -96,14 +95,14 @@ impl WaitingClients {
             | (Outcome::Appended(_) | Outcome::ReadReady(_) | Outcome::ReadAborted { .. }, Wait::Asked)
             | (Outcome::Transferred(_), _) => return None,
         };
-        self.tickets.remove(&ticket);
+        self.tickets.remove(ticket);
         answer(ticket, client_outcome);
         None
     }
 
     /// The machine has answered a query.
     pub(super) fn answered(&mut self, ticket: Ticket, outcome: ClientOutcome, answer: Answer<'_>) {
-        if self.tickets.remove(&ticket).is_some() {
+        if self.tickets.remove(ticket).is_some() {
             answer(ticket, outcome);
         }
     }
@@ -112,12 +111,8 @@ impl WaitingClients {
     /// earlier one, learn that theirs was not applied.
     pub(super) fn applied(&mut self, position: LogPosition, outcome: ClientOutcome, answer: Answer<'_>) {
         let mut outcome = Some(outcome);
-        while let Some((&(index, term), &ticket)) = self.commands.first_key_value() {
-            if index > position.index {
-                break;
-            }
-            self.commands.pop_first();
-            if self.tickets.remove(&ticket).is_none() {
+        while let Some(((index, term), ticket)) = self.commands.pop_first_if(|(index, _), _| index <= position.index) {
+            if self.tickets.remove(ticket).is_none() {
                 continue;
             }
             let mine = mutant!("Z20", (index, term) == (position.index, position.term), index == position.index);
@@ -130,30 +125,22 @@ impl WaitingClients {
 
     /// A snapshot replaced the log up to `last`, so the outcome of the entries before it is unknown.
     pub(super) fn covered(&mut self, last: Index, answer: Answer<'_>) {
-        while let Some((&(index, _), &ticket)) = self.commands.first_key_value() {
-            if index > last {
-                break;
-            }
-            self.commands.pop_first();
-            if self.tickets.remove(&ticket).is_some() {
+        while let Some((_, ticket)) = self.commands.pop_first_if(|(index, _), _| index <= last) {
+            if self.tickets.remove(ticket).is_some() {
                 let why = "a snapshot from the leader replaced the log in the meantime".into();
                 answer(ticket, mutant!("N25", ClientOutcome::Unknown { why }, ClientOutcome::NotApplied { why }));
             }
         }
     }
 
-    /// Answers those whose time is up. Deadlines rise with tickets, so the first ticket has the earliest.
+    /// Answers those whose time is up. Deadlines rise with tickets, give or take a tick, so only the first is looked at.
     pub(super) fn expire(&mut self, now_us: u64, answer: Answer<'_>) {
-        while let Some(first) = self.tickets.first_entry() {
-            if first.get().0 > now_us {
-                break;
-            }
-            let (ticket, (_, wait)) = first.remove_entry();
+        while let Some((ticket, (_, wait))) = self.tickets.pop_first_if(|_, (until_us, _)| *until_us <= now_us) {
             let outcome = match wait {
                 Wait::Command(appended) => {
                     let why = match appended {
                         Some(position) => {
-                            self.commands.remove(&(position.index, position.term));
+                            self.commands.remove((position.index, position.term));
                             "it is in the leader's log, but no majority confirmed it in time".into()
                         }
                         None => "no answer in time".into(),

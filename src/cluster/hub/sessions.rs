@@ -7,13 +7,13 @@
 //! Kept true: a number is given to one command; a session is left before a command is sent, never after.
 //! Not here: sending and asking again (`clients.rs`), what nodes do with a number (`machine/sessions.rs`).
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
 use crate::control::protocol::ControlRequest;
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
+use crate::queue_map::QueueMap;
 use crate::raft::Index;
 use crate::sync::lock;
 
@@ -47,7 +47,7 @@ struct ClientSession {
 #[derive(Default)]
 struct Numbers {
     last: u64,
-    waiting: BTreeSet<u64>,
+    waiting: QueueMap<u64, ()>,
     used_us: u64,
 }
 
@@ -75,7 +75,7 @@ impl ClientSessions {
             return if now_us < present.without_until_us { Place::Without } else { Place::NotOpen };
         };
         let mut numbers = lock(&session.numbers);
-        let unanswered = numbers.waiting.first().copied().unwrap_or(numbers.last + 1);
+        let unanswered = numbers.waiting.iter().next().map_or(numbers.last + 1, |(first, ())| first);
         let is_full = numbers.last + 1 - unanswered >= SessionLimits::DEFAULT.in_flight as u64;
         if is_full || now_us.saturating_sub(numbers.used_us) > IDLE_US {
             return Place::NotOpen;
@@ -83,7 +83,7 @@ impl ClientSessions {
         numbers.used_us = now_us;
         numbers.last += 1;
         let number = numbers.last;
-        numbers.waiting.insert(number);
+        numbers.waiting.insert(number, ());
         let stamp = Stamp { session: session.id.0, number, unanswered };
         Place::Numbered(Numbered { session: Arc::clone(session), stamp })
     }
@@ -114,6 +114,6 @@ impl Numbered {
 
 impl Drop for Numbered {
     fn drop(&mut self) {
-        lock(&self.session.numbers).waiting.remove(&self.stamp.number);
+        lock(&self.session.numbers).waiting.remove(self.stamp.number);
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::mutants::mutant;
 use crate::node::ClientOutcome;
-use std::collections::BTreeMap;
+use crate::queue_map::QueueMap;
 
 use crate::control::protocol::ControlReply;
 
@@ -49,7 +49,7 @@ pub(super) enum Coming<W> {
 
 /// The requests of one session.
 pub(super) struct Requests<W> {
-    known: BTreeMap<u64, Known<W>>,
+    known: QueueMap<u64, Known<W>>,
     answered: usize,
     bytes: usize,
     /// Up to here, what is not known any more may have been.
@@ -58,7 +58,7 @@ pub(super) struct Requests<W> {
 
 impl<W> Default for Requests<W> {
     fn default() -> Self {
-        Self { known: BTreeMap::new(), answered: 0, bytes: 0, forgotten: 0 }
+        Self { known: QueueMap::default(), answered: 0, bytes: 0, forgotten: 0 }
     }
 }
 
@@ -70,7 +70,7 @@ impl<W> Requests<W> {
 
     /// A request comes in.
     pub(super) fn come(&mut self, number: u64, waiter: W) -> Coming<W> {
-        match self.known.get_mut(&number) {
+        match self.known.get_mut(number) {
             Some(Known::Answered(reply)) => {
                 let reply = reply.clone();
                 mutant!("M62", Coming::Again(waiter, reply), Coming::New)
@@ -89,7 +89,7 @@ impl<W> Requests<W> {
 
     /// It was never begun, and is new when it comes again; gives who waits for it.
     pub(super) fn forget(&mut self, number: u64) -> Option<Waiting<W>> {
-        match self.known.remove(&number) {
+        match self.known.remove(number) {
             Some(Known::UnderWay(waiting)) => Some(waiting),
             Some(answered @ Known::Answered(_)) => {
                 self.known.insert(number, answered);
@@ -102,8 +102,9 @@ impl<W> Requests<W> {
     /// Nobody will ask again: all answers are forgotten.
     pub(super) fn forget_answers(&mut self) {
         let newest =
-            self.known.iter().filter(|(_, known)| matches!(known, Known::Answered(_))).map(|(number, _)| *number).max();
-        self.known.retain(|_, known| matches!(known, Known::UnderWay(_)));
+            self.known.iter().filter(|(_, known)| matches!(known, Known::Answered(_))).map(|(number, _)| number).max();
+        self.known.retain(|known| matches!(known, Known::UnderWay(_)));
+        self.known.shrink();
         (self.answered, self.bytes) = (0, 0);
         self.forgotten = self.forgotten.max(newest.unwrap_or(0));
     }
@@ -116,11 +117,11 @@ impl<W> Requests<W> {
         self.bytes += size;
         while self.answered > ANSWERS_MAX || self.bytes > BYTES_MAX {
             let oldest = self.known.iter().find_map(|(number, known)| match known {
-                Known::Answered(reply) => Some((*number, self::size(reply))),
+                Known::Answered(reply) => Some((number, self::size(reply))),
                 Known::UnderWay(_) => None,
             });
             let Some((oldest, size)) = oldest else { break };
-            self.known.remove(&oldest);
+            self.known.remove(oldest);
             self.answered -= 1;
             self.bytes -= size;
             self.forgotten = self.forgotten.max(oldest);

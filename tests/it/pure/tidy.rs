@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Small rooms on the ground that every room may import, and that import none.
-const OPEN: &[(&str, &[&str])] = &[("secrets", &[]), ("signals", &[])];
+/// Small rooms on the ground that every room may import.
+const OPEN: &[(&str, &[&str])] = &[("queue_map", &["codec"]), ("secrets", &[]), ("signals", &[])];
 
 /// Rooms and what each may import of the others. Itself is always allowed; the ground is open to all.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
