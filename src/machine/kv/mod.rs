@@ -5,6 +5,7 @@
 //! | `command.rs` | commands, queries and replies, as text and as bytes |
 //! | `lexer.rs` | how a line is split into words |
 //! | `mask.rs` | a described command without its values |
+//! | `pages.rs` | keys and values in memory |
 //! | `store.rs` | what commands do |
 //!
 //! Consoles use it through [`KvCommands`], as they use every machine's.
@@ -15,7 +16,7 @@
 mod command;
 mod lexer;
 mod mask;
-mod pair;
+mod pages;
 mod store;
 
 use bytes::Bytes;

@@ -10,15 +10,13 @@
 //! Kept true: equal entries have equal fingerprints and equal snapshots, however they came to be.
 //! Not here: how commands are written (`command.rs`), checksums of snapshot files (`storage/`).
 
-use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::ops::Bound;
+use std::io::{self, BufReader, Read, Write};
 
 use bytes::Bytes;
-use imbl::OrdSet;
 
 use super::KvCommands;
 use super::command::{FORMAT_VERSION, KvCommand, KvQuery, KvReply, LIST_BYTES_MAX};
-use super::pair::Pair;
+use super::pages::{Pages, PagesBuilder};
 use super::{KEY_MAX, VALUE_MAX};
 use crate::machine::{ApplyContext, CommandSet, Frozen, StateMachine};
 use crate::{codec, mutants};
@@ -26,7 +24,7 @@ use crate::{codec, mutants};
 /// The key-value store as a state machine.
 #[derive(Clone, Debug, Default)]
 pub struct KvStore {
-    entries: OrdSet<Pair>,
+    entries: Pages,
     digest: u128,
 }
 
@@ -46,13 +44,13 @@ impl KvStore {
     /// Whether the store has no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.len() == 0
     }
 
     /// The value of `key`.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        self.entries.get(key).map(|pair| pair.parts().1)
+        self.entries.get(key)
     }
 
     /// Carries out a command.
@@ -60,11 +58,8 @@ impl KvStore {
         match command {
             KvCommand::Set { key, value } => self.set(&key, &value),
             KvCommand::Delete { key } => {
-                let gone = self.entries.remove(&key[..]);
-                if let Some((key, value)) = gone.as_ref().map(Pair::parts) {
-                    self.digest = self.digest.wrapping_sub(fingerprint(key, value));
-                }
-                KvReply::Deleted(gone.is_some())
+                let removed = |value: &[u8]| self.digest = self.digest.wrapping_sub(fingerprint(&key, value));
+                KvReply::Deleted(self.entries.remove(&key, removed))
             }
             KvCommand::Cas { key, expected, new } => {
                 let current = self.get(&key);
@@ -98,8 +93,7 @@ impl KvStore {
             KvQuery::Get { key } => KvReply::Value(self.get(key).map(Bytes::copy_from_slice)),
             KvQuery::List { prefix, limit } => {
                 let (mut found, mut bytes) = (Vec::new(), 0);
-                let from = self.entries.range::<_, [u8]>((Bound::Included(&prefix[..]), Bound::Unbounded));
-                for (key, value) in from.map(Pair::parts).take_while(|(key, _)| key.starts_with(prefix)) {
+                for (key, value) in self.entries.range_from(prefix).take_while(|(key, _)| key.starts_with(prefix)) {
                     bytes += key.len() + value.len();
                     if found.len() as u64 == *limit || (bytes > LIST_BYTES_MAX && !found.is_empty()) {
                         return KvReply::Entries(found, true);
@@ -121,9 +115,7 @@ impl KvStore {
 
     fn put(&mut self, key: &[u8], value: &[u8]) {
         self.digest = self.digest.wrapping_add(fingerprint(key, value));
-        if let Some(former) = self.entries.insert(Pair::new(key, value)) {
-            self.digest = self.digest.wrapping_sub(fingerprint(key, former.parts().1));
-        }
+        self.entries.insert(key, value, |former| self.digest = self.digest.wrapping_sub(fingerprint(key, former)));
     }
 }
 
@@ -149,7 +141,7 @@ impl StateMachine for KvStore {
 
     fn snapshot(&self) -> Frozen {
         let Self { entries, digest } = self.clone();
-        Box::new(move |body| write(&entries, digest, body))
+        Box::new(move |body| write(entries, digest, body))
     }
 
     fn restore(&mut self, body: &mut dyn Read) -> io::Result<()> {
@@ -179,16 +171,10 @@ fn fingerprint(key: &[u8], value: &[u8]) -> u128 {
     codec::hash_of_parts(&[&(key.len() as u64).to_le_bytes(), key, value])
 }
 
-fn write(entries: &OrdSet<Pair>, digest: u128, body: &mut dyn Write) -> io::Result<()> {
-    let mut body = BufWriter::with_capacity(64 << 10, body);
+fn write(entries: Pages, digest: u128, body: &mut dyn Write) -> io::Result<()> {
     body.write_all(&[FORMAT_VERSION])?;
     body.write_all(&(entries.len() as u64).to_le_bytes())?;
-    for (key, value) in entries.iter().map(Pair::parts) {
-        for part in [key, value] {
-            body.write_all(&(part.len() as u32).to_le_bytes())?;
-            body.write_all(part)?;
-        }
-    }
+    entries.into_bytes().try_for_each(|pairs| body.write_all(&pairs))?;
     body.write_all(&digest.to_le_bytes())?;
     body.flush()
 }
@@ -201,7 +187,7 @@ fn read(body: &mut dyn Read) -> io::Result<KvStore> {
     }
     // No memory is reserved for the count, which may be wrong: entries are read one by one, while there are bytes.
     let count = u64::from_le_bytes(array(&mut body)?);
-    let mut store = KvStore::new();
+    let (mut entries, mut digest) = (PagesBuilder::default(), 0_u128);
     let (mut previous, mut key, mut value) = (Vec::new(), Vec::new(), Vec::new());
     for number in 0..count {
         read_part(&mut body, "key", KEY_MAX, &mut key)?;
@@ -209,16 +195,17 @@ fn read(body: &mut dyn Read) -> io::Result<KvStore> {
         if number > 0 && previous >= key {
             return Err(damaged(format!("key {number} of the snapshot is twice there or out of order")));
         }
-        store.put(&key, &value);
+        entries.push(&key, &value);
+        digest = digest.wrapping_add(fingerprint(&key, &value));
         std::mem::swap(&mut previous, &mut key);
     }
-    if u128::from_le_bytes(array(&mut body)?) != store.digest {
+    if u128::from_le_bytes(array(&mut body)?) != digest {
         return Err(damaged("the snapshot's entries do not match its fingerprint".to_owned()));
     }
     if body.read(&mut [0])? != 0 {
         return Err(damaged("the snapshot has extra bytes at its end".to_owned()));
     }
-    Ok(store)
+    Ok(KvStore { entries: entries.finish(), digest })
 }
 
 fn array<const N: usize>(body: &mut impl Read) -> io::Result<[u8; N]> {

@@ -1,0 +1,254 @@
+//! The keys of the store with their values, in order, packed into pages.
+//!
+//! An allocation and a place in a tree for each key would cost 80 bytes; pages share them between neighbours. A clone shares all
+//! pages, and a write copies only the one that it changes. A page has the bytes of its pairs as a snapshot has them: the length of
+//! the key (u32, little endian), the key, the length of the value, the value.
+//!
+//! Kept true: no page is empty; a key is in the page with the highest bound at or below it.
+//! Not here: what commands do, and the rest of a snapshot (`store.rs`).
+
+use std::cmp::Ordering;
+use std::ops::{Bound, Range};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+const LENGTH_BYTES: usize = 4;
+
+/// A page with more bytes or pairs is split, unless it has only one pair. Pages are searched from their start, and copied whole.
+const PAGE_BYTES: usize = 4 << 10;
+const PAGE_PAIRS: usize = 32;
+
+type Page = Arc<[u8]>;
+
+/// A sorted map from keys to values whose clones are cheap.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Pages {
+    /// By the lowest key that each may have.
+    pages: OrdMap<Arc<[u8]>, Page>,
+    len: usize,
+}
+
+/// A key with its value, and where they are in their page.
+struct Pair<'a> {
+    key: &'a [u8],
+    value: &'a [u8],
+    place: Range<usize>,
+}
+
+fn pairs(page: &[u8]) -> impl Iterator<Item = Pair<'_>> {
+    fn part(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+        let (length, rest) = bytes.split_first_chunk::<LENGTH_BYTES>()?;
+        Some(rest.split_at(u32::from_le_bytes(*length) as usize))
+    }
+    let mut start = 0;
+    std::iter::from_fn(move || {
+        let (key, rest) = part(&page[start..])?;
+        let (value, rest) = part(rest)?;
+        let place = start..page.len() - rest.len();
+        start = place.end;
+        Some(Pair { key, value, place })
+    })
+}
+
+/// The pair with this key, or where in the page it belongs.
+fn find<'a>(page: &'a [u8], key: &[u8]) -> Result<Pair<'a>, usize> {
+    for pair in pairs(page) {
+        match pair.key.cmp(key) {
+            Ordering::Less => {}
+            Ordering::Equal => return Ok(pair),
+            Ordering::Greater => return Err(pair.place.start),
+        }
+    }
+    Err(page.len())
+}
+
+fn length(part: &[u8]) -> [u8; LENGTH_BYTES] {
+    (part.len() as u32).to_le_bytes()
+}
+
+/// A page of these bytes, one part after the other.
+fn joined(parts: &[&[u8]]) -> Page {
+    let mut page: Page = std::iter::repeat_n(0, parts.iter().map(|part| part.len()).sum()).collect();
+    let mut rest = Arc::make_mut(&mut page);
+    for part in parts {
+        let (place, after) = rest.split_at_mut(part.len());
+        place.copy_from_slice(part);
+        rest = after;
+    }
+    page
+}
+
+/// The pair in the middle, if the page is too large.
+fn middle(page: &[u8]) -> Option<Pair<'_>> {
+    let count = pairs(page).count();
+    let is_too_large = count > PAGE_PAIRS || (count > 1 && page.len() > PAGE_BYTES);
+    is_too_large.then(|| pairs(page).nth(count / 2)).flatten()
+}
+
+impl Pages {
+    /// Number of keys.
+    pub(super) const fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<&[u8]> {
+        find(self.pages.get_prev(key)?.1, key).ok().map(|pair| pair.value)
+    }
+
+    /// Sets the value of a key. `replaced` is shown the value that it had, if it had one.
+    pub(super) fn insert(&mut self, key: &[u8], value: &[u8], replaced: impl FnOnce(&[u8])) {
+        let Some((bound, page)) = self.pages.get_prev_mut(key) else {
+            self.len += 1;
+            return self.put(Arc::default(), joined(&[&length(key), key, &length(value), value]));
+        };
+        let place = match find(page, key) {
+            Ok(Pair { value: former, place, .. }) => {
+                replaced(former);
+                if former.len() == value.len() {
+                    return Arc::make_mut(page)[place.end - value.len()..place.end].copy_from_slice(value);
+                }
+                place
+            }
+            Err(at) => {
+                self.len += 1;
+                at..at
+            }
+        };
+        *page = joined(&[&page[..place.start], &length(key), key, &length(value), value, &page[place.end..]]);
+        if middle(page).is_some() {
+            let (bound, page) = (Arc::clone(bound), Arc::clone(page));
+            self.put(bound, page);
+        }
+    }
+
+    /// Puts a page in its place, split as often as it needs.
+    fn put(&mut self, bound: Arc<[u8]>, page: Page) {
+        if let Some(Pair { key, place, .. }) = middle(&page) {
+            self.put(bound, page[..place.start].into());
+            self.put(key.into(), page[place.start..].into());
+        } else {
+            self.pages.insert(bound, page);
+        }
+    }
+
+    /// Removes a key, and shows `removed` its value. False if there is no such key.
+    pub(super) fn remove(&mut self, key: &[u8], removed: impl FnOnce(&[u8])) -> bool {
+        let Some((bound, page)) = self.pages.get_prev(key) else { return false };
+        let Ok(Pair { value, place, .. }) = find(page, key) else { return false };
+        removed(value);
+        let (bound, rest) = (Arc::clone(bound), joined(&[&page[..place.start], &page[place.end..]]));
+        if rest.is_empty() {
+            self.pages.remove(&bound);
+        } else {
+            self.pages.insert(bound, rest);
+        }
+        self.len -= 1;
+        true
+    }
+
+    /// Keys from `first` on, in order, with their values.
+    pub(super) fn range_from<'a>(&'a self, first: &'a [u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let bound = self.pages.get_prev(first).map_or(first, |(bound, _)| bound);
+        let pages = self.pages.range::<_, [u8]>((Bound::Included(bound), Bound::Unbounded));
+        pages
+            .flat_map(|(_, page)| pairs(page))
+            .map(|pair| (pair.key, pair.value))
+            .skip_while(move |(key, _)| *key < first)
+    }
+
+    /// The bytes of all pairs, in order. What was taken is let go, so a clone that is being saved holds ever fewer old pages.
+    pub(super) fn into_bytes(self) -> impl Iterator<Item = Page> {
+        self.pages.into_iter().map(|(_, page)| page)
+    }
+}
+
+/// Fills pages with keys that come in rising order, without a search for each.
+#[derive(Default)]
+pub(super) struct PagesBuilder {
+    built: Pages,
+    page: Vec<u8>,
+    pairs: usize,
+}
+
+impl PagesBuilder {
+    /// Adds a key that is higher than all before it.
+    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
+        if self.pairs == PAGE_PAIRS || self.page.len() + 2 * LENGTH_BYTES + key.len() + value.len() > PAGE_BYTES {
+            self.end_page();
+        }
+        for part in [&length(key), key, &length(value), value] {
+            self.page.extend_from_slice(part);
+        }
+        self.pairs += 1;
+    }
+
+    fn end_page(&mut self) {
+        if let Some(first) = pairs(&self.page).next() {
+            self.built.pages.insert(first.key.into(), self.page[..].into());
+        }
+        self.built.len += std::mem::take(&mut self.pairs);
+        self.page.clear();
+    }
+
+    pub(super) fn finish(mut self) -> Pages {
+        self.end_page();
+        self.built
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn all(pages: &Pages, first: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
+        pages.range_from(first).map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(48))]
+
+        #[test]
+        fn pages_behave_as_a_b_tree_and_a_clone_keeps_what_it_had(
+            steps in prop::collection::vec((0..10_u8, prop::collection::vec(0..5_u8, 0..4), any::<u8>()), 0..400),
+            sizes in prop::sample::select(&[[0, 1, 2], [0, 300, 300], [8, 900, 5_000]][..]),
+        ) {
+            let (mut ours, mut tree) = (Pages::default(), BTreeMap::<Vec<u8>, Vec<u8>>::new());
+            let mut frozen = (ours.clone(), tree.clone());
+            for (step, key, byte) in steps {
+                let (value, mut former) = (vec![byte; sizes[usize::from(byte) % 3]], None);
+                match step {
+                    0..5 => {
+                        ours.insert(&key, &value, |value| former = Some(value.to_vec()));
+                        prop_assert_eq!(former, tree.insert(key.clone(), value));
+                    }
+                    5..8 => {
+                        let was_there = ours.remove(&key, |value| former = Some(value.to_vec()));
+                        prop_assert_eq!(was_there, former.is_some());
+                        prop_assert_eq!(former, tree.remove(&key));
+                    }
+                    8 => {
+                        prop_assert_eq!(all(&frozen.0, &[]), Vec::from_iter(frozen.1));
+                        frozen = (ours.clone(), tree.clone());
+                    }
+                    _ => {
+                        let rest: Vec<_> = tree.clone().split_off(&key).into_iter().collect();
+                        prop_assert_eq!(all(&ours, &key), rest);
+                        let mut builder = PagesBuilder::default();
+                        for (key, value) in tree.iter().filter(|_| byte < 64) {
+                            builder.push(key, value);
+                        }
+                        ours = if byte < 64 { builder.finish() } else { ours };
+                    }
+                }
+                prop_assert_eq!((ours.len(), ours.get(&key)), (tree.len(), tree.get(&key).map(Vec::as_slice)));
+            }
+            prop_assert_eq!(all(&ours, &[]), Vec::from_iter(tree));
+            prop_assert!(ours.into_bytes().all(|page| !page.is_empty() && middle(&page).is_none()));
+        }
+    }
+}
