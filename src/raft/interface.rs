@@ -69,6 +69,9 @@ pub struct Options {
     pub snapshot_bytes: u64,
     /// Entries that are kept in the log behind a snapshot, for followers that are slightly behind; 32 MiB of them at most.
     pub keep_entries: u64,
+    /// Bytes of applied entries that stay in memory once a snapshot is more than four times as large. A leader keeps more while a
+    /// follower lacks them.
+    pub applied_bytes_max: u64,
     /// Most bytes of entries handed to the state machine at once.
     pub apply_bytes_max: u64,
 }
@@ -100,6 +103,7 @@ impl Options {
             snapshot_entries: 50_000,
             snapshot_bytes: 64 << 20,
             keep_entries: 5_000,
+            applied_bytes_max: 8 << 20,
             apply_bytes_max: 4 << 20,
         }
     }

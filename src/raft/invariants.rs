@@ -58,9 +58,9 @@ pub(super) fn check(raft: &Raft, before: &Before) {
     let snapshot = raft.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
     assert!(snapshot <= raft.applied, "the snapshot ends at {snapshot}, but only {} is applied", raft.applied);
     assert!(
-        raft.log.base().position.index <= snapshot,
-        "the log starts after {}, but the snapshot ends at {snapshot}",
-        raft.log.base().position
+        raft.log.first_index() <= snapshot.next(),
+        "the log starts at {}, but the snapshot ends at {snapshot}",
+        raft.log.first_index()
     );
     let RoleState::Leader(leader) = &raft.role else { return };
     assert!(!raft.quarantine.is_on(), "this node leads term {term} in quarantine");

@@ -1,5 +1,7 @@
 //! The log since the last snapshot (paper §5.3, §7), in memory.
 //!
+//! Applied entries can be evicted: they stay on disk, and the protocol treats them as compacted.
+//!
 //! The log tracks which entries are new, which are in a disk write, and which are durable. Writes are numbered. An
 //! entry is durable when its own write is complete, so the late completion of an earlier write cannot make an
 //! overwritten suffix durable.
@@ -31,10 +33,14 @@ struct PendingWrite {
 
 #[derive(Clone, Debug)]
 pub(super) struct Log {
+    /// The entry before the first one in memory.
     base: Base,
+    /// The first entry on disk.
+    first_index: Index,
     entries: VecDeque<Entry>,
     /// First index of each term, so that the search for a conflict hint need not walk through the entries.
     terms: Vec<TermRun>,
+    /// Size of the entries in memory.
     bytes: u64,
     /// Lowest index that has changed since the last write.
     changed_from: Option<Index>,
@@ -51,6 +57,7 @@ impl Log {
     pub(super) fn recovered(base: Base, entries: Vec<Entry>) -> Self {
         let mut log = Self {
             base,
+            first_index: base.position.index.next(),
             entries: VecDeque::with_capacity(entries.len()),
             terms: Vec::new(),
             bytes: 0,
@@ -72,8 +79,14 @@ impl Log {
         self.base
     }
 
+    /// The base that the log has if it begins after `index`.
+    pub(super) fn base_at(&self, index: Index) -> Option<Base> {
+        Some(Base { position: LogPosition { index, term: self.term_at(index)? }, chain: self.chain_at(index)? })
+    }
+
+    /// The first entry on disk, evicted or not.
     pub(super) fn first_index(&self) -> Index {
-        self.base.position.index.next()
+        self.first_index
     }
 
     pub(super) fn last(&self) -> LogPosition {
@@ -165,6 +178,9 @@ impl Log {
             return self.base.position;
         }
         let end = self.terms.get(runs).map_or_else(|| self.last().index, |next| next.first.previous()).min(index);
+        if end <= self.base.position.index {
+            return self.base.position;
+        }
         LogPosition { index: end, term: self.terms[runs - 1].term }
     }
 
@@ -259,23 +275,38 @@ impl Log {
         last
     }
 
-    /// Removes the entries up to and including `to`.
-    pub(super) fn compact(&mut self, to: Index) {
-        let Some(chain) = self.chain_at(to) else { return };
-        let Some(term) = self.term_at(to) else { return };
-        while self.entries.front().is_some_and(|entry| entry.index <= to) {
-            let gone = self.entries.pop_front().expect("the front was just looked at");
-            self.bytes -= gone.cost_bytes();
-            self.unfreed.push_back(gone.command);
+    /// Evicts entries up to `last` at most, until those up to `applied` have no more than `bytes_max`.
+    pub(super) fn evict(&mut self, last: Index, applied: Index, bytes_max: u64) {
+        if self.bytes > bytes_max && last > self.base.position.index {
+            let bytes_max = bytes_max + self.bytes_between(applied, self.last().index);
+            while self.bytes > bytes_max && self.evict_first(last) {}
+            // A queue goes round all its room, so that is in memory however few entries it has.
+            if self.entries.capacity() > 4 * self.entries.len() {
+                self.entries.shrink_to(2 * self.entries.len());
+            }
         }
+    }
+
+    /// Evicts the first entry in memory. False if that comes after `last`.
+    fn evict_first(&mut self, last: Index) -> bool {
+        let Some(gone) = self.entries.pop_front_if(|entry| entry.index <= last) else { return false };
+        self.bytes -= gone.cost_bytes();
+        self.base = Base { position: gone.position(), chain: gone.chain };
+        self.unfreed.push_back(gone.command);
+        true
+    }
+
+    /// Removes the entries up to and including `to`, which is in the log.
+    pub(super) fn compact(&mut self, to: Index) {
+        while self.evict_first(to) {}
         self.free_some();
-        self.base = Base { position: LogPosition { index: to, term }, chain };
+        self.first_index = to.next();
         let gone = self.terms.partition_point(|run| run.first <= to);
         if gone > 0 {
             let straddling = self.terms[gone - 1];
             self.terms.drain(..gone);
             let next = to.next();
-            if !self.entries.is_empty() && self.terms.first().is_none_or(|run| run.first > next) {
+            if to < self.last().index && self.terms.first().is_none_or(|run| run.first > next) {
                 self.terms.insert(0, TermRun { first: next, term: straddling.term });
             }
         }

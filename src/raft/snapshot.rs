@@ -5,6 +5,9 @@
 //! leader sends its newest snapshot in chunks to a follower whose next entry is removed. The follower verifies the
 //! checksum of the whole before it installs the snapshot.
 //!
+//! Snapshots of a large state are rare, so its log gets long. Entries that no follower needs are then evicted from memory before a
+//! snapshot covers them. If one is needed after all, the leader takes a new snapshot and sends that.
+//!
 //! Kept true: a snapshot never replaces committed entries by older state; it is acknowledged when it is durable and
 //! installed; nothing is applied while a snapshot is being installed.
 //! Not here: which chunk is next (`chunks.rs`), the content of a snapshot (`machine/`), its file (`storage/`).
@@ -110,23 +113,44 @@ impl Raft {
         }
         self.answer_ready_reads();
         self.take_snapshot_if_due();
+        self.evict();
+    }
+
+    /// Evicts applied entries if the state is large. A leader keeps what any follower lacks, even one that is silent.
+    fn evict(&mut self) {
+        let bytes_max = self.options.applied_bytes_max;
+        if self.snapshot.as_ref().is_none_or(|meta| meta.size_bytes / 4 <= bytes_max) || self.quarantine.is_on() {
+            return;
+        }
+        // The next snapshot needs the last applied entry.
+        let mut last = self.applied.previous();
+        if let RoleState::Leader(leader) = &self.role {
+            last = leader.progress.values().map(|peer| peer.match_index).fold(last, Index::min);
+        }
+        self.log.evict(last, self.applied, bytes_max);
+    }
+
+    /// Whether the newest snapshot is of no use to a follower: its file is damaged, or the entries after it are evicted.
+    fn is_snapshot_useless(&self) -> bool {
+        let is_behind = self.snapshot.as_ref().is_some_and(|meta| meta.last.index < self.log.base().position.index);
+        self.machine.damaged || is_behind
     }
 
     fn take_snapshot_if_due(&mut self) {
         let covered = self.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
         let entries = self.applied.0 - covered.0;
-        let damaged = self.machine.damaged;
+        let is_urgent = self.machine.damaged || (self.is_snapshot_useless() && self.is_sending_snapshot());
         let last_bytes = self.snapshot.as_ref().map_or(0, |meta| meta.size_bytes);
         let applied_bytes = self.machine.bytes_since_snapshot;
         let is_long =
             entries >= self.options.snapshot_entries || (entries > 0 && applied_bytes >= self.options.snapshot_bytes);
         // A large state is written again only when the log has grown in proportion (thesis §5.1.2).
         let is_worth = last_bytes <= LARGE_SNAPSHOT_BYTES || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
-        let due = damaged || (is_long && is_worth);
+        let due = is_urgent || (is_long && is_worth);
         // A new snapshot would force a follower that is receiving the current one to start again, so it has to wait.
         // But if the log has grown larger than the snapshot, the follower is too slow to wait for.
         let few = entries < self.options.snapshot_entries.saturating_mul(4) || self.log.bytes() < last_bytes;
-        let wanted = few && !damaged && self.is_sending_snapshot();
+        let wanted = few && !is_urgent && self.is_sending_snapshot();
         if !due || wanted || self.machine.taking {
             return;
         }
@@ -134,7 +158,7 @@ impl Raft {
         self.machine.taking = true;
         self.machine.bytes_since_snapshot = 0;
         mutant!("M43", (), {
-            self.log.compact(self.applied.previous());
+            self.log.compact(self.applied.previous().max(self.log.base().position.index));
             self.pending_write.compact_to = Some(self.log.base());
         });
         self.effects.take_snapshot = Some(request);
@@ -185,6 +209,7 @@ impl Raft {
     /// A new snapshot is in its file. Records it as the newest, and compacts the log.
     pub(super) fn on_snapshot_taken(&mut self, meta: SnapshotMeta) {
         self.machine.taking = false;
+        let was_useless = self.is_snapshot_useless();
         let damaged = self.installing.is_none() && std::mem::take(&mut self.machine.damaged);
         if damaged {
             // The new one may end at the same entry.
@@ -200,15 +225,18 @@ impl Raft {
         if mutant!("B03", self.log.bytes() < meta.size_bytes, true) {
             keep_from = keep_from.min(self.common_match());
         }
+        // Of the evicted entries, only the last one of the snapshot is still known.
+        let covered = (keep_from == meta.last.index).then_some(Base { position: meta.last, chain: meta.chain });
+        let base = self.log.base_at(keep_from).or(covered).filter(|_| keep_from >= self.log.first_index());
         self.pending_write.snapshot = Some(PersistSnapshot { meta: meta.clone(), discard_log: false });
         self.snapshot = Some(meta);
-        if damaged {
+        if was_useless {
             self.send_snapshots_again();
         }
-        if keep_from >= self.log.first_index() {
+        if base.is_some() {
             self.log.compact(keep_from);
             self.members.forget_before(mutant!("Z15", self.applied, self.log.last().index));
-            self.pending_write.compact_to = Some(self.log.base());
+            self.pending_write.compact_to = base;
             self.emit(EventKind::Compacted { first: self.log.first_index() });
         }
         // Enough may have been applied in the meantime, and nothing may come for long.
@@ -234,8 +262,8 @@ impl Raft {
 
     /// Reads the next chunk for a follower, if it may be sent. One is read at a time, so that they leave in order.
     fn ask_for_chunk(&mut self, peer: NodeId) {
-        if self.machine.damaged {
-            return;
+        if self.is_snapshot_useless() {
+            return self.take_snapshot_if_due();
         }
         let now = self.now;
         let Some(newest) = self.snapshot.clone() else { return };

@@ -289,6 +289,10 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
     options.snapshot_bytes = if rng.chance(1, 4) { spread(rng, 512, 1 << 16) } else { 64 << 20 };
     options.uncommitted_bytes_max = if rng.chance(1, 4) { spread(rng, 128, 4096) } else { 32 << 20 };
     options.apply_bytes_max = spread(rng, 64, 4 << 20);
+    // Derived, not drawn: the seeds of regressions keep their faults.
+    if options.append_bytes_max.is_multiple_of(8) {
+        options.applied_bytes_max = options.apply_bytes_max % 64;
+    }
 }
 
 /// Sessions that are closed now and then, because they are idle or too many.

@@ -555,6 +555,55 @@ fn t67_large_entries_behind_a_snapshot_are_kept_up_to_32_mib() {
     assert_eq!((cores.status(n(1)).first_index, cores.status(n(1)).snapshot), (Index(9), Index(41)), "33 fit");
 }
 
+/// n1 leads. All have a snapshot of 3 entries, which counts as large, and have applied 13; `absent` has only the first 3.
+fn evicting(absent: Option<NodeId>) -> Cores {
+    let mut cores = Cores::with(3, |options| options.applied_bytes_max = 0);
+    cores.elect(n(1));
+    for place in 0..12 {
+        if place == 2 {
+            cores.run(10);
+            cores.ids().into_iter().for_each(|id| cores.snapshot(id));
+            absent.into_iter().for_each(|id| cores.isolate(id));
+        }
+        cores.propose(n(1), format!("value {place}"));
+        cores.run(1);
+    }
+    cores.run(5);
+    cores
+}
+
+#[test]
+fn t67_the_log_of_a_large_state_leaves_memory_and_stays_on_disk() {
+    let mut cores = evicting(None);
+    for id in cores.ids() {
+        assert!(cores.raft(id).entry(Index(10)).is_none(), "{id}");
+        assert_eq!((cores.status(id).first_index, cores.status(id).snapshot), (Index(1), Index(3)));
+    }
+    let digest = cores.status(n(1)).digest;
+    cores.restart(n(2));
+    assert!(cores.raft(n(2)).entry(Index(10)).is_some(), "it is read from the disk");
+    cores.run(20);
+    assert_eq!((cores.status(n(2)).applied, cores.status(n(2)).digest), (Index(13), digest));
+}
+
+#[test]
+fn t67_a_leader_evicts_nothing_that_a_silent_follower_lacks() {
+    let mut cores = evicting(Some(n(3)));
+    cores.heal();
+    cores.run(40);
+    assert_eq!((cores.status(n(3)).applied, cores.status(n(3)).snapshot), (Index(13), Index(3)));
+}
+
+#[test]
+fn t67_a_new_leader_takes_a_snapshot_for_a_follower_that_lacks_evicted_entries() {
+    let mut cores = evicting(Some(n(3)));
+    cores.heal();
+    cores.isolate(n(1));
+    cores.run(200);
+    assert_eq!(cores.status(n(2)).role, Role::Leader);
+    assert_eq!((cores.status(n(3)).snapshot, cores.status(n(3)).applied), (Index(13), Index(14)));
+}
+
 #[test]
 fn t67_a_policy_that_says_never_is_no_accident() {
     let mut cores = Cores::with(1, |options| {

@@ -84,6 +84,9 @@ fn cluster(seed: u64, rng: &mut Rng) -> Cores {
         }
         options.chunk_bytes = chunk;
         options.keep_entries = keep;
+        if seed.is_multiple_of(3) {
+            options.applied_bytes_max = keep;
+        }
         options.snapshot_entries = every;
         options.apply_bytes_max = if small { 100 } else { 1 << 20 };
     })
