@@ -3,17 +3,19 @@
 //! Two ways lead to our own nodes: a control connection (`Wire`), and the same server state without a wire for a node
 //! in this process ([`Direct`]). Other engines can stand behind the trait later: it asks little of a node.
 //!
-//! Kept true: nothing here waits but [`NodeHandle::ask`].
+//! Kept true: nothing here waits but the answer to a request.
 //! Not here: which nodes there are and what they make together (`hub/`), who starts them (`launch/`).
 
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::control::RunState;
 use crate::control::client::{
-    Connection, ConnectionSpec, ConnectionState, NodeClient, NodeEvent, NodeSnapshot, RequestError,
+    Connection, ConnectionSpec, ConnectionState, NodeClient, NodeEvent, NodeSnapshot, PendingReply, RequestError,
 };
 use crate::control::protocol::{ControlReply, ControlRequest, FollowDetail, Precondition, Welcome};
 use crate::control::server::LocalConsole;
@@ -27,6 +29,18 @@ const EVENTS_AT_ONCE: usize = 1_024;
 /// What a request came to, or why nothing is known of it.
 pub type Answered = Result<ControlReply, RequestError>;
 
+/// A request that was made; ready with the answer.
+pub trait Asked: Future<Output = Answered> + Send + Unpin {
+    /// Ends the wait, and says what is known by then. `None`: the node answers by itself when time is up, so wait for that.
+    fn give_up(&mut self) -> Option<Answered>;
+}
+
+impl Asked for PendingReply {
+    fn give_up(&mut self) -> Option<Answered> {
+        Some(Self::give_up(self))
+    }
+}
+
 pub trait NodeHandle: Send + Sync + 'static {
     /// What is known of it now.
     fn snapshot(&self) -> NodeSnapshot;
@@ -34,14 +48,24 @@ pub trait NodeHandle: Send + Sync + 'static {
     /// The term in which it calls itself leader, if it does and is there.
     fn leads(&self) -> Option<Term>;
 
-    /// Asks it once, and waits for the answer at most `within`. With `if_unchanged` it refuses when it is no longer as it
-    /// was when this was decided.
+    /// Asks it once. With `if_unchanged` it refuses when it is no longer as it was when this was decided.
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked>;
+
+    /// [`send`](Self::send), and gives up after `within`.
     fn ask(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
         within: Duration,
-    ) -> BoxFuture<'static, Answered>;
+    ) -> BoxFuture<'static, Answered> {
+        let mut asked = self.send(request, if_unchanged);
+        Box::pin(async move {
+            match timeout(within, &mut asked).await.ok().or_else(|| asked.give_up()) {
+                Some(answered) => answered,
+                None => asked.await,
+            }
+        })
+    }
 
     /// What happened on it since this was asked last.
     fn take_events(&self) -> Vec<NodeEvent>;
@@ -88,13 +112,8 @@ impl NodeHandle for Wire {
         leads.then_some(status.hard_state.current_term)
     }
 
-    fn ask(
-        &self,
-        request: ControlRequest,
-        if_unchanged: Option<Precondition>,
-        within: Duration,
-    ) -> BoxFuture<'static, Answered> {
-        Box::pin(self.client.ask(request, if_unchanged, within))
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+        Box::new(self.client.send(request, if_unchanged))
     }
 
     fn take_events(&self) -> Vec<NodeEvent> {
@@ -141,6 +160,23 @@ impl Direct {
     }
 }
 
+/// The reply of a node in this process.
+struct DirectReply<F>(F);
+
+impl<F: Future<Output = ControlReply> + Unpin> Future for DirectReply<F> {
+    type Output = Answered;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Answered> {
+        Pin::new(&mut self.0).poll(context).map(Ok)
+    }
+}
+
+impl<F: Future<Output = ControlReply> + Send + Unpin> Asked for DirectReply<F> {
+    fn give_up(&mut self) -> Option<Answered> {
+        None
+    }
+}
+
 impl NodeHandle for Direct {
     fn snapshot(&self) -> NodeSnapshot {
         // First, so that it is not newer than the state.
@@ -170,14 +206,8 @@ impl NodeHandle for Direct {
         self.console.leads()
     }
 
-    fn ask(
-        &self,
-        request: ControlRequest,
-        if_unchanged: Option<Precondition>,
-        _within: Duration,
-    ) -> BoxFuture<'static, Answered> {
-        let reply = self.console.ask(request, if_unchanged);
-        Box::pin(async move { Ok(reply.await) })
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+        Box::new(DirectReply(self.console.ask(request, if_unchanged)))
     }
 
     fn take_events(&self) -> Vec<NodeEvent> {

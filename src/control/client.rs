@@ -8,8 +8,10 @@
 //! Not here: the connection itself (`connection.rs`), who the members are and what they make together (`cluster/hub/`), what a node may say (`validate.rs`).
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -145,48 +147,61 @@ pub struct NodeClient {
     heard: watch::Receiver<NodeSnapshot>,
 }
 
+/// A request that was made. It is ready with the answer, and has no timer: whoever waits for it gives up.
+pub struct PendingReply {
+    answered: oneshot::Receiver<Result<ControlReply, RequestError>>,
+    sent: Arc<AtomicBool>,
+    heard: watch::Receiver<NodeSnapshot>,
+}
+
+impl PendingReply {
+    /// Ends the wait: gives the answer if it has just come, and otherwise says whether the node may have acted.
+    pub fn give_up(&mut self) -> Result<ControlReply, RequestError> {
+        // First nobody can answer any more, then it is seen whether it was sent: the line looks the other way round.
+        self.answered.close();
+        if let Ok(answer) = self.answered.try_recv() {
+            return answer;
+        }
+        let why = match &self.heard.borrow().connection {
+            ConnectionState::Lost { why, .. } => why.clone(),
+            ConnectionState::Connecting => "the node was not reached in time".into(),
+            ConnectionState::Live => "the node did not answer in time".into(),
+        };
+        Err(RequestError { maybe_acted: self.sent.load(Ordering::SeqCst), why })
+    }
+}
+
+impl Future for PendingReply {
+    type Output = Result<ControlReply, RequestError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.answered).poll(context).map(|answer| answer.unwrap_or_else(|_| self.give_up()))
+    }
+}
+
 impl NodeClient {
-    /// Asks, and waits for the answer at most so long, over as many connections as it takes. Requests reach the node in the
-    /// order of these calls, whichever answer is waited for first.
+    /// Asks, over as many connections as it takes. Requests reach the node in the order of these calls, whichever answer is
+    /// waited for first.
+    pub fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> PendingReply {
+        let (answer, answered) = oneshot::channel();
+        let sent = Arc::new(AtomicBool::new(false));
+        if let Err(refused) = self.asks.try_send(Outgoing { request, if_unchanged, sent: Arc::clone(&sent), answer }) {
+            let why = "too many requests are waiting for this node".into();
+            // The receiver is here.
+            let _ = refused.into_inner().answer.send(Err(RequestError { maybe_acted: false, why }));
+        }
+        PendingReply { answered, sent, heard: self.heard.clone() }
+    }
+
+    /// [`send`](Self::send), and waits for the answer at most so long.
     pub fn ask(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
         within: Duration,
     ) -> impl Future<Output = Result<ControlReply, RequestError>> + Send + use<> {
-        let (answer, answered) = oneshot::channel();
-        let sent = Arc::new(AtomicBool::new(false));
-        let asked = Outgoing { request, if_unchanged, sent: Arc::clone(&sent), answer };
-        let is_taken = self.asks.try_send(asked).is_ok();
-        let heard = self.heard.clone();
-        async move {
-            if is_taken {
-                return Self::answer(&heard, answered, &sent, within).await;
-            }
-            Err(RequestError { maybe_acted: false, why: "too many requests are waiting for this node".into() })
-        }
-    }
-
-    async fn answer(
-        heard: &watch::Receiver<NodeSnapshot>,
-        mut answered: oneshot::Receiver<Result<ControlReply, RequestError>>,
-        sent: &AtomicBool,
-        within: Duration,
-    ) -> Result<ControlReply, RequestError> {
-        if let Ok(Ok(answer)) = timeout(within, &mut answered).await {
-            return answer;
-        }
-        // First nobody can answer any more, then it is seen whether it was sent: the line looks the other way round.
-        answered.close();
-        if let Ok(answer) = answered.try_recv() {
-            return answer;
-        }
-        let why = match &heard.borrow().connection {
-            ConnectionState::Lost { why, .. } => why.clone(),
-            ConnectionState::Connecting => "the node was not reached in time".into(),
-            ConnectionState::Live => "the node did not answer in time".into(),
-        };
-        Err(RequestError { maybe_acted: sent.load(Ordering::SeqCst), why })
+        let mut pending = self.send(request, if_unchanged);
+        async move { timeout(within, &mut pending).await.unwrap_or_else(|_| pending.give_up()) }
     }
 
     /// What is known of the node.

@@ -77,16 +77,19 @@ enum Deadline {
 }
 
 impl Deadline {
-    /// Real time until then.
-    fn left(self, clock: &dyn SessionClock) -> Duration {
+    /// When to look again: after `every`, or when real time is up before that.
+    fn look_again(self, now: Instant, every: Duration) -> Instant {
         match self {
-            Self::Real(at) => at.saturating_duration_since(clock.now()),
-            Self::Cluster(at_us) => Duration::from_micros(clock.real_us(at_us.saturating_sub(clock.cluster_now().0))),
+            Self::Real(at) if at > now => at.min(now + every),
+            Self::Real(_) | Self::Cluster(_) => now + every,
         }
     }
 
     fn is_over(self, clock: &dyn SessionClock) -> bool {
-        self.left(clock).is_zero()
+        match self {
+            Self::Real(at) => clock.now() >= at,
+            Self::Cluster(at_us) => clock.cluster_now().0 >= at_us,
+        }
     }
 
     /// Whether it was over a little earlier.
@@ -375,15 +378,18 @@ impl Clients {
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
         let every = Duration::from_micros(clock.real_us(LOOK_AGAIN_US));
         let silent = |why: String| Err(RequestError { maybe_acted: true, why });
-        let mut answered = handle.ask(request.clone(), None, deadline.left(&**clock));
+        let mut asked = handle.send(request.clone(), None);
         loop {
             // One timer for all that may end the wait: most answers come before it.
             tokio::select! {
                 biased;
-                answered = &mut answered => return answered,
-                () = clock.sleep_until(clock.now() + every) => {}
+                answered = &mut asked => return answered,
+                () = clock.sleep_until(deadline.look_again(clock.now(), every)) => {}
             }
             // The way to the node knows whether anything was sent, so it gives up first.
+            if let Some(answered) = deadline.is_over(&**clock).then(|| asked.give_up()).flatten() {
+                return answered;
+            }
             if deadline.is_long_over(&**clock) {
                 return silent(format!("{node} did not answer in time"));
             }

@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use futures_util::TryFutureExt as _;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::Instant;
 
@@ -23,7 +24,6 @@ use crate::control::protocol::{
 };
 use crate::raft::{Role, Term};
 use crate::sync::lock;
-use crate::transport::net::BoxFuture;
 
 /// Events that are taken at a time.
 const EVENTS_AT_ONCE: usize = 1_024;
@@ -73,16 +73,16 @@ impl LocalConsole {
     }
 
     /// Asks; must be called within a tokio runtime.
-    #[must_use]
-    pub fn ask(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> BoxFuture<'static, ControlReply> {
+    pub fn ask(
+        &self,
+        request: ControlRequest,
+        if_unchanged: Option<Precondition>,
+    ) -> impl Future<Output = ControlReply> + Unpin + use<> {
         let number = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
         let (waiter, reply) = Waiter::local();
         self.server.ask(&self.peer, number, if_unchanged, request, waiter);
-        Box::pin(async move {
-            // Whoever waits is told in any case.
-            let gone = || ControlReply::Client(ClientOutcome::Unknown { why: "the server has ended".into() });
-            reply.await.unwrap_or_else(|_| gone())
-        })
+        // Whoever waits is told in any case.
+        reply.unwrap_or_else(|_| ControlReply::Client(ClientOutcome::Unknown { why: "the server has ended".into() }))
     }
 
     /// Follows what happens from now on, in this detail.

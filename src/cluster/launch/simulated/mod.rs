@@ -16,7 +16,6 @@ mod hosts;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
@@ -29,7 +28,7 @@ use crate::cluster::Timing;
 use crate::cluster::clock::SessionClock;
 use crate::cluster::host::service::{HostedNode, Network};
 use crate::cluster::hub::{FaultsLast, Hub, HubSpec};
-use crate::cluster::node_handle::{Answered, Dial, Direct, NodeHandle};
+use crate::cluster::node_handle::{Asked, Dial, Direct, NodeHandle};
 use crate::cluster::{ClusterError, Guard, NODES_MAX, Session, Spec};
 use crate::control::client::{NodeEvent, NodeSnapshot};
 use crate::control::protocol::{ControlRequest, FollowDetail, Precondition};
@@ -137,13 +136,8 @@ impl NodeHandle for Dated {
         self.direct.leads()
     }
 
-    fn ask(
-        &self,
-        request: ControlRequest,
-        if_unchanged: Option<Precondition>,
-        within: Duration,
-    ) -> BoxFuture<'static, Answered> {
-        self.direct.ask(request, if_unchanged, within)
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+        self.direct.send(request, if_unchanged)
     }
 
     fn take_events(&self) -> Vec<NodeEvent> {
