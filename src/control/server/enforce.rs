@@ -101,7 +101,7 @@ impl ServerState {
         self.changed.notify_one();
     }
 
-    /// Ends leases when their time has come, for ever.
+    /// Ends leases and frees old answers when their time has come, for ever.
     pub(super) async fn end_leases(&self) {
         loop {
             let next_ms = self.lock().leases.next_end_ms();
@@ -111,6 +111,7 @@ impl ServerState {
                 () = tokio::time::sleep(left) => {}
                 () = self.changed.notified() => {}
             }
+            self.lock().forget_answers(self.now_ms());
             let ended = self.lock().leases.expire(self.now_ms());
             if ended.is_empty() {
                 continue;

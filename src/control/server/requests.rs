@@ -68,6 +68,11 @@ impl<W> Requests<W> {
         self.known.is_empty() && self.forgotten == 0
     }
 
+    /// Number of answers that are known.
+    pub(super) const fn answers(&self) -> usize {
+        self.answered
+    }
+
     /// A request comes in.
     pub(super) fn come(&mut self, number: u64, waiter: W) -> Coming<W> {
         match self.known.get_mut(number) {

@@ -3,6 +3,7 @@
 //! Kept true: everything that consoles can make grow has a bound; a lock here is never held across an `await`.
 //! Not here: what a request does (`ask.rs`), how leases take effect (`enforce.rs`), frames (`console.rs`).
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 
 use super::backup::BackupStream;
 use super::reply::{Settled, Waiter};
-use super::requests::Requests;
+use super::requests::{ANSWERS_MAX, Requests};
 use super::{CONSOLES_MAX, CONSOLES_OF_ONE_ADDRESS_MAX, HANDSHAKES_MAX, ServerSpec, is_here};
 use crate::control::audit::AuditEntry;
 use crate::control::leases::Leases;
@@ -27,6 +28,9 @@ const SESSIONS_MAX: usize = 256;
 
 /// How long a session that has no connection may ask for former answers, in milliseconds.
 const ANSWERS_KEPT_MS: u64 = 120_000;
+
+/// Answers that are kept for all such sessions together. Those that were heard last keep theirs.
+const ANSWERS_KEPT_MAX: usize = 4 * ANSWERS_MAX;
 
 /// Commands and queries under way, over all consoles, in bytes.
 pub(super) const UNDER_WAY_BYTES_MAX: u64 = 64 << 20;
@@ -51,6 +55,22 @@ pub(super) struct Inner {
     pub(super) leases: Leases,
     /// When it was made, of which report of the node, and the state.
     newest: Option<(Instant, Option<Instant>, Arc<NodeState>)>,
+}
+
+impl Inner {
+    /// Frees the answers of sessions that are gone.
+    pub(super) fn forget_answers(&mut self, now_ms: u64) {
+        let is_gone = |session: &&mut Session| session.connections == 0 && session.requests.answers() > 0;
+        let mut gone: Vec<_> = self.sessions.values_mut().filter(is_gone).collect();
+        gone.sort_unstable_by_key(|session| Reverse(session.heard_ms));
+        let mut answers = 0;
+        for session in gone {
+            answers += session.requests.answers();
+            if answers > ANSWERS_KEPT_MAX || now_ms.saturating_sub(session.heard_ms) >= ANSWERS_KEPT_MS {
+                session.requests.forget_answers();
+            }
+        }
+    }
 }
 
 /// The shared half of a server.
@@ -148,11 +168,7 @@ impl ServerState {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
         let connections: usize = inner.sessions.values().map(|session| session.connections).sum();
-        for gone in inner.sessions.values_mut().filter(|session| session.connections == 0) {
-            if now_ms.saturating_sub(gone.heard_ms) >= ANSWERS_KEPT_MS {
-                gone.requests.forget_answers();
-            }
-        }
+        inner.forget_answers(now_ms);
         if connections >= CONSOLES_MAX {
             return Err(Rejection::Full);
         }

@@ -289,6 +289,29 @@ async fn what_is_long_forgotten_is_not_acted_on_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn sessions_that_are_gone_lose_their_answers_the_oldest_first() {
+    let stand = Stand::new(NO_KEYS, None);
+    let sessions = [(); 6].map(|()| operator());
+    for greeting in &sessions {
+        let mut console = stand.enter(greeting.clone()).await.expect("it is let in");
+        for id in 1..=4_000 {
+            console.ask_as(id, None, set("SET a 1")).await;
+        }
+        drop(console);
+        sleep(Duration::from_secs(2)).await;
+    }
+    let is_known = async |session: usize| {
+        let mut console = stand.enter(sessions[session].clone()).await.expect("it is let in");
+        let again = console.ask_as(4_000, None, set("SET a 1")).await;
+        matches!(again, ControlReply::Client(ClientOutcome::Applied { .. }))
+    };
+    assert!(!is_known(1).await && is_known(2).await, "the answers of four fit");
+    sleep(Duration::from_mins(3)).await;
+    assert!(!is_known(5).await);
+    assert_eq!(lock(&stand.node.submitted).len(), 24_000, "nothing acted twice");
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_was_decided_on_old_facts_is_refused_with_the_new_ones() {
     let stand = Stand::new(NO_KEYS, None);
     let mut console = stand.enter(operator()).await.expect("it is let in");
