@@ -104,6 +104,8 @@ impl<'de, K: Ord + Deserialize<'de>, V: Deserialize<'de>> Deserialize<'de> for Q
 
 #[cfg(test)]
 mod tests {
+    use std::collections::btree_map::OccupiedEntry;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -117,8 +119,8 @@ mod tests {
                     0 | 1 => prop_assert_eq!(ours.insert(key, value), tree.insert(key, value)),
                     2 => prop_assert_eq!(ours.remove(key), tree.remove(&key)),
                     _ => {
-                        let first = tree.first_entry().filter(|first| *first.key() < key);
-                        prop_assert_eq!(ours.pop_first_if(|first, _| first < key), first.map(|first| first.remove_entry()));
+                        let first = tree.first_entry().filter(|first| *first.key() < key).map(OccupiedEntry::remove_entry);
+                        prop_assert_eq!(ours.pop_first_if(|first, _| first < key), first);
                     }
                 }
                 let other = value % 24;

@@ -563,7 +563,9 @@ fn evicting(absent: Option<NodeId>) -> Cores {
         if place == 2 {
             cores.run(10);
             cores.ids().into_iter().for_each(|id| cores.snapshot(id));
-            absent.into_iter().for_each(|id| cores.isolate(id));
+            if let Some(id) = absent {
+                cores.isolate(id);
+            }
         }
         cores.propose(n(1), format!("value {place}"));
         cores.run(1);
