@@ -71,7 +71,7 @@ pub struct Options {
     pub keep_entries: u64,
     /// Bytes of applied entries that stay in memory once a snapshot is more than four times as large. A leader keeps more while a
     /// follower lacks them.
-    pub applied_bytes_max: u64,
+    pub keep_in_memory_bytes: u64,
     /// Most bytes of entries handed to the state machine at once.
     pub apply_bytes_max: u64,
 }
@@ -103,7 +103,7 @@ impl Options {
             snapshot_entries: 50_000,
             snapshot_bytes: 64 << 20,
             keep_entries: 5_000,
-            applied_bytes_max: 8 << 20,
+            keep_in_memory_bytes: 8 << 20,
             apply_bytes_max: 4 << 20,
         }
     }

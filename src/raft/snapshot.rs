@@ -118,7 +118,7 @@ impl Raft {
 
     /// Evicts applied entries if the state is large. A leader keeps what any follower lacks, even one that is silent.
     fn evict(&mut self) {
-        let bytes_max = self.options.applied_bytes_max;
+        let bytes_max = self.options.keep_in_memory_bytes;
         if self.snapshot.as_ref().is_none_or(|meta| meta.size_bytes / 4 <= bytes_max) || self.quarantine.is_on() {
             return;
         }

@@ -291,7 +291,7 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
     options.apply_bytes_max = spread(rng, 64, 4 << 20);
     // Derived, not drawn: the seeds of regressions keep their faults.
     if options.append_bytes_max.is_multiple_of(8) {
-        options.applied_bytes_max = options.apply_bytes_max % 64;
+        options.keep_in_memory_bytes = options.apply_bytes_max % 64;
     }
 }
 

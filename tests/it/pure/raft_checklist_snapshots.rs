@@ -557,7 +557,7 @@ fn t67_large_entries_behind_a_snapshot_are_kept_up_to_32_mib() {
 
 /// n1 leads. All have a snapshot of 3 entries, which counts as large, and have applied 13; `absent` has only the first 3.
 fn evicting(absent: Option<NodeId>) -> Cores {
-    let mut cores = Cores::with(3, |options| options.applied_bytes_max = 0);
+    let mut cores = Cores::with(3, |options| options.keep_in_memory_bytes = 0);
     cores.elect(n(1));
     for place in 0..12 {
         if place == 2 {

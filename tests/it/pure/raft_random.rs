@@ -85,7 +85,7 @@ fn cluster(seed: u64, rng: &mut Rng) -> Cores {
         options.chunk_bytes = chunk;
         options.keep_entries = keep;
         if seed.is_multiple_of(3) {
-            options.applied_bytes_max = keep;
+            options.keep_in_memory_bytes = keep;
         }
         options.snapshot_entries = every;
         options.apply_bytes_max = if small { 100 } else { 1 << 20 };
