@@ -2,7 +2,7 @@
 //!
 //! All nodes take their snapshots at about the same entry, so no majority could hide one that is busy.
 //!
-//! Kept true: a small snapshot never waits; a large one takes at most three times as long.
+//! Kept true: a small snapshot never waits; a large one takes at most five times as long.
 //! Not here: its file and its syncs (`storage/snapshots.rs`).
 
 use std::io::{self, Write};
@@ -30,7 +30,7 @@ struct Paced<'a> {
 impl Write for Paced<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.bytes >= BURST_BYTES {
-            std::thread::sleep((2 * self.since.elapsed()).min(PAUSE_MAX));
+            std::thread::sleep((4 * self.since.elapsed()).min(PAUSE_MAX));
             (self.bytes, self.since) = (0, Instant::now());
         }
         let written = self.body.write(&bytes[..bytes.len().min(BURST_BYTES)])?;
