@@ -32,8 +32,7 @@ use super::{FrozenState, Node, NodeInput, NodeOutput};
 use crate::machine::StateMachine;
 use crate::queue_map::QueueMap;
 use crate::raft::{
-    Envelope, Epoch, Event, EventKind, Index, LogPosition, NodeId, Options, Raft, Status, TICK_US, Ticket,
-    TransferError,
+    Epoch, Event, EventKind, Index, LogPosition, NodeId, Options, Raft, Status, TICK_US, Ticket, TransferError,
 };
 use crate::storage::faulty::FaultHandle;
 use crate::trace::TraceRecord;
@@ -299,11 +298,6 @@ fn done_input(job: Job) -> Result<NodeInput, End> {
     }
 }
 
-fn send(link: &Link, envelope: Envelope) {
-    // A full queue drops the message, as a network may.
-    let _ = link.outgoing.try_send(envelope);
-}
-
 fn failed_assertion(words: &str) -> End {
     End::Halted(format!("an assertion of this node failed: {words}"), Trouble::Violation)
 }
@@ -553,7 +547,7 @@ impl<A: AnswerTo> Driver<A> {
 
     fn carry_out(&mut self, now_us: u64, output: NodeOutput) {
         match output {
-            NodeOutput::Send(envelope) => self.notices.pass(envelope, |envelope| send(&self.link, envelope)),
+            NodeOutput::Send(envelope) => self.notices.pass(envelope, |envelope| self.link.send(envelope)),
             NodeOutput::Persist(persist) => {
                 self.disk_watch.asked(persist.point.number, Instant::now());
                 self.writer.persist(persist);
@@ -607,7 +601,7 @@ impl<A: AnswerTo> Driver<A> {
     }
 
     fn release_notices(&mut self) {
-        self.notices.release(|envelope| send(&self.link, envelope));
+        self.notices.release(|envelope| self.link.send(envelope));
     }
 
     /// Ends the threads, then the trace.

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
 use super::clock::ClusterClock;
 use super::delay_queue::DelayQueue;
@@ -21,9 +21,6 @@ use super::probes::{ClockReading, DISTURBED_EVERY_US, PROBE_EVERY_US, Probe};
 use super::sent::SentMessage;
 use crate::raft::{Envelope, MessageKind, NodeId};
 use crate::sync::lock;
-
-/// Messages taken out of a sender's queue under one lock.
-const BATCH: usize = 64;
 
 /// Who takes messages that are due.
 pub(super) trait Receivers {
@@ -282,25 +279,16 @@ impl<R: Receivers> DelayLine<R> {
         lock(&self.traffic)
     }
 
-    /// Takes messages from `outgoing` until its sender is gone, and sends those that `is_valid` says yes to.
-    pub(super) async fn forward(&self, mut outgoing: mpsc::Receiver<Envelope>, is_valid: impl Fn(&Envelope) -> bool) {
-        let mut batch = Vec::with_capacity(BATCH);
-        while outgoing.recv_many(&mut batch, BATCH).await > 0 {
-            self.send(batch.drain(..).filter(&is_valid));
-        }
-    }
-
-    fn send(&self, envelopes: impl Iterator<Item = Envelope>) {
+    /// Sends a message, on the sender's thread.
+    pub(super) fn send(&self, envelope: Envelope) {
         let mut traffic = self.lock();
         let (now_us, stopped) = self.clock.read();
         let due_before = traffic.next_due_us();
-        if !stopped {
+        if !stopped && due_before.is_some() {
             // What is due goes before what is sent now, or a link would lose its order when `run` is late.
             traffic.deliver_due(now_us);
         }
-        for envelope in envelopes {
-            traffic.send(envelope, now_us, stopped, self.link_capacity);
-        }
+        traffic.send(envelope, now_us, stopped, self.link_capacity);
         let due = traffic.next_due_us();
         if due.is_some() && due != due_before {
             self.sooner.notify_one();

@@ -1,6 +1,6 @@
 //! The network of a cluster that lives in one process.
 //!
-//! Each attached node has a queue out and a queue in; a `DelayLine` carries messages from the one to the other.
+//! Each attached node has a queue; a `DelayLine` carries messages into it.
 //!
 //! Kept true: what was under way to a node that was detached is lost, also when the node is attached again.
 //! Not here: delays and drops (`delay_line.rs`), what faults mean (`faults.rs`).
@@ -23,14 +23,15 @@ use crate::raft::{Envelope, Epoch, MessageKind, NodeId};
 /// How long a message is remembered for those who watch, in microseconds of cluster time.
 const REMEMBERED_US: u64 = 200_000;
 
-/// How many messages fit into each queue of a node, and how many may be under way on one link.
+/// How many messages fit into the queue of a node, and how many may be under way on one link.
 pub const QUEUE_CAPACITY: usize = 4_096;
 
 #[derive(Debug)]
 struct Port {
     epoch: Epoch,
     inbox: mpsc::Sender<Envelope>,
-    forwarder: AbortHandle,
+    /// The node can send as long as this is here.
+    _attached: Arc<()>,
     probers: BTreeMap<NodeId, Prober>,
     /// Messages that arrived damaged.
     damaged: u64,
@@ -80,7 +81,7 @@ impl Receivers for Ports {
     }
 }
 
-/// Ends the mesh's tasks when the last handle is dropped.
+/// Ends the mesh's task when the last handle is dropped.
 #[derive(Debug)]
 struct Shared {
     line: Arc<DelayLine<Ports>>,
@@ -92,9 +93,6 @@ struct Shared {
 impl Drop for Shared {
     fn drop(&mut self) {
         self.carrier.abort();
-        for port in self.line.lock().receivers.values() {
-            port.forwarder.abort();
-        }
     }
 }
 
@@ -119,18 +117,19 @@ impl Mesh {
 
     /// Connects `node`, which runs in `epoch`, to the network. If it was attached before, it is detached first.
     pub fn attach(&self, node: NodeId, epoch: Epoch) -> Link {
-        let (outgoing, sent) = mpsc::channel(self.shared.capacity);
         let (inbox, incoming) = mpsc::channel(self.shared.capacity);
-        let forwarder = tokio::spawn({
-            let line = Arc::clone(&self.shared.line);
-            async move { line.forward(sent, |_| true).await }
+        let attached = Arc::new(());
+        let (mesh, is_attached) = (Arc::downgrade(&self.shared), Arc::downgrade(&attached));
+        self.replace(node, Some(Port { epoch, inbox, _attached: attached, probers: BTreeMap::new(), damaged: 0 }));
+        let outgoing = Box::new(move |envelope| {
+            if let Some(mesh) = mesh.upgrade().filter(|_| is_attached.strong_count() > 0) {
+                mesh.line.send(envelope);
+            }
         });
-        let port = Port { epoch, inbox, forwarder: forwarder.abort_handle(), probers: BTreeMap::new(), damaged: 0 };
-        self.replace(node, Some(port));
         Link { outgoing, incoming }
     }
 
-    /// Disconnects `node`: what it has sent and nobody has taken yet is lost, and so is what is under way to it.
+    /// Disconnects `node`: what it sends from now on is lost, and so is what is under way to it.
     pub fn detach(&self, node: NodeId) {
         self.replace(node, None);
     }
@@ -138,13 +137,10 @@ impl Mesh {
     fn replace(&self, node: NodeId, port: Option<Port>) {
         let mut traffic = self.shared.line.lock();
         traffic.discard(|envelope| envelope.to == node);
-        let former = match port {
+        match port {
             Some(port) => traffic.receivers.insert(node, port),
             None => traffic.receivers.remove(&node),
         };
-        if let Some(former) = former {
-            former.forwarder.abort();
-        }
     }
 
     /// The attached nodes, each with the epoch in which it runs.

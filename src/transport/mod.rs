@@ -31,18 +31,32 @@ pub mod sent;
 pub mod tcp;
 pub mod tls;
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use crate::raft::Envelope;
 
 /// One node's end of the network.
-#[derive(Debug)]
 pub struct Link {
-    /// Messages to all others. Use `try_send`: when the queue is full, the message is lost.
-    pub outgoing: mpsc::Sender<Envelope>,
+    outgoing: Box<dyn Fn(Envelope) + Send + Sync>,
     /// Messages from all others. It ends when the node is detached.
     pub incoming: mpsc::Receiver<Envelope>,
+}
+
+impl Link {
+    /// Puts a message into its receiver's queue, unless a fault rule delays or drops it. Never waits: when that queue is full, or
+    /// this node is detached, the message is lost.
+    pub fn send(&self, envelope: Envelope) {
+        (self.outgoing)(envelope);
+    }
+}
+
+impl fmt::Debug for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Link").field("incoming", &self.incoming).finish_non_exhaustive()
+    }
 }
 
 /// Messages between a node and one of its peers that did not arrive, by reason.

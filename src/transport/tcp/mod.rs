@@ -62,7 +62,7 @@ pub use dialer::{FRAME_BYTES_MAX, PeerFrame, Pong};
 pub use incarnation::MetStore;
 pub use peer::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
 
-/// Messages that fit between the node and the transport, in each direction.
+/// Messages that may wait for the node.
 const LINK_CAPACITY: usize = 4_096;
 /// Alarms about nodes that are not members: anybody can make up ids.
 const NON_MEMBERS_MAX: usize = 4;
@@ -242,10 +242,11 @@ impl Shared {
         About::new(incarnations, self.spec.settings.clone(), self.spec.program.clone())
     }
 
-    /// Whether the node may send this: to a peer, in its own name and epoch.
-    fn is_ours(&self, local: &Local, envelope: &Envelope) -> bool {
-        let Some(peer) = self.roster.get(envelope.to) else { return false };
-        let is_ours = (envelope.from, envelope.epoch) == (self.spec.node, local.incarnation.epoch);
+    /// Whether an incarnation of this node may send this: while it is attached, to a peer, in its own name and epoch.
+    fn may_send(&self, sender: Incarnation, envelope: &Envelope) -> bool {
+        let is_attached = lock(&self.local).as_ref().is_some_and(|local| local.incarnation == sender);
+        let Some(peer) = self.roster.get(envelope.to).filter(|_| is_attached) else { return false };
+        let is_ours = (envelope.from, envelope.epoch) == (self.spec.node, sender.epoch);
         if !is_ours {
             count(&peer.counts.unfit, 1);
         }
@@ -486,7 +487,6 @@ impl Peers {
     pub fn attach(&self, epoch: Epoch, store: u128) -> Link {
         self.detach();
         let shared = self.shared();
-        let (outgoing, sent) = mpsc::channel(LINK_CAPACITY);
         let (inbox, incoming) = mpsc::channel(LINK_CAPACITY);
         // Without a store that remembers its starts, this one is told apart from others all the same.
         let mut incarnations = shared.spec.known.incarnations();
@@ -498,10 +498,6 @@ impl Peers {
         let local = Arc::new(Local { incarnation, store, about, inbox });
         let mut tasks = lock(&shared.tasks);
         tasks.spawn({
-            let (shared, local) = (Arc::clone(shared), Arc::clone(&local));
-            async move { shared.line.forward(sent, |envelope| shared.is_ours(&local, envelope)).await }
-        });
-        tasks.spawn({
             let shared = Arc::clone(shared);
             async move { shared.line.run().await }
         });
@@ -511,6 +507,12 @@ impl Peers {
         for peer in shared.roster.all() {
             shared.dial(&peer);
         }
+        let shared = Arc::downgrade(shared);
+        let outgoing = Box::new(move |envelope| {
+            if let Some(shared) = shared.upgrade().filter(|shared| shared.may_send(incarnation, &envelope)) {
+                shared.line.send(envelope);
+            }
+        });
         Link { outgoing, incoming }
     }
 

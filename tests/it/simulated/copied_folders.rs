@@ -80,7 +80,7 @@ fn on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
             for number in 1.. {
                 sleep(Duration::from_millis(50)).await;
                 for to in [N1, N3] {
-                    let _ = link.outgoing.try_send(envelope(N2, to, epoch, start * NUMBERS + number));
+                    link.send(envelope(N2, to, epoch, start * NUMBERS + number));
                 }
             }
             Ok(())

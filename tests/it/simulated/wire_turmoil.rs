@@ -119,7 +119,7 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, each_ms: u64) -> Arc<Se
             for number in 1.. {
                 sleep(Duration::from_millis(each_ms)).await;
                 for to in [N1, N2, N3] {
-                    let _ = link.outgoing.try_send(envelope(node, to, epoch, number));
+                    link.send(envelope(node, to, epoch, number));
                 }
                 while let Ok(envelope) = link.incoming.try_recv() {
                     let mut heard = seen.heard.lock().unwrap();

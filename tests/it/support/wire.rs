@@ -147,7 +147,7 @@ impl End {
     pub fn say(&mut self, to: NodeId) -> u64 {
         self.number += 1;
         let envelope = envelope(self.node, to, self.epoch, self.number);
-        let _ = self.link.outgoing.try_send(envelope);
+        self.link.send(envelope);
         self.number
     }
 

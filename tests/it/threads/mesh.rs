@@ -30,7 +30,7 @@ fn message(from: NodeId, to: NodeId, number: u64) -> Envelope {
 
 fn send(link: &Link, from: NodeId, to: NodeId, numbers: impl IntoIterator<Item = u64>) {
     for number in numbers {
-        assert!(link.outgoing.try_send(message(from, to, number)).is_ok(), "the queue is full");
+        link.send(message(from, to, number));
     }
 }
 
@@ -177,7 +177,9 @@ async fn the_dead_do_not_speak() {
     let (_, mesh, one, mut two) = mesh(rules(0));
     mesh.detach(N1);
     settle().await;
-    assert!(one.outgoing.try_send(message(N1, N2, 1)).is_err());
+    send(&one, N1, N2, [1]);
+    let _again = mesh.attach(N1, Epoch(2));
+    send(&one, N1, N2, [2]);
     settle().await;
     assert!(arrived(&mut two).is_empty());
 }
@@ -216,7 +218,15 @@ async fn the_last_hand_ends_the_mesh() {
     assert_eq!(arrived(&mut two), [1]);
     drop(other);
     settle().await;
-    assert!(one.outgoing.is_closed());
+    send(&one, N1, N2, [2]);
+    assert_eq!(two.incoming.try_recv(), Err(TryRecvError::Disconnected));
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_rule_a_message_is_in_its_receivers_queue_at_once() {
+    let (_, _mesh, one, mut two) = mesh(rules(0));
+    send(&one, N1, N2, [1]);
+    assert_eq!(arrived(&mut two), [1]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -129,7 +129,7 @@ async fn the_queue_to_a_node_that_is_away_is_bounded_and_delays_nobody() {
     let sent = QUEUE_MESSAGES_MAX as u64 + 1_000;
     let begun = Instant::now();
     for number in 0..sent {
-        one.link.outgoing.send(envelope(N1, N3, Epoch(1), number)).await.unwrap();
+        one.link.send(envelope(N1, N3, Epoch(1), number));
     }
     until("all are queued or dropped", || {
         queued(&one).is_some_and(|(queued, dropped)| queued as u64 + dropped.by_queue == sent)
@@ -163,7 +163,7 @@ async fn the_queue_is_bounded_in_bytes_too() {
     for number in 0..40 {
         let message = Message::InstallSnapshot(piece.clone());
         let envelope = Envelope { from: N1, to: N3, epoch: Epoch(1), number, term: Term(1), message };
-        one.link.outgoing.send(envelope).await.unwrap();
+        one.link.send(envelope);
     }
     let view = || one.peers.view().into_iter().find(|peer| peer.id == N3).unwrap();
     until("all are queued or dropped", || view().queued as u64 + view().dropped.by_queue == 40).await;
@@ -444,7 +444,7 @@ async fn a_kind_can_be_cut_alone() {
     one.say(N2);
     let message = Message::RequestVoteReply { granted: true };
     let other = Envelope { message, ..envelope(N1, N2, Epoch(1), 500) };
-    one.link.outgoing.send(other).await.unwrap();
+    one.link.send(other);
     let mut heard = Vec::new();
     until("the other kind arrives", || {
         heard.extend(two.heard());
