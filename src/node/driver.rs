@@ -185,7 +185,7 @@ pub struct Handle<A> {
     pub requests: mpsc::Sender<PendingRequest<A>>,
     /// Takes requests to hand leadership over.
     pub transfers: mpsc::Sender<PendingTransfer>,
-    /// The newest report; `None` until the store is open.
+    /// The newest report; `None` until the store is open. That of an idle node does not count as a change.
     pub report: watch::Receiver<Option<Arc<Report>>>,
     /// Completes when the node has stopped and its store is closed.
     pub ended: tokio::task::JoinHandle<Ended>,
@@ -673,6 +673,7 @@ impl<A: AnswerTo> Driver<A> {
         let report = Report { status, metrics, facts, histograms, waiting, present_version, notes, alarms, made_at };
         self.reported_at = Some(report.made_at);
         self.unreported = false;
-        self.report.send_replace(Some(Arc::new(report)));
+        // Whoever looks sees it; nobody is woken for heartbeats alone.
+        self.report.send_if_modified(|newest| newest.replace(Arc::new(report)).is_none() || !self.ticker.is_idle());
     }
 }

@@ -10,8 +10,9 @@ use crate::raft::{TICK_US, Ticks};
 
 /// A node is idle after so much cluster time with nothing but heartbeats, in microseconds.
 const IDLE_AFTER_US: u64 = 1_000_000;
-/// It sleeps through no more ticks than these, so that its reports stay fresh.
-const SLEEP_TICKS_MAX: Ticks = 6;
+/// It sleeps through no more ticks than these, so that its reports stay fresh. With fewer, tokio would wake a follower between two
+/// heartbeats, to sort a timer that is less than 64 ms away.
+const SLEEP_TICKS_MAX: Ticks = 12;
 
 /// The ticks of one node. All times are cluster time in microseconds.
 #[derive(Debug)]

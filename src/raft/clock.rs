@@ -57,11 +57,11 @@ impl Raft {
                 let is_calm = leader.catch_up.is_none() && leader.progress.values().all(follows);
                 if is_calm { leader.heartbeat_at.saturating_sub(self.now + 1) } else { 0 }
             }
-            // Until the next heartbeat is late.
+            // Until two heartbeats are late.
             RoleState::Follower if self.leader.is_some() => {
                 // Even a pause of the process on top of these ticks must not end the election timeout.
                 let most = self.options.election_timeout_ticks.saturating_sub(heartbeat + 1);
-                (heartbeat + 1).min(most).saturating_sub(self.election_elapsed())
+                (2 * heartbeat + 2).min(most).saturating_sub(self.election_elapsed())
             }
             RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate => 0,
         }

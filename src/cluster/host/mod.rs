@@ -495,6 +495,7 @@ impl Host {
                 never = &mut watching => match never {},
                 Ok(()) = report.changed() => node.follow(&peers),
                 _ = drops.tick() => {
+                    node.follow(&peers);
                     addresses.keep(peers.addresses());
                     for (from, to, kind, count) in peers.take_drops() {
                         node.tell(ClusterEventKind::Dropped { from, to, kind, count });

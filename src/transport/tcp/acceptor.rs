@@ -6,12 +6,13 @@
 //! connections to its peers (`dialer.rs`).
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::{JoinSet, yield_now};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::about::About;
 use super::dialer::{FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT, PeerFrame, Pong, SILENCE_TIMEOUT, WRITE_TIMEOUT};
@@ -144,13 +145,20 @@ async fn read(
     number: u64,
 ) -> String {
     let expected = (peer.id, shared.spec.node, negotiated.peer.epoch);
+    // Moving a timer costs less than setting one up for each frame.
+    let mut silent = pin!(sleep(SILENCE_TIMEOUT));
     loop {
         let before = reader.bytes();
-        let frame = timeout(SILENCE_TIMEOUT, reader.next::<PeerFrame>()).await;
+        silent.as_mut().reset(Instant::now() + SILENCE_TIMEOUT);
+        let frame = tokio::select! {
+            biased;
+            frame = reader.next::<PeerFrame>() => frame,
+            () = &mut silent => return format!("nothing received for {SILENCE_TIMEOUT:?}"),
+        };
         count(&peer.counts.bytes_in, reader.bytes() - before);
         let envelope = match frame {
-            Ok(Ok(Some(PeerFrame::Message(envelope)))) => envelope,
-            Ok(Ok(Some(PeerFrame::Ping(ping)))) => {
+            Ok(Some(PeerFrame::Message(envelope))) => envelope,
+            Ok(Some(PeerFrame::Ping(ping))) => {
                 let before = writer.bytes();
                 let answered = timeout(WRITE_TIMEOUT, writer.send(&Pong(ping))).await;
                 count(&peer.counts.bytes_out, writer.bytes() - before);
@@ -160,20 +168,19 @@ async fn read(
                     Err(_) => return format!("it takes nothing for {WRITE_TIMEOUT:?}"),
                 }
             }
-            Ok(Ok(Some(PeerFrame::Addresses(addresses)))) => {
+            Ok(Some(PeerFrame::Addresses(addresses))) => {
                 shared.roster.hear(addresses);
                 continue;
             }
-            Ok(Ok(Some(PeerFrame::Probe(probe)))) => {
+            Ok(Some(PeerFrame::Probe(probe))) => {
                 shared.hear_probe(peer, probe);
                 continue;
             }
-            Ok(Ok(None)) => return "the peer closed it".to_owned(),
-            Ok(Err(error)) => {
+            Ok(None) => return "the peer closed it".to_owned(),
+            Err(error) => {
                 count(&shared.malformed, 1);
                 return error.to_string();
             }
-            Err(_) => return format!("nothing received for {SILENCE_TIMEOUT:?}"),
         };
         if (envelope.from, envelope.to, envelope.epoch) != expected {
             count(&peer.counts.forged, 1);

@@ -4,11 +4,12 @@
 //! [`SILENCE_TIMEOUT`] is disconnected.
 //! Not here: what waits to be sent (`peer.rs`), the peer's connection to this node (`acceptor.rs`).
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, PROBES_SINCE, PeerRefusal};
 use super::peer::{Peer, count};
@@ -28,6 +29,8 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A write that takes longer ends the connection.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// So long a ping waits for something else to be written with.
+const PING_SLACK: Duration = Duration::from_millis(100);
 /// A connection on which nothing is received for so long is closed.
 pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -218,17 +221,28 @@ async fn read_pongs(peer: &Peer, mut reader: FrameReader) -> String {
 
 async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16), mut writer: FrameWriter) -> String {
     let (mut ping_at, mut pings) = (Instant::now(), 0);
+    let mut ping_late = pin!(sleep_until(ping_at));
     let mut told = Vec::new();
     loop {
         let batch = peer.take(BATCH_BYTES);
         let mut probes = peer.take_probes();
         probes.retain(|_| version >= PROBES_SINCE);
         let damaged = peer.take_damaged().filter(|envelope| envelope.epoch == epoch);
-        let is_ping_due = Instant::now() >= ping_at;
+        // Probes come as often as pings, which go along with them: each write wakes the peer.
+        let is_ping_due =
+            Instant::now() + if probes.is_empty() { Duration::ZERO } else { PING_INTERVAL / 2 } >= ping_at;
         if batch.is_empty() && probes.is_empty() && damaged.is_none() && !is_ping_due {
             // Whichever comes first: a message, a probe, or the time for a ping.
-            let _ = timeout_at(ping_at, peer.queued.notified()).await;
+            tokio::select! {
+                biased;
+                () = peer.queued.notified() => {}
+                () = &mut ping_late => {}
+            }
             continue;
+        }
+        if is_ping_due {
+            (ping_at, pings) = (Instant::now() + PING_INTERVAL, pings + 1);
+            ping_late.set(sleep_until(ping_at + PING_SLACK));
         }
         let before = writer.bytes();
         let written = timeout(WRITE_TIMEOUT, async {
@@ -250,8 +264,6 @@ async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16
                 writer.feed(&PeerFrame::Probe(probe)).await?;
             }
             if is_ping_due {
-                ping_at = Instant::now() + PING_INTERVAL;
-                pings += 1;
                 writer.feed(&PeerFrame::Ping(pings)).await?;
                 let addresses = shared.roster.addresses();
                 if version >= MEMBERS_SINCE && addresses != told {
