@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 
 use super::driver::MachineFactory;
 use super::opening::rebuild;
-use super::paced::paced;
+use super::paced::Pacer;
 use super::{Applier, NodeInput, read_chunk};
 use crate::machine::Frozen;
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest};
@@ -48,6 +48,7 @@ pub(super) struct Background {
     /// The machine's thread, once it was needed.
     machine: Option<(threads::Sender<Box<Applier>>, JoinHandle<()>)>,
     is_stopping: Arc<AtomicBool>,
+    pub(super) pacer: Pacer,
 }
 
 impl Background {
@@ -58,7 +59,7 @@ impl Background {
         factory: MachineFactory,
         done: mpsc::UnboundedSender<Job>,
     ) -> Self {
-        Self { name, snapshots, factory, done, machine: None, is_stopping: Arc::default() }
+        Self { name, snapshots, factory, done, machine: None, is_stopping: Arc::default(), pacer: Pacer::default() }
     }
 
     /// Lets the machine work on its own thread.
@@ -85,9 +86,9 @@ impl Background {
 
     /// Writes a snapshot.
     pub(super) fn take_snapshot(&self, request: SnapshotRequest, digest: Digest, frozen: Frozen) {
-        let snapshots = Arc::clone(&self.snapshots);
+        let (snapshots, frozen) = (Arc::clone(&self.snapshots), self.pacer.paced(frozen));
         self.run(move || {
-            let (size_bytes, checksum) = snapshots.write(request.last, paced(frozen))?;
+            let (size_bytes, checksum) = snapshots.write(request.last, frozen)?;
             let SnapshotRequest { last, chain, configuration, proposed_at_us } = request;
             let meta = SnapshotMeta { last, chain, configuration, proposed_at_us, digest, size_bytes, checksum };
             Ok(NodeInput::SnapshotWritten(meta))

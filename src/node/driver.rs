@@ -549,7 +549,9 @@ impl<A: AnswerTo> Driver<A> {
         match output {
             NodeOutput::Send(envelope) => self.notices.pass(envelope, |envelope| self.link.send(envelope)),
             NodeOutput::Persist(persist) => {
-                self.disk_watch.asked(persist.point.number, Instant::now());
+                let now = Instant::now();
+                self.disk_watch.asked(persist.point.number, now);
+                self.background.pacer.log_written(now.into_std());
                 self.writer.persist(persist);
             }
             NodeOutput::Work(machine) => self.background.work(machine),
