@@ -86,8 +86,8 @@ pub struct NodeSpec {
     pub disk_faults: FaultHandle,
     /// Receives events and applied commands. When the queue is full they are dropped.
     pub observer: mpsc::Sender<Observed>,
-    /// Whether anybody wants to hear of applied commands now; otherwise they are not sent.
-    pub wants_commands: Box<dyn Fn() -> bool + Send>,
+    /// Whether anybody wants to hear of a command that is applied at this cluster time, in microseconds; otherwise it is not sent.
+    pub wants_commands: Box<dyn FnMut(u64) -> bool + Send>,
     /// Counts what was dropped from `observer`.
     pub dropped: Arc<AtomicU64>,
     /// Receives the node's trace.
@@ -320,7 +320,7 @@ struct Driver<A> {
     transfers: mpsc::Receiver<PendingTransfer>,
     jobs: mpsc::UnboundedReceiver<Job>,
     observer: mpsc::Sender<Observed>,
-    wants_commands: Box<dyn Fn() -> bool + Send>,
+    wants_commands: Box<dyn FnMut(u64) -> bool + Send>,
     last_command: Option<Index>,
     dropped: Arc<AtomicU64>,
     clients: QueueMap<Ticket, A>,
@@ -595,7 +595,7 @@ impl<A: AnswerTo> Driver<A> {
             }
             NodeOutput::Applied { index, command } => {
                 let after = self.last_command.replace(index);
-                if (self.wants_commands)() {
+                if (self.wants_commands)(now_us) {
                     self.notify(Observed::Applied { node: self.id, at_us: now_us, index, after, command });
                 }
             }

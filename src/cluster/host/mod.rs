@@ -8,6 +8,7 @@
 //! Not here: flags and files of settings (`cli/`), what consoles may (`control/`), several nodes at once (`local/`).
 
 mod address_book;
+mod command_budget;
 mod joining;
 #[cfg(feature = "metrics")]
 mod monitoring;
@@ -47,6 +48,7 @@ use crate::transport::renewal::Renewal;
 use crate::transport::tcp::{self, Peers, TcpError, TcpSpec};
 use crate::transport::tls::{Tls, TlsError};
 use address_book::AddressBook;
+use command_budget::CommandBudget;
 #[cfg(feature = "metrics")]
 pub use monitoring::Monitoring;
 pub(super) use preflight::is_local;
@@ -362,6 +364,7 @@ fn driver_spec(
     let named: Vec<_> = spec.peers.keys().copied().collect();
     let (to_follow, connected, wire_version) = (peers.clone(), peers.clone(), spec.wire_version);
     let (id, events) = (spec.id, node.events.clone());
+    let (is_followed, mut commands) = (node.events.commands_wanted(), CommandBudget::default());
     driver::NodeSpec {
         options,
         seed: spec.seed,
@@ -384,7 +387,7 @@ fn driver_spec(
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
         disk_faults: node.spec.disk.clone(),
         observer,
-        wants_commands: node.events.commands_wanted(),
+        wants_commands: Box::new(move |now_us| is_followed() && commands.take(now_us)),
         dropped: Arc::clone(&node.dropped),
         trace: spec.trace.as_ref().map(|sink| sink.of(spec.id)),
         versions: Box::new(move || connected.versions()),

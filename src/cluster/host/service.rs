@@ -246,6 +246,9 @@ impl HostedNode {
 
     /// Tells its consoles what the node observed, as far as any of them follows it.
     pub(in crate::cluster) fn observed(&self, observed: Observed) {
+        if matches!(&observed, Observed::Event { event, .. } if event.kind.is_about_leadership()) {
+            self.events.tell_leadership();
+        }
         let stays = match &observed {
             Observed::Applied { .. } => false,
             Observed::Event { event, .. } => journal::marks(&event.kind),

@@ -272,7 +272,7 @@ impl Tasks {
             connect: Box::new(move |epoch, _| mesh.attach(id, epoch)),
             disk_faults: service.spec.disk.clone(),
             observer: self.observer.clone(),
-            wants_commands: Box::new(move || is_followed() && is_wanted.as_ref().is_none_or(|is_wanted| is_wanted())),
+            wants_commands: Box::new(move |_| is_followed() && is_wanted.as_ref().is_none_or(|is_wanted| is_wanted())),
             dropped: Arc::clone(&service.dropped),
             trace: self.spec.trace.as_ref().map(|sink| sink.of(id)),
             // All run this very program, and the log version is the newest.

@@ -7,7 +7,7 @@
 //! Kept true: one console's slowness costs nobody else anything; what waits for it is bounded.
 //! Not here: what a request does (`ask.rs`).
 
-use crate::node::ClientOutcome;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use super::{Listener, commands_wanted, events_wanted};
 use crate::control::observation::{ClusterEvent, ClusterEventKind, Surroundings};
 use crate::control::protocol::{ControlReply, FollowDetail, FromConsole, FromNode, NodeState, SURROUNDINGS_SINCE};
 use crate::control::state_parts::{LATER_PARTS, PARTS, changes};
+use crate::node::ClientOutcome;
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 
 /// A console that takes nothing for so long is cut off.
@@ -160,12 +161,22 @@ async fn speak(
     };
     let mut outs = Vec::new();
     let mut counted = 0;
+    // Both outlive a write: most writes are answers.
+    let mut state_due = pin!(sleep_until(Instant::now()));
+    let mut leadership = pin!(state.spec.events.next_leadership());
     loop {
-        let next_picture = following.next;
+        if let Some(at) = following.next.filter(|at| *at != state_due.deadline()) {
+            state_due.as_mut().reset(at);
+        }
         let next = tokio::select! {
             biased;
             count = said.recv_many(&mut outs, NEWS_AT_ONCE) => Next::Outs(count),
-            () = sleep_until(next_picture.unwrap_or_else(Instant::now)), if next_picture.is_some() => Next::NodeState,
+            () = &mut state_due, if following.next.is_some() => Next::NodeState,
+            // Clients wait for this to find the leader.
+            () = &mut leadership, if following.next.is_some() => {
+                leadership.set(state.spec.events.next_leadership());
+                Next::NodeState
+            }
             news = hear(following.news.as_mut(), following.next_news) => Next::Event(news),
         };
         let written = async {

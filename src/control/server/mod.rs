@@ -38,7 +38,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{broadcast, oneshot};
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, broadcast, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
@@ -144,6 +145,8 @@ struct Subscribers {
     commands: Arc<()>,
     /// What stays for those who come later, where the node has a folder.
     journal: Mutex<Option<Journal>>,
+    /// The node has begun or ceased to lead, or follows another leader.
+    leadership: Notify,
 }
 
 impl Default for EventBus {
@@ -154,6 +157,7 @@ impl Default for EventBus {
             number: AtomicU64::new(0),
             commands: Arc::default(),
             journal: Mutex::default(),
+            leadership: Notify::new(),
         }))
     }
 }
@@ -167,6 +171,16 @@ impl EventBus {
         let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;
         // Nobody may be listening.
         let _ = self.0.told.send(Arc::new(ClusterEvent { number, at_us, what }));
+    }
+
+    /// The node's role or leader has changed, and it has reported that: consoles are sent its state at once.
+    pub fn tell_leadership(&self) {
+        self.0.leadership.notify_waiters();
+    }
+
+    /// Ready at the next [`tell_leadership`](Self::tell_leadership) after this call.
+    fn next_leadership(&self) -> Notified<'_> {
+        self.0.leadership.notified()
     }
 
     /// Keeps a journal in the node's folder from now on, and goes on with the one that is there.

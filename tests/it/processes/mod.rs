@@ -37,4 +37,5 @@ mod terminal;
 mod three_processes;
 mod upgrade;
 mod verdicts;
+mod watching;
 mod worlds;

@@ -427,6 +427,23 @@ async fn pictures_come_whole_then_in_parts_and_say_what_is_in_force() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_change_of_leadership_does_not_wait_for_the_next_state() {
+    let stand = Stand::new(NO_KEYS, None);
+    let mut console = stand.enter(viewer()).await.expect("it is let in");
+    console.say(&FromConsole::Follow(FollowDetail::States { every_ms: 30_000 })).await;
+    console.look().await;
+    let mut others = Vec::new();
+    for consoles in 2..4 {
+        others.push(stand.enter(viewer()).await.expect("it is let in"));
+        sleep(Duration::from_secs(1)).await;
+        let told_at = Instant::now();
+        stand.news.tell_leadership();
+        assert_eq!(console.look().await.consoles, consoles);
+        assert_eq!(told_at.elapsed(), Duration::ZERO);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn commands_are_told_to_whom_they_matter_and_wanted_only_while_he_is_there() {
     let stand = Stand::new(NO_KEYS, None);
     let enter = async |stand: &Stand| stand.enter(viewer()).await.expect("it is let in");
