@@ -51,11 +51,6 @@ impl DiskWatch {
         self.silent = Duration::ZERO;
     }
 
-    /// Whether a write is not durable yet.
-    pub(crate) fn is_busy(&self) -> bool {
-        !self.asked.is_empty()
-    }
-
     /// Age of the oldest write that is not durable yet.
     pub(crate) fn oldest(&self, now: Instant) -> Option<Duration> {
         self.asked.front().map(|(_, asked_at)| now.duration_since(*asked_at))

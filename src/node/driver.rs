@@ -22,7 +22,6 @@ use super::commit_notices::CommitNotices;
 pub(crate) use super::disk_watch::{DiskWatch, slow_disk};
 use super::meters::{Histograms, LogFacts, Metrics};
 use super::opening::Opened;
-use super::proposals::Proposals;
 pub use super::requests::{AnswerTo, ClientRequest, PendingRequest, PendingTransfer};
 use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
@@ -263,7 +262,6 @@ async fn run_node<A: AnswerTo>(
         notices: CommitNotices::default(),
         dropped: spec.dropped,
         clients: QueueMap::default(),
-        proposals: Proposals::default(),
         backups: Vec::new(),
         operators: BTreeMap::new(),
         tickets: 0,
@@ -324,7 +322,6 @@ struct Driver<A> {
     last_command: Option<Index>,
     dropped: Arc<AtomicU64>,
     clients: QueueMap<Ticket, A>,
-    proposals: Proposals,
     /// Clients that wait for the frozen state.
     backups: Vec<(Ticket, mpsc::Sender<FrozenState>)>,
     /// Those that wait for a transfer of leadership.
@@ -392,11 +389,10 @@ impl<A: AnswerTo> Driver<A> {
                         Err(end) => return end,
                     },
                     Some(envelope) = self.link.incoming.recv() => inputs.push(NodeInput::Receive(envelope)),
-                    Some(request) = self.requests.recv() => self.accept(request, &mut inputs),
-                    Some(transfer) = self.transfers.recv() => self.hand_over(transfer, &mut inputs),
+                    Some(request) = self.requests.recv() => inputs.extend(self.accept(request)),
+                    Some(transfer) = self.transfers.recv() => inputs.push(self.hand_over(transfer)),
                 }
                 if self.clock.is_stopped() {
-                    self.proposals.release_if_due(false, &mut inputs);
                     continue;
                 }
             }
@@ -433,11 +429,9 @@ impl<A: AnswerTo> Driver<A> {
                 tracing::warn!("{} was paused for {:.1} s, or the machine is overloaded", self.id, late.as_secs_f64());
             }
             self.release_notices();
-            self.proposals.tick();
             inputs.extend(self.tick());
         }
-        self.proposals.release_if_due(self.disk_watch.is_busy(), inputs);
-        if inputs.is_empty() { Ok(()) } else { self.turn(now_us, inputs) }
+        self.turn(now_us, inputs)
     }
 
     fn tick(&self) -> impl Iterator<Item = NodeInput> + use<A> {
@@ -448,17 +442,17 @@ impl<A: AnswerTo> Driver<A> {
 
     /// Takes all other inputs that are ready, up to a bound.
     fn drain(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), End> {
-        while inputs.len() < TURN_MAX && !self.proposals.is_full() {
+        while inputs.len() < TURN_MAX {
             if let Ok(answer) = self.disk.try_recv() {
                 inputs.push(self.disk_input(answer)?);
             } else if let Ok(envelope) = self.link.incoming.try_recv() {
                 inputs.push(NodeInput::Receive(envelope));
             } else if let Ok(request) = self.requests.try_recv() {
-                self.accept(request, inputs);
+                inputs.extend(self.accept(request));
             } else if let Ok(job) = self.jobs.try_recv() {
                 inputs.push(done_input(job)?);
             } else if let Ok(transfer) = self.transfers.try_recv() {
-                self.hand_over(transfer, inputs);
+                inputs.push(self.hand_over(transfer));
             } else {
                 break;
             }
@@ -471,7 +465,6 @@ impl<A: AnswerTo> Driver<A> {
             DiskAnswer::Persisted { point, took_us } => {
                 self.node.meters().sync.add(took_us);
                 self.disk_watch.answered(point.number);
-                self.proposals.written(Duration::from_micros(took_us));
                 let may_tell = || self.slow_write_told.is_none_or(|told| told.elapsed() >= SLOW_WRITES_EVERY);
                 if took_us >= SLOW_WRITE_US && may_tell() {
                     self.slow_write_told = Some(Instant::now());
@@ -484,13 +477,14 @@ impl<A: AnswerTo> Driver<A> {
         }
     }
 
-    fn accept(&mut self, pending: PendingRequest<A>, inputs: &mut Vec<NodeInput>) {
+    fn accept(&mut self, pending: PendingRequest<A>) -> Option<NodeInput> {
         let PendingRequest { request, asker } = pending;
         let ticket = Ticket(self.tickets + 1);
         if let ClientRequest::ReadLocal(query) = &request
             && let Some(outcome) = self.is_quick.then(|| self.node.read_local(query)).flatten()
         {
-            return asker.answer(outcome);
+            asker.answer(outcome);
+            return None;
         }
         let (input, frozen) = request.input(ticket);
         if let Some(to) = frozen {
@@ -499,14 +493,14 @@ impl<A: AnswerTo> Driver<A> {
         }
         self.tickets += 1;
         self.clients.insert(ticket, asker);
-        self.proposals.take(input, inputs);
+        Some(input)
     }
 
-    fn hand_over(&mut self, PendingTransfer { to, answer }: PendingTransfer, inputs: &mut Vec<NodeInput>) {
+    fn hand_over(&mut self, PendingTransfer { to, answer }: PendingTransfer) -> NodeInput {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
         self.operators.insert(ticket, answer);
-        self.proposals.take(NodeInput::Transfer { ticket, to }, inputs);
+        NodeInput::Transfer { ticket, to }
     }
 
     fn turn(&mut self, now_us: u64, inputs: &mut Vec<NodeInput>) -> Result<(), End> {

@@ -15,7 +15,7 @@ use super::writer::Job;
 use crate::raft::Persist;
 
 /// Syncs that take less are not worth waiting for.
-pub(super) const SLOW_SYNC: Duration = Duration::from_millis(2);
+const SLOW_SYNC: Duration = Duration::from_millis(2);
 /// A disk is slow if so many groups in a row were. On a fast disk only large groups take long, and waiting would keep them large.
 const SLOW_IN_A_ROW: u32 = 16;
 /// The longest wait.

@@ -21,7 +21,6 @@ mod known;
 pub(crate) mod meters;
 pub(crate) mod opening;
 mod paced;
-mod proposals;
 pub mod recent;
 mod requests;
 mod ticker;
