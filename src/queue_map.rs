@@ -1,12 +1,13 @@
 //! A sorted map for keys that mostly come and go in rising order: tickets, indexes, numbers of requests.
 //!
 //! Each request passes through several such maps. A B-tree searches, shifts and allocates for it each time; this is a queue, in
-//! which the newest and the oldest key cost one comparison. Any other key costs a binary search, and adding or removing it moves
+//! which the newest and the oldest key cost one comparison. Any other key costs a search, and adding or removing it moves
 //! the shorter side of the queue. So it is only for maps that are bounded by some thousand entries.
 //!
 //! Kept true: it behaves as a `BTreeMap` does, and is encoded as one.
 //! Not here: what is kept in it.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -36,8 +37,22 @@ impl<K: Ord + Copy, V> QueueMap<K, V> {
             (_, Some((last, _))) if key > *last => Err(self.0.len()),
             (_, Some((last, _))) if key == *last => Ok(self.0.len() - 1),
             (Some((first, _)), _) if key == *first => Ok(0),
-            _ => self.0.binary_search_by_key(&key, |(key, _)| *key),
+            _ => self.search(key),
         }
+    }
+
+    /// The same by a search from the end, in growing steps: where many old keys are kept, it is new ones that are looked for.
+    fn search(&self, key: K) -> Result<usize, usize> {
+        let (mut low, mut high, mut step) = (0, self.0.len(), 4);
+        while low < high {
+            let place = high.saturating_sub(step).max(low.midpoint(high));
+            match self.0[place].0.cmp(&key) {
+                Ordering::Equal => return Ok(place),
+                Ordering::Less => low = place + 1,
+                Ordering::Greater => (high, step) = (place, step.saturating_mul(4)),
+            }
+        }
+        Err(low)
     }
 
     pub(crate) fn get(&self, key: K) -> Option<&V> {
