@@ -21,14 +21,18 @@ use crate::systems::Kind;
 
 pub(crate) const COMMAND_BYTES: u64 = 256;
 const NODES: u64 = 3;
-/// Turns after which cores are replaced by new ones, so that no log has to be compacted.
+/// Turns between two looks at the clock.
 const TURNS: u64 = 64;
+/// Logs are compacted each time so many entries were applied, and keep so many.
+const COMPACT_EVERY: u64 = 50_000;
+const KEEP_ENTRIES: u64 = 5_000;
 /// How long the last commands may take after the end.
 const LAST_ANSWERS: Duration = Duration::from_secs(10);
 
 const ABOUT: &str = "Three nodes, commands of 256 B.\n\n\
     Cores run on one thread, and their disks answer at once. raft-rs needs a store to read from and has its `MemStorage`; the \
-    core of raft-tui keeps its log itself, and hashes it. `raft-rs` is given one proposal a call, as raft-tui is. \
+    core of raft-tui keeps its log itself, and hashes it. Both compact their logs each 50,000 entries. \
+    `raft-rs` is given one proposal a call, as raft-tui is. \
     `raft-rs, batched` is given all of a turn in one message, and has `batch_append`.\n\n\
     Clusters run on one tokio runtime, with a machine that counts bytes. raft-tui is `Cluster::builder().in_memory()` with its \
     client, which has sessions and time-outs and finds the leader. openraft has a queue as its log and calls as its network, \
@@ -69,6 +73,10 @@ trait Cores {
 
     /// The index up to which the leader has applied.
     fn applied(&self) -> u64;
+
+    /// The first index in the leader's log.
+    #[cfg(test)]
+    fn first_index(&self) -> u64;
 }
 
 /// A way into a cluster.
@@ -87,9 +95,9 @@ pub(crate) async fn round(report: &mut Report, round: u64, duration: Duration) {
         });
     };
     for count in [64, 256] {
-        add(Layer::Core, Kind::RaftTui.name(), count, cores(ours::Group::new, count, duration).await);
+        add(Layer::Core, Kind::RaftTui.name(), count, cores(ours::Group::new(), count, duration).await);
         for (name, is_batched) in [("raft-rs", false), ("raft-rs, batched", true)] {
-            add(Layer::Core, name, count, cores(|| raft_rs::Group::new(is_batched), count, duration).await);
+            add(Layer::Core, name, count, cores(raft_rs::Group::new(is_batched), count, duration).await);
         }
     }
     for count in [64, 1_024] {
@@ -102,16 +110,11 @@ fn command() -> Bytes {
     vec![7; COMMAND_BYTES as usize].into()
 }
 
-/// Proposals a second. Making cores, their election and dropping them are not timed.
-async fn cores<C: Cores>(
-    new: impl Fn() -> anyhow::Result<C>,
-    proposals: u64,
-    duration: Duration,
-) -> anyhow::Result<f64> {
-    let (command, begins) = (command(), Instant::now() + WARM_UP);
+/// Proposals a second, after a warm-up.
+async fn cores(cores: anyhow::Result<impl Cores>, proposals: u64, duration: Duration) -> anyhow::Result<f64> {
+    let (mut cores, command, begins) = (cores?, command(), Instant::now() + WARM_UP);
     let (mut done, mut took) = (0, Duration::ZERO);
     while took < duration {
-        let mut cores = new()?;
         let (before, began) = (cores.applied(), Instant::now());
         (0..TURNS).try_for_each(|_| cores.turn(proposals, &command))?;
         if began >= begins {
@@ -159,13 +162,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_cores_apply_the_proposals_of_a_turn_within_it() -> anyhow::Result<()> {
+    fn all_cores_apply_the_proposals_of_a_turn_within_it_and_compact() -> anyhow::Result<()> {
         let all: [&mut dyn Cores; 3] =
             [&mut ours::Group::new()?, &mut raft_rs::Group::new(false)?, &mut raft_rs::Group::new(true)?];
         for cores in all {
             let before = cores.applied();
             cores.turn(256, &command())?;
             assert_eq!(cores.applied(), before + 256);
+            (0..(COMPACT_EVERY + KEEP_ENTRIES) / 256 + 1).try_for_each(|_| cores.turn(256, &command()))?;
+            assert!(cores.first_index() >= COMPACT_EVERY - KEEP_ENTRIES);
         }
         Ok(())
     }

@@ -12,10 +12,10 @@ use bytes::Bytes;
 use raft_tui::machine::{ApplyContext, Frozen, StateMachine};
 use raft_tui::raft::{
     Configuration, Digest, Effects, EntryKind, Envelope, Epoch, Input, NodeId, Options, Proposal, Raft, Recovered,
-    TICK_US, Ticket,
+    SnapshotMeta, SnapshotRequest, TICK_US, Ticket,
 };
 
-use super::{Cores, NODES, Submit};
+use super::{COMPACT_EVERY, Cores, KEEP_ENTRIES, NODES, Submit};
 
 const ELECTED_WITHIN_US: u64 = 1_000 * TICK_US;
 
@@ -30,6 +30,7 @@ impl Group {
     pub(super) fn new() -> anyhow::Result<Self> {
         let nodes = (1..=NODES).map(|id| {
             let options = Options::new(NodeId(id), Configuration::first(NODES));
+            let options = Options { snapshot_entries: COMPACT_EVERY, keep_entries: KEEP_ENTRIES, ..options };
             Raft::new(options, Recovered { epoch: Epoch(1), ..Recovered::default() }, 1)
         });
         let mut group = Self { nodes: nodes.collect(), wire: VecDeque::new(), tickets: 0, now_us: 0 };
@@ -46,10 +47,15 @@ impl Group {
     fn settle(&mut self, place: usize) {
         let node = &mut self.nodes[place];
         loop {
-            let Effects { sends, persist, apply, .. } = node.take_effects();
+            let Effects { sends, persist, apply, take_snapshot, .. } = node.take_effects();
             self.wire.extend(sends.into_iter().map(|send| send.envelope));
-            if persist.is_none() && apply.is_empty() {
+            if persist.is_none() && apply.is_empty() && take_snapshot.is_none() {
                 return;
+            }
+            if let Some(SnapshotRequest { last, chain, configuration, proposed_at_us }) = take_snapshot {
+                let (digest, checksum) = (Digest(0), Digest(0));
+                let meta = SnapshotMeta { last, chain, configuration, proposed_at_us, digest, size_bytes: 0, checksum };
+                node.step(self.now_us, Input::SnapshotTaken(meta));
             }
             if let Some(persist) = persist {
                 node.step(self.now_us, Input::Persisted(persist.point));
@@ -88,6 +94,11 @@ impl Cores for Group {
 
     fn applied(&self) -> u64 {
         self.nodes[0].status().applied.0
+    }
+
+    #[cfg(test)]
+    fn first_index(&self) -> u64 {
+        self.nodes[0].status().first_index.0
     }
 }
 

@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, StateRole};
 
-use super::{Cores, NODES};
+use super::{COMPACT_EVERY, Cores, KEEP_ENTRIES, NODES};
 
 /// As shipped, a message has one entry.
 const MESSAGE_BYTES: u64 = 1 << 20;
@@ -48,6 +48,10 @@ impl Group {
             self.wire.extend(node.advance(ready).take_messages());
             node.advance_apply();
         }
+        let log = &node.raft.raft_log;
+        if log.applied >= log.first_index() + COMPACT_EVERY + KEEP_ENTRIES {
+            node.store().wl().compact(log.applied - KEEP_ENTRIES)?;
+        }
         Ok(())
     }
 
@@ -83,5 +87,10 @@ impl Cores for Group {
 
     fn applied(&self) -> u64 {
         self.nodes[0].raft.raft_log.applied
+    }
+
+    #[cfg(test)]
+    fn first_index(&self) -> u64 {
+        self.nodes[0].raft.raft_log.first_index()
     }
 }
