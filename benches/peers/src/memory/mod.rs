@@ -169,7 +169,7 @@ mod tests {
             let before = cores.applied();
             cores.turn(256, &command())?;
             assert_eq!(cores.applied(), before + 256);
-            (0..(COMPACT_EVERY + KEEP_ENTRIES) / 256 + 1).try_for_each(|_| cores.turn(256, &command()))?;
+            (0..(COMPACT_EVERY + KEEP_ENTRIES).div_ceil(256)).try_for_each(|_| cores.turn(256, &command()))?;
             assert!(cores.first_index() >= COMPACT_EVERY - KEEP_ENTRIES);
         }
         Ok(())
