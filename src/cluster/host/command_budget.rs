@@ -1,8 +1,8 @@
 //! How many applied commands a node tells its consoles of.
 //!
-//! To put a command into words and send it costs about half as much as to replicate it, and nobody reads thousands a second.
+//! Formatting and sending every command slows a busy leader, and nobody reads thousands a second.
 //!
-//! Kept true: up to [`AT_ONCE`] commands together, and one each [`EVERY_US`] for ever, are all told.
+//! Kept true: after a burst of [`AT_ONCE`] commands, at most one each [`EVERY_US`] is told; below that rate, all are.
 //! Not here: how a console counts the others (`hub/mod.rs`).
 
 /// Cluster time for which one command may be told, in microseconds.
