@@ -23,11 +23,14 @@ use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
 /// How long a step may take: a new node may need the whole state.
 const STEP_WITHIN: Duration = Duration::from_mins(2);
 
-/// How long a step is asked for again: a leader may have to be elected, a new node to be started.
+/// How long a step is asked for again while nobody works on it: a leader may have to be elected, a new node to be started.
 const SILENT_FOR: Duration = Duration::from_secs(20);
 
 /// Time between two attempts.
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
+
+/// The same while the leader works on the step. Each attempt is a line in its audit log.
+const UNDER_WAY_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
 impl Hub {
     pub(super) fn change_members(&mut self, id: OperationId, operation: &MemberOperation) -> Begun {
@@ -120,18 +123,14 @@ impl Step {
         mut views: watch::Receiver<Arc<ClusterView>>,
         clock: &Arc<dyn SessionClock>,
     ) -> Result<Configuration, Refused> {
-        let (until, silent_until) = (clock.now() + STEP_WITHIN, clock.now() + SILENT_FOR);
+        let (until, mut silent_until) = (clock.now() + STEP_WITHIN, clock.now() + SILENT_FOR);
         let mut may_be_taken = false;
         loop {
             let answer = clients.change_members(self.changes.clone(), self.now.index()).await;
             let why = match answer {
                 Answer::Client { outcome: ClientOutcome::Applied { .. }, .. } => {
-                    return self.reached(&mut views, clock, until).await;
-                }
-                Answer::Client { outcome: ClientOutcome::NotApplied { why }, .. }
-                    if self.is_first && !may_be_taken && why == ChangeRefusal::UnderWay.to_string() =>
-                {
-                    return Err(Refused::new(RefusalCode::NotReady, why));
+                    let reached = self.reached(&mut views, clock, until).await;
+                    return reached.unwrap_or_else(|| Err(self.not_yet(&views.borrow())));
                 }
                 Answer::Client { outcome: ClientOutcome::NotApplied { why }, .. } => why.into_owned(),
                 Answer::Client { outcome: ClientOutcome::Unknown { why }, .. } => {
@@ -140,40 +139,50 @@ impl Step {
                 }
                 other => return Err(Refused::new(RefusalCode::NotReady, narrate::answer(&other))),
             };
-            let now = settled(&views.borrow_and_update(), self.now.index());
-            if let Some(now) = now {
-                return self.is_done(now);
-            }
-            if clock.now() >= silent_until {
+            let is_under_way = why == ChangeRefusal::UnderWay.to_string();
+            if is_under_way && self.is_first && !may_be_taken {
                 return Err(Refused::new(RefusalCode::NotReady, why));
             }
-            clock.sleep_until(clock.now() + AGAIN_AFTER).await;
+            // A request times out long before a new node has a large state, and the leader goes on with it.
+            let is_ours = is_under_way && may_be_taken;
+            if is_ours {
+                silent_until = until.min(clock.now() + SILENT_FOR);
+            }
+            let again_at = clock.now() + if is_ours { UNDER_WAY_AGAIN_AFTER } else { AGAIN_AFTER };
+            if let Some(reached) = self.reached(&mut views, clock, again_at).await {
+                return reached;
+            }
+            if clock.now() >= silent_until {
+                let refused =
+                    if is_ours { self.not_yet(&views.borrow()) } else { Refused::new(RefusalCode::NotReady, why) };
+                return Err(refused);
+            }
         }
     }
 
-    /// Waits until the members are others than those before the step.
+    /// Waits until the members are others than those before the step; `None` if they still are not at `until`.
     async fn reached(
         &self,
         views: &mut watch::Receiver<Arc<ClusterView>>,
         clock: &Arc<dyn SessionClock>,
         until: Instant,
-    ) -> Result<Configuration, Refused> {
-        let changed = tokio::select! {
+    ) -> Option<Result<Configuration, Refused>> {
+        tokio::select! {
             biased;
-            view = views.wait_for(|view| settled(view, self.now.index()).is_some()) => {
-                let view = view.map_err(|_| Refused::new(RefusalCode::NotRunning, "the console has ended"))?;
-                settled(&view, self.now.index())
-            }
-            () = clock.sleep_until(until) => None,
-        };
-        changed.map_or_else(
-            || {
-                let (now, wanted) = (views.borrow().members.clone(), &self.wanted);
-                let why = format!("the members are {now} and not {wanted} yet: look again with `status`");
-                Err(Refused::new(RefusalCode::NotReady, why))
+            view = views.wait_for(|view| settled(view, self.now.index()).is_some()) => match view {
+                Ok(view) => settled(&view, self.now.index()).map(|now| self.is_done(now)),
+                Err(_) => Some(Err(Refused::new(RefusalCode::NotRunning, "the console has ended"))),
             },
-            |now| self.is_done(now),
-        )
+            () = clock.sleep_until(until) => None,
+        }
+    }
+
+    fn not_yet(&self, view: &ClusterView) -> Refused {
+        let (now, wanted) = (&view.members, &self.wanted);
+        let why = format!(
+            "the members are {now} and not {wanted} yet; the change may still complete: look again with `status`"
+        );
+        Refused::new(RefusalCode::NotReady, why)
     }
 
     /// Whether these members are what the step leads to, and not what somebody else has made of them.

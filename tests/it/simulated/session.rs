@@ -140,3 +140,28 @@ async fn only_a_node_that_does_not_run_gets_a_flipped_byte_and_it_is_whole_again
     drop(session);
     assert_eq!(guard.ended().await, None);
 }
+
+/// A cluster whose learner n4 lacks the last entry, because of this fault of its disk.
+async fn with_a_slow_learner(fault: &str) -> (Session, cluster::Guard) {
+    let (mut session, guard) = cluster::start_simulated(&spec(3, 1)).expect("it starts");
+    let lines = [("wait leader", ""), ("member add n4 learner", ""), ("wait converged", ""), (fault, "")];
+    operate(&mut session, &lines).await;
+    operate(&mut session, &[("submit SET a 1", "")]).await;
+    (session, guard)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_promotion_waits_for_a_learner_that_needs_long() {
+    let (mut session, _guard) = with_a_slow_learner("slow-disk n4 45s").await;
+    let began = tokio::time::Instant::now();
+    operate(&mut session, &[("member promote n4", "n4 votes now")]).await;
+    assert!(began.elapsed() > Duration::from_secs(40), "the learner was not slow");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_promotion_that_takes_too_long_does_not_blame_another_change() {
+    let (mut session, _guard) = with_a_slow_learner("stall-disk n4").await;
+    let answer = session.ask(grammar::parse("member promote n4").unwrap()).await.expect("it lives");
+    let text = narrate::answer(&answer);
+    assert!(!answer.is_good() && text.contains("the change may still complete"), "{text}");
+}
