@@ -10,12 +10,17 @@
 use std::fmt::Debug;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::StorageError;
 use crate::durable;
 use crate::mutants::mutant;
+
+/// So much of a removed file is freed at once. Syncs on the same disk wait meanwhile: 40 ms and more for 260 MiB.
+const FREE_STEP_BYTES: u64 = 4 << 20;
+const FREE_PAUSE: Duration = Duration::from_millis(10);
 
 /// Operations on files and folders.
 pub trait Files: Send + Sync + Debug {
@@ -48,6 +53,10 @@ pub trait FileHandle: Send + Sync + Debug {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Makes all that was written durable.
     fn sync(&self) -> io::Result<()>;
+    /// Frees the space of a file that has no name any more, in steps with pauses. Other files stay as they are.
+    fn free_if_removed(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// The operating system's files.
@@ -121,6 +130,18 @@ impl FileHandle for OsHandle {
         // fdatasync includes the length of a file that grew; times and owners are not needed here.
         self.0.sync_data()
     }
+
+    fn free_if_removed(&self) -> io::Result<()> {
+        let metadata = self.0.metadata()?;
+        // A copy of the folder may have a hard link to it.
+        if metadata.nlink() == 0 {
+            for step in (0..metadata.len().div_ceil(FREE_STEP_BYTES)).rev() {
+                self.0.set_len(step * FREE_STEP_BYTES)?;
+                std::thread::sleep(FREE_PAUSE);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Adds the operation and the path to an error of the operating system.
@@ -169,4 +190,25 @@ pub(super) fn temporary(path: &Path) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".tmp");
     path.with_file_name(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_freed_only_when_its_last_name_is_gone() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, link) = (folder.path().join("file"), folder.path().join("link"));
+        let file = OsFiles.create(&path).unwrap();
+        file.write_at(FREE_STEP_BYTES, b"x").unwrap();
+        fs::hard_link(&path, &link).unwrap();
+        for (name, left) in [(path, 1), (link, 0)] {
+            OsFiles.remove(&name).unwrap();
+            file.free_if_removed().unwrap();
+            for offset in [0, FREE_STEP_BYTES] {
+                assert_eq!(file.read_at(offset, &mut [0]).unwrap(), left);
+            }
+        }
+    }
 }

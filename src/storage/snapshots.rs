@@ -33,7 +33,7 @@ static WRITES: AtomicU64 = AtomicU64::new(0);
 pub struct SnapshotFiles {
     files: Arc<dyn Files>,
     folder: PathBuf,
-    /// The file that was read last. It stays open, so that sending it to a follower can go on when a newer one replaces it.
+    /// The file that was read last. It stays open for the next chunk.
     recent: Mutex<Option<(LogPosition, Arc<dyn FileHandle>)>>,
     /// The snapshot that a leader sends.
     incoming: Mutex<Option<Incoming>>,
@@ -185,12 +185,15 @@ impl SnapshotFiles {
         if new.size_bytes < UNSYNCED_BYTES_MAX {
             return self.remove_others(Some(new.last), false);
         }
-        // The space of a file is freed by whoever closes it last, which takes long if it is large.
+        // Otherwise the space of a file is freed all at once, by whoever closes it last.
         let names = self.files.list(&self.folder).doing("listing", &self.folder)?;
-        let open: Vec<_> = names.iter().filter_map(|name| self.files.open(&self.folder.join(name)).ok()).collect();
+        let older = names.iter().filter(|name| position_of(name).is_some_and(|last| last < new.last));
+        let open: Vec<_> = older.filter_map(|name| self.files.open(&self.folder.join(name)).ok()).collect();
+        lock(&self.recent).take_if(|(last, _)| *last != new.last);
         self.remove_others(Some(new.last), false)?;
-        // Without a thread they are closed here.
-        let _ = std::thread::Builder::new().name("remove".into()).spawn(move || drop(open));
+        // After an error, or without a thread, closing them frees what is left.
+        let free = move || open.iter().try_for_each(|file| file.free_if_removed());
+        let _ = std::thread::Builder::new().name("remove".into()).spawn(free);
         Ok(())
     }
 
@@ -305,5 +308,39 @@ impl Read for BodyReader {
         let read = self.handle.read_at(self.offset, buffer)?;
         self.offset += read as u64;
         Ok(read)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use super::*;
+    use crate::raft::Configuration;
+    use crate::storage::files::OsFiles;
+
+    fn written(snapshots: &SnapshotFiles, index: u64) -> SnapshotMeta {
+        let last = LogPosition::new(index, 1);
+        let body: Frozen = Box::new(|to| to.write_all(&vec![7; UNSYNCED_BYTES_MAX as usize]));
+        let (size_bytes, checksum) = snapshots.write(last, body).unwrap();
+        let (chain, digest, configuration) = (Digest(0), Digest(0), Configuration::first(1));
+        SnapshotMeta { last, chain, configuration, proposed_at_us: 0, digest, size_bytes, checksum }
+    }
+
+    #[test]
+    fn a_large_snapshot_that_was_sent_is_freed_when_it_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let snapshots = SnapshotFiles::new(Arc::new(OsFiles), folder.path().to_owned());
+        let (old, new) = (written(&snapshots, 1), written(&snapshots, 2));
+        snapshots.read(&old, 0, 1).unwrap();
+        let file = std::fs::File::open(snapshots.path(old.last)).unwrap();
+        snapshots.remove_older(&new).unwrap();
+        assert!(snapshots.read(&old, 0, 1).is_err(), "it is not kept open");
+        let began = Instant::now();
+        while file.metadata().unwrap().len() > 0 {
+            assert!(began.elapsed() < Duration::from_mins(1), "its space is not freed");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        snapshots.verify(&new).unwrap();
     }
 }
