@@ -31,27 +31,29 @@ pub(crate) async fn restart(system: &System, cluster: &mut Cluster) -> anyhow::R
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// Kills a follower, and puts a new member in its place; gives seconds.
+/// Kills a follower, and puts a new member in its place; gives the seconds until that votes and answers. All systems are told of
+/// the change before it starts.
 pub(crate) async fn replace(system: &System, cluster: &mut Cluster) -> anyhow::Result<f64> {
     let (leader, old) = (cluster.leader().await?, cluster.follower().await?);
     cluster.kill(old);
     let new = cluster.add_ports()?;
     let (leader, address) = (cluster.layout.client_address(leader), cluster.layout.peer_address(new));
-    // etcd is told of a member before it starts, raft-tui after.
+    let change = async |change: String| {
+        let line = format!("ctl member {change} --arm bench --yes --timeout 120s");
+        client::run_raft_tui(&system.program, &leader, &line).await
+    };
     if system.kind == Kind::Etcd {
         replace_in_etcd(&leader, old, &address).await?;
+    } else {
+        change(format!("remove n{old}")).await?;
+        change(format!("add n{new} {address} learner")).await?;
     }
     let began = Instant::now();
     cluster.start_node(new, Start::InPlaceOf(old))?;
-    let told = async {
-        if system.kind == Kind::RaftTui {
-            let line = format!("ctl member replace n{old} n{new} {address} --arm bench --yes --timeout 120s");
-            client::run_raft_tui(&system.program, &leader, &line).await?;
-        }
-        Ok(())
-    };
-    let read = async { first_read(system, cluster, new).await.map(|()| began.elapsed().as_secs_f64()) };
-    Ok(tokio::try_join!(told, read)?.1)
+    // A member of etcd votes from its start.
+    let votes = async { if system.kind == Kind::Etcd { Ok(()) } else { change(format!("promote n{new}")).await } };
+    tokio::try_join!(votes, first_read(system, cluster, new))?;
+    Ok(began.elapsed().as_secs_f64())
 }
 
 async fn replace_in_etcd(leader: &str, old: usize, address: &str) -> anyhow::Result<()> {

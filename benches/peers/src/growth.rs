@@ -1,6 +1,7 @@
 //! What many writes do to a cluster: its speed, memory and disk, step by step.
 //!
-//! The first half of the writes makes new keys, the second half writes them again. What still grows then is not the state.
+//! The first half of the writes makes new keys, about a million at most; the rest writes them again. What still grows then is not
+//! the state.
 //!
 //! Kept true: all steps of a round meet the same cluster; a write that fails ends the measurement.
 //! Not here: what a single snapshot costs.
@@ -15,8 +16,9 @@ use crate::recovery::{WRITERS, bytes_below, slowest, write_range};
 use crate::report::{grouped, spread, table};
 use crate::server::Tracing;
 
-/// Steps in each half.
-const STEPS: u64 = 5;
+const STEPS: u64 = 10;
+/// No step makes new keys beyond these, except the first.
+const KEYS_MAX: u64 = 1_000_000;
 
 /// One step of one system.
 #[derive(Clone, Debug, Serialize)]
@@ -41,10 +43,11 @@ pub(crate) async fn measure(
 ) -> anyhow::Result<Vec<GrowthStep>> {
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     let connections = cluster.connections(options.connections).await?;
-    let (a_step, value_bytes) = (writes / (2 * STEPS), options.value_bytes[0]);
+    let (a_step, value_bytes) = (writes / STEPS, options.value_bytes[0]);
     let mut steps = Vec::new();
-    for step in 0..2 * STEPS {
-        let (first, began) = (step % STEPS * a_step, Instant::now());
+    let steps_with_new_keys = (KEYS_MAX / a_step.max(1)).clamp(1, STEPS / 2);
+    for step in 0..STEPS {
+        let (first, began) = (step % steps_with_new_keys * a_step, Instant::now());
         let times = write_range(&connections, WRITERS, first..first + a_step, value_bytes).await?;
         let (writes, per_second) = ((step + 1) * a_step, a_step as f64 / began.elapsed().as_secs_f64());
         cluster.check()?;
@@ -75,8 +78,9 @@ pub(crate) fn markdown(text: &mut String, all: &[GrowthStep]) {
             spread(&of, |one| one.disk_mib_a_node),
         ]
     });
-    let about =
-        format!("{WRITERS} clients. The first half of the writes makes new keys, the second writes them again.");
+    let about = format!(
+        "{WRITERS} clients. The first half of the writes makes new keys, about a million at most; the rest writes them again."
+    );
     let head = ["system", "writes so far", "a second", "slowest write ms", "resident MiB a node", "MiB on disk a node"];
     table(text, &format!("Growth, {value_bytes} B"), &about, head, rows);
 }
