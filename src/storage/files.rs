@@ -191,24 +191,3 @@ pub(super) fn temporary(path: &Path) -> PathBuf {
     name.push(".tmp");
     path.with_file_name(name)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_is_freed_only_when_its_last_name_is_gone() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, link) = (folder.path().join("file"), folder.path().join("link"));
-        let file = OsFiles.create(&path).unwrap();
-        file.write_at(FREE_STEP_BYTES, b"x").unwrap();
-        fs::hard_link(&path, &link).unwrap();
-        for (name, left) in [(path, 1), (link, 0)] {
-            OsFiles.remove(&name).unwrap();
-            file.free_if_removed().unwrap();
-            for offset in [0, FREE_STEP_BYTES] {
-                assert_eq!(file.read_at(offset, &mut [0]).unwrap(), left);
-            }
-        }
-    }
-}

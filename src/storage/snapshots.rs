@@ -310,37 +310,3 @@ impl Read for BodyReader {
         Ok(read)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use std::time::{Duration, Instant};
-
-    use super::*;
-    use crate::raft::Configuration;
-    use crate::storage::files::OsFiles;
-
-    fn written(snapshots: &SnapshotFiles, index: u64) -> SnapshotMeta {
-        let last = LogPosition::new(index, 1);
-        let body: Frozen = Box::new(|to| to.write_all(&vec![7; UNSYNCED_BYTES_MAX as usize]));
-        let (size_bytes, checksum) = snapshots.write(last, body).unwrap();
-        let (chain, digest, configuration) = (Digest(0), Digest(0), Configuration::first(1));
-        SnapshotMeta { last, chain, configuration, proposed_at_us: 0, digest, size_bytes, checksum }
-    }
-
-    #[test]
-    fn a_large_snapshot_that_was_sent_is_freed_when_it_is_replaced() {
-        let folder = tempfile::tempdir().unwrap();
-        let snapshots = SnapshotFiles::new(Arc::new(OsFiles), folder.path().to_owned());
-        let (old, new) = (written(&snapshots, 1), written(&snapshots, 2));
-        snapshots.read(&old, 0, 1).unwrap();
-        let file = std::fs::File::open(snapshots.path(old.last)).unwrap();
-        snapshots.remove_older(&new).unwrap();
-        assert!(snapshots.read(&old, 0, 1).is_err(), "it is not kept open");
-        let began = Instant::now();
-        while file.metadata().unwrap().len() > 0 {
-            assert!(began.elapsed() < Duration::from_mins(1), "its space is not freed");
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        snapshots.verify(&new).unwrap();
-    }
-}

@@ -23,6 +23,7 @@ mod secrets;
 mod storage_contract;
 mod storage_fjall;
 mod storage_folder;
+mod storage_freeing;
 mod storage_interrupted;
 mod storage_simulator;
 mod storage_torture;
