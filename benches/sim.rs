@@ -14,14 +14,14 @@ use raft_tui::cluster::{RunScript, Session, Spec, start_exact};
 use raft_tui::control::{Answer, ClusterView, NodeView, Pace, grammar};
 use raft_tui::raft::TICK_US;
 use raft_tui::raft::rng::Rng;
-use raft_tui::sim::swarm::{self, Batch};
+use raft_tui::sim::swarm::{self, SwarmTotals};
 use raft_tui::sim::{Limits, Profile};
 
 /// Enough for clusters of every size and all classes of faults.
 const SEEDS: std::ops::Range<u64> = 0..24;
 
-fn round(profile: Profile) -> Batch {
-    let mut batch = Batch::default();
+fn round(profile: Profile) -> SwarmTotals {
+    let mut batch = SwarmTotals::default();
     for seed in SEEDS {
         batch.add(swarm::run(seed, profile, &Limits::default()));
     }

@@ -54,6 +54,7 @@ pub(crate) fn byte_string<S: serde::Serializer>(bytes: &[u8], serializer: S) -> 
 
 /// The xxh3-128 of these bytes, one part after the other.
 #[must_use]
+#[inline]
 pub fn hash_of_parts(parts: &[&[u8]]) -> u128 {
     // Setting up a streaming hasher costs more than hashing a few hundred bytes.
     let mut joined = [0; 512];

@@ -20,7 +20,7 @@ use crate::cluster::{RunScript, SeedPlan};
 use crate::history::{self, HistoryRecord};
 use crate::report::VERSION;
 use crate::sim::museum::MUSEUM;
-use crate::sim::swarm::{self, Batch, Shrunk};
+use crate::sim::swarm::{self, Shrunk, SwarmTotals};
 use crate::sim::{Limits, Profile, RunPlan, RunReport, Situation, World};
 use crate::text::nearest;
 use crate::trace::TraceLine;
@@ -313,7 +313,7 @@ fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Resu
         if let Some((violation, at_us)) = &report.violation {
             tell_failure(arguments, out, &report, &violation.to_string(), *at_us, &limits)?;
         }
-        let mut all = Batch::default();
+        let mut all = SwarmTotals::default();
         all.add(report);
         tell_sum(arguments, out, &all, started.elapsed(), &[])
     };
@@ -412,7 +412,7 @@ fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> 
     let shows_progress = io::stderr().is_terminal() && !arguments.json;
     let (next, limits, profile) = (AtomicU64::new(0), arguments.limits(), arguments.profile().into());
     let (sender, results) = mpsc::channel::<RunReport>();
-    let mut all = Batch::default();
+    let mut all = SwarmTotals::default();
     std::thread::scope(|scope| -> io::Result<()> {
         for _ in 0..arguments.jobs.min(arguments.seeds) {
             let (sender, next, limits) = (sender.clone(), &next, &limits);
@@ -472,7 +472,7 @@ fn per_second(count: u64, elapsed: Duration) -> u64 {
     (count as f64 / elapsed.as_secs_f64().max(1e-3)) as u64
 }
 
-fn progress(seeds: u64, all: &Batch, elapsed: Duration) -> String {
+fn progress(seeds: u64, all: &SwarmTotals, elapsed: Duration) -> String {
     let width = 24;
     let full = (all.seeds * width / seeds.max(1)) as usize;
     format!(
@@ -523,7 +523,7 @@ fn tell_shrunk(arguments: &SimArguments, out: &mut dyn Write, seed: u64, shrunk:
 fn tell_sum(
     arguments: &SimArguments,
     out: &mut dyn Write,
-    all: &Batch,
+    all: &SwarmTotals,
     elapsed: Duration,
     missing: &[Situation],
 ) -> io::Result<()> {

@@ -510,7 +510,7 @@ impl<O: Observer> Cores<O> {
             node.disk.files.insert(meta.last, body);
             inputs.push(Input::SnapshotTaken(meta));
         }
-        node.machine.queue.extend(apply);
+        node.machine.queue.extend(apply.iter().cloned());
         if !node.machine.held {
             inputs.extend(self.apply_queue(id));
         }

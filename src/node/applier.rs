@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::ClientOutcome;
 use crate::machine::sessions::KeptReply;
 use crate::machine::{ApplyContext, InSession, ReplicatedState};
-use crate::raft::{Digest, Entry, EntryKind, Index, LogPosition, Ticket};
+use crate::raft::{Batch, Digest, Entry, EntryKind, Index, LogPosition, Ticket};
 
 /// Outcomes for which room is made at once. A slow machine does few of the entries that wait.
 const RESERVED_MAX: usize = 1_024;
@@ -27,7 +27,8 @@ pub struct Applier {
     /// The last entry that is applied.
     applied: Index,
     queries: VecDeque<(Ticket, Bytes)>,
-    entries: VecDeque<Entry>,
+    /// None of them is empty.
+    batches: VecDeque<Batch>,
     done: Done,
 }
 
@@ -57,7 +58,7 @@ pub(super) struct AppliedEntry {
 
 impl Applier {
     pub(super) fn new(state: ReplicatedState, number: u64, applied: Index) -> Self {
-        Self { state, number, applied, queries: VecDeque::new(), entries: VecDeque::new(), done: Done::default() }
+        Self { state, number, applied, queries: VecDeque::new(), batches: VecDeque::new(), done: Done::default() }
     }
 
     pub(super) fn state(&self) -> &ReplicatedState {
@@ -72,26 +73,30 @@ impl Applier {
         self.applied
     }
 
-    /// Gives it more to do, after what it has already.
-    pub(super) fn ask(&mut self, queries: impl Iterator<Item = (Ticket, Bytes)>, entries: impl Iterator<Item = Entry>) {
+    /// Gives it more to do, after what it has already. No batch may be empty.
+    pub(super) fn ask(&mut self, queries: impl Iterator<Item = (Ticket, Bytes)>, batches: impl Iterator<Item = Batch>) {
         self.queries.extend(queries);
-        self.entries.extend(entries);
+        self.batches.extend(batches);
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.queries.is_empty() && self.entries.is_empty()
+        self.queries.is_empty() && self.batches.is_empty()
     }
 
     /// Answers queries, then applies entries, until all is done or `has_time` says no. It is asked before each.
     pub fn work(&mut self, has_time: &mut dyn FnMut() -> bool) {
-        self.done.applied.reserve(self.entries.len().min(RESERVED_MAX));
+        self.done.applied.reserve(self.batches.iter().map(|batch| batch.len()).sum::<usize>().min(RESERVED_MAX));
         while !self.is_idle() && has_time() {
             if let Some((ticket, query)) = self.queries.pop_front() {
                 let answer = self.answer(&query);
                 self.done.answers.push((ticket, answer));
-            } else if let Some(entry) = self.entries.pop_front() {
-                let applied = self.apply(entry);
+            } else if let Some(mut batch) = self.batches.pop_front() {
+                let applied = self.apply(&batch[0]);
                 self.done.applied.push(applied);
+                batch.advance(1);
+                if !batch.is_empty() {
+                    self.batches.push_front(batch);
+                }
             }
         }
     }
@@ -105,14 +110,14 @@ impl Applier {
         ClientOutcome::Value { index: self.applied, reply: self.state.machine().query(query) }
     }
 
-    fn apply(&mut self, entry: Entry) -> AppliedEntry {
+    fn apply(&mut self, entry: &Entry) -> AppliedEntry {
         let position = entry.position();
         let context = ApplyContext::new(entry.index.0, entry.term.0, Duration::from_micros(entry.proposed_at_us));
         let (outcome, command) = match entry.kind {
             EntryKind::NoOp | EntryKind::Configuration => (applied_at(position, Bytes::new()), None),
             EntryKind::Command => {
                 let reply = self.state.apply(&entry.command, context);
-                (applied_at(position, reply), Some(entry.command))
+                (applied_at(position, reply), Some(entry.command.clone()))
             }
             EntryKind::Session => outcome_in_session(position, self.state.apply_in_session(&entry.command, context)),
         };

@@ -63,7 +63,7 @@ mod tests {
         let message = Message::AppendEntries(AppendEntries {
             prev: LogPosition::ZERO,
             prev_chain: None,
-            entries: vec![entry; entries],
+            entries: vec![entry; entries].into(),
             commit: Index(commit),
             stream: 1,
             round,

@@ -120,7 +120,7 @@ mod tests {
             point: SyncPoint { number: 1, term, index },
             hard_state,
             truncate_from: None,
-            entries: vec![entry],
+            entries: vec![entry].into(),
             snapshot: None,
             compact_to: None,
             pieces: Vec::new(),

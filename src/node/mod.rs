@@ -40,7 +40,7 @@ use crate::machine::sessions::SessionRequest;
 use crate::machine::{Frozen, ReplicatedState, StateMachine};
 use crate::mutants::mutant;
 use crate::raft::{
-    Cause, ChangeMembers, ChunkRequest, Digest, Effects, Entry, EntryKind, Envelope, Event, EventKind, Index, Input,
+    Batch, Cause, ChangeMembers, ChunkRequest, Digest, Effects, EntryKind, Envelope, Event, EventKind, Index, Input,
     LogPosition, MemberChange, Message, NodeId, Outcome, Persist, Proposal, Raft, SESSIONS_SINCE, Send, SnapshotMeta,
     SnapshotRequest, Status, SyncPoint, TICK_US, Ticket, TransferError,
 };
@@ -270,7 +270,7 @@ pub struct Node {
     /// Number of the present state. A machine that comes back with another one was replaced meanwhile.
     machine_number: u64,
     /// Committed entries that the core has handed out, for the machine.
-    unapplied: Vec<Entry>,
+    unapplied: Vec<Batch>,
     /// Queries for the machine.
     queries: Vec<(Ticket, Bytes)>,
     /// A snapshot is to be taken when the machine is here.
@@ -571,8 +571,11 @@ impl Node {
             emit(NodeOutput::ReadChunk(request));
         }
         self.freeze(take_snapshot, emit);
-        self.unapplied.extend(apply);
-        mutant!("X02", (), self.unapplied.iter_mut().for_each(|entry| entry.proposed_at_us = now_us));
+        if !apply.is_empty() {
+            self.unapplied.push(mutant!("X02", apply, {
+                apply.iter().map(|entry| crate::raft::Entry { proposed_at_us: now_us, ..entry.clone() }).collect()
+            }));
+        }
     }
 }
 

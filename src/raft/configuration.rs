@@ -26,7 +26,7 @@ use crate::codec;
 use crate::mutants::mutant;
 
 /// Longest address of a member in bytes.
-pub const ADDRESS_BYTES_MAX: usize = 255;
+pub(crate) const ADDRESS_BYTES_MAX: usize = 255;
 
 /// The members of a cluster at one place in its log. Clones share their content.
 #[derive(Clone, Debug, PartialEq, Eq)]

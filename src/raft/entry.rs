@@ -5,7 +5,7 @@
 //! Not here: the log itself (`log.rs`); what a command means (`machine/`).
 
 use bytes::Bytes;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use super::types::{Digest, Index, LogPosition, Term};
 
@@ -78,29 +78,6 @@ impl Entry {
     pub fn cost_bytes(&self) -> u64 {
         self.command.len() as u64 + 48
     }
-}
-
-/// Reads the entries of a message. Their commands share one allocation, since a log also frees them together.
-pub(super) fn deserialize_all<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Entry>, D::Error> {
-    // Text has no bytes to borrow.
-    if from.is_human_readable() {
-        return Vec::deserialize(from);
-    }
-    let fields = Vec::<(Term, Index, EntryKind, u64, &[u8], Digest)>::deserialize(from)?;
-    let mut commands = Vec::with_capacity(fields.iter().map(|(.., command, _)| command.len()).sum());
-    for (.., command, _) in &fields {
-        commands.extend_from_slice(command);
-    }
-    let mut commands = Bytes::from(commands);
-    let entries = fields.into_iter().map(|(term, index, kind, proposed_at_us, command, chain)| Entry {
-        term,
-        index,
-        kind,
-        proposed_at_us,
-        command: commands.split_to(command.len()),
-        chain,
-    });
-    Ok(entries.collect())
 }
 
 fn chain(before: Digest, position: LogPosition, kind: EntryKind, proposed_at_us: u64, command: &[u8]) -> Digest {

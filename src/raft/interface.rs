@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::batch::Batch;
 use super::configuration::{ChangeRefusal, Configuration, MemberChange};
 use super::entry::{Entry, EntryKind};
 use super::event::{Cause, Event};
@@ -258,7 +259,7 @@ pub struct Persist {
     /// First index to remove from the log, before `entries` are added.
     pub truncate_from: Option<Index>,
     /// Entries to append.
-    pub entries: Vec<Entry>,
+    pub entries: Batch,
     /// A snapshot to record as the newest.
     pub snapshot: Option<PersistSnapshot>,
     /// Last entry to remove from the start of the log; the snapshot covers it.
@@ -336,7 +337,7 @@ pub struct Effects {
     /// At most one disk write.
     pub persist: Option<Persist>,
     /// Committed entries to apply to the state machine, in order.
-    pub apply: Vec<Entry>,
+    pub apply: Batch,
     /// Answers to clients.
     pub replies: Vec<(Ticket, Outcome)>,
     /// Events since the last call, in order.

@@ -1,5 +1,8 @@
 //! The log since the last snapshot (paper §5.3, §7), in memory.
 //!
+//! It keeps entries in the batches in which they came: a message on a follower, the proposals of a turn on a leader. Whoever asks
+//! for entries of one batch shares it.
+//!
 //! Applied entries can be evicted: they stay on disk, and the protocol treats them as compacted.
 //!
 //! The log tracks which entries are new, which are in a disk write, and which are durable. Writes are numbered. An
@@ -12,8 +15,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
-
+use super::batch::Batch;
 use super::entry::Entry;
 use super::interface::Base;
 use super::status::TermRun;
@@ -21,7 +23,7 @@ use super::types::{Digest, Index, LogPosition, Term};
 use super::versions::version_of;
 use crate::mutants::mutant;
 
-/// Compacted commands that are freed at once, and then with each tick.
+/// Compacted entries that are freed at once, and then with each tick; a batch is freed whole.
 const FREED_AT_ONCE: usize = 256;
 
 /// A write that is not durable yet, with the last index of the log after it.
@@ -37,7 +39,10 @@ pub(super) struct Log {
     base: Base,
     /// The first entry on disk.
     first_index: Index,
-    entries: VecDeque<Entry>,
+    /// The entries in memory. No batch is empty; each has its first index beside it, for the search.
+    batches: VecDeque<(Index, Batch)>,
+    /// The entries after those: a leader's newest, which nobody has asked for yet.
+    open: Vec<Entry>,
     /// First index of each term, so that the search for a conflict hint need not walk through the entries.
     terms: Vec<TermRun>,
     /// Size of the entries in memory.
@@ -48,8 +53,8 @@ pub(super) struct Log {
     truncated: bool,
     pending: VecDeque<PendingWrite>,
     durable: Index,
-    /// Commands of compacted entries that are not freed yet: freeing a long log at once would stall the node.
-    unfreed: VecDeque<Bytes>,
+    /// Compacted entries that are not freed yet: freeing a long log at once would stall the node.
+    unfreed: VecDeque<Batch>,
 }
 
 impl Log {
@@ -58,7 +63,8 @@ impl Log {
         let mut log = Self {
             base,
             first_index: base.position.index.next(),
-            entries: VecDeque::with_capacity(entries.len()),
+            batches: VecDeque::new(),
+            open: Vec::new(),
             terms: Vec::new(),
             bytes: 0,
             changed_from: None,
@@ -67,8 +73,9 @@ impl Log {
             durable: base.position.index,
             unfreed: VecDeque::new(),
         };
-        for entry in entries {
-            log.push(entry);
+        let mut entries = entries.into_iter();
+        while entries.len() > 0 {
+            log.append_batch(entries.by_ref().take(FREED_AT_ONCE).collect());
         }
         log.changed_from = None;
         log.durable = log.last().index;
@@ -89,16 +96,20 @@ impl Log {
         self.first_index
     }
 
+    fn last_entry(&self) -> Option<&Entry> {
+        self.open.last().or_else(|| self.batches.back()?.1.last())
+    }
+
     pub(super) fn last(&self) -> LogPosition {
-        self.entries.back().map_or(self.base.position, Entry::position)
+        self.last_entry().map_or(self.base.position, Entry::position)
     }
 
     pub(super) fn last_chain(&self) -> Digest {
-        self.entries.back().map_or(self.base.chain, |entry| entry.chain)
+        self.last_entry().map_or(self.base.chain, |entry| entry.chain)
     }
 
     pub(super) fn last_proposed_at_us(&self) -> Option<u64> {
-        self.entries.back().map(|entry| entry.proposed_at_us)
+        self.last_entry().map(|entry| entry.proposed_at_us)
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -107,14 +118,13 @@ impl Log {
 
     /// The version that it takes to read its entries.
     pub(super) fn version(&self) -> u16 {
-        version_of(&self.entries)
+        version_of(self.entries_from(Index::ZERO))
     }
 
     /// Size of the entries after `after` and up to `last`.
     pub(super) fn bytes_between(&self, after: Index, last: Index) -> u64 {
-        let from = self.offset(after.next()).unwrap_or(0);
         let count = last.0.saturating_sub(after.0) as usize;
-        self.entries.iter().skip(from).take(count).map(Entry::cost_bytes).sum()
+        self.entries_from(after.next()).take(count).map(Entry::cost_bytes).sum()
     }
 
     /// The lowest index after which the entries up to `last` are within both limits.
@@ -138,12 +148,32 @@ impl Log {
         &self.terms
     }
 
-    fn offset(&self, index: Index) -> Option<usize> {
-        index.0.checked_sub(self.base.position.index.0 + 1).map(|offset| offset as usize)
+    /// The last batch that does not begin after `index`: its place, and how far `index` is from its beginning.
+    fn locate(&self, index: Index) -> Option<(usize, usize)> {
+        let is_before = |(first, _): &(Index, Batch)| *first <= index;
+        // Nearly always it is the newest.
+        let count =
+            if is_before(self.batches.back()?) { self.batches.len() } else { self.batches.partition_point(is_before) };
+        let place = count.checked_sub(1)?;
+        Some((place, (index.0 - self.batches[place].0.0) as usize))
     }
 
     pub(super) fn get(&self, index: Index) -> Option<&Entry> {
-        self.offset(index).and_then(|offset| self.entries.get(offset))
+        if let Some(offset) = self.open.first().and_then(|first| index.0.checked_sub(first.index.0)) {
+            return self.open.get(offset as usize);
+        }
+        let (place, offset) = self.locate(index)?;
+        self.batches[place].1.get(offset)
+    }
+
+    /// The entries in memory that are not before `from`.
+    fn entries_from(&self, from: Index) -> impl Iterator<Item = &Entry> {
+        let place = self.locate(from).map_or(0, |(place, _)| place);
+        let parts = self.batches.range(place..).map(|(_, batch)| &**batch).chain([&*self.open]);
+        parts.flat_map(move |part| {
+            let before = part.first().map_or(0, |first| from.0.saturating_sub(first.index.0));
+            part.get(before as usize..).unwrap_or_default()
+        })
     }
 
     /// Term of the entry at `index`, or of the base.
@@ -187,7 +217,7 @@ impl Log {
     /// The last entry before the first that does not continue the chain; `None` if all do.
     pub(super) fn last_sound(&self) -> Option<LogPosition> {
         let mut last = self.base;
-        for entry in &self.entries {
+        for entry in self.entries_from(Index::ZERO) {
             if !entry.continues(last.chain) {
                 return Some(last.position);
             }
@@ -200,54 +230,109 @@ impl Log {
     pub(super) fn mend(&mut self, entry: &Entry) {
         let fits = self.has(entry.position())
             && self.chain_at(entry.index.previous()).is_some_and(|before| entry.continues(before));
-        if let Some(offset) = self.offset(entry.index).filter(|_| fits) {
-            self.bytes = self.bytes + entry.cost_bytes() - self.entries[offset].cost_bytes();
-            self.entries[offset] = entry.clone();
+        if fits {
+            self.change(entry.index, |ours| *ours = entry.clone());
         }
     }
 
     /// Corrects the chain at `index` in memory.
     pub(super) fn mend_chain(&mut self, index: Index, chain: Digest) {
-        if let Some(entry) = self.offset(index).and_then(|offset| self.entries.get_mut(offset)) {
-            entry.chain = chain;
+        self.change(index, |entry| entry.chain = chain);
+    }
+
+    /// Changes the entry at `index`, if it is in memory. Whoever shares its batch keeps the old one.
+    fn change(&mut self, index: Index, change: impl FnOnce(&mut Entry)) {
+        let Some(old) = self.get(index).cloned() else { return };
+        let mut new = old.clone();
+        change(&mut new);
+        if new == old {
+            return;
         }
+        self.bytes = self.bytes + new.cost_bytes() - old.cost_bytes();
+        self.close_batch();
+        let (place, offset) = self.locate(index).expect("the entry is in memory");
+        let mut entries = self.batches[place].1.to_vec();
+        entries[offset] = new;
+        self.batches[place].1 = entries.into();
     }
 
     /// Entries from `from` on, within both limits. The first entry is included even if it exceeds `bytes_max`.
-    pub(super) fn slice(&self, from: Index, entries_max: usize, bytes_max: u64) -> Vec<Entry> {
-        let Some(offset) = self.offset(from) else { return Vec::new() };
-        let offset = offset.min(self.entries.len());
+    pub(super) fn slice(&mut self, from: Index, entries_max: usize, bytes_max: u64) -> Batch {
+        self.close_batch();
+        let Some((place, offset)) = self.locate(from) else { return Batch::default() };
         let mut bytes = 0;
-        let fitting = self.entries.range(offset..).take(entries_max).take_while(|entry| {
+        let fitting = self.entries_from(from).take(entries_max).take_while(|entry| {
             let is_first = bytes == 0;
             bytes += entry.cost_bytes();
             is_first || bytes <= bytes_max
         });
-        self.entries.range(offset..offset + fitting.count()).cloned().collect()
-    }
-
-    pub(super) fn append(&mut self, entry: Entry) {
-        let index = entry.index;
-        debug_assert!(entry.continues(self.last_chain()), "{} does not continue the chain", entry.position());
-        self.push(entry);
-        self.changed_from = Some(self.changed_from.map_or(index, |from| from.min(index)));
-    }
-
-    fn push(&mut self, entry: Entry) {
-        let last = self.last();
-        assert_eq!(entry.index, last.index.next(), "a log has no gaps: after {last} comes {}", entry.position());
-        assert!(entry.term >= last.term, "terms do not fall along a log: {} after {last}", entry.position());
-        if self.terms.last().is_none_or(|run| run.term != entry.term) {
-            self.terms.push(TermRun { first: entry.index, term: entry.term });
+        let (count, batch) = (fitting.count(), &self.batches[place].1);
+        if offset + count <= batch.len() {
+            return batch.slice(offset..offset + count);
         }
-        self.bytes += entry.cost_bytes();
-        self.entries.push_back(entry);
-        self.unfreed.pop_front();
+        // Counted by a range, they are collected without a second allocation.
+        let mut entries = self.entries_from(from);
+        (0..count).map(|_| entries.next().expect("they were just counted").clone()).collect()
+    }
+
+    /// Appends an entry of this leader.
+    pub(super) fn append(&mut self, entry: Entry) {
+        debug_assert!(entry.continues(self.last_chain()), "{} does not continue the chain", entry.position());
+        self.admit(std::slice::from_ref(&entry));
+        self.open.push(entry);
+    }
+
+    /// Appends entries whose chain the caller has checked.
+    pub(super) fn append_batch(&mut self, batch: Batch) {
+        self.close_batch();
+        self.admit(&batch);
+        self.push_batch(batch);
+    }
+
+    /// Checks and counts entries that are about to be appended.
+    fn admit(&mut self, entries: &[Entry]) {
+        let mut last = self.last();
+        for entry in entries {
+            assert_eq!(entry.index, last.index.next(), "a log has no gaps: after {last} comes {}", entry.position());
+            assert!(entry.term >= last.term, "terms do not fall along a log: {} after {last}", entry.position());
+            if self.terms.last().is_none_or(|run| run.term != entry.term) {
+                self.terms.push(TermRun { first: entry.index, term: entry.term });
+            }
+            self.bytes += entry.cost_bytes();
+            self.changed_from.get_or_insert(entry.index);
+            last = entry.position();
+        }
+    }
+
+    /// Makes a batch of the newest entries, so that they can be shared.
+    fn close_batch(&mut self) {
+        if !self.open.is_empty() {
+            let batch = self.open.drain(..).collect();
+            self.push_batch(batch);
+        }
+    }
+
+    fn push_batch(&mut self, batch: Batch) {
+        let Some(first) = batch.first().map(|entry| entry.index) else { return };
+        self.free(batch.len());
+        // Within one process, a follower gets parts of its leader's batches.
+        if !self.batches.back_mut().is_some_and(|(_, newest)| newest.rejoin(&batch)) {
+            self.batches.push_back((first, batch));
+        }
+    }
+
+    /// Frees at least so many compacted entries, if there are so many.
+    fn free(&mut self, mut count: usize) {
+        while count > 0
+            && let Some(batch) = self.unfreed.pop_front()
+        {
+            count = count.saturating_sub(batch.len());
+        }
     }
 
     /// Frees some of what was compacted.
     pub(super) fn free_some(&mut self) {
-        self.unfreed.drain(..self.unfreed.len().min(FREED_AT_ONCE));
+        self.free(FREED_AT_ONCE);
         if self.unfreed.is_empty() {
             self.unfreed.shrink_to_fit();
         }
@@ -257,10 +342,12 @@ impl Log {
     pub(super) fn truncate(&mut self, from: Index, commit: Index) -> Index {
         assert!(from > commit, "entry {from} is committed ({commit}) and cannot be removed");
         let last = self.last().index;
-        let keep = self.offset(from).expect("what is removed lies above the compaction boundary");
-        for entry in self.entries.drain(keep..) {
-            self.bytes -= entry.cost_bytes();
-        }
+        self.close_batch();
+        let (place, keep) = self.locate(from).expect("what is removed lies above the compaction boundary");
+        self.bytes -= self.bytes_between(from.previous(), last);
+        let kept = self.batches[place].1.slice(0..keep);
+        self.batches.truncate(place);
+        self.push_batch(kept);
         self.terms.truncate(self.terms.partition_point(|run| run.first < from));
         let end = from.previous();
         self.durable = self.durable.min(end);
@@ -279,26 +366,41 @@ impl Log {
     pub(super) fn evict(&mut self, last: Index, applied: Index, bytes_max: u64) {
         if self.bytes > bytes_max && last > self.base.position.index {
             let bytes_max = bytes_max + self.bytes_between(applied, self.last().index);
-            while self.bytes > bytes_max && self.evict_first(last) {}
-            // A queue goes round all its room, so that is in memory however few entries it has.
-            if self.entries.capacity() > 4 * self.entries.len() {
-                self.entries.shrink_to(2 * self.entries.len());
+            let mut excess = self.bytes.saturating_sub(bytes_max);
+            let evicted = self.entries_from(Index::ZERO).take_while(|entry| {
+                let is_needed = excess > 0;
+                excess = excess.saturating_sub(entry.cost_bytes());
+                is_needed && entry.index <= last
+            });
+            if let Some(to) = evicted.last().map(|entry| entry.index) {
+                self.evict_to(to);
+            }
+            // A queue goes round all its room, so that is in memory however few batches it has.
+            if self.batches.capacity() > 4 * self.batches.len() {
+                self.batches.shrink_to(2 * self.batches.len());
             }
         }
     }
 
-    /// Evicts the first entry in memory. False if that comes after `last`.
-    fn evict_first(&mut self, last: Index) -> bool {
-        let Some(gone) = self.entries.pop_front_if(|entry| entry.index <= last) else { return false };
-        self.bytes -= gone.cost_bytes();
-        self.base = Base { position: gone.position(), chain: gone.chain };
-        self.unfreed.push_back(gone.command);
-        true
+    /// Evicts the entries up to and including `to`, if that is in memory.
+    fn evict_to(&mut self, to: Index) {
+        let Some(base) = self.base_at(to) else { return };
+        self.close_batch();
+        self.bytes -= self.bytes_between(self.base.position.index, to);
+        self.base = base;
+        let next = to.next();
+        while let Some((_, gone)) = self.batches.pop_front_if(|(first, batch)| first.0 + batch.len() as u64 <= next.0) {
+            self.unfreed.push_back(gone);
+        }
+        if let Some((first, batch)) = self.batches.front_mut() {
+            batch.advance((next.0 - first.0) as usize);
+            *first = next;
+        }
     }
 
     /// Removes the entries up to and including `to`, which is in the log.
     pub(super) fn compact(&mut self, to: Index) {
-        while self.evict_first(to) {}
+        self.evict_to(to);
         self.free_some();
         self.first_index = to.next();
         let gone = self.terms.partition_point(|run| run.first <= to);
@@ -318,8 +420,8 @@ impl Log {
     }
 
     /// The changes for write `number`: first index to remove from the disk, and entries to append.
-    pub(super) fn take_changes(&mut self, number: u64) -> (Option<Index>, Vec<Entry>) {
-        let Some(from) = self.changed_from.take() else { return (None, Vec::new()) };
+    pub(super) fn take_changes(&mut self, number: u64) -> (Option<Index>, Batch) {
+        let Some(from) = self.changed_from.take() else { return (None, Batch::default()) };
         let entries = self.slice(from, usize::MAX, u64::MAX);
         let cut = std::mem::take(&mut self.truncated).then_some(from);
         self.pending.push_back(PendingWrite { number, last: self.last().index });
@@ -350,7 +452,92 @@ impl Log {
 impl super::Raft {
     /// Flips a bit of the last entry in memory; false if there is none. The simulator checks that this is noticed.
     pub(crate) fn damage_log(&mut self) -> bool {
-        let last = self.log.entries.back_mut();
-        last.map(|entry| entry.chain.0 ^= 1).is_some()
+        let last = self.log.last_entry().map(|entry| entry.index);
+        last.map(|index| self.log.change(index, |entry| entry.chain.0 ^= 1)).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::EntryKind;
+    use crate::raft::rng::Rng;
+
+    /// Entries that continue the log.
+    fn next_entries(log: &Log, rng: &mut Rng) -> Vec<Entry> {
+        let (mut last, mut chain) = (log.last(), log.last_chain());
+        let entry = |_| {
+            last = LogPosition::new(last.index.0 + 1, last.term.0 + rng.below(2));
+            let entry = Entry::chained(chain, last, EntryKind::Command, 0, vec![7; last.index.0 as usize % 9].into());
+            chain = entry.chain;
+            entry
+        };
+        (0..4).map(entry).collect()
+    }
+
+    /// Changes a log and a list in the same random way.
+    fn change_both(log: &mut Log, list: &mut Vec<Entry>, rng: &mut Rng) {
+        let (new, cut) = (next_entries(log, rng), rng.below(5) as usize);
+        let place = rng.below(list.len().max(1) as u64) as usize;
+        match (rng.below(7), list.get(place).map(|entry| entry.index)) {
+            (0, Some(index)) => {
+                log.truncate(index, Index::ZERO);
+                list.truncate(place);
+            }
+            (1, Some(index)) => {
+                log.compact(index);
+                list.drain(..=place);
+            }
+            (2, Some(index)) => {
+                let bytes_max = rng.below(300);
+                log.evict(index, log.last().index, bytes_max);
+                while list.first().is_some_and(|first| first.index <= index) && bytes_of(list) > bytes_max {
+                    list.remove(0);
+                }
+            }
+            (3, Some(index)) => {
+                let shared = log.slice(index, 1, 0);
+                log.mend_chain(index, Digest(5));
+                assert_eq!(shared[0], list[place], "what was handed out stays as it was");
+                list[place].chain = Digest(5);
+            }
+            (4, _) => {
+                list.extend_from_slice(&new[..cut]);
+                new.into_iter().take(cut).for_each(|entry| log.append(entry));
+            }
+            _ => {
+                let batch = Batch::from(new);
+                list.extend_from_slice(&batch);
+                log.append_batch(batch.slice(0..cut));
+                log.append_batch(batch.slice(cut..4));
+            }
+        }
+    }
+
+    fn bytes_of(entries: &[Entry]) -> u64 {
+        entries.iter().map(Entry::cost_bytes).sum()
+    }
+
+    #[test]
+    fn a_log_is_a_list_of_entries_wherever_its_batches_end() {
+        for seed in 0..100 {
+            let (mut log, mut list, mut rng) =
+                (Log::recovered(Base::default(), Vec::new()), Vec::new(), Rng::new(seed));
+            for _ in 0..60 {
+                change_both(&mut log, &mut list, &mut rng);
+                let base = log.base().position.index;
+                let got: Vec<_> = (0..log.last().index.0 + 3).filter_map(|index| log.get(Index(index))).collect();
+                assert_eq!(got, list.iter().collect::<Vec<_>>(), "seed {seed}");
+                assert_eq!((log.bytes(), log.last().index.0 - base.0), (bytes_of(&list), list.len() as u64));
+                let (skipped, most) = (rng.below(list.len() as u64 + 2), rng.below(12) as usize);
+                let wanted: Vec<_> = list.iter().skip(skipped as usize).take(most).cloned().collect();
+                let after = Index(base.0 + skipped);
+                assert_eq!(log.bytes_between(after, Index(after.0 + most as u64)), bytes_of(&wanted), "seed {seed}");
+                // Not always: it closes the newest batch.
+                if rng.chance(1, 2) {
+                    assert_eq!(*log.slice(after.next(), most, u64::MAX), wanted, "seed {seed}");
+                }
+            }
+        }
     }
 }

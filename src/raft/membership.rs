@@ -41,12 +41,10 @@ pub(super) struct CatchUp {
 // On every node.
 impl Raft {
     /// Takes up the configuration of an entry that was just appended, if it has one: it is in force at once.
-    pub(super) fn take_up(&mut self, configuration: Option<Configuration>) {
-        if let Some(configuration) = configuration {
-            self.emit(EventKind::MembersChanged { configuration: configuration.clone() });
-            self.members.append(configuration);
-            self.on_members_changed();
-        }
+    pub(super) fn take_up(&mut self, configuration: Configuration) {
+        self.emit(EventKind::MembersChanged { configuration: configuration.clone() });
+        self.members.append(configuration);
+        self.on_members_changed();
     }
 
     pub(super) fn on_entries_truncated(&mut self, from: Index) {

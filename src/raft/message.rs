@@ -11,6 +11,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::batch::Batch;
 use super::configuration::Configuration;
 use super::entry::Entry;
 use super::types::{Digest, Epoch, Index, LogPosition, NodeId, Term, Ticket};
@@ -114,8 +115,7 @@ pub struct AppendEntries {
     /// Hash chain of the leader's log at `prev`; `None` if the leader no longer has it.
     pub prev_chain: Option<Digest>,
     /// Entries from `prev.index + 1` on, without gaps.
-    #[serde(deserialize_with = "super::entry::deserialize_all")]
-    pub entries: Vec<Entry>,
+    pub entries: Batch,
     /// The leader's commit index.
     pub commit: Index,
     /// Number of the stream to this follower. Each change of mode starts a new one. Stream zero is for keep-alives,
@@ -367,7 +367,7 @@ impl fmt::Display for Message {
             Self::AppendEntries(append) => {
                 let name = if append.entries.is_empty() { "Heartbeat" } else { "AppendEntries" };
                 write!(f, "{name} prev={}", append.prev)?;
-                match append.entries.as_slice() {
+                match &*append.entries {
                     [] => {}
                     entries if entries.len() <= 4 => {
                         let all: Vec<_> = entries.iter().map(|entry| entry.position().to_string()).collect();

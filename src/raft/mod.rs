@@ -110,7 +110,7 @@
 //! | thesis 3.9, 6.4.1 time | `clock.rs` |
 //! | §5.1 terms, checking the sender of a message | `receive.rs` |
 //! | §5.2, §5.4.1, thesis 6.2, 9.6 elections | `election.rs` |
-//! | §5.3 log matching | `log.rs` |
+//! | §5.3 log matching | `log.rs`, `batch.rs` |
 //! | §5.3, thesis 10.2.1 replication | `replication.rs`, `progress.rs`, `flow.rs` |
 //! | §5.3, §5.4.2 commitment | `commit.rs` |
 //! | §6, thesis 4 members | `configuration.rs`, `members.rs`, `membership.rs` |
@@ -126,6 +126,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+mod batch;
 mod chunks;
 mod clock;
 mod commit;
@@ -154,6 +155,7 @@ mod transfer;
 pub mod types;
 mod versions;
 
+pub use batch::Batch;
 pub(crate) use chunks::BodyHash;
 pub use configuration::{ChangeRefusal, Configuration, MemberChange};
 pub use entry::{Entry, EntryKind};

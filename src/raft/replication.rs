@@ -10,6 +10,7 @@
 
 use bytes::Bytes;
 
+use super::batch::Batch;
 use super::configuration::Configuration;
 use super::entry::{Entry, EntryKind};
 use super::event::{EventKind, IgnoreReason, ProgressMode, StepDownReason};
@@ -43,7 +44,9 @@ impl Raft {
         let configuration = Configuration::of(&entry);
         self.log.append(entry);
         self.emit(EventKind::Appended { first: position, last: position });
-        self.take_up(configuration);
+        if let Some(configuration) = configuration {
+            self.take_up(configuration);
+        }
         position
     }
 
@@ -99,7 +102,7 @@ impl Raft {
             }
             ProgressMode::Probe | ProgressMode::Replicate if self.log.term_at(prev).is_some() => {
                 progress.probing = true;
-                self.send_append(peer, prev, Vec::new());
+                self.send_append(peer, prev, Batch::default());
             }
             ProgressMode::Probe | ProgressMode::Replicate => {
                 progress.probing = false;
@@ -114,7 +117,7 @@ impl Raft {
         let message = Message::AppendEntries(AppendEntries {
             prev: LogPosition::ZERO,
             prev_chain: None,
-            entries: Vec::new(),
+            entries: Batch::default(),
             commit: Index::ZERO,
             stream: KEEP_ALIVE,
             round: leader.round,
@@ -124,7 +127,7 @@ impl Raft {
         self.send(peer, message);
     }
 
-    fn send_append(&mut self, peer: NodeId, prev: Index, entries: Vec<Entry>) {
+    fn send_append(&mut self, peer: NodeId, prev: Index, entries: Batch) {
         let commit = self.commit;
         let prev_term = self.log.term_at(prev).expect("the caller has checked that the entry is in the log");
         let prev_chain = self.log.chain_at(prev);
@@ -204,7 +207,7 @@ impl Raft {
         let idle = progress.mode == ProgressMode::Replicate && progress.in_flight().0 == 0;
         let prev = progress.next_index.previous();
         if idle && progress.sent_commit < commit && self.log.term_at(prev).is_some() {
-            self.send_append(peer, prev, Vec::new());
+            self.send_append(peer, prev, Batch::default());
         }
     }
 
@@ -433,7 +436,7 @@ impl Raft {
     }
 
     /// The receiver's rules 2 to 4 for AppendEntries (Figure 2). Returns up to where the log agrees with the leader's.
-    fn store_entries(&mut self, append: &AppendEntries, mut entries: Vec<Entry>) -> Result<Index, NotStored> {
+    fn store_entries(&mut self, append: &AppendEntries, mut entries: Batch) -> Result<Index, NotStored> {
         self.check_previous(append)?;
         let verified = entries.last().map_or(append.prev.index, |entry| entry.index);
         self.mend(&entries);
@@ -444,7 +447,7 @@ impl Raft {
             }
         });
         if let Some(place) = new {
-            entries.drain(..place);
+            entries.advance(place);
             self.append_received(entries)?;
         }
         Ok(verified)
@@ -497,15 +500,17 @@ impl Raft {
     }
 
     /// Appends new entries, after removing a conflicting suffix.
-    fn append_received(&mut self, entries: Vec<Entry>) -> Result<(), NotStored> {
+    fn append_received(&mut self, entries: Batch) -> Result<(), NotStored> {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return Ok(()) };
         let (first, last) = (first.position(), last.position());
         let mut chain = self.log.chain_at(first.index.previous()).unwrap_or_default();
+        let mut configurations = Vec::new();
         for entry in &entries {
-            let is_configuration = entry.kind == EntryKind::Configuration;
-            if mutant!("D02", !entry.continues(chain), false) || is_configuration && Configuration::of(entry).is_none()
-            {
+            if mutant!("D02", !entry.continues(chain), false) {
                 return Err(NotStored::Corrupt);
+            }
+            if entry.kind == EntryKind::Configuration {
+                configurations.push(Configuration::of(entry).ok_or(NotStored::Corrupt)?);
             }
             chain = entry.chain;
         }
@@ -515,10 +520,9 @@ impl Raft {
             self.on_entries_truncated(first.index);
         }
         self.emit(EventKind::Appended { first, last });
-        for entry in entries {
-            let configuration = Configuration::of(&entry);
-            self.note_version(&entry);
-            self.log.append(entry);
+        self.note_version(&entries);
+        self.log.append_batch(entries);
+        for configuration in configurations {
             self.take_up(configuration);
         }
         Ok(())

@@ -77,21 +77,13 @@ impl MachineState {
     }
 
     fn applied(&mut self, applied: &[(Index, Digest)]) -> Option<Difference> {
-        let mut difference = None;
-        for (index, digest) in applied {
-            if let Some((expected_at, expected)) = self.expected
-                && expected_at <= *index
-            {
-                self.expected = None;
-                if expected_at == *index {
-                    difference = difference.or_else(|| differing(*index, *digest, expected));
-                }
-            }
-            self.digests.push_back((*index, *digest));
-        }
+        let reached = self.expected.take_if(|(index, _)| applied.last().is_some_and(|(last, _)| last >= index));
+        self.digests.extend(applied);
         let excess = self.digests.len().saturating_sub(DIGESTS_MAX);
         self.digests.drain(..excess);
-        difference
+        let (index, theirs) = reached?;
+        let (_, ours) = applied.iter().find(|(at, _)| *at == index)?;
+        differing(index, *ours, theirs)
     }
 }
 

@@ -110,9 +110,9 @@ impl Raft {
         self.versions.state = self.versions.state.max(version);
     }
 
-    /// An entry was received. Its leader knew that every member reads it.
-    pub(super) fn note_version(&mut self, entry: &Entry) {
-        self.versions.log = self.versions.log.max(entry.version());
+    /// Entries were received. Their leader knew that every member reads them.
+    pub(super) fn note_version(&mut self, entries: &[Entry]) {
+        self.versions.log = self.versions.log.max(version_of(entries));
     }
 
     /// Entries were removed from the end of the log: perhaps all of a newer kind.

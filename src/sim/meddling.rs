@@ -76,13 +76,15 @@ impl Meddling {
     fn alter(&mut self, envelope: &mut Envelope) -> bool {
         let Some(place) = self.garbled.iter().position(|sender| *sender == envelope.from) else { return false };
         let Message::AppendEntries(append) = &mut envelope.message else { return false };
-        let Some(entry) = append.entries.last_mut() else { return false };
+        let mut entries = append.entries.to_vec();
+        let Some(entry) = entries.last_mut() else { return false };
         let mut command = entry.command.to_vec();
         match command.last_mut() {
             Some(byte) => *byte ^= 1,
             None => entry.proposed_at_us ^= 1,
         }
         entry.command = Bytes::from(command);
+        append.entries = entries.into();
         self.garbled.swap_remove(place);
         true
     }

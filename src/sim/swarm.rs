@@ -16,7 +16,7 @@ pub fn run(seed: u64, profile: Profile, limits: &Limits) -> RunReport {
 
 /// Totals over many runs.
 #[derive(Clone, Debug, Default)]
-pub struct Batch {
+pub struct SwarmTotals {
     /// Number of runs.
     pub seeds: u64,
     /// Events of all runs.
@@ -33,7 +33,7 @@ pub struct Batch {
     pub failed: Vec<RunReport>,
 }
 
-impl Batch {
+impl SwarmTotals {
     /// Adds a run.
     pub fn add(&mut self, report: RunReport) {
         self.seeds += 1;

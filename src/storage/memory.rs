@@ -23,7 +23,7 @@ use super::{Identity, Loaded, Snapshots, Storage, StorageError};
 use crate::machine::Frozen;
 use crate::mutants::mutant;
 use crate::raft::{
-    Digest, Entry, Epoch, HardState, Index, LogPosition, Persist, Recovered, SnapshotMeta, SnapshotPiece,
+    Batch, Digest, Entry, Epoch, HardState, Index, LogPosition, Persist, Recovered, SnapshotMeta, SnapshotPiece,
 };
 use crate::sync::lock;
 
@@ -159,7 +159,7 @@ impl MemoryDisk {
                 let without_vote = || Persist { hard_state: None, ..write.clone() };
                 mutant!("M51", (), state.synced.apply_accepted(&[without_vote()]));
                 mutant!("M57", (), {
-                    state.synced.apply_accepted(&[Persist { entries: Vec::new(), ..without_vote() }]);
+                    state.synced.apply_accepted(&[Persist { entries: Batch::default(), ..without_vote() }]);
                 });
             }
             if survival != Survival::Kept {

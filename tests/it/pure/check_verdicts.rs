@@ -129,7 +129,15 @@ struct Told {
 fn persist(number: u64, hard_state: Option<HardState>, entries: Vec<Entry>) -> Persist {
     let index = entries.last().map_or(Index::ZERO, |entry| entry.index);
     let point = SyncPoint { number, term: Term(1), index };
-    Persist { point, hard_state, truncate_from: None, entries, snapshot: None, compact_to: None, pieces: Vec::new() }
+    Persist {
+        point,
+        hard_state,
+        truncate_from: None,
+        entries: entries.into(),
+        snapshot: None,
+        compact_to: None,
+        pieces: Vec::new(),
+    }
 }
 
 fn hard(term: u64, vote: u64) -> HardState {

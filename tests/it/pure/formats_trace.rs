@@ -95,7 +95,7 @@ fn messages_have_an_id_a_cause_and_their_fields() {
     let append = Message::AppendEntries(AppendEntries {
         prev: LogPosition::new(4, 7),
         prev_chain: None,
-        entries: vec![entry],
+        entries: vec![entry].into(),
         commit: Index(3),
         stream: 2,
         round: 6,

@@ -57,7 +57,7 @@ fn append() -> BoxedStrategy<Message> {
             Message::AppendEntries(AppendEntries {
                 prev,
                 prev_chain,
-                entries,
+                entries: entries.into(),
                 commit,
                 stream,
                 round,

@@ -32,6 +32,7 @@ mod kv_commands;
 mod kv_store;
 mod museum;
 mod raft_availability;
+mod raft_batches;
 mod raft_broken_rules;
 mod raft_checklist_durability;
 mod raft_checklist_elections;

@@ -3,10 +3,12 @@
 
 use raft_tui::raft::event::{EventKind, IgnoreReason};
 use raft_tui::raft::message::{AppendEntries, AppendOutcome, InstallSnapshotReply, SnapshotOutcome};
-use raft_tui::raft::{Base, Cause, Digest, Entry, Envelope, Index, Input, LogPosition, Message, Outcome, Raft, Ticket};
+use raft_tui::raft::{
+    Base, Batch, Cause, Digest, Entry, Envelope, Index, Input, LogPosition, Message, Outcome, Raft, Ticket,
+};
 
 use crate::support::cores::{Cores, n};
-use crate::support::forge::{append, snapshot};
+use crate::support::forge::{append, changed, snapshot};
 
 fn three(terms: &[u64]) -> Cores {
     let mut cores = Cores::with(3, |options| {
@@ -100,19 +102,20 @@ fn a_log_without_the_end_of_its_snapshot_is_replaced_by_it() {
 /// Log Matching (§5.3): one place of one term has one history. Here two leaders of one term gave it two.
 #[test]
 fn another_history_of_the_same_place_stops_a_node_whose_log_is_whole() {
-    let others = |mut append: AppendEntries| {
-        let mut before = Digest::default();
-        for entry in &mut append.entries {
-            *entry = Entry::chained(before, entry.position(), entry.kind, 0, "another".into());
-            before = entry.chain;
-        }
-        append
+    let others = |append: AppendEntries| {
+        changed(&append, |entries| {
+            let mut before = Digest::default();
+            for entry in entries {
+                *entry = Entry::chained(before, entry.position(), entry.kind, 0, "another".into());
+                before = entry.chain;
+            }
+        })
     };
     let theirs = others(append(&[1; 2], 0, 2, 0));
     let after = AppendEntries {
         prev: LogPosition::new(2, 1),
         prev_chain: theirs.entries.last().map(|entry| entry.chain),
-        entries: Vec::new(),
+        entries: Batch::default(),
         ..theirs.clone()
     };
     for told in [theirs, after] {

@@ -8,7 +8,7 @@ use raft_tui::raft::{
 };
 
 use crate::support::cores::{Cores, n};
-use crate::support::forge::{accepted, append, rejected, request_vote};
+use crate::support::forge::{accepted, append, changed, rejected, request_vote};
 
 fn logs(logs: &[&[u64]]) -> Cores {
     let mut cores = Cores::with(logs.len() as u64, |options| {
@@ -368,12 +368,9 @@ fn t40_a_follower_that_was_silent_and_has_everything_leaves_probe_by_a_heartbeat
 #[test]
 fn t41_entries_with_a_gap_or_out_of_order_are_not_looked_at() {
     let good = append(&[1, 1, 2, 2], 1, 4, 0);
-    let mut gap = good.clone();
-    gap.entries.remove(1);
-    let mut far = good.clone();
-    far.entries.remove(0);
-    let mut order = good.clone();
-    order.entries.swap(0, 2);
+    let gap = changed(&good, |entries| drop(entries.remove(1)));
+    let far = changed(&good, |entries| drop(entries.remove(0)));
+    let order = changed(&good, |entries| entries.swap(0, 2));
     let mut future = append(&[1, 1, 9], 1, 3, 0);
     future.commit = Index(0);
     let mut prev = good;
@@ -390,8 +387,7 @@ fn t41_entries_with_a_gap_or_out_of_order_are_not_looked_at() {
 #[test]
 fn t41_an_entry_whose_bytes_are_not_what_the_leader_hashed_is_not_stored() {
     let mut cores = three(&[1]);
-    let mut rotten = append(&[1, 1, 1], 1, 3, 3);
-    rotten.entries[1].command = bytes::Bytes::from_static(b"other");
+    let rotten = changed(&append(&[1, 1, 1], 1, 3, 3), |entries| entries[1].command = "other".into());
     cores.hear_append(n(2), n(1), 1, rotten);
     assert_eq!(cores.terms(n(1)), [1]);
     assert_eq!(ignored(&cores, IgnoreReason::Corrupt), 1);

@@ -133,7 +133,7 @@ fn run_once(disk: &mut Recovered, now: Duration) -> Vec<ApplyContext> {
         node.turn(now_us, inputs.drain(..), &mut |output| {
             if let NodeOutput::Persist(persist) = output {
                 disk.hard_state = persist.hard_state.unwrap_or(disk.hard_state);
-                disk.entries.extend(persist.entries);
+                disk.entries.extend_from_slice(&persist.entries);
                 written.push(NodeInput::Persisted(persist.point));
             }
         });

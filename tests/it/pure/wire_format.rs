@@ -13,8 +13,8 @@ use raft_tui::raft::message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply, SnapshotOutcome,
 };
 use raft_tui::raft::{
-    Configuration, Digest, Entry, EntryKind, Envelope, Epoch, Index, LogPosition, MemberChange, Message, MessageKind,
-    NodeId, SnapshotMeta, Term, Ticket, VERSION,
+    Batch, Configuration, Digest, Entry, EntryKind, Envelope, Epoch, Index, LogPosition, MemberChange, Message,
+    MessageKind, NodeId, SnapshotMeta, Term, Ticket, VERSION,
 };
 
 use crate::support::cores::{Cores, n};
@@ -90,8 +90,11 @@ fn messages() -> Vec<(&'static str, Message)> {
         ("pre_vote_reply", Message::PreVoteReply { campaign_term: Term(8), granted: true }),
         ("request_vote", Message::RequestVote { last }),
         ("request_vote_reply", Message::RequestVoteReply { granted: false }),
-        ("heartbeat", Message::AppendEntries(AppendEntries { prev_chain: None, applied: None, ..append(Vec::new()) })),
-        ("append_entries", Message::AppendEntries(append(entries))),
+        (
+            "heartbeat",
+            Message::AppendEntries(AppendEntries { prev_chain: None, applied: None, ..append(Batch::default()) }),
+        ),
+        ("append_entries", Message::AppendEntries(append(entries.into()))),
         ("append_entries_reply_accepted", appended(AppendOutcome::Accepted { match_index: Index(302) })),
         ("append_entries_reply_rejected", appended(AppendOutcome::Rejected { prev: Index(300), hint })),
         ("append_entries_reply_not_checked", appended(AppendOutcome::NotChecked)),
@@ -110,10 +113,10 @@ fn messages() -> Vec<(&'static str, Message)> {
         ("timeout_now", Message::TimeoutNow { last: hint }),
         ("transfer_vote", Message::TransferVote { last: hint }),
         ("removed", Message::Removed { index: Index(301) }),
-        ("append_entries_configuration", Message::AppendEntries(append(vec![changed]))),
-        ("append_entries_session", Message::AppendEntries(append(vec![in_session]))),
+        ("append_entries_configuration", Message::AppendEntries(append(vec![changed].into()))),
+        ("append_entries_session", Message::AppendEntries(append(vec![in_session].into()))),
         ("install_snapshot_changed", Message::InstallSnapshot(InstallSnapshot { meta: after_change, ..piece.clone() })),
-        ("append_entries_log_version", Message::AppendEntries(append(vec![raised]))),
+        ("append_entries_log_version", Message::AppendEntries(append(vec![raised].into()))),
         ("install_snapshot_log_version", Message::InstallSnapshot(InstallSnapshot { meta: of_five, ..piece })),
     ]
 }

@@ -1,10 +1,10 @@
 //! A few seeds of every profile; CI runs tens of thousands with `raft-tui sim`.
 
-use raft_tui::sim::swarm::{self, Batch};
+use raft_tui::sim::swarm::{self, SwarmTotals};
 use raft_tui::sim::{Limits, Profile};
 
-fn batch(profile: Profile, seeds: std::ops::Range<u64>) -> Batch {
-    let mut batch = Batch::default();
+fn batch(profile: Profile, seeds: std::ops::Range<u64>) -> SwarmTotals {
+    let mut batch = SwarmTotals::default();
     for seed in seeds {
         let ended = swarm::run(seed, profile, &Limits::default());
         if let Some((violation, at_us)) = &ended.violation {

@@ -151,7 +151,7 @@ pub fn assert_quarantined_then_healed(dir: &Path, log: &Log, kept: usize, why: &
     assert_eq!(again.quarantine, Some(reason), "a restart does not end it");
     assert_eq!(again.entries, log.entries[..kept]);
     let mut healed = Log { base: again.base, snapshot: again.snapshot, ..log.clone() };
-    put(&mut store, &[Persist { entries: log.entries[kept..].to_vec(), ..healed.persist() }]);
+    put(&mut store, &[Persist { entries: log.entries[kept..].to_vec().into(), ..healed.persist() }]);
     drop(store);
     let mut store = open(dir);
     assert!(load(&mut store).quarantine.is_some(), "having all entries does not end it");

@@ -4,7 +4,7 @@ use raft_tui::raft::message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply,
 };
 use raft_tui::raft::{
-    Configuration, Digest, Envelope, Epoch, Index, LogPosition, Message, NodeId, SnapshotMeta, Term, Ticket,
+    Configuration, Digest, Entry, Envelope, Epoch, Index, LogPosition, Message, NodeId, SnapshotMeta, Term, Ticket,
 };
 
 use super::cores::{Cores, log_of};
@@ -14,15 +14,22 @@ pub fn append(terms: &[u64], prev: u64, last: u64, commit: u64) -> AppendEntries
     let log = log_of(terms);
     let before = prev.checked_sub(1).map(|place| &log.entries[place as usize]);
     AppendEntries {
-        prev: before.map_or(LogPosition::ZERO, raft_tui::raft::Entry::position),
+        prev: before.map_or(LogPosition::ZERO, Entry::position),
         prev_chain: Some(before.map_or_else(Digest::default, |entry| entry.chain)),
-        entries: log.entries[prev as usize..last as usize].to_vec(),
+        entries: log.entries[prev as usize..last as usize].to_vec().into(),
         commit: Index(commit),
         stream: 1,
         round: 0,
         your_epoch: Epoch(1),
         applied: None,
     }
+}
+
+/// The same message with other entries.
+pub fn changed(append: &AppendEntries, change: impl FnOnce(&mut Vec<Entry>)) -> AppendEntries {
+    let mut entries = append.entries.to_vec();
+    change(&mut entries);
+    AppendEntries { entries: entries.into(), ..append.clone() }
 }
 
 pub fn pre_vote(last: LogPosition) -> Message {

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use raft_tui::raft::{
-    Base, Configuration, Digest, Entry, EntryKind, HardState, Index, LogPosition, NodeId, Persist, PersistSnapshot,
-    Recovered, SnapshotMeta, SnapshotPiece, SyncPoint, Term,
+    Base, Batch, Configuration, Digest, Entry, EntryKind, HardState, Index, LogPosition, NodeId, Persist,
+    PersistSnapshot, Recovered, SnapshotMeta, SnapshotPiece, SyncPoint, Term,
 };
 use raft_tui::storage::{Identity, Storage};
 use xxhash_rust::xxh3::xxh3_128;
@@ -45,7 +45,7 @@ impl Log {
             point: SyncPoint { number: self.number, term: self.hard_state.current_term, index: self.last().index },
             hard_state: None,
             truncate_from: None,
-            entries: Vec::new(),
+            entries: Batch::default(),
             snapshot: None,
             compact_to: None,
             pieces: Vec::new(),
@@ -66,7 +66,7 @@ impl Log {
             self.entries.push(entry.clone());
             entries.push(entry);
         }
-        Persist { entries, ..self.persist() }
+        Persist { entries: entries.into(), ..self.persist() }
     }
 
     pub fn vote(&mut self, term: u64, vote: Option<u64>) -> Persist {

@@ -20,7 +20,7 @@ pub fn what_is_written(write: &Persist) -> String {
     if let Some(from) = write.truncate_from {
         parts.push(format!("cut from {from}"));
     }
-    match write.entries.as_slice() {
+    match &*write.entries {
         [] => {}
         [one] => parts.push(one.position().to_string()),
         [first, .., last] => parts.push(format!("{}..{}", first.position(), last.position())),

@@ -578,7 +578,7 @@ fn damage_to_the_memory_store_is_found() {
     let mut store = disk.open(&identity()).expect("opened");
     let recovered = load(&mut store);
     assert!(recovered.quarantine.is_some(), "a restart does not end it");
-    put(&mut store, &[Persist { entries: log.entries[5..].to_vec(), ..log.clone().persist() }]);
+    put(&mut store, &[Persist { entries: log.entries[5..].to_vec().into(), ..log.clone().persist() }]);
     store.end_quarantine().expect("ended");
     drop(store);
     log.assert_is(&quarantine_of(&disk));

@@ -19,7 +19,7 @@ use raft_tui::raft::message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply, SnapshotOutcome,
 };
 use raft_tui::raft::{
-    Base, Configuration, Digest, Effects, Entry, EntryKind, Envelope, Epoch, EventKind, HardState, Index, Input,
+    Base, Batch, Configuration, Digest, Effects, Entry, EntryKind, Envelope, Epoch, EventKind, HardState, Index, Input,
     LogPosition, Message, NodeId, Options, Proposal, Raft, Send, SnapshotMeta, Status, SyncPoint, TICK_US, Term,
     Ticket,
 };
@@ -163,7 +163,7 @@ impl Lone {
         let append = AppendEntries {
             prev: before.map_or(LogPosition::ZERO, Entry::position),
             prev_chain: Some(before.map(|entry| entry.chain).unwrap_or_default()),
-            entries: log[prev..].to_vec(),
+            entries: log[prev..].to_vec().into(),
             commit: last.index,
             stream: 1,
             round: 1,
@@ -293,7 +293,7 @@ impl Lone {
         self.disk.queue.extend(persist);
         self.outbox.extend(sends);
         self.let_go();
-        self.handed.extend(apply);
+        self.handed.extend_from_slice(&apply);
         if let Some(request) = take_snapshot {
             let body = body_of(request.last);
             self.taken = Some(SnapshotMeta {
@@ -511,7 +511,7 @@ mod found {
         let append = AppendEntries {
             prev: last,
             prev_chain: Some(log[3].chain),
-            entries: Vec::new(),
+            entries: Batch::default(),
             commit: last.index,
             stream: 1,
             round: 1,

@@ -82,15 +82,16 @@ fn append() -> BoxedStrategy<AppendEntries> {
             let mut append = AppendEntries {
                 prev: before.map_or(LogPosition::ZERO, Entry::position),
                 prev_chain: Some(before.map(|entry| entry.chain).unwrap_or_default()),
-                entries: log[prev..log.len().min(prev + count)].to_vec(),
+                entries: log[prev..log.len().min(prev + count)].to_vec().into(),
                 commit: Index(commit),
                 stream,
                 round,
                 your_epoch: Epoch(your_epoch),
                 applied: applied.map(|(index, digest)| (Index(index), digest)),
             };
-            let last = append.entries.len().saturating_sub(1);
-            match (twist, append.entries.get_mut(last)) {
+            let mut entries = append.entries.to_vec();
+            let last = entries.len().saturating_sub(1);
+            match (twist, entries.get_mut(last)) {
                 (1, _) => append.prev = odd,
                 (2, _) => append.prev_chain = Some(Digest(7)),
                 (3, _) => append.prev_chain = None,
@@ -99,14 +100,14 @@ fn append() -> BoxedStrategy<AppendEntries> {
                 (6, Some(entry)) => (entry.index, entry.term) = (odd.index, odd.term),
                 (7, Some(_)) => {
                     // Well chained, and of another history.
-                    let before = last.checked_sub(1).map(|place| append.entries[place].chain);
+                    let before = last.checked_sub(1).map(|place| entries[place].chain);
                     let before = before.or(append.prev_chain).unwrap_or_default();
-                    let position = append.entries[last].position();
-                    append.entries[last] = Entry::chained(before, position, EntryKind::NoOp, 5, Bytes::new());
+                    let position = entries[last].position();
+                    entries[last] = Entry::chained(before, position, EntryKind::NoOp, 5, Bytes::new());
                 }
                 _ => {}
             }
-            append
+            AppendEntries { entries: entries.into(), ..append }
         })
         .boxed()
 }
