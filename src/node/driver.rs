@@ -37,6 +37,7 @@ use crate::storage::faulty::FaultHandle;
 use crate::trace::TraceRecord;
 use crate::transport::Link;
 use crate::transport::clock::ClusterClock;
+use crate::transport::timer::Timer;
 
 /// A tick that is late by this much real time is logged.
 const STALL: Duration = Duration::from_secs(1);
@@ -79,6 +80,8 @@ pub struct NodeSpec {
     pub machine: MachineFactory,
     /// Clock that ticks and timeouts follow; it can be stopped and slowed.
     pub clock: ClusterClock,
+    /// What the node sleeps on while it is idle.
+    pub idle_timer: Timer,
     /// Joins the network; gets the epoch and the store's id once the store is open.
     pub connect: Box<dyn FnOnce(Epoch, u128) -> Link + Send>,
     /// Injects faults into disk requests.
@@ -275,7 +278,7 @@ async fn run_node<A: AnswerTo>(
         snapshot_damaged: None,
         versions: spec.versions,
     };
-    let end = driver.run(&mut stopped).await;
+    let end = driver.run(&spec.idle_timer, &mut stopped).await;
     driver.release_notices();
     driver.publish_last(&end);
     driver.close(end).await
@@ -342,7 +345,7 @@ struct Driver<A> {
 }
 
 impl<A: AnswerTo> Driver<A> {
-    async fn run(&mut self, stopped: &mut oneshot::Receiver<Stop>) -> End {
+    async fn run(&mut self, idle_timer: &Timer, stopped: &mut oneshot::Receiver<Stop>) -> End {
         let mut inputs = Vec::new();
         // The first turn reports what was found on disk.
         if let Err(end) = self.turn(self.clock.now_us(), &mut inputs) {
@@ -350,7 +353,9 @@ impl<A: AnswerTo> Driver<A> {
         }
         // Both timers outlive a turn: setting one up costs about as much as a small turn.
         let (clock, mut wake_at_us) = (self.clock.clone(), 0);
-        let mut tick_due = pin!(clock.sleep_until(wake_at_us));
+        let busy_timer = Timer::default();
+        let sleep = |is_idle, at_us| clock.sleep_on(if is_idle { idle_timer } else { &busy_timer }, at_us);
+        let mut tick_due = pin!(sleep(false, wake_at_us));
         let mut report_due = pin!(tokio::time::sleep(REPORT_EVERY));
         loop {
             if self.unreported && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
@@ -371,13 +376,13 @@ impl<A: AnswerTo> Driver<A> {
                 // In slow motion people watch the timers.
                 let idle_ticks = || if clock.real_us(TICK_US) > TICK_US { 0 } else { self.node.idle_ticks() };
                 if std::mem::replace(&mut wake_at_us, self.ticker.wake_at_us(idle_ticks)) != wake_at_us {
-                    tick_due.set(clock.sleep_until(wake_at_us));
+                    tick_due.set(sleep(self.ticker.is_idle(), wake_at_us));
                 }
                 let wants_report = self.set_report_timer(report_due.as_mut());
                 tokio::select! {
                     biased;
                     how = &mut *stopped => return End::Requested(how.unwrap_or(Stop::Crash)),
-                    () = &mut tick_due => tick_due.set(clock.sleep_until(wake_at_us)),
+                    () = &mut tick_due => tick_due.set(sleep(false, wake_at_us)),
                     // The last change is reported even if the node is idle from now on.
                     () = &mut report_due, if wants_report => continue,
                     Some(answer) = self.disk.recv() => match self.disk_input(answer) {
@@ -420,6 +425,9 @@ impl<A: AnswerTo> Driver<A> {
             return Err(End::DiskDead);
         }
         let now_us = self.clock.now_us();
+        if self.ticker.begins_idle_second(now_us) {
+            self.clock.tell_idle_second();
+        }
         while let Some(at_us) = self.ticker.slept_through(now_us) {
             self.turn(at_us, &mut self.tick().collect())?;
         }

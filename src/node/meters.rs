@@ -113,12 +113,15 @@ pub(crate) struct Histograms {
 pub(crate) struct Samples {
     ring: VecDeque<u64>,
     histogram: Histogram,
+    /// Their percentiles, until the next sample: an idle node reports the same ones again and again.
+    latency: Option<Latency>,
 }
 
 impl Samples {
     /// Adds a sample; of those for percentiles the oldest is dropped if there are too many.
     pub(crate) fn add(&mut self, us: u64) {
         self.histogram.add(us);
+        self.latency = None;
         if self.ring.len() == SAMPLES_MAX {
             self.ring.pop_front();
         }
@@ -126,13 +129,15 @@ impl Samples {
     }
 
     /// Their percentiles.
-    #[must_use]
-    pub(crate) fn latency(&self) -> Latency {
+    pub(crate) fn latency(&mut self) -> Latency {
+        if let Some(latency) = self.latency {
+            return latency;
+        }
         let mut samples: Vec<_> = self.ring.iter().copied().collect();
         let Some(last) = samples.len().checked_sub(1) else { return Latency::default() };
         // Sorting all of them for each report would cost more than all else in it.
         let mut at = |hundredths: usize| Some(*samples.select_nth_unstable(last * hundredths / 100).1);
-        Latency { p50_us: at(50), p99_us: at(99) }
+        *self.latency.insert(Latency { p50_us: at(50), p99_us: at(99) })
     }
 }
 

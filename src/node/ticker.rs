@@ -21,11 +21,13 @@ pub(super) struct Ticker {
     /// So many ticks, from the next one on, do not wake the node.
     asleep: Ticks,
     busy_at_us: u64,
+    /// The last second in which it woke while it was idle.
+    idle_second: u64,
 }
 
 impl Ticker {
     pub(super) const fn new(now_us: u64) -> Self {
-        Self { next_us: now_us + TICK_US, asleep: 0, busy_at_us: now_us }
+        Self { next_us: now_us + TICK_US, asleep: 0, busy_at_us: now_us, idle_second: 0 }
     }
 
     /// The node has done more than heartbeats.
@@ -35,6 +37,12 @@ impl Ticker {
 
     pub(super) const fn is_idle(&self) -> bool {
         self.next_us > self.busy_at_us + IDLE_AFTER_US
+    }
+
+    /// Whether the node is idle, and this is asked for the first time in the present second.
+    pub(super) const fn begins_idle_second(&mut self, now_us: u64) -> bool {
+        let second = now_us / 1_000_000;
+        self.is_idle() && std::mem::replace(&mut self.idle_second, second) != second
     }
 
     /// When the node has to wake, if nothing is due for `idle_ticks`.
@@ -64,6 +72,18 @@ impl Ticker {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_idle_node_begins_idle_seconds_and_each_once() {
+        let mut ticker = Ticker::new(0);
+        let mut begins = |now_us| {
+            ticker.take_due(now_us);
+            ticker.begins_idle_second(now_us)
+        };
+        assert_eq!([1_000_000, 1_050_000, 1_990_000, 2_040_000].map(&mut begins), [true, false, false, true]);
+        ticker.was_busy(2_900_000);
+        assert!(!ticker.begins_idle_second(3_000_000));
+    }
 
     #[test]
     fn only_an_idle_node_sleeps_and_a_pause_is_not_counted_as_sleep() {

@@ -12,8 +12,14 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+
+use super::timer::Timer;
+
+/// Who has just worked for [`ClusterClock::idle_second`] waits so long for the next one before it works anyway. An idle node
+/// sleeps for less than the difference to a second.
+pub(crate) const IDLE_SECOND_WITHIN_US: u64 = 1_250_000;
 
 /// A moment on one of two clocks of real time.
 #[derive(Clone, Copy, Debug)]
@@ -121,6 +127,7 @@ impl Drift {
 pub struct ClusterClock {
     setting: Arc<watch::Sender<Setting>>,
     drift: Arc<watch::Sender<Drift>>,
+    idle_second: Arc<Notify>,
 }
 
 impl ClusterClock {
@@ -147,13 +154,15 @@ impl ClusterClock {
         assert!(cluster > 0 && real > 0, "a pace of {cluster}/{real} is not possible; stop the clock instead");
         let setting = Setting { at_us: 0, since, cluster, real, stopped: false };
         let drift = Drift { at_us: 0, since_us: 0, rate: ClockRate::USUAL };
-        Self { setting: Arc::new(watch::Sender::new(setting)), drift: Arc::new(watch::Sender::new(drift)) }
+        let (setting, drift) = (Arc::new(watch::Sender::new(setting)), Arc::new(watch::Sender::new(drift)));
+        Self { setting, drift, idle_second: Arc::default() }
     }
 
     /// The clock of one node: it shows cluster time, stops and is paced with all others, and can run wrong by itself.
     #[must_use]
     pub fn of_node(&self) -> Self {
-        Self { setting: Arc::clone(&self.setting), drift: Arc::new(watch::Sender::new(*self.drift.borrow())) }
+        let drift = Arc::new(watch::Sender::new(*self.drift.borrow()));
+        Self { setting: Arc::clone(&self.setting), drift, idle_second: Arc::default() }
     }
 
     /// How fast it runs against cluster time.
@@ -238,6 +247,11 @@ impl ClusterClock {
 
     /// Returns when the clock runs and has reached `at_us`, however often its pace changes meanwhile.
     pub async fn sleep_until(&self, at_us: u64) {
+        self.sleep_on(&Timer::default(), at_us).await;
+    }
+
+    /// The same with this timer.
+    pub async fn sleep_on(&self, timer: &Timer, at_us: u64) {
         let (mut changes, mut drifts) = (self.setting.subscribe(), self.drift.subscribe());
         loop {
             let setting = *changes.borrow_and_update();
@@ -255,11 +269,23 @@ impl ClusterClock {
             let left_us = u64::try_from(left.div_ceil(u128::from(drift.rate.own))).unwrap_or(u64::MAX);
             let left = Duration::from_micros(setting.real_us(left_us));
             tokio::select! {
-                () = tokio::time::sleep(left) => {}
+                biased;
+                () = timer.sleep(left) => {}
                 _ = changes.changed() => {}
                 _ = drifts.changed() => {}
             }
         }
+    }
+
+    /// Returns when the node of this clock is idle and wakes for the first time in a second. Work that is due once a second and is
+    /// done then needs no wake-up of its own.
+    pub async fn idle_second(&self) {
+        self.idle_second.notified().await;
+    }
+
+    /// Ends all waits for [`Self::idle_second`].
+    pub fn tell_idle_second(&self) {
+        self.idle_second.notify_waiters();
     }
 
     /// Returns when the clock runs: at once, unless it is stopped.

@@ -14,7 +14,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
-use super::clock::ClusterClock;
+use super::clock::{ClusterClock, IDLE_SECOND_WITHIN_US};
 use super::delay_queue::DelayQueue;
 use super::faults::{Fate, Faults, Rules};
 use super::probes::{ClockReading, DISTURBED_EVERY_US, PROBE_EVERY_US, Probe};
@@ -304,17 +304,25 @@ impl<R: Receivers> DelayLine<R> {
         let mut next_us = self.clock.now_us();
         let mut all_at_us = next_us;
         loop {
-            self.clock.sleep_until(next_us).await;
+            // With a heartbeat or its answer, probes cost no write and no wake-up.
+            let is_idle = tokio::select! {
+                biased;
+                () = self.clock.idle_second() => true,
+                () = self.clock.sleep_until(next_us) => false,
+            };
             let (now_us, stopped) = self.clock.read();
             if stopped {
                 continue;
             }
-            let all = now_us >= all_at_us;
+            let all = is_idle || now_us >= all_at_us;
             if all {
-                all_at_us = now_us + PROBE_EVERY_US;
+                all_at_us = now_us + if is_idle { IDLE_SECOND_WITHIN_US } else { PROBE_EVERY_US };
             }
             let mut traffic = self.lock();
             traffic.send_probes(now_us, all);
+            if is_idle {
+                traffic.deliver_due(now_us);
+            }
             let is_clean = traffic.rules().is_clean();
             drop(traffic);
             self.sooner.notify_one();

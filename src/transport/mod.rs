@@ -8,7 +8,7 @@
 //! | `mesh.rs`, `tcp/` | the network within one process, and the one between processes |
 //! | `faults.rs`, `delay_line.rs` | what a bad network does to each message; doing it |
 //! | `probes.rs`, `sent.rs` | what nodes measure of the links between them; what they sent just now |
-//! | `clock.rs` | the clock of a cluster, which can be stopped, slowed and sped up |
+//! | `clock.rs`, `timer.rs` | the clock of a cluster, which can be stopped, slowed and sped up; sleeping by it |
 //! | `net.rs`, `frame.rs`, `tls.rs`, `admission.rs` | what nodes and consoles share: streams, frames, encryption, bounds |
 //! | `renewal.rs`, `expiry.rs` | certificates that change or end while a node runs |
 //!
@@ -29,6 +29,7 @@ pub mod probes;
 pub mod renewal;
 pub mod sent;
 pub mod tcp;
+pub mod timer;
 pub mod tls;
 
 use std::fmt;

@@ -202,7 +202,7 @@ impl Default for Prober {
 }
 
 impl Prober {
-    /// The next probe. To be called at least every [`PROBE_EVERY_US`]; `is_cut`: a fault here lets nothing through from the peer.
+    /// The next probe. To be called about every [`PROBE_EVERY_US`]; `is_cut`: a fault here lets nothing through from the peer.
     pub(super) fn next(&mut self, now: ClockReading, is_cut: bool) -> Probe {
         let place = |number: u64| (number % SENT_KEPT) as usize;
         let last_us = self.sent_us[place(self.number)];

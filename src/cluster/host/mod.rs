@@ -18,6 +18,7 @@ pub(super) mod service;
 mod space;
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,12 +41,13 @@ use crate::storage::faulty::{FaultHandle, Faulty};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::storage::known::KnownStores;
 use crate::storage::{Identity, Storage, StorageError};
-use crate::transport::clock::ClusterClock;
+use crate::transport::clock::{ClusterClock, IDLE_SECOND_WITHIN_US};
 use crate::transport::cluster_id;
 use crate::transport::faults::Rules;
 use crate::transport::net::{Net, Tcp, instead_of};
 use crate::transport::renewal::Renewal;
 use crate::transport::tcp::{self, Peers, TcpError, TcpSpec};
+use crate::transport::timer::Timer;
 use crate::transport::tls::{Tls, TlsError};
 use address_book::AddressBook;
 use command_budget::CommandBudget;
@@ -66,8 +68,8 @@ const FORGET_WITHIN: Duration = Duration::from_secs(1);
 /// How long consoles are told that the node has halted before the process ends.
 const LAST_WORDS: Duration = Duration::from_millis(400);
 
-/// Real time between two reports of dropped messages.
-const DROPS_EVERY: Duration = Duration::from_secs(1);
+/// Real time between two rounds of [`keep_up`].
+const UPKEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// What the node tells and was not taken yet.
 const OBSERVED_MAX: usize = 8_192;
@@ -384,6 +386,7 @@ fn driver_spec(
         }),
         machine: Arc::clone(&spec.machine),
         clock: node.spec.clock.clone(),
+        idle_timer: Timer::of_system(),
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
         disk_faults: node.spec.disk.clone(),
         observer,
@@ -461,14 +464,12 @@ impl Host {
     /// Runs until `stop` is ready, a console crashes the node, or it ends by itself; then the store is closed. A leader that
     /// is stopped hands over first, unless `at_once` is ready.
     pub async fn run(self, stop: impl Future<Output = ()>, at_once: impl Future<Output = ()>) -> Ended {
-        let Self {
-            node, peers, mut handle, server, writing, mut crashes, mut observed, data_dir, mut addresses, ..
-        } = self;
+        let Self { node, peers, mut handle, server, writing, mut crashes, mut observed, data_dir, addresses, .. } =
+            self;
         let id = node.spec.id;
         node.tell(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
         node.tell_notes();
-        let mut drops = tokio::time::interval(DROPS_EVERY);
-        drops.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+        let mut upkeep = std::pin::pin!(keep_up(&node, &peers, addresses));
         let renewal = node.spec.renewal.clone();
         let mut watching = std::pin::pin!(async move {
             match renewal {
@@ -497,13 +498,7 @@ impl Host {
                 },
                 never = &mut watching => match never {},
                 Ok(()) = report.changed() => node.follow(&peers),
-                _ = drops.tick() => {
-                    node.follow(&peers);
-                    addresses.keep(peers.addresses());
-                    for (from, to, kind, count) in peers.take_drops() {
-                        node.tell(ClusterEventKind::Dropped { from, to, kind, count });
-                    }
-                },
+                never = &mut upkeep => match never {},
             }
         };
         while let Ok(one) = observed.try_recv() {
@@ -525,6 +520,22 @@ impl Host {
         };
         put_away(server, writing, node.events.clone()).await;
         ended
+    }
+}
+
+/// Once a second: follows the members, writes their addresses down, and tells what was dropped.
+async fn keep_up(node: &HostedNode, peers: &Peers, mut addresses: AddressBook) -> Infallible {
+    let mut within = UPKEEP_EVERY;
+    loop {
+        node.follow(peers);
+        addresses.keep(peers.addresses());
+        for (from, to, kind, count) in peers.take_drops() {
+            node.tell(ClusterEventKind::Dropped { from, to, kind, count });
+        }
+        within = match tokio::time::timeout(within, node.spec.clock.idle_second()).await {
+            Ok(()) => Duration::from_micros(IDLE_SECOND_WITHIN_US),
+            Err(_) => UPKEEP_EVERY,
+        };
     }
 }
 

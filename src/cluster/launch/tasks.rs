@@ -39,6 +39,7 @@ use crate::transport::clock::ClusterClock;
 use crate::transport::faults::Rules;
 use crate::transport::mesh::{Mesh, QUEUE_CAPACITY};
 use crate::transport::net::BoxFuture;
+use crate::transport::timer::Timer;
 
 /// Why time cannot go back.
 pub const NOT_SIMULATED: Can = Can::No("only a simulated cluster can do that: raft-tui sim --screen");
@@ -269,6 +270,7 @@ impl Tasks {
             open,
             machine: Arc::clone(&self.spec.machine),
             clock: service.spec.clock.clone(),
+            idle_timer: Timer::default(),
             connect: Box::new(move |epoch, _| mesh.attach(id, epoch)),
             disk_faults: service.spec.disk.clone(),
             observer: self.observer.clone(),

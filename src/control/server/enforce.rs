@@ -107,8 +107,9 @@ impl ServerState {
             let next_ms = self.lock().leases.next_end_ms();
             let left_ms = next_ms.map(|at_ms| at_ms.saturating_sub(self.now_ms()).max(1));
             let left = left_ms.map_or(LOOK_EVERY, |ms| Duration::from_millis(ms).min(LOOK_EVERY));
+            let is_needed = next_ms.is_some() || self.lock().may_keep_answers();
             tokio::select! {
-                () = tokio::time::sleep(left) => {}
+                () = tokio::time::sleep(left), if is_needed => {}
                 () = self.changed.notified() => {}
             }
             self.lock().forget_answers(self.now_ms());

@@ -63,6 +63,11 @@ impl<W> Default for Requests<W> {
 }
 
 impl<W> Requests<W> {
+    /// Whether a request is under way, or its answer is kept.
+    pub(super) fn has_any(&self) -> bool {
+        !self.known.is_empty()
+    }
+
     /// Whether nothing was ever asked.
     pub(super) fn is_empty(&self) -> bool {
         self.known.is_empty() && self.forgotten == 0

@@ -58,6 +58,11 @@ pub(super) struct Inner {
 }
 
 impl Inner {
+    /// Whether a session has answers, or may get some.
+    pub(super) fn may_keep_answers(&self) -> bool {
+        self.sessions.values().any(|session| session.connections > 0 || session.requests.has_any())
+    }
+
     /// Frees the answers of sessions that are gone.
     pub(super) fn forget_answers(&mut self, now_ms: u64) {
         let is_gone = |session: &&mut Session| session.connections == 0 && session.requests.answers() > 0;
@@ -188,6 +193,7 @@ impl ServerState {
         known.connections += 1;
         known.heard_ms = now_ms;
         inner.leases.alive(session, now_ms);
+        self.changed.notify_one();
         Ok(SessionGuard { state: Arc::clone(self), session })
     }
 

@@ -30,7 +30,7 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// So long a ping waits for something else to be written with.
-const PING_SLACK: Duration = Duration::from_millis(100);
+const PING_SLACK: Duration = Duration::from_millis(250);
 /// A connection on which nothing is received for so long is closed.
 pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -1,4 +1,5 @@
-//! An idle cluster is looked at once a second, and nothing that happens to it is missed.
+//! An idle cluster is looked at once a second, and nothing that happens to it is missed. Its nodes wake for little else than
+//! heartbeats.
 
 use std::sync::Arc;
 
@@ -8,8 +9,10 @@ use raft_tui::control::tokens::Tokens;
 use raft_tui::insight;
 use raft_tui::transport::net::Tcp;
 
+use crate::support::members::until;
 use crate::support::nodes::{Nodes, PATIENCE};
 use crate::support::session::Driven;
+use crate::support::syncs::strace_works;
 
 /// Waits for three views in a row that are about a second apart, and that all have fresh reports.
 async fn until_idle(cluster: &mut Driven) {
@@ -38,4 +41,21 @@ async fn an_idle_cluster_takes_operations_and_replaces_a_leader_that_hangs() {
     nodes.pause(led.0);
     cluster.until("another leader", |view| view.leader().is_some_and(|leader| leader.id != led)).await;
     assert_eq!(cluster.value("read a").await, "1");
+}
+
+#[test]
+fn idle_nodes_wake_for_little_else_than_heartbeats() {
+    if !strace_works() {
+        return;
+    }
+    let nodes = Nodes::start_with(3, &["--election-timeout", "2s"], true);
+    let is_quiet = |id| {
+        let calls = std::fs::read_to_string(nodes.path(&format!("n{id}.calls"))).unwrap_or_default();
+        let newest: Vec<_> = calls.lines().rev().take(600).collect();
+        let writes = newest.iter().filter(|call| call.contains(" writev(")).count();
+        // One of tokio's timers has ended the wait.
+        let is_timeout = |call: &&&str| call.contains("epoll_") && call.ends_with("= 0") && !call.contains(", 0)");
+        writes >= 100 && newest.iter().filter(is_timeout).count() * 15 < writes
+    };
+    until("all nodes are quiet", || nodes.ids().into_iter().all(is_quiet).then_some(()));
 }
