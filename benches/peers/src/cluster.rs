@@ -82,7 +82,7 @@ impl Cluster {
     pub(crate) async fn start(system: &System, nodes: u64, data_dir: &Path, tracing: Tracing) -> anyhow::Result<Self> {
         let prefix = format!("{FOLDER_PREFIX}{}-", std::process::id());
         let folder = tempfile::Builder::new().prefix(&prefix).tempdir_in(data_dir)?;
-        let layout = Layout { folder: folder.path().to_owned(), ports: free_ports(nodes, std::process::id())? };
+        let layout = Layout { folder: folder.path().to_owned(), ports: free_ports(nodes)? };
         let (kind, program, flags) = (system.kind, system.program.clone(), system.flags);
         let mut cluster = Self { kind, program, flags, tracing, layout, servers: BTreeMap::new(), _folder: folder };
         for id in cluster.layout.ids() {
@@ -97,7 +97,7 @@ impl Cluster {
 
     /// Finds ports for one more node; gives its id.
     pub(crate) fn add_ports(&mut self) -> anyhow::Result<usize> {
-        self.layout.ports.extend(free_ports(1, std::process::id() + 1)?);
+        self.layout.ports.extend(free_ports(1)?);
         Ok(self.layout.ports.len())
     }
 

@@ -8,6 +8,7 @@ use std::fs::{self, File, OpenOptions};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -182,12 +183,15 @@ fn syncs(record: &str, from: f64, to: f64) -> usize {
     record.lines().filter(began).count()
 }
 
-/// Ports on 127.0.0.1 that are free now. `seed` says where the search begins, so that two runs at once rarely meet.
-pub(crate) fn free_ports(nodes: u64, seed: u32) -> anyhow::Result<Vec<Ports>> {
+/// Ports on 127.0.0.1 that are free now, and were not given out just before: clients of the last cluster may still dial those.
+/// The search begins by the id of this process, so that two runs at once rarely meet.
+pub(crate) fn free_ports(nodes: u64) -> anyhow::Result<Vec<Ports>> {
+    static TRIED: AtomicU32 = AtomicU32::new(0);
     let count = u32::from(PORTS.end - PORTS.start);
     let mut taken = Vec::new();
-    for offset in 0..count {
-        let port = PORTS.start + ((seed.wrapping_mul(97) % count + offset) % count) as u16;
+    for _ in 0..count {
+        let offset = TRIED.fetch_add(1, Ordering::Relaxed);
+        let port = PORTS.start + ((std::process::id().wrapping_mul(97) % count + offset) % count) as u16;
         if let Ok(listener) = TcpListener::bind(("127.0.0.1", port)) {
             taken.push((port, listener));
         }
@@ -230,7 +234,7 @@ mod tests {
 
     #[test]
     fn free_ports_are_all_different() {
-        let ports = free_ports(7, 1).expect("there are some");
+        let ports = [free_ports(4).expect("there are some"), free_ports(3).expect("there are more")].concat();
         let all: std::collections::BTreeSet<_> = ports.iter().flat_map(|pair| [pair.clients, pair.peers]).collect();
         assert_eq!(all.len(), 14);
     }
