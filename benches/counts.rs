@@ -21,10 +21,10 @@ const NAMES: [&str; 4] = ["allocations", "write calls", "groups", "messages"];
 
 /// Nodes, puts that come together, and the counts of [`NAMES`] for one put on all nodes.
 const CASES: [(u64, u64, [f64; 4]); 4] = [
-    (1, 1, [27.2, 2.0, 1.0, 0.0]),
-    (1, 64, [1.76, 0.063, 0.016, 0.0]),
-    (3, 1, [107.8, 6.0, 3.0, 8.0]),
-    (3, 64, [3.36, 0.188, 0.047, 0.125]),
+    (1, 1, [26.2, 2.0, 1.0, 0.0]),
+    (1, 64, [1.73, 0.063, 0.016, 0.0]),
+    (3, 1, [100.8, 6.0, 3.0, 8.0]),
+    (3, 64, [3.22, 0.188, 0.047, 0.125]),
 ];
 
 #[derive(Default)]
