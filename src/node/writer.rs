@@ -260,16 +260,8 @@ mod tests {
         assert_eq!(idle.recv_timeout(3 * SYNC_EVERY), Err(RecvTimeoutError::Timeout), "nothing was written");
         let point = SyncPoint { number: 1, term: Term(0), index: Index(0) };
         let (hard_state, truncate_from, snapshot, compact_to) = (None, None, None, None);
-        let (entries, pieces) = (Vec::new(), Vec::new());
-        writer.persist(Persist {
-            point,
-            hard_state,
-            truncate_from,
-            entries: entries.into(),
-            snapshot,
-            compact_to,
-            pieces,
-        });
+        let (entries, pieces) = (Vec::new().into(), Vec::new());
+        writer.persist(Persist { point, hard_state, truncate_from, entries, snapshot, compact_to, pieces });
         idle.recv().expect("the store is told that it is idle");
         assert_eq!(idle.recv_timeout(3 * SYNC_EVERY), Err(RecvTimeoutError::Timeout), "all is synced");
     }

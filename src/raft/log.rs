@@ -270,7 +270,7 @@ impl Log {
         if offset + count <= batch.len() {
             return batch.slice(offset..offset + count);
         }
-        // Counted by a range, they are collected without a second allocation.
+        // A range has an exact length, so this allocates only once.
         let mut entries = self.entries_from(from);
         (0..count).map(|_| entries.next().expect("they were just counted").clone()).collect()
     }

@@ -141,16 +141,8 @@ fn fill(aside: &Path, identity: &Identity, initial: InitialState, options: Fjall
         number += 1;
         let point = SyncPoint { number, term: hard_state.current_term, index: Index::ZERO };
         let hard_state = Some(hard_state);
-        let (truncate_from, compact_to, pieces) = (None, None, Vec::new());
-        store.persist(&[Persist {
-            point,
-            hard_state,
-            truncate_from,
-            entries: entries.into(),
-            snapshot,
-            compact_to,
-            pieces,
-        }])?;
+        let (entries, truncate_from, compact_to, pieces) = (entries.into(), None, None, Vec::new());
+        store.persist(&[Persist { point, hard_state, truncate_from, entries, snapshot, compact_to, pieces }])?;
         store.settle()
     };
     let snapshot = match snapshot {
