@@ -186,7 +186,9 @@ async fn what_takes_a_leader_away_is_not_begun_without_a_yes() {
     let went = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await;
     let error = went.expect_err("it is not allowed");
     assert!(error.is::<NotAllowed>() && Exit::of(&error) == Exit::Refused, "{error}");
-    assert!(error.to_string().contains("which leads term 1; 1 of 3 nodes leave the majority"), "{error}");
+    // A split vote costs a term, so the leader's may be any.
+    let says = |what| error.to_string().contains(what);
+    assert!(says("which leads term ") && says("; 1 of 3 nodes leave the majority"), "{error}");
     assert!(out.is_empty(), "nothing was begun");
     assert_eq!(view.borrow().clients.applied, 0);
     guard.ended().await;

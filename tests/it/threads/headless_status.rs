@@ -267,8 +267,13 @@ async fn watch_tells_a_change_of_leader_and_ends_when_it_is_asked_to() {
             }
             let crash = Request::new(1, Operation::Crash(Target::Leader));
             operations.send(crash).await.expect("it listens");
-            view.wait_for(|view| view.leader().is_some_and(|leader| leader.id != old)).await.expect("it lives");
-            while !told("became leader") && !told("leads term 2") {
+            let next = |view: &ClusterView| {
+                let leader = view.leader().filter(|leader| leader.id != old)?;
+                Some(format!("{} leads term {}: a majority voted for it", leader.id, leader.term?))
+            };
+            // A split vote costs a term, so only the cluster knows which one is won.
+            let won = next(&view.wait_for(|view| next(view).is_some()).await.expect("it lives")).expect("it leads");
+            while !told(&won) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
