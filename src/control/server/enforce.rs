@@ -19,7 +19,7 @@ use crate::raft::NodeId;
 use crate::text::sanitize_str;
 use crate::transport::faults::Rules;
 
-/// How often leases are looked at when nothing else makes it necessary.
+/// The longest wait for a lease, and the shortest for old answers.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 impl ServerState {
@@ -104,12 +104,9 @@ impl ServerState {
     /// Ends leases and frees old answers when their time has come, for ever.
     pub(super) async fn end_leases(&self) {
         loop {
-            let next_ms = self.lock().leases.next_end_ms();
-            let left_ms = next_ms.map(|at_ms| at_ms.saturating_sub(self.now_ms()).max(1));
-            let left = left_ms.map_or(LOOK_EVERY, |ms| Duration::from_millis(ms).min(LOOK_EVERY));
-            let is_needed = next_ms.is_some() || self.lock().may_keep_answers();
+            let left = self.next_look();
             tokio::select! {
-                () = tokio::time::sleep(left), if is_needed => {}
+                () = tokio::time::sleep(left.unwrap_or_default()), if left.is_some() => {}
                 () = self.changed.notified() => {}
             }
             self.lock().forget_answers(self.now_ms());
@@ -122,6 +119,14 @@ impl ServerState {
                 self.lease_ended(id, &lease, why);
             }
         }
+    }
+
+    /// How long until a lease may end or answers may be freed; `None`: there is neither. Each look wakes an idle node.
+    fn next_look(&self) -> Option<Duration> {
+        let (inner, now_ms) = (self.lock(), self.now_ms());
+        let left = |at_ms: u64| Duration::from_millis(at_ms.saturating_sub(now_ms).max(1));
+        let of_leases = inner.leases.next_end_ms().map(|at_ms| left(at_ms).min(LOOK_EVERY));
+        of_leases.or_else(|| inner.next_forgetting_ms().map(|at_ms| left(at_ms).max(LOOK_EVERY)))
     }
 
     fn lease_ended(&self, (session, _): LeaseId, lease: &Lease, why: LeaseEnd) {

@@ -58,9 +58,10 @@ pub(super) struct Inner {
 }
 
 impl Inner {
-    /// Whether a session has answers, or may get some.
-    pub(super) fn may_keep_answers(&self) -> bool {
-        self.sessions.values().any(|session| session.connections > 0 || session.requests.has_any())
+    /// When the answers of a session that is gone are too old next, in milliseconds. That may be past, if it still waits for one.
+    pub(super) fn next_forgetting_ms(&self) -> Option<u64> {
+        let gone = self.sessions.values().filter(|session| session.connections == 0 && session.requests.has_any());
+        gone.map(|session| session.heard_ms + ANSWERS_KEPT_MS).min()
     }
 
     /// Frees the answers of sessions that are gone.
@@ -83,6 +84,7 @@ pub struct ServerState {
     pub(super) spec: ServerSpec,
     started: Instant,
     inner: Mutex<Inner>,
+    /// Leases have changed, or a connection has ended.
     pub(super) changed: Notify,
     under_way_bytes: AtomicU64,
     console_bytes: AtomicU64,
@@ -121,6 +123,7 @@ impl Drop for SessionGuard {
         if let Some(session) = self.state.lock().sessions.get_mut(&self.session) {
             session.connections = session.connections.saturating_sub(1);
         }
+        self.state.changed.notify_one();
     }
 }
 
@@ -193,7 +196,6 @@ impl ServerState {
         known.connections += 1;
         known.heard_ms = now_ms;
         inner.leases.alive(session, now_ms);
-        self.changed.notify_one();
         Ok(SessionGuard { state: Arc::clone(self), session })
     }
 
@@ -271,5 +273,28 @@ pub(super) struct ByteBudget {
 impl Drop for ByteBudget {
     fn drop(&mut self) {
         self.state.under_way_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::protocol::ControlReply;
+
+    #[test]
+    fn answers_are_gone_at_the_time_that_was_named_and_only_without_a_connection() {
+        let session = |connections, heard_ms| {
+            let mut session = Session { connections, heard_ms, ..Session::default() };
+            session.requests.answer(1, ControlReply::Done(String::new()));
+            session
+        };
+        let sessions = [(1, session(1, 0)), (2, session(0, 9)), (3, session(0, 5)), (4, Session::default())].into();
+        let mut inner = Inner { sessions, addresses: BTreeMap::new(), leases: Leases::new(Vec::new()), newest: None };
+        for heard_ms in [5, 9] {
+            inner.forget_answers(heard_ms + ANSWERS_KEPT_MS - 1);
+            assert_eq!(inner.next_forgetting_ms(), Some(heard_ms + ANSWERS_KEPT_MS));
+            inner.forget_answers(heard_ms + ANSWERS_KEPT_MS);
+        }
+        assert_eq!(inner.next_forgetting_ms(), None);
     }
 }

@@ -49,6 +49,11 @@ fn idle_nodes_wake_for_little_else_than_heartbeats() {
         return;
     }
     let nodes = Nodes::start_with(3, &["--election-timeout", "2s"], true);
+    // Its leader keeps the answer for two minutes, which is longer than this test waits.
+    until("a client has written and left", || {
+        let written = nodes.command("submit").arg("SET a 1").output().expect("it starts");
+        written.status.success().then_some(())
+    });
     let is_quiet = |id| {
         let calls = std::fs::read_to_string(nodes.path(&format!("n{id}.calls"))).unwrap_or_default();
         let newest: Vec<_> = calls.lines().rev().take(600).collect();
