@@ -10,13 +10,10 @@
 //! Kept true: the end of a fault is never taken from the answer to whoever took it back.
 //! Not here: faults that end with a new start of their node, which is part of their proof (`proof.rs`).
 
-use super::proof::{FaultClaim, Measured, NOISE_US};
+use super::proof::{FaultClaim, Measured, NOISE_US, is_probed_often};
 use crate::control::LinkRule;
 use crate::raft::NodeId;
 use crate::units::duration;
-
-/// More probes a second than this on a link are those of nodes that know of a fault.
-const PROBES_MAX: u64 = 5;
 
 impl FaultClaim {
     /// Whether only measuring shows that it is over.
@@ -62,7 +59,7 @@ fn disturbed(link: (NodeId, NodeId), rule: LinkRule, measured: &Measured) -> Opt
         return Some(why);
     }
     let (_, sent) = probes(link, measured)?;
-    if sent * 1_000_000 > PROBES_MAX * measured.lasted_us {
+    if is_probed_often(sent, measured.lasted_us) {
         let lasted = duration(measured.lasted_us);
         return Some(format!("{from} and {to} still probed as in a fault: {sent} times in {lasted}"));
     }

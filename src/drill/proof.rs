@@ -7,7 +7,7 @@
 //! | `fail-disk`, `fill-disk` | the same, and the node said that this was why it halted |
 //! | `pause` | the node reported nothing |
 //! | `delay`, `loss`, `duplicate`, `reorder` | the probes of the nodes met it, as much as was asked for |
-//! | `bandwidth` | a link that had carried more was full, and carried no more than that |
+//! | `bandwidth` | a link that had carried more was full, and carried no more than that; its nodes probed it as in a fault |
 //! | `corrupt` | the receivers discarded damaged messages |
 //! | `skew-clock` | the node's clock ran as much faster or slower than the session's |
 //! | `flip-byte` | the node found the damage when it started |
@@ -58,6 +58,9 @@ const DISTURBED_US_MIN: u64 = 3_000_000;
 
 /// A probe comes every second: after so long one is missing, in microseconds.
 const PROBE_DUE_US: u64 = 1_500_000;
+
+/// More probes a second than this on a link are those of nodes that know of a fault.
+const PROBES_MAX: u64 = 5;
 
 /// Fewer round trips than this between two nodes say nothing.
 const ROUND_TRIPS_MIN: u64 = 10;
@@ -500,6 +503,11 @@ fn probes((from, to): (NodeId, NodeId), measured: &Measured) -> Option<ProbeCoun
     })
 }
 
+/// Whether a link with so many probes in so many microseconds is known to have a fault.
+pub(super) const fn is_probed_often(sent: u64, lasted_us: u64) -> bool {
+    sent * 1_000_000 > PROBES_MAX * lasted_us
+}
+
 /// The round trips of every pair must have grown by what was asked for, within a fifth.
 fn delayed(links: &[(NodeId, NodeId)], delay_us: u64, jitter_us: u64, measured: &Measured) -> (bool, String) {
     let pairs: BTreeSet<_> = links.iter().map(|(from, to)| (*from.min(to), *from.max(to))).collect();
@@ -547,6 +555,11 @@ fn narrow(links: &[(NodeId, NodeId)], per_second: u64, measured: &Measured) -> (
     let sentence = format!("{from}>{to} carried {most_shown} a second after {before_shown}; {asked} were asked for");
     if before < per_second / 5 * 6 || most < per_second / 2 {
         return (false, format!("{sentence}: the clients do not need more"));
+    }
+    // A cluster also sends less when its machine gets busy. Probes wait behind messages, so one direction may show few.
+    let sent = [(from, to), (to, from)].into_iter().filter_map(|link| Some(probes(link, measured)?.sent)).max();
+    if !is_probed_often(sent.unwrap_or(0), measured.lasted_us) {
+        return (false, format!("{sentence}, but {from} and {to} probed the link as if it had no fault"));
     }
     (most <= per_second / 5 * 6, sentence)
 }

@@ -287,8 +287,10 @@ impl Rules {
     /// Whether something is done to messages from `from` to `to` that some of them survive.
     #[must_use]
     pub fn disturbs(&self, from: NodeId, to: NodeId) -> bool {
-        let does =
-            |link: &Link| link.delay_us.max(link.jitter_us) > 0 || link.loss.max(link.duplicate).max(link.reorder) > 0;
+        let does = |link: &Link| {
+            link.delay_us.max(link.jitter_us).max(link.bytes_per_second) > 0
+                || link.loss.max(link.duplicate).max(link.reorder) > 0
+        };
         self.links.get(&(from, to)).is_some_and(does) && !self.is_cut(from, to)
     }
 

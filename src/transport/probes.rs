@@ -1,5 +1,5 @@
 //! Probes: once a second each node tells each of its peers which of the peer's probes have arrived. While a fault delays,
-//! loses, doubles or reorders messages on a link, there are many more of them: they show what the fault really does.
+//! throttles, loses, doubles or reorders messages on a link, there are many more of them: they show what the fault really does.
 //!
 //! From one stream of probes in each direction both sides know how long a message takes there and back, how many are lost
 //! on the way there and on the way back, whether only one direction works, and how far their clocks are apart (as in NTP,

@@ -145,9 +145,11 @@ fn what_a_link_loses_doubles_and_mixes_up_is_proved_by_its_share() {
         ("reorder n1<>n2 10%", of(0, 0, 60), true),
         ("reorder n1<>n2 10%", of(100, 100, 5), false),
         // In four seconds.
-        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 38_000, ..ProbeCounts::default() }, true),
-        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 80_000, ..ProbeCounts::default() }, false),
-        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 9_000, ..ProbeCounts::default() }, false),
+        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 38_000, ..of(0, 0, 0) }, true),
+        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 80_000, ..of(0, 0, 0) }, false),
+        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 9_000, ..of(0, 0, 0) }, false),
+        // A probe a second: the cluster has only become slower.
+        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 38_000, sent: 4, ..ProbeCounts::default() }, false),
         // One in a thousand cannot be told from none.
         ("loss n1<>n2 0.1%", of(1, 0, 0), false),
     ] {
