@@ -109,7 +109,8 @@ impl Cluster {
         Ok(())
     }
 
-    async fn wait_until_writes(&mut self) -> anyhow::Result<()> {
+    /// Returns when a write was acknowledged.
+    pub(crate) async fn wait_until_writes(&mut self) -> anyhow::Result<()> {
         let started = Instant::now();
         loop {
             let tried = async {

@@ -1,6 +1,6 @@
 //! Ratios beside their goals.
 //!
-//! Kept true: pure; each ratio is of two figures of the same round; what was not measured has no row.
+//! Kept true: pure; a ratio of two measured figures has both from the same round; what was not measured has no row.
 //! Not here: ratios to etcd and NATS that have no goal (`report.rs`), the goals of snapshots (`snapshots.rs`).
 
 use std::collections::BTreeSet;
@@ -88,6 +88,7 @@ pub(crate) fn of(report: &Report) -> Vec<Ratio> {
     ratios.in_memory();
     ratios.failover();
     ratios.restart();
+    ratios.idle();
     ratios.all
 }
 
@@ -183,6 +184,12 @@ impl Ratios<'_> {
             add("equal timers : etcd", ours.median / etcd.median, 1.0);
             add("equal timers, the longest : etcd", ours.max / etcd.max, 1.0);
         }
+    }
+
+    fn idle(&mut self) {
+        let ours = self.report.idle.iter().filter(|run| run.system == OURS && self.report.nodes == 3);
+        let by_round = ours.map(|run| run.cpu_percent).collect();
+        self.add("Processor time of three idle nodes : 1 % of a core".to_owned(), 0, by_round, AtMost(1.0));
     }
 
     fn restart(&mut self) {

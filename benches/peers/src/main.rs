@@ -11,6 +11,7 @@
 //! | `console.rs` | a console that watches meanwhile |
 //! | `calls.rs` | system calls for one write |
 //! | `growth.rs`, `snapshots.rs` | long runs with a large state |
+//! | `idle.rs` | a cluster without clients |
 //! | `figures.rs`, `goals.rs`, `report.rs` | what becomes of the figures |
 //! | `probe/` | the same parts without Raft, as an upper bound |
 //! | `memory/` | the library against raft-rs and openraft, in this process |
@@ -24,6 +25,7 @@ mod figures;
 mod followers;
 mod goals;
 mod growth;
+mod idle;
 mod load;
 mod machine;
 mod measure;

@@ -15,6 +15,7 @@ use crate::cluster::{Cluster, System};
 use crate::console::Console;
 use crate::figures::Latencies;
 use crate::growth;
+use crate::idle;
 use crate::load::{self, Load, Work};
 use crate::machine::ProcessorTime;
 use crate::memory;
@@ -105,6 +106,11 @@ impl Bench<'_> {
 
     async fn long_runs(&self, report: &mut Report, round: u64) {
         for system in self.products() {
+            if let Some(seconds) = self.options.idle {
+                let run = idle::measure(system, self.options, seconds, round).await;
+                let what = format!("{}, idle, round {round}", system.name());
+                keep(report, &what, run, |report, run| report.idle.push(run));
+            }
             if let Some(writes) = self.options.growth {
                 let steps = growth::measure(system, self.options, writes, round).await;
                 let what = format!("{}, growth, round {round}", system.name());

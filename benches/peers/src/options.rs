@@ -111,6 +111,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "COUNT")]
     pub(crate) snapshot_keys: Option<u64>,
 
+    /// Also measure the processor time of a cluster without clients, for this long [default: 60]
+    #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "60", value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub(crate) idle: Option<u64>,
+
     /// Also compare the library that is built into this program with raft-rs and openraft, in memory
     #[arg(long)]
     pub(crate) in_memory: bool,

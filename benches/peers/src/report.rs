@@ -12,6 +12,7 @@ use crate::calls::{self, CallCount};
 use crate::figures::{Latencies, Spread, ratios};
 use crate::goals;
 use crate::growth::{self, GrowthStep};
+use crate::idle::{self, IdleRun};
 use crate::machine::Machine;
 use crate::memory::{self, MemoryRun};
 use crate::options::Options;
@@ -152,6 +153,7 @@ pub(crate) struct Report {
     pub(crate) restarts: Vec<Restart>,
     pub(crate) growth: Vec<GrowthStep>,
     pub(crate) snapshots: Vec<SnapshotRun>,
+    pub(crate) idle: Vec<IdleRun>,
     pub(crate) in_memory: Vec<MemoryRun>,
     /// What could not be measured, and why.
     pub(crate) failures: Vec<String>,
@@ -176,6 +178,7 @@ impl Report {
             restarts: Vec::new(),
             growth: Vec::new(),
             snapshots: Vec::new(),
+            idle: Vec::new(),
             in_memory: Vec::new(),
             failures: Vec::new(),
         }
@@ -219,6 +222,7 @@ impl Report {
         self.restart_table(&mut text);
         growth::markdown(&mut text, &self.growth);
         snapshots::markdown(&mut text, &self.snapshots);
+        idle::markdown(&mut text, &self.idle);
         memory::markdown(&mut text, &self.in_memory);
         goals::markdown(&mut text, &goals::of(self));
         if !self.failures.is_empty() {

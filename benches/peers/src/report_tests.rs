@@ -129,3 +129,14 @@ fn failovers_with_equal_timers_are_kept_apart_from_the_others() {
     assert!(text.contains("timers as shipped : etcd | - | **0.40** | 0.40 | at most 0.5, met |"), "{text}");
     assert!(text.contains("equal timers : etcd | - | **1.10** | 1.10 | at most 1, missed |"), "{text}");
 }
+
+#[test]
+fn only_three_idle_nodes_of_ours_have_a_goal() {
+    let idle = |system, round, cpu_percent| IdleRun { system, round, seconds: 60, cpu_percent, memory_kib: 2_048 };
+    let idle = vec![idle("raft-tui", 1, 1.2), idle("etcd", 1, 0.1), idle("raft-tui", 2, 1.4), idle("etcd", 2, 0.1)];
+    let three = Report { idle, ..report(Vec::new()) };
+    let text = three.markdown();
+    assert!(text.contains("| raft-tui | 1.30 (1.20–1.40) | 2.00 |"), "{text}");
+    assert!(text.contains(": 1 % of a core | - | **1.30** | 1.20 1.40 | at most 1, missed |"), "{text}");
+    assert!(!Report { nodes: 5, ..three }.markdown().contains("1 % of a core"));
+}

@@ -12,10 +12,10 @@ use tokio::sync::broadcast;
 
 use crate::support::session::without_injectors;
 
-/// A drill with one step and little patience.
+/// A drill with one step and little patience. Each half of its baseline needs writes, also on a busy machine.
 fn drill(more: &str, step: &str) -> Drill {
     let text = format!(
-        "[drill]\nname = \"test\"\nhypothesis = \"it holds\"\n{more}\n[baseline]\nfor = \"500ms\"\n[[step]]\n{step}\n"
+        "[drill]\nname = \"test\"\nhypothesis = \"it holds\"\n{more}\n[baseline]\nfor = \"2s\"\n[[step]]\n{step}\n"
     );
     parse(Path::new("test.toml"), &text).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
