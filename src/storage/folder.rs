@@ -14,6 +14,9 @@ use super::StorageError;
 use super::files::Doing;
 use crate::durable;
 
+/// The name of a database that was set aside, before its number.
+const ASIDE: &str = "db.broken-";
+
 /// The paths in a node's folder.
 #[derive(Clone, Debug)]
 pub(super) struct Folder {
@@ -92,7 +95,7 @@ impl Folder {
                 "mark" | "mark.tmp" | "db" | "snap" | "journal.aside" | "salvage.tmp" | "peers" | "peers.tmp" => {
                     lost = Some(Ok(name));
                 }
-                _ if name.starts_with("db.broken-") => lost = Some(Ok(name)),
+                _ if name.starts_with(ASIDE) => lost = Some(Ok(name)),
                 _ => {
                     lost = Some(Err(name));
                     if self.fence.exists() {
@@ -136,15 +139,26 @@ impl Folder {
             return Ok(None);
         }
         let aside = (1..u32::MAX)
-            .map(|number| self.path.join(format!("db.broken-{number}")))
+            .map(|number| self.path.join(format!("{ASIDE}{number}")))
             .find(|path| !path.exists())
-            .unwrap_or_else(|| self.path.join("db.broken-0"));
+            .unwrap_or_else(|| self.path.join(format!("{ASIDE}0")));
         fs::rename(&self.database, &aside).doing("renaming", &self.database)?;
         if self.journal_aside.exists() {
             fs::rename(&self.journal_aside, aside.join("journal.aside")).doing("renaming", &self.journal_aside)?;
         }
         self.sync()?;
         Ok(Some(aside))
+    }
+
+    /// The database with the highest number among those that were set aside.
+    pub(super) fn newest_database_aside(&self) -> Result<Option<PathBuf>, StorageError> {
+        let mut newest = None;
+        for found in fs::read_dir(&self.path).doing("listing", &self.path)? {
+            let found = found.doing("listing", &self.path)?;
+            let number = found.file_name().to_str().and_then(|name| name.strip_prefix(ASIDE)?.parse::<u32>().ok());
+            newest = newest.max(number.map(|number| (number, found.path())));
+        }
+        Ok(newest.map(|(_, path)| path))
     }
 
     /// Removes the files that were only needed for opening.

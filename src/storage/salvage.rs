@@ -72,6 +72,19 @@ pub(super) fn open(folder: &Folder, was_closed: bool, notes: &mut Vec<String>) -
     }
 }
 
+/// Opens a database without cutting its journal.
+pub(super) fn open_as_it_is(database: &Path) -> Result<Salvaged, StorageError> {
+    complete(database)?;
+    if let Some(why) = unfit(database)? {
+        return Ok(Salvaged::Unusable(why));
+    }
+    match Database::open(database) {
+        Ok(database) => Ok(Salvaged::Usable(database)),
+        Err(OpenError::Damaged(why)) => Ok(Salvaged::Unusable(why)),
+        Err(OpenError::Failed(error)) => Err(error),
+    }
+}
+
 /// Makes again what has no content, and may be missing in a backup: the lock, and folders of keyspaces without tables. fjall
 /// does not open a database without them.
 fn complete(database: &Path) -> Result<(), StorageError> {

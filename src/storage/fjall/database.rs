@@ -155,6 +155,16 @@ impl Database {
         catch_unwind(AssertUnwindSafe(|| self.read())).unwrap_or_else(|_| Err("reading the database panicked".into()))
     }
 
+    /// Whether the log has the placeholder under key 0 that only the first format wrote.
+    pub(super) fn is_of_first_format(&self) -> bool {
+        let mut found = false;
+        self.0.log(0, 0, &mut |placeholder| {
+            found = placeholder.is_ok();
+            false
+        });
+        found
+    }
+
     /// Writes one batch and syncs it.
     pub(super) fn commit(&self, change: &Change<'_>) -> Result<(), StorageError> {
         let encoding = |why| StorageError::Database { doing: "encoding", why };
@@ -187,7 +197,10 @@ impl Database {
 
     /// Frees the space of compacted entries. Bounds that begin with `first` must be durable already.
     pub(super) fn discard_before(&self, first: Index) -> Result<(), StorageError> {
-        segments::lowest_key(first).0.checked_sub(1).map_or(Ok(()), |last| self.0.discard(last))
+        match segments::lowest_key(first).previous() {
+            Index::ZERO => Ok(()),
+            last => self.0.discard(last.0),
+        }
     }
 
     /// Fills an empty database with `log`. Its owner is written last: a database without one is not used.

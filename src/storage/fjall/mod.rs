@@ -10,6 +10,7 @@
 //! | `opening.rs` | the order of one opening |
 //! | `database.rs` | the log as keys and records |
 //! | `segments.rs` | which entries share a key |
+//! | `false_quarantine.rs` | restoring a log that an earlier release set aside by mistake |
 //! | `engine.rs` | the database below: fjall |
 //!
 //! Kept true: what `persist` has acknowledged is found again, or the node is in quarantine.
@@ -17,6 +18,7 @@
 
 mod database;
 mod engine;
+mod false_quarantine;
 mod opening;
 mod segments;
 

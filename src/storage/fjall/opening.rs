@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::database::{Change, Contents, Database, SnapshotPointer};
-use super::{Engine, FjallOptions, FjallStorage, Former};
+use super::{Engine, FjallOptions, FjallStorage, Former, false_quarantine};
 use crate::raft::{Digest, HardState, LogPosition, Recovered};
 use crate::random;
 use crate::storage::fence::{self, Fence, Stage};
@@ -60,7 +60,10 @@ struct StoreContents {
 
 pub(super) fn open(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<FjallStorage, StorageError> {
     let mut opening = Opening::begin(dir, identity, options)?;
-    let (database, found) = opening.read()?;
+    let (database, mut found) = opening.read()?;
+    if let Some(database) = database.as_ref().filter(|_| found.log.quarantine.is_none()) {
+        opening.undo_false_quarantine(database, &mut found)?;
+    }
     opening.finish(database, found)
 }
 
@@ -193,6 +196,40 @@ impl Opening {
             promised,
         });
         Ok(StoreContents { log, hard_state })
+    }
+
+    /// Restores the entries that an earlier release set aside by mistake, and ends the quarantine. If it is interrupted, the next
+    /// opening repeats it.
+    fn undo_false_quarantine(&mut self, database: &Database, found: &mut StoreContents) -> Result<(), StorageError> {
+        let (Some(reason), Some(mark)) = (&self.fence.record().quarantine, &mut self.mark) else { return Ok(()) };
+        if !false_quarantine::applies(reason, mark.is_exact(false)) {
+            return Ok(());
+        }
+        // An operator may have moved the original database back by hand.
+        let (path, original) = if database.is_of_first_format() {
+            (self.folder.database.clone(), database.read_all())
+        } else {
+            let Some(path) = self.folder.newest_database_aside()? else { return Ok(()) };
+            let Salvaged::Usable(aside) = salvage::open_as_it_is(&path)? else { return Ok(()) };
+            (path, aside.read_all())
+        };
+        let original = original.ok().filter(|original| original.owner == self.owner);
+        let promised = (mark.record().last, mark.record().chain);
+        let Some(log) = original.and_then(|original| false_quarantine::restore(&found.log, original, promised)) else {
+            return Ok(());
+        };
+        let puts = log.entries.iter().skip(found.log.entries.len()).collect();
+        let (bounds, hard_state) = (Bounds::of(&log.shape), found.hard_state);
+        database.commit(&Change { puts, removes: Vec::new(), bounds, hard_state, pointer: SnapshotPointer::Keep })?;
+        let (last, chain) = (log.shape.last(), log.shape.chain());
+        mark.set(MarkRecord { last, chain, ..mark.record() }, false, self.now)?;
+        self.fence.change(|record| record.quarantine = None)?;
+        self.notes.push(format!(
+            "an earlier release quarantined this node by mistake; its log was restored up to entry {last} from {}",
+            path.display()
+        ));
+        found.log = log;
+        Ok(())
     }
 
     /// Puts a database that lost something aside and makes a new one of what can be used.

@@ -15,9 +15,10 @@ const ALIGNED_TO: u64 = 256;
 /// A segment ends with the entry that makes it this large.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
-/// The lowest key that the segment with this entry can have.
-pub(super) const fn lowest_key(index: Index) -> Index {
-    Index(index.0 / ALIGNED_TO * ALIGNED_TO)
+/// The lowest key that the segment with this entry can have. It is never 0: no entry has that index, and databases of the first
+/// format keep an empty placeholder there.
+pub(super) fn lowest_key(index: Index) -> Index {
+    Index((index.0 / ALIGNED_TO * ALIGNED_TO).max(1))
 }
 
 /// Splits consecutive entries into segments. None is empty.
