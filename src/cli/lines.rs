@@ -181,7 +181,7 @@ impl Form {
                 object.forecast = forecast;
                 match answer {
                     Answer::Client { outcome, node, took_us } => object.add_outcome(outcome, *node, *took_us, commands),
-                    Answer::Status(view) => object.status = Some(StatusDocument::of(view)),
+                    Answer::Status(view) => object.status = Some(StatusDocument::for_answer(view)),
                     Answer::Done(_) => {}
                     Answer::TimedOut { .. } => object.code = Some(RefusalCode::TimedOut.name()),
                     Answer::Refused { code, .. } => object.code = Some(code.name()),

@@ -496,7 +496,7 @@ fn tell_failure(
 ) -> io::Result<()> {
     let replay = arguments.replay(report.seed, limits);
     if arguments.json {
-        let line = json!({"e": "failed", "version": VERSION, "seed": report.seed.to_string(), "violation": violation, "at_us": at_us,
+        let line = json!({"e": "failed", "event": "failed", "version": VERSION, "seed": report.seed.to_string(), "violation": violation, "at_us": at_us,
             "events": report.events, "replay": replay});
         return writeln!(out, "{line}");
     }
@@ -507,7 +507,7 @@ fn tell_failure(
 fn tell_shrunk(arguments: &SimArguments, out: &mut dyn Write, seed: u64, shrunk: &Shrunk) -> io::Result<()> {
     let replay = arguments.replay(seed, &shrunk.limits);
     if arguments.json {
-        let line = json!({"e": "shrunk", "version": VERSION, "seed": seed.to_string(), "faults": shrunk.faults, "runs": shrunk.runs,
+        let line = json!({"e": "shrunk", "event": "shrunk", "version": VERSION, "seed": seed.to_string(), "faults": shrunk.faults, "runs": shrunk.runs,
             "events": shrunk.report.events, "replay": replay});
         return writeln!(out, "{line}");
     }
@@ -532,7 +532,7 @@ fn tell_sum(
     if arguments.json {
         let marks: serde_json::Map<String, serde_json::Value> =
             Situation::ALL.iter().map(|mark| (mark.name().to_owned(), json!(all.coverage.count(*mark)))).collect();
-        let line = json!({"e": "ended", "version": VERSION, "seeds": all.seeds, "events": all.events, "faults": all.faults,
+        let line = json!({"e": "ended", "event": "ended", "version": VERSION, "seeds": all.seeds, "events": all.events, "faults": all.faults,
             "virtual_s": all.virtual_us / 1_000_000, "answered": all.answered, "failed": all.failed.len(),
             "elapsed_ms": elapsed.as_millis() as u64, "events_per_second": per_second(all.events, elapsed),
             "marks": marks, "missing": names});

@@ -57,9 +57,12 @@ pub struct AuditEntry {
 /// A line as it is written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Line {
-    /// Of the format of a line. It was called `format` before.
-    #[serde(alias = "format")]
+    /// The version of the line's format. Lines of release 3286fd2 have only `format`.
+    #[serde(default)]
     version: u32,
+    /// Deprecated: use `version`. Lines of release 8ee281b do not have it.
+    #[serde(default)]
+    format: u32,
     number: u64,
     /// UTC.
     at: String,
@@ -214,6 +217,7 @@ impl Log {
         };
         let line = Line {
             version: 1,
+            format: 1,
             number: self.number,
             at: utc(at.duration_since(UNIX_EPOCH).unwrap_or_default()),
             who: short(entry.who),

@@ -4,6 +4,7 @@
 //! in any text.
 //! Not here: how a view comes about (`cluster/`), who writes it where (`cli/`), the window (`tui/`).
 
+mod deprecated;
 pub mod forecast;
 pub mod status;
 pub mod table;
@@ -13,8 +14,7 @@ use serde::{Serialize, Serializer};
 
 use crate::codec::EXACT_MAX;
 
-/// The `version` of all JSON that commands write. It rises when a field changes its name, type or meaning; new fields do
-/// not raise it.
+/// The `version` of all JSON that commands write. New fields do not raise it.
 pub const VERSION: u32 = 2;
 
 /// A number in JSON; a string where a double could not hold it exactly.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::deprecated::{self, AnswerNodeFields, TopLevelFields};
 use super::{Number, VERSION};
 use crate::control::narrate::safe;
 use crate::control::{
@@ -29,12 +30,16 @@ pub struct StatusDocument {
     /// The texts of `cluster.faults`, which is all that most scripts compare.
     faults: Vec<String>,
     nodes: Vec<NodeStatus>,
+    #[serde(flatten)]
+    deprecated: Option<TopLevelFields>,
 }
 
 #[derive(Debug, Serialize)]
 struct ClusterStatus {
     name: String,
     hosting: &'static str,
+    /// Deprecated: use `hosting`.
+    held: &'static str,
     at_us: Number,
     /// The time of day in UTC, by the clock of this machine.
     at: Option<String>,
@@ -99,7 +104,7 @@ struct RuleStatus {
 }
 
 #[derive(Debug, Serialize)]
-struct FaultStatus {
+pub(super) struct FaultStatus {
     number: u64,
     text: String,
     nodes: Vec<String>,
@@ -110,7 +115,7 @@ struct FaultStatus {
 }
 
 #[derive(Debug, Serialize)]
-struct AlarmStatus {
+pub(super) struct AlarmStatus {
     number: Number,
     node: String,
     text: String,
@@ -122,6 +127,8 @@ struct NodeStatus {
     id: String,
     address: Option<String>,
     run_state: &'static str,
+    /// Deprecated: use `run_state`.
+    reach: &'static str,
     /// Whether it takes part, by the best evidence there is.
     presence: &'static str,
     why: Option<String>,
@@ -139,6 +146,8 @@ struct NodeStatus {
     peers: Option<Vec<PeerReport>>,
     #[serde(flatten)]
     own: OwnStatus,
+    #[serde(flatten)]
+    deprecated: Option<AnswerNodeFields>,
 }
 
 /// What only nodes of this program tell; each field is `null` where a node has not.
@@ -153,6 +162,8 @@ struct OwnStatus {
     bytes: Option<Bytes>,
     dropped: Option<Drops>,
     listener: Option<Listener>,
+    /// Deprecated: use `listener`.
+    door: Option<Listener>,
     elections: Option<Number>,
     sync: Option<Sync>,
     digest: Option<String>,
@@ -230,7 +241,24 @@ impl StatusDocument {
             cluster: ClusterStatus::of(view),
             faults: view.faults.iter().map(|fault| safe(&fault.text)).collect(),
             nodes: view.nodes.iter().map(|node| NodeStatus::of(view, node)).collect(),
+            deprecated: None,
         }
+    }
+
+    /// The same in the answer to the operation `status`, which has deprecated fields of its own.
+    #[must_use]
+    pub fn for_answer(view: &ClusterView) -> Self {
+        let mut document = Self::of(view);
+        for (status, node) in document.nodes.iter_mut().zip(&view.nodes) {
+            status.deprecated = Some(AnswerNodeFields::of(node));
+        }
+        Self { deprecated: Some(TopLevelFields::of_answer(view, document.cluster.mode_left_us)), ..document }
+    }
+
+    /// The same in a line of `watch`, which has deprecated fields of its own.
+    #[must_use]
+    pub fn for_watch(view: &ClusterView) -> Self {
+        Self { deprecated: Some(TopLevelFields::of_watch(view)), ..Self::of(view) }
     }
 }
 
@@ -253,6 +281,7 @@ impl ClusterStatus {
         Self {
             name: safe(&view.name),
             hosting: session.hosting.name(),
+            held: deprecated::held(session.hosting),
             at_us: Number(view.now_us),
             at: view.unix_us_at(view.now_us).map(|us| utc(Duration::from_micros(us))),
             pace: view.pace.to_string(),
@@ -316,7 +345,7 @@ impl RuleStatus {
 }
 
 impl FaultStatus {
-    fn of(fault: &ActiveFault) -> Self {
+    pub(super) fn of(fault: &ActiveFault) -> Self {
         Self {
             number: fault.number,
             text: safe(&fault.text),
@@ -330,7 +359,7 @@ impl FaultStatus {
 }
 
 impl AlarmStatus {
-    fn of(alarm: &Alarm) -> Self {
+    pub(super) fn of(alarm: &Alarm) -> Self {
         Self {
             number: Number(alarm.number),
             node: alarm.node.to_string(),
@@ -348,6 +377,7 @@ impl NodeStatus {
             id: node.id.to_string(),
             address: reach.and_then(|reach| text(&reach.address)),
             run_state: node.run_state.name(),
+            reach: deprecated::run_state(&node.run_state),
             presence: insight::presence(view, node).name(),
             why: why(&node.run_state),
             seen_us: reach.and_then(|reach| reach.age_us).map(Number),
@@ -366,6 +396,7 @@ impl NodeStatus {
             lag: view.lag(node).map(Number),
             peers: node.followers.as_ref().map(|followers| followers.iter().map(PeerReport::of).collect()),
             own: node.own.as_deref().map(OwnStatus::of).unwrap_or_default(),
+            deprecated: None,
         }
     }
 }
@@ -383,6 +414,7 @@ impl OwnStatus {
             bytes: traffic.as_ref().and_then(Bytes::of),
             dropped: traffic.as_ref().map(Drops::of),
             listener: traffic.as_ref().map(Listener::of),
+            door: traffic.as_ref().map(Listener::of),
             elections: Some(Number(metrics.elections)),
             sync: Some(Sync {
                 p50_us: metrics.sync.p50_us.map(Number),

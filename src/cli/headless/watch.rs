@@ -162,8 +162,7 @@ fn status_line(form: Form, view: &ClusterView) -> String {
             format!("= {}{masked}", form.spell(&summary(view)))
         }
         // Nothing here can fail to be written.
-        Form::Json => {
-            serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::of(view) }).unwrap_or_default()
-        }
+        Form::Json => serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::for_watch(view) })
+            .unwrap_or_default(),
     }
 }

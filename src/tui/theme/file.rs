@@ -284,7 +284,8 @@ impl ThemeFile {
                 "meta" => theme.read_meta(&reader, value)?,
                 "slots" => {
                     for (name, value) in reader.table(value)? {
-                        let known = name.get_ref().as_ref();
+                        let known = current_name(name.get_ref());
+                        let known = known.as_str();
                         if !Slot::ALL.iter().any(|slot| is_prefix(known, slot.name())) {
                             let hint = did_you_mean(known, Slot::ALL.iter().map(|slot| slot.name()));
                             let warning = reader.wrong(name.span(), format!("unknown slot \"{known}\"{hint}"));
@@ -355,4 +356,15 @@ impl ThemeFile {
 
 fn is_prefix(short: &str, name: &str) -> bool {
     name.strip_prefix(short).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// The current name of a slot or a group of slots. The names that release 3286fd2 used keep working.
+fn current_name(name: &str) -> String {
+    match name {
+        "life" => String::from("node"),
+        "mode.lab" => String::from("hosting.in-process"),
+        "mode.processes" => String::from("hosting.processes"),
+        "mode.live" => String::from("hosting.attached"),
+        _ => name.strip_prefix("life.").map_or_else(|| name.to_owned(), |state| format!("node.{state}")),
+    }
 }
