@@ -6,6 +6,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::process::{Command, Stdio};
 use std::task::Poll;
 
 use rustix::process::Signal;
@@ -56,7 +57,7 @@ pub struct Signals(Vec<(unix::Signal, &'static str)>);
 impl Signals {
     /// Must be called within a tokio runtime.
     pub fn listen(kinds: &[(SignalKind, &'static str)]) -> io::Result<Self> {
-        let heard = kinds.iter().filter(|(kind, _)| *kind != SignalKind::hangup() || !ignores(*kind));
+        let heard = kinds.iter().filter(|(kind, _)| *kind != SignalKind::hangup() || !ignores_hangup());
         let heard = heard.map(|(kind, name)| Ok((signal(*kind)?, *name)));
         heard.collect::<io::Result<_>>().map(Self)
     }
@@ -74,11 +75,16 @@ impl Signals {
     }
 }
 
-/// Whether this process ignores a signal; no where the system does not tell.
-fn ignores(kind: SignalKind) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+/// Whether this process ignores SIGHUP.
+fn ignores_hangup() -> bool {
+    let Ok(status) = std::fs::read_to_string("/proc/self/status") else {
+        // macOS has no `/proc`. A child inherits ignored signals, so this one survives only if SIGHUP is ignored.
+        let mut probe = Command::new("/bin/sh");
+        probe.args(["-c", "kill -HUP $$"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        return probe.status().is_ok_and(|status| status.success());
+    };
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
     // Signal 1 has the lowest bit.
-    mask >> (kind.as_raw_value() - 1) & 1 == 1
+    mask >> (Signal::HUP.as_raw() - 1) & 1 == 1
 }

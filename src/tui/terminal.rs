@@ -6,7 +6,7 @@
 //! Not here: what is drawn, what bytes mean (`input.rs`).
 
 use std::fs::File;
-use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write};
+use std::io::{self, BufWriter, IsTerminal as _, PipeReader, PipeWriter, Stdout, Write};
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -22,8 +22,8 @@ use ratatui::backend::{Backend, CrosstermBackend};
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
-use rustix::pipe::PipeFlags;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -156,17 +156,14 @@ struct Keys {
     events: UnboundedReceiver<UiEvent>,
     resized: Signal,
     /// Closing it ends the thread.
-    stop: Option<OwnedFd>,
+    stop: Option<PipeWriter>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Keys {
     fn open(input: TerminalInput) -> io::Result<Self> {
-        // Commands may come through a pipe while the screen is there.
-        let stdin = io::stdin();
-        let tty =
-            if stdin.is_terminal() { stdin.as_fd().try_clone_to_owned()? } else { File::open("/dev/tty")?.into() };
-        let (stopped, stop) = rustix::pipe::pipe_with(PipeFlags::CLOEXEC)?;
+        let tty = open_terminal()?;
+        let (stopped, stop) = io::pipe()?;
         let (tell, events) = unbounded_channel();
         let thread = std::thread::Builder::new().name("keys".into()).spawn(move || {
             // The end of the events tells that the terminal is gone.
@@ -197,11 +194,23 @@ impl Drop for Keys {
     }
 }
 
+/// The terminal that keys are read from. Standard input may be a pipe while the screen is shown.
+fn open_terminal() -> io::Result<OwnedFd> {
+    let stdin = io::stdin();
+    if stdin.is_terminal() {
+        return stdin.as_fd().try_clone_to_owned();
+    }
+    // macOS cannot poll `/dev/tty`, so the device is opened by its own name. That fails after `su`, where `/dev/tty` works.
+    let by_name = rustix::termios::ttyname(io::stdout(), Vec::new())
+        .and_then(|name| rustix::fs::open(name, OFlags::RDONLY | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()));
+    by_name.or_else(|_| File::open("/dev/tty").map(OwnedFd::from))
+}
+
 /// Reads until `stopped` is closed, or the terminal.
 fn read_keys(
     mut input: TerminalInput,
     tty: &OwnedFd,
-    stopped: &OwnedFd,
+    stopped: &PipeReader,
     tell: &UnboundedSender<UiEvent>,
 ) -> io::Result<()> {
     let (opened, mut bytes) = (Instant::now(), [0; 4096]);
