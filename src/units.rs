@@ -132,3 +132,14 @@ pub fn grouped(number: u64) -> String {
 pub fn known(value: Option<impl ToString>) -> String {
     value.map_or_else(|| String::from("–"), |value| value.to_string())
 }
+
+/// A counter in at most five characters: `99999`, `123k`, `45M`.
+#[must_use]
+pub fn short_count(count: u64) -> String {
+    match count {
+        0..100_000 => count.to_string(),
+        100_000..10_000_000 => format!("{}k", count / 1_000),
+        10_000_000..10_000_000_000 => format!("{}M", count / 1_000_000),
+        _ => format!("{}G", count / 1_000_000_000),
+    }
+}

@@ -138,9 +138,9 @@ pub struct ShowArguments {
 /// How the nodes are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum NodeLayout {
-    /// The picture if the cluster is slowed down and the terminal is large enough.
+    /// The table, and the picture above it if the cluster is slowed down and the terminal is large enough.
     Auto,
-    /// Cards, with the messages between them.
+    /// Cards with the messages between them, and the table if it fits.
     Picture,
     /// One row for each node.
     Table,

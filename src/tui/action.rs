@@ -340,7 +340,8 @@ impl Requirement {
             Self::Clock => Operation::Stop,
             Self::Pace => Operation::Pace(Pace::REAL),
             Self::Arm => Operation::Disarm,
-            Self::Simulation => Operation::Simulation(SimulationOperation::Step),
+            // Not `Step`: real clusters can step too, and the past cannot.
+            Self::Simulation => Operation::Simulation(SimulationOperation::Branch(None)),
         })
     }
 
@@ -460,7 +461,7 @@ pub const TABLE: &[Row] = rows! {
     Browse / Browse::Tour, "tour", ["g h"], "g h", Write, None, "a tour of six steps, for your first cluster; Esc ends it";
     Browse / Browse::Safety, "safety", ["g s"], "g s", Nothing, None, "whether the rules of Raft hold, with the evidence";
     Browse / Browse::Timeline, "timeline", ["g t"], "g t", Nothing, None, "the timeline: terms, leaders, faults, writes; marks and zoom";
-    Browse / Browse::Picture, "picture", ["g c"], "g c", Nothing, None, "the cluster as a picture, with its messages; again: the table of nodes";
+    Browse / Browse::Picture, "picture", ["g c"], "g c", Nothing, None, "show or hide the picture of the cluster and its messages";
     Browse / Browse::Links, "links", ["g k"], "g k", Nothing, None, "what passes between nodes: round trip, loss, one-way links, faults";
     Browse / Browse::Messages, "messages", ["g m"], "g m", Nothing, None, "messages between nodes as arrows, the newest first";
     Browse / Browse::Drills, "drills", ["D"], "D", Nothing, None, "drills: a fault with a question, a proof and a verdict, on this cluster";

@@ -22,27 +22,29 @@ struct Told {
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Branches {
-    /// The one that is seen; empty before the first change.
+    /// The branch on the screen; empty until a view names one.
     present: String,
     left: BTreeMap<String, Told>,
 }
 
 impl Branches {
-    /// Whether a view of this branch is one of what is seen now. One of the branch before may come late.
-    #[must_use]
-    pub fn are_at(&self, branch: &str) -> bool {
-        self.present.is_empty() || self.present == branch
+    /// Whether a view of this branch belongs on the screen. Views travel apart from the notice that the branch has changed, so
+    /// they can arrive before it or after it.
+    pub fn accept(&mut self, branch: &str) -> bool {
+        if self.present.is_empty() {
+            branch.clone_into(&mut self.present);
+        }
+        self.present == branch
     }
 
     /// From here on all is about another branch, at this moment of its time.
     pub fn go_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
         let told = Told { events: state.events.clone(), entries: state.told.clone(), recorder: recorder.clone() };
         let new = self.left.remove(&branch).unwrap_or_else(|| told.clone().until(at_us));
-        self.left.insert(state.view.branch.clone(), told);
+        self.left.insert(std::mem::replace(&mut self.present, branch), told);
         (state.events, state.told, *recorder) = (new.events, new.entries, new.recorder);
         state.flights = Flights::default();
         state.dirty = true;
-        self.present = branch;
     }
 }
 

@@ -33,7 +33,7 @@ pub struct Areas {
     /// Do writes go through.
     pub verdict: Rect,
     pub nodes: Rect,
-    /// The nodes as a picture, in place of their table or beside it.
+    /// The nodes as a picture, above their table or in its place.
     pub picture: Rect,
     pub log: Rect,
     /// What the entries of the log hold, while it is zoomed.
@@ -65,8 +65,14 @@ const DETAIL_ROWS: u16 = 10;
 const HEADLINE: u16 = 7;
 /// Rows in which most of what is known of a node fits.
 const DETAIL_FULL: u16 = 14;
-/// Rows of the picture at least, if the log matrix is to be there too, and at most.
+/// Rows of the picture at least, if another pane is to be below it, and at most.
 const PICTURE_ROWS: (u16, u16) = (15, 32);
+/// Rows of events below the picture and the table, with their frame: at least, and before the picture grows.
+const EVENTS_ROWS: (u16, u16) = (6, 9);
+/// Columns that the table of nodes needs for role, term, log, commit, applied, sent and received.
+const TABLE_COLUMNS: u16 = 68;
+/// The table has a row for each of up to this many nodes, even if the log then shows fewer.
+const ALL_NODES_UP_TO: u16 = 9;
 /// Rows of events that must remain below a band of panels.
 const EVENTS_BELOW: u16 = 14;
 
@@ -114,6 +120,10 @@ pub fn areas(width: u16, height: u16, state: &State) -> Areas {
         }
         return areas;
     }
+    if state.picture && fits_picture_and_table(width, height, state) {
+        areas.below_picture(state);
+        return areas;
+    }
     let (nodes, log) = upper_rows(state, height, body.height, if boxed { 2 } else { 1 });
     let band = |y: u16, height: u16| Rect { x: 0, y: body.y + y, width, height };
     areas.nodes = band(0, nodes);
@@ -121,7 +131,7 @@ pub fn areas(width: u16, height: u16, state: &State) -> Areas {
     let bottom = band(nodes + log, body.height - nodes - log);
     areas.events = bottom;
     if state.picture {
-        areas.beside_picture(state, nodes);
+        (areas.picture, areas.nodes) = (areas.nodes, none);
     } else if width >= DETAIL.0 && height >= DETAIL.1 && bottom.height >= DETAIL_ROWS {
         let wide = width >= SIDE.0 && height >= SIDE.1;
         let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
@@ -135,12 +145,25 @@ pub fn areas(width: u16, height: u16, state: &State) -> Areas {
     areas
 }
 
-/// Whether a console shows the picture of the cluster until told otherwise: where its clock is slowed for people to watch, and
-/// there is room for a ring of nodes and the log.
-#[must_use]
-pub fn begins_with_picture(state: &State) -> bool {
-    let is_slowed = state.view.pace.cluster < state.view.pace.real;
-    is_slowed && state.view.nodes.len() <= 9 && state.width >= BOXED.0 && state.height >= DETAIL.1
+/// Unless the user has chosen a layout, shows the picture if the clock is slow enough to watch messages and the table of nodes
+/// still fits.
+pub fn choose(state: &mut State) {
+    if state.is_layout_automatic {
+        let is_slowed = state.view.pace.cluster < state.view.pace.real;
+        let is_small = state.view.nodes.len() <= usize::from(ALL_NODES_UP_TO);
+        state.picture = is_slowed && is_small && fits_picture_and_table(state.width, state.height, state);
+    }
+}
+
+/// Rows of the whole table of nodes, with its heading and a box around it.
+fn table_rows(state: &State) -> u16 {
+    u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(3)
+}
+
+fn fits_picture_and_table(width: u16, height: u16, state: &State) -> bool {
+    // The header has two rows, and the key hints one.
+    let rows = table_rows(state).saturating_add(PICTURE_ROWS.0 + EVENTS_ROWS.0 + 3);
+    width >= BOXED.0 && height >= rows.max(BOXED.1)
 }
 
 /// Rows of the table of nodes and of the log matrix, with their frames, so that events keep enough.
@@ -161,7 +184,8 @@ fn upper_rows(state: &State, height: u16, body: u16, frame: u16) -> (u16, u16) {
     } else if state.picture && state.focus != Pane::Log {
         (spare, 0)
     } else if spare >= 2 * (3 + frame) {
-        let log = log_full.min((spare / 2).max(spare.saturating_sub(nodes_full)));
+        let nodes = nodes_full.min((spare - spare / 2).max(ALL_NODES_UP_TO + 1 + frame));
+        let log = log_full.min(spare.saturating_sub(nodes).max(3 + frame));
         (nodes_full.min(spare - log), log)
     } else if state.focus == Pane::Log {
         (0, log_full.min(spare))
@@ -195,27 +219,15 @@ impl Areas {
         }
     }
 
-    /// Gives the picture the upper rows; where there is room, the table of nodes and details stand beside it.
-    fn beside_picture(&mut self, state: &State, rows: u16) {
-        let whole = self.nodes;
-        (self.picture, self.nodes) = (whole, Rect::ZERO);
-        if whole.width < SIDE.0 || state.height < SIDE.1 {
-            return;
-        }
-        let left = whole.width * 9 / 20;
-        let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
-        let table = count.saturating_add(3).min(rows);
-        self.picture.width = left;
-        let right = Rect { x: left, width: whole.width - left, ..whole };
-        self.nodes = Rect { height: table, ..right };
-        let below = Rect { y: right.y + table, height: rows - table, ..right };
-        if below.height >= DETAIL_ROWS {
-            let upper = below.height.min(DETAIL_FULL);
-            let half = below.width / 2;
-            self.detail = Rect { width: half, height: upper, ..below };
-            self.leader = Rect { x: below.x + half, width: below.width - half, height: upper, ..below };
-            self.side = Rect { y: below.y + upper, height: below.height - upper, ..below };
-        }
+    /// The picture at the top, then the table of nodes with the log beside it, then the events.
+    fn below_picture(&mut self, state: &State) {
+        let (body, table) = (self.body, table_rows(state));
+        let picture = (body.height - table).saturating_sub(EVENTS_ROWS.1).clamp(PICTURE_ROWS.0, PICTURE_ROWS.1);
+        let left = TABLE_COLUMNS.max(body.width / 2);
+        self.picture = Rect { height: picture, ..body };
+        self.nodes = Rect { y: self.picture.bottom(), width: left, height: table, ..body };
+        self.log = Rect { x: left, width: body.width - left, ..self.nodes };
+        self.events = Rect { y: self.nodes.bottom(), height: body.height - picture - table, ..body };
     }
 
     /// A band of panels over the events: where the screen is wide and high.

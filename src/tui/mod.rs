@@ -90,7 +90,7 @@ pub struct TuiOptions {
     pub ascii: bool,
     /// Whether messages move in the picture of the cluster.
     pub motion: bool,
-    /// Whether the nodes are shown as a picture at first, or as a table; `None`: by pace and size.
+    /// Whether the picture of the cluster is shown at first; `None`: by pace and size.
     pub picture: Option<bool>,
     /// The columns of the table of nodes, of [`order::COLUMNS`]; empty: as many as fit.
     pub columns: Vec<String>,
@@ -205,8 +205,9 @@ pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, Tu
     let mut window = Window::open(session, options)?;
     window.state.tour = window.options.tour.then(|| Tour::begin(&window.state.view));
     window.state.stage = Presentation::begin(std::mem::take(&mut window.options.scenes));
-    let picture = window.options.picture.unwrap_or_else(|| layout::begins_with_picture(&window.state));
-    window.state.picture = window.state.stage.is_some() || picture;
+    window.state.picture |= window.state.stage.is_some();
+    window.state.is_layout_automatic = window.options.picture.is_none() && window.state.stage.is_none();
+    layout::choose(&mut window.state);
     if tour::can_be_offered(&window.state) && window.options.tour_marker.as_deref().is_some_and(create_marker) {
         tour::offer(&mut window.state);
     }
@@ -311,6 +312,7 @@ impl Window {
         let State { focus, zoomed, picture, selected, filters, order, ascii, motion, mouse, .. } = past.state;
         (self.state.focus, self.state.zoomed, self.state.picture, self.state.filters) =
             (focus, zoomed, picture, filters);
+        self.state.is_layout_automatic = past.state.is_layout_automatic;
         (self.state.order, self.state.ascii, self.state.motion, self.state.mouse) = (order, ascii, motion, mouse);
         if self.state.view.node(selected).is_some() {
             self.state.selected = selected;
@@ -480,10 +482,12 @@ impl Window {
                 self.learn(*fact);
                 return Ok(());
             }
-            UiEvent::View(view) if !self.branches.are_at(&view.branch) => return Ok(()),
+            UiEvent::View(view) if !self.branches.accept(&view.branch) => return Ok(()),
             UiEvent::Observed(Observation::Branch { name, at_us }) => {
                 self.return_to_now();
                 self.branches.go_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
+                // The first view of the branch may have been dropped, and a stopped cluster sends no other.
+                self.session.view.mark_changed();
             }
             _ => self.record(&event),
         }

@@ -8,8 +8,8 @@ use crate::control::NodeView;
 use crate::insight::{self, Presence};
 use crate::raft::NodeId;
 
-/// The columns of the table of nodes that can be chosen: their headings, with `-` between words.
-pub const COLUMNS: [&str; 21] = [
+/// The names of the columns that can be chosen for the table of nodes.
+pub const COLUMNS: [&str; 23] = [
     "term",
     "vote",
     "follows",
@@ -18,6 +18,8 @@ pub const COLUMNS: [&str; 21] = [
     "durable",
     "commit",
     "apply",
+    "sent",
+    "received",
     "lag",
     "match",
     "next",

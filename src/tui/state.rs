@@ -377,17 +377,11 @@ impl Events {
         self.lines.back().map(|line| line.serial)
     }
 
-    /// Serial number of the oldest line.
-    #[must_use]
-    pub fn oldest(&self) -> Option<u64> {
-        self.lines.front().map(|line| line.serial)
-    }
-
     /// The line with this serial number.
     #[must_use]
     pub fn line(&self, serial: u64) -> Option<&EventLine> {
-        let oldest = self.oldest()?;
-        self.lines.get(usize::try_from(serial.checked_sub(oldest)?).ok()?)
+        // Going back in time leaves gaps in the serial numbers.
+        self.lines.get(self.lines.binary_search_by_key(&serial, |line| line.serial).ok()?)
     }
 }
 
@@ -443,8 +437,10 @@ pub struct State {
     pub focus: Pane,
     /// Whether it is alone on the screen.
     pub zoomed: bool,
-    /// The nodes are drawn as a picture, not as a table.
+    /// The picture of the cluster is shown: above the table of nodes, or in its place if both do not fit.
     pub picture: bool,
+    /// The user has not chosen a layout, so `picture` follows the size of the terminal.
+    pub is_layout_automatic: bool,
     /// Messages on their way in it.
     pub flights: Flights,
     /// Whether they move.
@@ -530,6 +526,7 @@ impl State {
             focus: Pane::Nodes,
             zoomed: false,
             picture: false,
+            is_layout_automatic: false,
             flights: Flights::default(),
             motion: true,
             tour: None,

@@ -130,12 +130,13 @@ fn next_order(state: &mut State) {
     toast(state, Tone::Info, format!("nodes {name}"));
 }
 
-/// The picture in the place of the table of nodes, or the other way round.
+/// Shows or hides the picture of the cluster.
 fn picture(state: &mut State) {
     if crate::tui::stage::shown(state).is_some() {
         return toast(state, Tone::Info, String::from("the table of nodes is on the whole dashboard: press Esc"));
     }
     (state.picture, state.flights) = (!state.picture, Flights::default());
+    state.is_layout_automatic = false;
     state.focus = Pane::Nodes;
 }
 

@@ -28,6 +28,7 @@ use super::dialog::{Dialog, Question};
 use super::effect::Effect;
 use super::event::{Key, UiEvent};
 use super::keymap::KeyMatch;
+use super::layout;
 use super::menu::Menu;
 use super::state::{InputMode, PendingOperation, State, Toast, Tone};
 use crate::control::{Can, Operation, Pace, Request, SimulationOperation, Topic, impact};
@@ -54,6 +55,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
         }
         UiEvent::Resize { width, height } => {
             (state.width, state.height) = (width, height);
+            layout::choose(state);
             state.dirty = true;
             Vec::new()
         }

@@ -62,6 +62,9 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let note = forms.iter().find(|form| spans_width(form) <= room).unwrap_or(&none);
     let focused = state.focus == Pane::Log;
     let inner = pane(state, theme, area, buf, &Frame { title: "Log", note, focused, boxed: areas.boxed });
+    if areas.boxed && spans_width(&forms[2]) > room {
+        draw_legend_below(state, theme, area, buf);
+    }
     let matrix = Matrix {
         context: &context,
         inner,
@@ -79,6 +82,15 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     }
     if line {
         draw_leader_line(&context, inner, buf);
+    }
+}
+
+/// Puts the legend into the lower border of a pane whose upper border is too short for it.
+fn draw_legend_below(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let forms = [true, false].map(|with_pending| short_legend(theme, with_pending));
+    if let Some(legend) = forms.iter().find(|form| spans_width(form) + 6 <= area.width) {
+        let space = theme.style(Slot::Muted);
+        Pen::new(buf, area, area.height - 1, state).skip(2).put(" ", space).spans(legend).put(" ", space);
     }
 }
 

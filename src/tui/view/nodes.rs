@@ -18,7 +18,7 @@ use crate::tui::layout;
 use crate::tui::order::{self, NodeOrder};
 use crate::tui::state::{Pane, State};
 use crate::tui::theme::{Slot, Theme};
-use crate::units::{age, duration, percent, rate, seconds, size};
+use crate::units::{age, duration, percent, rate, seconds, short_count, size};
 
 /// What all rows need.
 pub(super) struct Context<'a> {
@@ -141,6 +141,8 @@ type Cell = fn(&Context<'_>, &NodeView) -> Vec<Span>;
 
 /// A column: heading, columns it takes, how long it is kept when there is no room.
 struct Column {
+    /// Its name in `--columns`.
+    name: &'static str,
     head: &'static str,
     width: u16,
     keep: u8,
@@ -154,12 +156,19 @@ const ALWAYS: u8 = u8::MAX;
 
 /// A column of numbers.
 fn number(head: &'static str, keep: u8, digits: u16, cell: Cell) -> Column {
-    Column { head, width: digits.max(width(head)), keep, to_right: true, indent: 0, cell }
+    Column { name: head, head, width: digits.max(width(head)), keep, to_right: true, indent: 0, cell }
 }
 
 /// A column of words.
 const fn words(head: &'static str, width: u16, keep: u8, cell: Cell) -> Column {
-    Column { head, width, keep, to_right: false, indent: 0, cell }
+    Column { name: head, head, width, keep, to_right: false, indent: 0, cell }
+}
+
+impl Column {
+    /// The same column with a name in `--columns` that differs from its heading.
+    const fn named(self, name: &'static str) -> Self {
+        Self { name, ..self }
+    }
 }
 
 /// All columns that this cluster can fill.
@@ -180,23 +189,25 @@ fn all_columns(context: &Context<'_>) -> Vec<Column> {
     let mut all: Vec<_> = context.view.members.is_joint().then_some(votes).into_iter().collect();
     all.extend((context.groups.len() > 1).then_some(group));
     all.extend([
-        number("term", 18, widest(|node| node.term.map(|term| term.0)), |c, n| c.value(n, n.term)),
+        number("term", 20, widest(|node| node.term.map(|term| term.0)), |c, n| c.value(n, n.term)),
         words("vote", name.max(4), 10, |c, n| c.value(n, n.voted_for)),
         words("follows", name.max(7), 5, |c, n| c.value(n, n.leader.filter(|_| n.is_running()))),
         number("first", 2, index, |c, n| c.value(n, n.first_index)),
-        number("log", 17, index, |c, n| {
+        number("log", 19, index, |c, n| {
             c.value(n, c.by_now(n, n.last.map(|last| last.index), |leader| leader.last.map(|last| last.index)))
         }),
         number("durable", 4, index, |c, n| c.value(n, n.status().map(|status| status.durable))),
-        number("commit", 16, index, |c, n| c.value(n, c.by_now(n, n.commit, |leader| leader.commit))),
-        number("apply", 15, index, |c, n| c.value(n, c.by_now(n, n.applied, |leader| leader.commit))),
+        number("commit", 18, index, |c, n| c.value(n, c.by_now(n, n.commit, |leader| leader.commit))),
+        number("applied", 17, index, |c, n| c.value(n, c.by_now(n, n.applied, |leader| leader.commit))).named("apply"),
+        number("sent", 16, 5, |c, n| c.value(n, n.own.as_ref().map(|own| short_count(own.metrics.messages_out)))),
+        number("received", 15, 5, |c, n| c.value(n, n.own.as_ref().map(|own| short_count(own.metrics.messages_in)))),
         number("lag", 14, index.max(3), lag),
         number("match", 8, index, |c, n| c.value(n, c.peer(n).map(|peer| peer.match_index))),
         number("next", 7, index, |c, n| c.value(n, c.peer(n).map(|peer| peer.next_index))),
         words("progress", 10, 6, feed),
         words("timer", 8, 13, timer),
-        number("in/out", 12, 9, messages),
-        number("sync p99", 11, 8, sync),
+        number("in/out per s", 9, 9, message_rates).named("in-out"),
+        number("sync p99", 11, 8, sync).named("sync-p99"),
         words("digest", 8, 3, digest),
         number("snapshot", 1, index, |c, n| {
             c.value(n, n.status().map(|status| status.snapshot).filter(|index| *index > Index::ZERO))
@@ -204,7 +215,8 @@ fn all_columns(context: &Context<'_>) -> Vec<Column> {
         number("epoch", 0, widest(|node| Some(node.status()?.epoch.0)), |c, n| {
             c.value(n, n.status().map(|status| status.epoch))
         }),
-        number("in memory", 0, 9, |c, n| c.value(n, n.status().map(|status| size(status.log_bytes)))),
+        number("in memory", 0, 9, |c, n| c.value(n, n.status().map(|status| size(status.log_bytes))))
+            .named("in-memory"),
     ]);
     if context.view.session.hosting != Hosting::InProcess {
         all.push(number("age", 11, 5, age_of));
@@ -221,7 +233,7 @@ fn columns(context: &Context<'_>, room: u16) -> Vec<Column> {
     let mut all = all_columns(context);
     let chosen = &context.state.columns;
     if !chosen.is_empty() {
-        let place = |column: &Column| chosen.iter().position(|name| *name == column.head.replace([' ', '/'], "-"));
+        let place = |column: &Column| chosen.iter().position(|name| name == column.name);
         all.retain(|column| column.keep == ALWAYS || place(column).is_some());
         all.sort_by_key(place);
         // The last ones go first where there is no room.
@@ -336,7 +348,7 @@ fn election_timer(context: &Context<'_>, status: &Status, columns: u16) -> Vec<S
     spans
 }
 
-fn messages(context: &Context<'_>, node: &NodeView) -> Vec<Span> {
+fn message_rates(context: &Context<'_>, node: &NodeView) -> Vec<Span> {
     let metrics = node.own.as_ref().map(|own| &own.metrics).filter(|_| context.is_fresh(node));
     let rates = |metrics: &Metrics| format!("{}/{}", rate(metrics.in_per_second), rate(metrics.out_per_second));
     context.value(node, metrics.map(rates))

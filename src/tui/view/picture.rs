@@ -33,10 +33,16 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
     }
-    let boxed = layout::areas(state.width, state.height, state).boxed;
-    let keys = if stage::shown(state).is_some() { "1-9 select" } else { "1-9 select  g c table" };
+    let areas = layout::areas(state.width, state.height, state);
+    let has_table = !areas.nodes.is_empty() && stage::shown(state).is_none();
+    let keys = match stage::shown(state) {
+        Some(_) => "1-9 select",
+        None if has_table => "g c hide",
+        None => "1-9 select  g c table",
+    };
     let note = [span(keys, theme.style(Slot::Muted))];
-    let frame = Frame { title: "Cluster", note: &note, focused: state.focus == Pane::Nodes, boxed };
+    let focused = state.focus == Pane::Nodes && !has_table;
+    let frame = Frame { title: "Cluster", note: &note, focused, boxed: areas.boxed };
     let inner = pane(state, theme, area, buf, &frame);
     let context = Context::new(state, theme);
     let room = places::room(inner);
@@ -384,20 +390,16 @@ fn draw_card(context: &Context<'_>, node: &NodeView, card: Rect, buf: &mut Buffe
     pen.spans(&timer_of(context, node, left));
 }
 
-/// What a card says besides the timer, what matters most first; a number is never cut.
+/// What a card says besides the timer, the most important first. A number is never cut, and never shown without its label.
 fn facts(node: &NodeView, columns: u16) -> Vec<String> {
     let (Some(term), Some(last)) = (node.term, node.last) else { return Vec::new() };
-    let fitting = |texts: [String; 2]| {
-        let [long, short] = texts;
-        if width(&long) <= columns { long } else { short }
-    };
-    let commit = node.commit.map(|index| index.to_string()).unwrap_or_default();
-    let voted = node.voted_for.map_or_else(|| String::from("no vote yet"), |voted| format!("voted for {voted}"));
+    let fitting = |texts: &[String]| texts.iter().find(|text| width(text) <= columns).cloned().unwrap_or_default();
+    let commit = node.commit.map(|index| fitting(&[format!("committed {index}"), format!("commit {index}")]));
     vec![
-        fitting([format!("term {term}  log {}", last.index), format!("t{term} {}", last.index)]),
-        fitting([format!("committed {commit}"), format!("c {commit}")]),
-        fitting([voted.clone(), voted]),
-        node.applied.map(|index| fitting([format!("applied {index}"), format!("a {index}")])).unwrap_or_default(),
+        fitting(&[format!("term {term}  log {}", last.index), format!("term {term}")]),
+        commit.unwrap_or_default(),
+        node.voted_for.map_or_else(|| String::from("no vote yet"), |voted| format!("voted for {voted}")),
+        node.applied.map(|index| fitting(&[format!("applied {index}")])).unwrap_or_default(),
     ]
 }
 

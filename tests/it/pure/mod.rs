@@ -61,6 +61,7 @@ mod tidy;
 mod traces;
 mod tui_attached;
 mod tui_drills;
+mod tui_first_screen;
 mod tui_forecasts;
 mod tui_input;
 mod tui_keys;

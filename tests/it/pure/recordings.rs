@@ -11,7 +11,7 @@ use raft_tui::recording::file::{FORMAT, RecordingError};
 use raft_tui::recording::{Record, Recorded, Recording, SessionRecorder};
 use raft_tui::tui::branches::Branches;
 use raft_tui::tui::replay::{Replay, Seek};
-use raft_tui::tui::state::State;
+use raft_tui::tui::state::{EventLine, State};
 
 use crate::support::screen::Screen;
 use crate::support::views;
@@ -221,12 +221,16 @@ fn each_branch_of_a_simulation_keeps_what_was_told_of_it() {
     branch(&mut state, "main");
     let (all, last) = (state.events.lines.len(), recorder.recording().span_ms().1);
     let middle_us = state.events.lines[all / 2].at_us;
-    assert!(branches.are_at("main"));
+    assert!(branches.accept("main"));
     branches.go_to("other".into(), middle_us, &mut state, &mut recorder);
-    assert!(branches.are_at("other") && !branches.are_at("main"), "a late view of the other is no news");
+    assert!(branches.accept("other") && !branches.accept("main"), "a late view of the other is no news");
     branch(&mut state, "other");
     assert!((1..all).contains(&state.events.lines.len()));
     assert!(state.events.lines.iter().all(|line| line.at_us <= middle_us));
+    // Lines are found by their serial numbers, which now have a gap.
+    let line = state.events.lines[0].clone();
+    state.events.push(EventLine { routine: None, ..line });
+    assert!(state.events.lines.iter().all(|line| state.events.line(line.serial) == Some(line)));
     branches.go_to("main".into(), 0, &mut state, &mut recorder);
     assert_eq!((state.events.lines.len(), recorder.recording().span_ms().1), (all, last));
 }

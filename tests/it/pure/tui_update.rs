@@ -88,7 +88,7 @@ fn the_events_are_a_ring() {
         screen.observe(told(number, "something"));
     }
     assert_eq!(screen.state.events.lines.len(), EVENTS_KEPT);
-    assert_eq!(screen.state.events.oldest(), Some(10));
+    assert_eq!(screen.state.events.lines.front().map(|line| line.serial), Some(10));
     assert_eq!(screen.state.events.line(10).map(|line| line.serial), Some(10));
     assert_eq!(screen.state.events.line(9), None);
 }

@@ -233,7 +233,9 @@ fn without_colours_all_states_of_an_entry_still_differ() {
 fn what_is_not_known_is_never_drawn_as_zero() {
     let mut view = views::election();
     views::change(&mut view.nodes[3], |own| own.metrics.sync.p99_us = None);
-    let screen = Screen::new(80, 24, view);
+    let mut screen = Screen::new(100, 24, view);
+    screen.state.columns =
+        ["term", "log", "commit", "apply", "lag", "timer", "in-out", "sync-p99"].map(String::from).into();
     let picture = screen.picture();
     let row = picture.lines().find(|line| line.contains("n4") && line.contains("CANDIDATE")).unwrap_or_default();
     assert!(row.trim_end().ends_with('–'), "its sync time: {row}");
