@@ -9,10 +9,10 @@ root=$(cd "$here/../.." && pwd)
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$root/target}
 systems=$CARGO_TARGET_DIR/systems
 
-cargo build --release --locked --manifest-path "$root/Cargo.toml"
+cargo build --profile dist --locked --manifest-path "$root/Cargo.toml"
 cargo build --release --locked --manifest-path "$here/Cargo.toml"
 if [ ! -x "$systems/usr/bin/etcd" ] || [ ! -x "$systems/usr/sbin/nats-server" ]; then
   "$here/fetch.sh" "$systems" >/dev/null
 fi
-exec "$CARGO_TARGET_DIR/release/peers" --raft-tui "$CARGO_TARGET_DIR/release/raft-tui" \
+exec "$CARGO_TARGET_DIR/release/peers" --raft-tui "$CARGO_TARGET_DIR/dist/raft-tui" \
   --against "etcd=$systems/usr/bin/etcd,nats=$systems/usr/sbin/nats-server" "$@"

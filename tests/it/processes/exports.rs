@@ -2,7 +2,6 @@
 //!
 //! `RAFT_TUI_RECORDING=FILE RAFT_TUI_INSTANTS=50 cargo test --test it processes::exports` looks at another recording, and longer.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -10,6 +9,8 @@ use std::time::{Duration, Instant};
 use raft_tui::control::grammar::Grammar;
 use raft_tui::raft::rng::Rng;
 use serde_json::Value;
+
+use crate::support::skip::skip;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-tui");
 const PATIENCE: Duration = Duration::from_mins(2);
@@ -113,8 +114,7 @@ fn the_page_needs_no_network_and_says_at_each_moment_what_replay_says() {
     for _ in 0..instants {
         let at_ms = rng.below(lasts_ms.expect("it says how long it lasts"));
         let Some(shown) = in_browser(&page, folder.path(), at_ms) else {
-            let _ = writeln!(std::io::stderr(), "skipped: there is no chromium that works here");
-            return;
+            return skip("chromium is not installed, or does not start");
         };
         let status = program(&["replay", &from, "--at", &format!("{at_ms}ms"), "-o", "json"]);
         let status: Value = serde_json::from_str(&status).expect("one document");

@@ -34,9 +34,10 @@ fn shell_blocks() -> Vec<&'static str> {
 /// Runs a block on a terminal, as a person who closes each dashboard once it shows a leader. Gives how many there were.
 fn run(number: usize, block: &str, folder: &Path, programs: &Path) -> usize {
     fs::write(folder.join("block.sh"), block).expect("a file");
-    // All of 127.0.0.0/8 is this machine, so that two runs of this test do not meet.
+    // On Linux all of 127.0.0.0/8 is this machine, so that two runs of this test do not meet. macOS has only 127.0.0.1.
     let pid = std::process::id();
     let ip = format!("127.{}.{}.{}", 100 + number, pid >> 8 & 0xFF, pid & 0xFF | 1);
+    let ip = if cfg!(target_os = "linux") { ip } else { String::from("127.0.0.1") };
     let text = |path: &Path| path.to_str().expect("a path of letters").to_owned();
     let mut terminal = Terminal::other(120, 40, "bash", &["-c", RUN, &text(folder), &text(programs), &ip]);
     let (started, mut dashboards) = (Instant::now(), 0);

@@ -152,9 +152,12 @@ fn a_trace_that_cannot_be_written_is_told_and_one_without_messages_has_none() {
         let output = child.wait_with_output().expect("it ends");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
-    let (code, err) = run("/dev/full");
-    assert_eq!(code, Some(75), "{err}");
-    assert!(err.starts_with("raft-tui: writing the trace /dev/full: "), "{err}");
+    #[cfg(target_os = "linux")]
+    {
+        let (code, err) = run("/dev/full");
+        assert_eq!(code, Some(75), "{err}");
+        assert!(err.starts_with("raft-tui: writing the trace /dev/full: "), "{err}");
+    }
     let (code, err) = run("/nowhere/trace.jsonl");
     assert_eq!(code, Some(74), "{err}");
     assert!(err.starts_with("raft-tui: opening the trace /nowhere/trace.jsonl: "), "{err}");

@@ -190,12 +190,14 @@ fn a_node_whose_disk_never_answers_ends_and_the_others_go_on() {
 }
 
 /// Tables that a node's database has written.
+#[cfg(target_os = "linux")]
 fn tables(folder: &Path) -> usize {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     entries.map(|path| if path.is_dir() { tables(&path) } else { usize::from(folder.ends_with("tables")) }).sum()
 }
 
 /// The threads of a node that work for its database, and how long they have used a processor, in hundredths of a second.
+#[cfg(target_os = "linux")]
 fn database_threads(pid: u32) -> (usize, u64) {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("Linux tells").flatten();
     let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());
@@ -210,6 +212,7 @@ fn database_threads(pid: u32) -> (usize, u64) {
 }
 
 /// fjall's first worker spins while another one flushes, so a database has one.
+#[cfg(target_os = "linux")]
 #[test]
 fn a_database_that_flushes_leaves_the_processor_to_others() {
     let root = tempfile::tempdir().expect("a folder");

@@ -30,6 +30,7 @@ use crate::support::consoles::{Console, Greeting, Refused, every_wish, token};
 use crate::support::members::{Running, three, write as submit};
 use crate::support::nodes::write_secret;
 use crate::support::second_machine::at;
+use crate::support::skip::skip;
 use crate::support::wire::{greeted, hello};
 
 /// How long anything may take on a busy machine.
@@ -452,8 +453,7 @@ struct Attack {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whoever_reaches_the_ports_brings_about_no_election_no_write_and_no_growth() {
     let Some(room) = room_for_sockets() else {
-        let _ = writeln!(std::io::stderr(), "skipped: this process may not open 2,048 files");
-        return;
+        return skip("this process may not open 2,048 files");
     };
     let mut besieged = Besieged::start().await;
     let overheard = Middle::before(besieged.lead).await;

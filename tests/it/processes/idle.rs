@@ -9,10 +9,8 @@ use raft_tui::control::tokens::Tokens;
 use raft_tui::insight;
 use raft_tui::transport::net::Tcp;
 
-use crate::support::members::until;
 use crate::support::nodes::{Nodes, PATIENCE};
 use crate::support::session::Driven;
-use crate::support::syncs::strace_works;
 
 /// Waits for three views in a row that are about a second apart, and that all have fresh reports.
 async fn until_idle(cluster: &mut Driven) {
@@ -43,10 +41,12 @@ async fn an_idle_cluster_takes_operations_and_replaces_a_leader_that_hangs() {
     assert_eq!(cluster.value("read a").await, "1");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn idle_nodes_wake_for_little_else_than_heartbeats() {
+    use crate::support::{members::until, skip::skip, syncs::strace_works};
     if !strace_works() {
-        return;
+        return skip("strace is not installed, or may not trace processes");
     }
     let nodes = Nodes::start_with(3, &["--election-timeout", "2s"], true);
     // Its leader keeps the answer for two minutes, which is longer than this test waits.

@@ -119,6 +119,7 @@ fn a_fault_whose_injector_does_nothing_is_never_survived() {
 
 #[cfg(feature = "mutants")]
 #[test]
+#[ignore = "takes several minutes: .ci/nightly runs it"]
 fn nor_is_it_on_processes() {
     let folder = tempfile::tempdir().expect("a folder");
     for (variant, faults) in INJECTORS.iter().flat_map(|(variant, all)| all.iter().map(move |faults| (variant, faults)))

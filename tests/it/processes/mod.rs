@@ -14,20 +14,24 @@ mod formats;
 mod hand_over;
 mod hardship;
 mod headless;
+#[cfg(target_os = "linux")]
 mod hostile;
 mod identity;
 mod idle;
 mod injectors;
 mod kill;
 mod members;
+#[cfg(target_os = "linux")]
 mod memory;
 mod monitoring;
 #[cfg(feature = "mutants")]
 mod museum;
 mod nemesis;
+#[cfg(target_os = "linux")]
 mod netns;
 mod node;
 mod outages;
+#[cfg(target_os = "linux")]
 mod power;
 mod screens;
 mod scripts;
@@ -37,5 +41,6 @@ mod terminal;
 mod three_processes;
 mod upgrade;
 mod verdicts;
+mod walkthroughs;
 mod watching;
 mod worlds;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::support::quiet;
+use crate::support::skip::skip;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-tui");
 const HOSTS: u64 = 5;
@@ -177,10 +178,7 @@ fn write_secret(path: &Path, text: &str) {
 fn links_that_go_down_one_by_one_take_writes_away_with_the_majority_and_nothing_else() {
     let mut lan = match Lan::make() {
         Ok(lan) => lan,
-        Err(why) => {
-            let _ = writeln!(std::io::stderr(), "skipped: network namespaces cannot be made here: {why}");
-            return;
-        }
+        Err(why) => return skip(&format!("network namespaces cannot be created: {why}")),
     };
     lan.start_nodes();
     lan.until("five nodes and a leader", |lan| lan.set("k", 0).success());

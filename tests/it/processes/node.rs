@@ -246,9 +246,12 @@ fn what_makes_no_sense_is_refused_with_its_own_exit_code_and_changes_nothing() {
     fs::remove_dir(&folder).expect("removed");
 
     let process = places.start(1, &["--bootstrap"]);
-    let limits = fs::read_to_string(format!("/proc/{}/limits", process.child.id())).expect("Linux tells");
-    let cores = limits.lines().find(|line| line.starts_with("Max core file size")).expect("a limit");
-    assert_eq!(cores.split_whitespace().nth(4), Some("0"), "{cores}");
+    #[cfg(target_os = "linux")]
+    {
+        let limits = fs::read_to_string(format!("/proc/{}/limits", process.child.id())).expect("Linux tells");
+        let cores = limits.lines().find(|line| line.starts_with("Max core file size")).expect("a limit");
+        assert_eq!(cores.split_whitespace().nth(4), Some("0"), "{cores}");
+    }
     drop(process);
     let mut looked_at = 0;
     let mut places_to_look = vec![folder.clone()];

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::program::{Acknowledged, Program};
+use crate::support::skip::skip;
 use crate::support::syncs::{CALLS, strace_works, synced_lengths};
 
 /// Acknowledged writes before the power goes.
@@ -19,12 +20,7 @@ const CUTS: usize = 3;
 #[test]
 fn nothing_acknowledged_is_missing_when_unsynced_bytes_are() {
     if !strace_works() {
-        assert!(std::env::var_os("CI").is_none(), "CI must have strace: this proof may not be skipped there");
-        let _ = std::io::Write::write_all(
-            &mut std::io::stderr(),
-            b"skipped: strace is not installed, so what was synced cannot be told (apt-get install strace)\n",
-        );
-        return;
+        return skip("strace is not installed, or may not trace processes");
     }
     let folder = tempfile::tempdir().expect("a folder");
     let log = folder.path().join("power.log");

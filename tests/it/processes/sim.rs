@@ -90,9 +90,12 @@ fn what_cannot_be_written_down_is_told() {
     let (code, _, err) = sim(&["--history", "/nowhere/history.jsonl"]);
     assert_eq!(code, Some(74), "{err}");
     assert!(err.starts_with("raft-tui: opening the history /nowhere/history.jsonl: "), "{err}");
-    let (code, _, err) = sim(&["--history", "/dev/full"]);
-    assert_eq!(code, Some(75), "{err}");
-    assert!(err.starts_with("raft-tui: writing the history /dev/full: "), "{err}");
+    #[cfg(target_os = "linux")]
+    {
+        let (code, _, err) = sim(&["--history", "/dev/full"]);
+        assert_eq!(code, Some(75), "{err}");
+        assert!(err.starts_with("raft-tui: writing the history /dev/full: "), "{err}");
+    }
 }
 
 /// A name that is left out would make a run that proves nothing look like a proof.

@@ -8,13 +8,22 @@ use std::process::{Child, Command, Stdio};
 
 use crate::support::program::Program;
 
+/// When a file, or the newest file below a directory, was last changed.
+fn modified(path: &Path) -> Option<std::time::SystemTime> {
+    match path.read_dir() {
+        Ok(entries) => entries.flatten().filter_map(|entry| modified(&entry.path())).max(),
+        Err(_) => path.metadata().and_then(|file| file.modified()).ok(),
+    }
+}
+
 /// `cargo test` builds the examples, `cargo test --test it` does not; an older one may not understand this console.
 fn example() -> PathBuf {
     let test = std::env::current_exe().expect("a test has a file");
     let profile = test.ancestors().nth(2).expect("tests are in target/PROFILE/deps");
     let example = profile.join("examples/three_processes");
-    let built = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
-    if built(&example) < built(Path::new(env!("CARGO_BIN_EXE_raft-tui"))) {
+    let sources =
+        ["src", "examples", "Cargo.lock"].map(|name| modified(&Path::new(env!("CARGO_MANIFEST_DIR")).join(name)));
+    if sources.iter().any(|source| modified(&example) < *source) {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["build", "--quiet", "--example", "three_processes"]);
         cargo.arg("--target-dir").arg(profile.parent().expect("target"));
@@ -23,6 +32,9 @@ fn example() -> PathBuf {
             std::env::vars().filter(|(name, _)| name.starts_with("CARGO_PKG_") || name.contains("MANIFEST"))
         {
             cargo.env_remove(name);
+        }
+        if cfg!(feature = "mutants") {
+            cargo.args(["--features", "mutants"]);
         }
         if profile.ends_with("release") {
             cargo.arg("--release");

@@ -292,8 +292,8 @@ fn files_below(folder: &Path, into: &mut Vec<PathBuf>) {
     let Ok(entries) = fs::read_dir(folder) else { return };
     for entry in entries.flatten() {
         let path = entry.path();
-        // What cargo wrote for `benches/peers` is nobody's style.
-        if path.is_dir() && !path.ends_with("target") {
+        // Generated files follow no style rules.
+        if path.is_dir() && !path.ends_with("target") && !path.ends_with("frozen") {
             files_below(&path, into);
         } else if path.extension().is_some_and(|ending| ending == "rs") {
             into.push(path);

@@ -114,6 +114,7 @@ impl Running {
     }
 
     /// What it has in memory, in KiB.
+    #[cfg(target_os = "linux")]
     pub fn resident_kib(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("Linux tells");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("it runs");
@@ -121,6 +122,7 @@ impl Running {
     }
 
     /// Open files and connections.
+    #[cfg(target_os = "linux")]
     pub fn open_files(&self) -> usize {
         std::fs::read_dir(format!("/proc/{}/fd", self.pid())).expect("Linux tells").count()
     }

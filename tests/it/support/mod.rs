@@ -32,6 +32,8 @@ pub mod scripted;
 pub mod second_machine;
 pub mod served;
 pub mod session;
+pub mod skip;
+#[cfg(target_os = "linux")]
 pub mod syncs;
 pub mod telling;
 pub mod terminal;

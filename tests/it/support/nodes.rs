@@ -28,6 +28,8 @@ pub struct Nodes {
     children: BTreeMap<u64, Child>,
     removed: BTreeSet<u64>,
     extra: Vec<String>,
+    /// The binary of the nodes that are started from now on.
+    program: PathBuf,
     /// Each runs under strace, which writes `n1.calls` and so on.
     is_traced: bool,
 }
@@ -46,23 +48,45 @@ impl Nodes {
 
     /// The same, under strace if that is wanted.
     pub fn start_with(count: u64, extra: &[&str], is_traced: bool) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
+        let mut nodes = Self::prepare(count, extra);
+        nodes.is_traced = is_traced;
+        nodes.start_all();
+        nodes
+    }
+
+    /// A cluster whose nodes do not run yet.
+    pub fn prepare(count: u64, extra: &[&str]) -> Self {
         let ports = free_ports(2 * count as usize);
-        let ports = (1..=count).zip(ports.chunks(2).map(|pair| (pair[0], pair[1]))).collect();
-        let extra = extra.iter().map(ToString::to_string).collect();
-        let mut nodes =
-            Self { folder, first: count, ports, children: BTreeMap::new(), removed: BTreeSet::new(), extra, is_traced };
+        let nodes = Self {
+            folder: tempfile::tempdir().expect("a folder"),
+            first: count,
+            ports: (1..=count).zip(ports.chunks(2).map(|pair| (pair[0], pair[1]))).collect(),
+            children: BTreeMap::new(),
+            removed: BTreeSet::new(),
+            extra: extra.iter().map(ToString::to_string).collect(),
+            program: PROGRAM.into(),
+            is_traced: false,
+        };
         write_secret(&nodes.path("tokens"), &format!("chaos nemesis {}\n", "c4".repeat(32)));
-        for id in 1..=count {
-            nodes.restart(id);
+        nodes
+    }
+
+    /// Starts nodes with another binary from now on.
+    pub fn use_program(&mut self, program: &Path) {
+        self.program = program.to_owned();
+    }
+
+    /// Starts all nodes, none of which may run.
+    pub fn start_all(&mut self) {
+        for id in self.ids() {
+            self.restart(id);
         }
         // Programs that find nobody there do not wait for long.
         let began = Instant::now();
-        while TcpStream::connect(nodes.control(1)).is_err() {
-            assert!(began.elapsed() < PATIENCE, "n1 does not listen: {}", nodes.said(1));
+        while TcpStream::connect(self.control(1)).is_err() {
+            assert!(began.elapsed() < PATIENCE, "n1 does not listen: {}", self.said(1));
             std::thread::sleep(Duration::from_millis(10));
         }
-        nodes
     }
 
     /// A file in the cluster's folder.
@@ -119,10 +143,10 @@ impl Nodes {
     /// Starts a node that does not run.
     pub fn restart(&mut self, id: u64) {
         let dir = self.path(&format!("n{id}"));
-        let mut command = Command::new(if self.is_traced { "strace" } else { PROGRAM });
+        let mut command = Command::new(if self.is_traced { Path::new("strace") } else { &self.program });
         if self.is_traced {
             // With -D the node itself is the child.
-            command.args(["-D", "-f", "-qq", "-s0", "-o"]).arg(self.path(&format!("n{id}.calls"))).arg(PROGRAM);
+            command.args(["-D", "-f", "-qq", "-s0", "-o"]).arg(self.path(&format!("n{id}.calls"))).arg(&self.program);
         }
         command.args(["node", "--id", &id.to_string(), "--cluster", "proof", "--chaos", "--enable-chaos"]);
         if id <= self.first {

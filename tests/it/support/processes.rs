@@ -137,8 +137,9 @@ impl Drop for Nodes {
 }
 
 /// The processes of this executable that have `word` in their command line.
+#[cfg(target_os = "linux")]
 pub fn with_word(word: &str) -> Vec<u32> {
-    let Ok(processes) = std::fs::read_dir("/proc") else { return Vec::new() };
+    let processes = std::fs::read_dir("/proc").expect("Linux lists its processes");
     let pids = processes.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let has = |pid: &u32| {
         let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
@@ -146,4 +147,12 @@ pub fn with_word(word: &str) -> Vec<u32> {
         String::from_utf8_lossy(&line).split('\0').any(|argument| argument.contains(word))
     };
     pids.filter(has).collect()
+}
+
+/// The same where there is no `/proc`.
+#[cfg(not(target_os = "linux"))]
+pub fn with_word(word: &str) -> Vec<u32> {
+    let listed = Command::new("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output().expect("ps runs");
+    let pid = |line: &str| line.split_whitespace().next()?.parse().ok();
+    String::from_utf8_lossy(&listed.stdout).lines().filter(|line| line.contains(word)).filter_map(pid).collect()
 }

@@ -1,0 +1,149 @@
+//! Subcommands, flags, environment variables, operations, exit codes, metrics and routes stay as earlier releases had them.
+
+use std::collections::BTreeSet;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+
+use clap::CommandFactory as _;
+use raft_tui::cli::{Arguments, Exit};
+
+use super::frozen::Release;
+use super::run;
+use crate::support::members::until;
+use crate::support::nodes::{Nodes, free_ports};
+
+/// Adds a line for every way to write `command` and its arguments, hidden aliases included.
+fn describe(path: &str, command: &clap::Command, lines: &mut BTreeSet<String>) {
+    lines.insert(path.to_owned());
+    for argument in command.get_arguments() {
+        let longs = argument.get_long().into_iter().chain(argument.get_all_aliases().unwrap_or_default());
+        let mut names: Vec<_> = longs.map(|long| format!("--{long}")).collect();
+        names.extend(argument.get_short().map(|short| format!("-{short}")));
+        names.extend(argument.get_index().map(|index| format!("<{index}>")));
+        let takes_value = argument.get_action().takes_values();
+        for name in &names {
+            lines.insert(format!("{path} {name}{}", if takes_value { " VALUE" } else { "" }));
+        }
+        let name = &names[0];
+        for value in argument.get_possible_values().iter().filter(|_| takes_value) {
+            lines.extend(value.get_name_and_aliases().map(|value| format!("{path} {name} = {value}")));
+        }
+        lines.extend(argument.get_env().map(|variable| format!("{path} {name} from ${}", variable.display())));
+    }
+    for subcommand in command.get_subcommands() {
+        describe(&format!("{path} {}", subcommand.get_name()), subcommand, lines);
+        lines.extend(subcommand.get_all_aliases().map(|alias| format!("{path} {alias}")));
+    }
+}
+
+#[test]
+fn subcommands_and_flags_are_only_added() {
+    let mut command = Arguments::command();
+    command.build();
+    let mut lines = BTreeSet::new();
+    describe("raft-tui", &command, &mut lines);
+    Release::current().compare("command_line.txt", &lines);
+}
+
+#[test]
+fn operations_are_only_added() {
+    let (release, directory) = (Release::examined(), tempfile::tempdir().expect("a directory"));
+    let help = run(&release.program, directory.path(), &["--plain", "--memory", "--nodes", "1"], "help\n").stdout;
+    let verb = |line: &str| Some(line.strip_prefix("= ")?.split(' ').next()?.to_owned());
+    release.compare("operations.txt", &String::from_utf8_lossy(&help).lines().filter_map(verb).collect());
+}
+
+#[test]
+fn exit_codes_keep_their_numbers() {
+    let codes = [
+        (Exit::Fine, 0),
+        (Exit::Failed, 1),
+        (Exit::Critical, 2),
+        (Exit::UNKNOWN, 3),
+        (Exit::Degraded, 3),
+        (Exit::NoQuorum, 4),
+        (Exit::NotReached, 5),
+        (Exit::Aborted, 6),
+        (Exit::Inconclusive, 7),
+        (Exit::Usage, 64),
+        (Exit::CorruptData, 65),
+        (Exit::AddressInUse, 69),
+        (Exit::Broken, 70),
+        (Exit::NoDataFolder, 73),
+        (Exit::Io, 74),
+        (Exit::NoSpace, 75),
+        (Exit::WrongIdentity, 76),
+        (Exit::Refused, 77),
+        (Exit::Configuration, 78),
+    ];
+    for (exit, code) in codes {
+        assert_eq!(exit as u8, code, "{exit:?}");
+    }
+}
+
+#[test]
+fn commands_keep_their_exit_codes() {
+    const COMMANDS: &[&str] = &[
+        "status --endpoints lab:3",
+        "submit SET a 1 --endpoints lab:1",
+        "submit CAS a 1 2 --endpoints lab:1",
+        "read missing --endpoints lab:1",
+        "why n9 --endpoints lab:1",
+        "check --expect 2 --endpoints lab:1",
+        "check --sysexits --expect 2 --endpoints lab:1",
+        "check --expect 1 --endpoints NOBODY --timeout 200ms",
+        "check --sysexits --expect 1 --endpoints NOBODY --timeout 200ms",
+        "check --no-such-flag",
+        "status --endpoints NOBODY --timeout 200ms",
+        "--no-such-flag",
+        "ctl no-such-operation --endpoints lab:1",
+        "replay garbage",
+        "snapshot inspect garbage",
+        "config check garbage",
+        "node --id 1 --peers 1=TAKEN --listen TAKEN --control NOBODY --data-dir new --bootstrap",
+        "node --id 1 --peers 1=TAKEN --listen TAKEN --control NOBODY --data-dir empty",
+        "node --config garbage",
+        "--plain --data-dir garbage/data",
+        "sim --history missing/history",
+        "ctl crash leader --endpoints lab:3",
+    ];
+    let (release, directory) = (Release::examined(), tempfile::tempdir().expect("a directory"));
+    std::fs::write(directory.path().join("garbage"), "neither TOML nor a recording").expect("a file");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let taken = listener.local_addr().expect("it is bound").to_string();
+    // A bound socket that does not listen refuses connections, and no other test can take its port.
+    let silent = tokio::net::TcpSocket::new_v4().expect("a socket");
+    silent.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    let nobody = silent.local_addr().expect("it is bound").to_string();
+    let line = |command: &&str| {
+        let written = command.replace("TAKEN", &taken).replace("NOBODY", &nobody);
+        let output = run(&release.program, directory.path(), &written.split(' ').collect::<Vec<_>>(), "");
+        format!("{} raft-tui {command}", output.status.code().expect("it exits"))
+    };
+    release.compare("exit_codes.txt", &COMMANDS.iter().map(line).collect());
+}
+
+/// The body of a successful response.
+fn get(address: &str, route: &str) -> Option<String> {
+    let mut stream = TcpStream::connect(address).ok()?;
+    write!(stream, "GET {route} HTTP/1.0\r\nAuthorization: Bearer {}\r\n\r\n", "c4".repeat(32)).ok()?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    response.split(' ').nth(1).is_some_and(|status| status == "200").then_some(response)
+}
+
+#[test]
+fn metrics_and_routes_are_only_added() {
+    let release = Release::examined();
+    let address = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let mut nodes = Nodes::prepare(1, &["--metrics", &address]);
+    nodes.use_program(&release.program);
+    nodes.start_all();
+    let mut lines = BTreeSet::new();
+    for route in ["/livez", "/readyz", "/metrics"] {
+        let response = until(route, || get(&address, route));
+        lines.insert(format!("GET {route}"));
+        lines.extend(response.lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(str::to_owned));
+    }
+    release.compare("metrics.txt", &lines);
+}

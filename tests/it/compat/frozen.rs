@@ -1,0 +1,47 @@
+//! The lists in `tests/frozen`: one line for each thing that programs may rely on. Lines are added, and never removed.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::support::nodes::PROGRAM;
+
+/// The release that is examined.
+pub struct Release {
+    pub checkout: PathBuf,
+    pub program: PathBuf,
+    /// It is an earlier release, whose lines are added to the lists.
+    pub is_earlier: bool,
+}
+
+impl Release {
+    /// This build; with `FREEZE=DIR`, the debug build in the checkout `DIR`.
+    pub fn examined() -> Self {
+        match std::env::var_os("FREEZE").map(PathBuf::from) {
+            Some(checkout) => Self { program: checkout.join("target/debug/raft-tui"), checkout, is_earlier: true },
+            None => Self::current(),
+        }
+    }
+
+    pub fn current() -> Self {
+        Self { checkout: env!("CARGO_MANIFEST_DIR").into(), program: PROGRAM.into(), is_earlier: false }
+    }
+
+    /// Asserts that `found` has exactly the lines of the list `name`. With `BLESS=1`, new lines are added to the list first.
+    pub fn compare(&self, name: &str, found: &BTreeSet<String>) {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/frozen").join(name);
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        let mut frozen: BTreeSet<String> = text.lines().map(str::to_owned).collect();
+        if self.is_earlier || std::env::var_os("BLESS").is_some() {
+            frozen.extend(found.iter().cloned());
+            let text: String = frozen.iter().flat_map(|line| [line, "\n"]).collect();
+            std::fs::write(&path, text).expect("the list is written");
+        }
+        if self.is_earlier {
+            return;
+        }
+        let missing: Vec<_> = frozen.difference(found).collect();
+        assert!(missing.is_empty(), "programs rely on these lines of tests/frozen/{name}; restore them: {missing:#?}");
+        let new: Vec<_> = found.difference(&frozen).collect();
+        assert!(new.is_empty(), "these lines are new; run with BLESS=1 to add them to tests/frozen/{name}: {new:#?}");
+    }
+}

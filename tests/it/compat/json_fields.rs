@@ -1,0 +1,129 @@
+//! Every JSON field that a release has printed is still printed, with the same type.
+//!
+//! The fields come from the golden files, which other tests keep equal to the program's output, and from running the commands that
+//! have no golden file.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::frozen::Release;
+use super::{fixture, run};
+
+/// Formats, and the start of the paths of their golden files.
+const GOLDEN: &[(&str, &str)] = &[
+    ("status", "status/"),
+    ("check", "headless/check"),
+    ("load", "headless/load"),
+    ("ctl", "headless/ctl"),
+    ("session", "headless/session"),
+    ("watch", "headless/watch"),
+    ("client", "client/session.answers"),
+    ("history", "sim/history"),
+    ("trace", "sim/trace"),
+    ("drill", "drill/report"),
+];
+
+/// Formats, and commands that print them.
+const COMMANDS: &[(&str, &str)] = &[
+    ("why", "why --endpoints lab:1 -o json"),
+    ("forecast", "forecast crash leader --endpoints lab:1 -o json"),
+    ("submit", "submit SET a 1 --endpoints lab:1 -o json"),
+    ("sim", "sim --seeds 1 --json"),
+    ("elections", "drill elections --trials 2 --seed 1 -o json"),
+    ("backup", "snapshot inspect backup -o json"),
+];
+
+/// Objects whose keys are data, such as node ids, and not field names.
+const MAPS: &[&str] = &["by_type", "by_peer", "marks"];
+
+/// Fields that name the kind of a line.
+const KINDS: &[&str] = &["e", "ev", "event", "cmd"];
+
+/// Adds `path` and, unless the value is null, `path: type`; then the same for everything inside the value.
+fn describe(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
+    let kind = match value {
+        Value::Null => None,
+        Value::Bool(_) => Some("boolean"),
+        Value::Number(_) => Some("number"),
+        Value::String(_) => Some("string"),
+        Value::Array(items) => {
+            for item in items.iter().filter(|item| !item.is_null()) {
+                describe(&format!("{path}[]"), item, lines);
+            }
+            Some("array")
+        }
+        Value::Object(fields) => {
+            let is_map = MAPS.iter().any(|map| path.ends_with(map));
+            for (name, field) in fields {
+                describe(&format!("{path}.{}", if is_map { "*" } else { name }), field, lines);
+            }
+            Some("object")
+        }
+    };
+    lines.insert(path.to_owned());
+    lines.extend(kind.map(|kind| format!("{path}: {kind}")));
+}
+
+fn describe_all(format: &str, text: &str, lines: &mut BTreeSet<String>) {
+    for document in serde_json::Deserializer::from_str(text).into_iter::<Value>() {
+        let document = document.unwrap_or_else(|error| panic!("{format} is not JSON: {error}"));
+        // `core` answers all commands with the same fields.
+        let kind = KINDS.iter().find_map(|field| document[field].as_str()).filter(|_| format != "core");
+        describe(&kind.map_or_else(|| format.to_owned(), |kind| format!("{format}({kind})")), &document, lines);
+    }
+}
+
+/// The contents of the JSON files whose paths below `golden` start with `prefix`.
+fn golden_files(golden: &Path, prefix: &str) -> Vec<String> {
+    let (directory, start) = prefix.split_once('/').expect("a directory is named");
+    let entries = std::fs::read_dir(golden.join(directory)).into_iter().flatten().flatten();
+    let is_wanted = |name: String| name.starts_with(start) && name.contains(".json");
+    let wanted = entries.filter(|entry| is_wanted(entry.file_name().to_string_lossy().into_owned()));
+    wanted.map(|entry| std::fs::read_to_string(entry.path()).expect("it is text")).collect()
+}
+
+#[test]
+fn json_fields_are_only_added() {
+    let (release, directory) = (Release::examined(), tempfile::tempdir().expect("a directory"));
+    let mut lines = BTreeSet::new();
+    for (format, prefix) in GOLDEN {
+        for text in golden_files(&release.checkout.join("tests/golden"), prefix) {
+            describe_all(format, &text, &mut lines);
+        }
+    }
+    std::fs::copy(fixture("8ee281b/backup"), directory.path().join("backup")).expect("the fixture exists");
+    for (format, command) in COMMANDS {
+        let output = run(&release.program, directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
+        describe_all(format, &String::from_utf8_lossy(&output.stdout), &mut lines);
+    }
+    let core_session = std::fs::read_to_string(fixture("3286fd2/core-session.jsonl")).expect("the fixture exists");
+    let output = run(&release.program, directory.path(), &["core"], &core_session);
+    describe_all("core", &String::from_utf8_lossy(&output.stdout), &mut lines);
+    // The one field whose name was reused: it held the program's version, which is now in `program`.
+    lines.remove("session(start).version: string");
+    release.compare("json_fields.txt", &lines);
+}
+
+#[test]
+fn deprecated_fields_have_the_values_of_their_replacements() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let arguments = ["--json", "--memory", "--nodes", "3", "--pace", "real"];
+    let script = "wait leader\nsubmit SET a 1\nwait converged\ncrash n2\ndelay n1>n3 1ms\nstatus\n";
+    let output = run(&Release::current().program, directory.path(), &arguments, script).stdout;
+    let lines = serde_json::Deserializer::from_slice(&output).into_iter::<Value>().flatten();
+    let status = lines.filter(|line| line["kind"] == "status").last().expect("`status` is answered")["status"].clone();
+    assert_eq!((&status["held"], &status["cluster"]["held"]), (&"lab".into(), &"lab".into()));
+    for field in ["at_us", "pace", "stopped", "leader", "writes", "mode", "mode_left_us", "chaos", "alarms"] {
+        assert_eq!(status[field], status["cluster"][field], "{field}");
+    }
+    assert_eq!(status["active_faults"][0]["text"], "delay n1>n3 1ms");
+    assert_eq!(status["nodes"][1]["life"], "crashed");
+    for node in status["nodes"].as_array().expect("a list") {
+        let old = ["node", "life", "reach", "door", "last_index", "last_term", "first"].map(|field| &node[field]);
+        let log = &node["log"];
+        let state = &node["run_state"];
+        assert_eq!(old, [&node["id"], state, state, &node["listener"], &log["last"], &log["last_term"], &log["first"]]);
+    }
+}

@@ -1,0 +1,28 @@
+//! The two compatibility promises of `docs/compatibility.md`, checked against what earlier releases wrote and printed.
+
+mod command_line;
+mod data_directories;
+mod files;
+mod frozen;
+mod json_fields;
+#[rustfmt::skip]
+#[path = "../../frozen/api_8ee281b.rs"]
+mod library_api;
+mod rolling_upgrade;
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+/// A file in `tests/fixtures`.
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
+}
+
+/// Runs a program in `directory` with this standard input, and without the settings of the user who runs the tests.
+fn run(program: &Path, directory: &Path, arguments: &[&str], input: &str) -> Output {
+    std::fs::write(directory.join("input"), input).expect("the input is written");
+    let input = std::fs::File::open(directory.join("input")).expect("the input exists");
+    let mut command = Command::new(program);
+    command.args(arguments).current_dir(directory).env("XDG_CONFIG_HOME", directory).stdin(Stdio::from(input));
+    command.output().expect("the program starts")
+}

@@ -1,0 +1,82 @@
+//! A cluster of an earlier release is upgraded node by node while clients write. `tests/upgrade.sh` builds that release and runs
+//! this test.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
+use serde_json::Value;
+
+use crate::support::members::until;
+use crate::support::nodes::{Nodes, PATIENCE, PROGRAM};
+
+const CLIENTS: usize = 16;
+/// Writes that must be acknowledged between two steps. Enough for each node to take snapshots.
+const WRITES_PER_STEP: u64 = 3_000;
+
+/// The program versions of the nodes that are up and have applied nearly everything.
+fn versions_in_sync(nodes: &Nodes) -> Vec<String> {
+    let output = nodes.command("status").args(["-o", "json"]).output().expect("it starts");
+    let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let is_in_sync = |node: &&Value| node["presence"] == "up" && node["lag"].as_u64().is_some_and(|lag| lag < 500);
+    let in_sync = status["nodes"].as_array().into_iter().flatten().filter(is_in_sync);
+    in_sync.filter_map(|node| node["program"].as_str().map(str::to_owned)).collect()
+}
+
+/// Increments its own counter until `stop` is set; then checks that the counter has every increment exactly once.
+async fn count(client: &raft_tui::Client, number: usize, stop: &AtomicBool, acknowledged: &AtomicU64) {
+    let key = bytes::Bytes::from(format!("counter-{number}"));
+    let mut increments = 0_u64;
+    while !stop.load(Ordering::SeqCst) {
+        client.submit(KvCommand::Incr { key: key.clone(), delta: 1 }.encode()).await.expect("every write succeeds");
+        increments += 1;
+        acknowledged.fetch_add(1, Ordering::SeqCst);
+    }
+    let reply = client.read(KvQuery::Get { key }.encode()).await.expect("the read succeeds");
+    assert_eq!(KvReply::decode(&reply).expect("a reply"), KvReply::Value(Some(increments.to_string().into())));
+}
+
+#[test]
+#[ignore = "needs the binary of an earlier release: run tests/upgrade.sh"]
+fn a_rolling_upgrade_under_load_fails_no_write_and_loses_none() {
+    let earlier = std::env::var_os("RAFT_TUI_EARLIER").expect("RAFT_TUI_EARLIER names the earlier binary");
+    let mut nodes = Nodes::prepare(3, &["--snapshot-entries", "1000"]);
+    nodes.use_program(Path::new(&earlier));
+    nodes.start_all();
+    nodes.use_program(Path::new(PROGRAM));
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let client = raft_tui::Client::builder(nodes.ids().into_iter().map(|id| nodes.control(id)));
+    let client = client.token_file(nodes.path("tokens")).client_timeout(PATIENCE);
+    let client = runtime.block_on(client.connect()).expect("the nodes answer");
+    let (stop, acknowledged) = (AtomicBool::new(false), AtomicU64::new(0));
+    let write_more = || {
+        let goal = acknowledged.load(Ordering::SeqCst) + WRITES_PER_STEP;
+        until("clients write", || (acknowledged.load(Ordering::SeqCst) >= goal).then_some(()));
+    };
+    let (stop, acknowledged, client) = (&stop, &acknowledged, &client);
+    std::thread::scope(|scope| {
+        let clients = (0..CLIENTS).map(|number| count(client, number, stop, acknowledged));
+        scope.spawn(|| runtime.block_on(futures_util::future::join_all(clients)));
+        let upgrade = scope.spawn(|| {
+            for id in nodes.ids() {
+                write_more();
+                assert!(nodes.terminate(id).success(), "{}", nodes.said(id));
+                write_more();
+                nodes.restart(id);
+                let versions =
+                    until("all nodes are in sync", || Some(versions_in_sync(&nodes)).filter(|all| all.len() == 3));
+                println!(
+                    "upgraded n{id} after {} writes; the nodes run {versions:?}",
+                    acknowledged.load(Ordering::SeqCst)
+                );
+            }
+            write_more();
+        });
+        // The clients must stop even if the upgrade fails.
+        let upgraded = upgrade.join();
+        stop.store(true, Ordering::SeqCst);
+        upgraded.expect("the upgrade succeeds");
+    });
+    assert_eq!(versions_in_sync(&nodes), [env!("CARGO_PKG_VERSION"); 3]);
+    println!("{} writes were acknowledged, and each was applied exactly once", acknowledged.load(Ordering::SeqCst));
+}

@@ -1,0 +1,139 @@
+//! The walkthroughs of the README and of `docs/simulation.md`, typed into a real terminal.
+//!
+//! Each step takes its keys from the text of the page, so the page cannot drift from what is tested.
+
+use crate::support::terminal::Terminal;
+
+const README: &str = include_str!("../../../README.md");
+const SIMULATION: &str = include_str!("../../../docs/simulation.md");
+
+/// A reader who follows the numbered steps below a heading.
+struct Reader {
+    terminal: Terminal,
+    steps: std::vec::IntoIter<String>,
+}
+
+impl Reader {
+    /// Starts the first command of `page` that begins with `prefix`.
+    fn start(page: &str, prefix: &str, heading: &str) -> Self {
+        let command = page.lines().find_map(|line| line.strip_prefix(prefix)).expect("the page has the command");
+        let arguments: Vec<_> = command.split_whitespace().take_while(|word| *word != "#").collect();
+        let section = page.split_once(heading).expect("the page has the heading").1.split("\n## ").next();
+        let list = section.unwrap_or_default().split("\n\n").find(|block| block.starts_with("1. ")).expect("a list");
+        let steps: Vec<_> = list.replace("\n   ", " ").lines().map(str::to_owned).collect();
+        let terminal = Terminal::start(120, 40, &arguments);
+        terminal.until_shown("followed by 5/5");
+        Self { terminal, steps: steps.into_iter() }
+    }
+
+    /// The keys of the next step: everything in code spans, and the word Enter, in its first sentence.
+    fn keys(&mut self) -> Vec<String> {
+        let step = self.steps.next().expect("the page has another step");
+        let sentence = step.split(". ").nth(1).expect("a numbered step");
+        let mut keys = Vec::new();
+        for (at, part) in sentence.split('`').enumerate() {
+            if at % 2 == 1 {
+                keys.push(part.to_owned());
+            } else {
+                keys.extend(part.split([' ', ',', '.']).filter_map(|word| match word {
+                    "Enter" => Some("\r".to_owned()),
+                    "Space" => Some(" ".to_owned()),
+                    _ => None,
+                }));
+            }
+        }
+        keys
+    }
+
+    /// Types the next step, and waits until the screen has shown each of these texts, in order.
+    fn step(&mut self, shown: &[&str]) {
+        for key in self.keys() {
+            self.terminal.press(&key);
+        }
+        for text in shown {
+            self.terminal.until_shown(text);
+        }
+    }
+
+    /// The lines of the Events pane.
+    fn events(screen: &str) -> &str {
+        screen.split_once("─ Events ").map_or("", |(_, rest)| rest.split('╰').next().unwrap_or_default())
+    }
+
+    fn until_event(&self, text: &str) {
+        self.terminal.until(&format!("showed the event `{text}`"), |screen| Self::events(screen).contains(text));
+    }
+
+    fn quit(mut self) {
+        assert_eq!(self.steps.next(), None, "a step of the page is not tested");
+        self.terminal.press("q");
+        assert!(self.terminal.end().0.success());
+    }
+}
+
+/// Whether a row of the log has an entry that conflicts with the leader's, such as `!1!`.
+fn has_conflict(screen: &str) -> bool {
+    screen.split('!').skip(1).any(|term| !term.is_empty() && term.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+#[test]
+fn the_first_minute_of_the_readme() {
+    let mut reader = Reader::start(README, "cargo run -- ", "## The first minute");
+    reader.step(&["LOAD 20/s", "WRITES ok"]);
+    reader.step(&["FAULTS 1", "followed by 3/5"]);
+    reader.terminal.until("showed conflicting entries", has_conflict);
+    reader.step(&["followed by 5/5"]);
+    reader.terminal.until("replaced them", |screen| !has_conflict(screen));
+    reader.quit();
+}
+
+#[test]
+fn the_time_travel_of_the_simulation_page() {
+    let mut reader = Reader::start(SIMULATION, "$ raft-tui ", "## Something to try");
+    reader.step(&["$ submit SET city Oslo: stored"]);
+    reader.step(&["the clock will stop at term>=2"]);
+    reader.step(&["n3 ✗ DOWN", "STOPPED"]);
+    reader.until_event("the clock stops");
+    let key = reader.keys().concat();
+    for node in ["4", "5"].into_iter().cycle() {
+        // Two moments can look the same. Selecting another node shows that the key before it was handled.
+        reader.terminal.press(&format!("{key}{node}"));
+        reader.terminal.until_shown(&format!("▶ n{node} "));
+        reader.terminal.until_shown("PAST");
+        if reader.terminal.picture().contains("n3 ★ LEADER") {
+            break;
+        }
+    }
+    reader.step(&["branch-2", "5/5 up"]);
+    reader.until_event("$ rewind");
+    reader.until_event("SET city Oslo");
+    reader.step(&["n1 ✗ DOWN"]);
+    reader.until_event("$ crash n1");
+    reader.step(&[]);
+    reader.until_event("$ compare main");
+    reader.step(&["n3 ✗ DOWN"]);
+    reader.until_event("$ branch main");
+    reader.until_event("the clock stops");
+    reader.quit();
+}
+
+#[test]
+fn events_from_before_a_rewind_stay_and_new_ones_are_added() {
+    let mut terminal = Terminal::start(120, 60, &["sim", "--screen", "--nodes", "5", "--seed", "7"]);
+    let until_events = |terminal: &Terminal, shown: &[&str], gone: &str| {
+        terminal.until(&format!("showed the events {shown:?} without `{gone}`"), |screen| {
+            let events = Reader::events(screen);
+            shown.iter().all(|text| events.contains(text)) && !events.contains(gone)
+        });
+    };
+    terminal.until_shown("followed by 5/5");
+    terminal.press(":break commit>=2\r:submit SET a 1\r");
+    terminal.until_shown("STOPPED");
+    terminal.press(":crash n5\r");
+    until_events(&terminal, &["$ crash n5"], "$ rewind");
+    terminal.press(":rewind 300ms\r");
+    until_events(&terminal, &["$ rewind 300ms", "n3 leads term 1"], "$ crash n5");
+    terminal.press(":branch main\r");
+    until_events(&terminal, &["$ branch main", "$ crash n5"], "$ rewind");
+    terminal.until_shown("n5 ✗ DOWN");
+}
