@@ -11,7 +11,8 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
-      - run: .ci/run
+      # The network namespace test needs root, and CI may not skip it.
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
