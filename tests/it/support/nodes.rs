@@ -73,7 +73,7 @@ impl Nodes {
 
     /// Starts nodes with another binary from now on.
     pub fn use_program(&mut self, program: &Path) {
-        self.program = program.to_owned();
+        program.clone_into(&mut self.program);
     }
 
     /// Starts all nodes, none of which may run.
