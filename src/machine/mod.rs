@@ -48,7 +48,7 @@ pub struct ApplyContext {
     /// Cluster time at which the leader received the command. It never falls from one command to the next.
     ///
     /// This is not the time of day: it counts from the start of the first leader's process. A new leader counts on from the
-    /// last command, or from its own clock if that is ahead.
+    /// last command, and adds at most the time that it has seen pass since then.
     pub time: Duration,
 }
 

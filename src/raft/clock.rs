@@ -6,6 +6,7 @@
 //! Kept true: neither falls.
 //! Not here: the length of cluster time against real time (`transport/clock.rs`).
 
+use super::entry::EntryKind;
 use super::types::{TICK_US, Ticks};
 use super::{Progress, Raft, RoleState};
 use crate::mutants::mutant;
@@ -17,6 +18,8 @@ pub(super) struct Clock {
     pub(super) now_us: u64,
     /// Up to where ticks were counted; `None` before the first.
     counted_to_us: Option<u64>,
+    /// When a client's command was last added to the log on this node, in microseconds.
+    last_command: Option<u64>,
 }
 
 impl Clock {
@@ -24,6 +27,11 @@ impl Clock {
     pub(super) fn read(&mut self, now_us: u64) {
         let awake_us = now_us.saturating_sub(self.now_us).min(TICK_US);
         self.now_us = mutant!("M23", self.now_us.max(now_us), self.now_us + awake_us);
+    }
+
+    /// Records that a client's command was just added to the log.
+    pub(super) fn note_command(&mut self) {
+        self.last_command = Some(self.now_us);
     }
 
     /// Of the time up to now, at most one more tick will be counted.
@@ -42,6 +50,24 @@ impl Clock {
 }
 
 impl Raft {
+    /// The timestamp for a new entry of this leader. `own_us` is its own clock when the entry was proposed.
+    ///
+    /// Each process counts time from its own start. A new leader therefore continues from the last entry, and adds only the time
+    /// that it has seen pass since that entry. Otherwise a leader with a longer uptime would expire all sessions at once.
+    pub(super) fn log_time_us(&mut self, kind: EntryKind, own_us: u64) -> u64 {
+        let of_snapshot = || self.snapshot.as_ref().map(|meta| meta.proposed_at_us);
+        let last_us = self.log.last_proposed_at_us().or_else(of_snapshot).unwrap_or(0);
+        let RoleState::Leader(leader) = &mut self.role else { return last_us };
+        if !kind.is_from_client() {
+            return last_us;
+        }
+        let passed_us = self.clock.last_command.map_or(0, |at_us| self.clock.now_us - at_us);
+        let first_us = if last_us == 0 { own_us } else { own_us.clamp(last_us, last_us.saturating_add(passed_us)) };
+        let (log_from_us, own_from_us) = *leader.time_origin_us.get_or_insert((first_us, own_us));
+        self.clock.note_command();
+        log_from_us.saturating_add(own_us.saturating_sub(own_from_us)).max(last_us)
+    }
+
     /// For so many ticks only time passes, unless there is another input; 0 where that is not certain. A caller may sleep through
     /// them, and step them before the next input.
     #[must_use]

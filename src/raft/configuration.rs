@@ -143,7 +143,7 @@ pub enum ChangeRefusal {
     )]
     Unread(NodeId),
     /// A learner that is to be promoted receives the log too slowly.
-    #[error("{node} is still behind after {rounds} rounds of catching up, so it cannot become a voter")]
+    #[error("{node} is still behind in round {rounds} of catching up, so it cannot become a voter")]
     Behind {
         /// The learner.
         node: NodeId,

@@ -4,7 +4,7 @@
 //! follower alone cannot know. So it answers that it disagrees, and goes on storing entries. A leader that a majority of
 //! all members disagrees with stops. A follower whose leader is still there after [`PATIENCE_TIMEOUTS`] stops itself.
 //!
-//! Kept true: while it disagrees, a follower answers no reads and takes no snapshots; nobody goes on for long with a state
+//! Kept true: while it disagrees, a follower answers no reads, takes no snapshots and campaigns last; nobody goes on for long with a state
 //! that a majority does not share.
 //! Not here: keeping digests (`snapshot.rs`).
 
@@ -38,7 +38,14 @@ impl Raft {
     pub(super) fn dispute(&mut self, difference: Difference) {
         let (None, Some(leader)) = (self.present_dispute(), self.leader) else { return };
         self.emit(EventKind::StateDisputed { index: difference.index });
+        let was_delayed_by = self.campaign_delay();
         self.dispute = Some(Dispute { difference, leader, term: self.hard_state.current_term, since: self.now });
+        self.election_timeout += self.campaign_delay() - was_delayed_by;
+    }
+
+    /// How much longer than usual this node waits before it campaigns. While its state may be wrong, the others go first.
+    pub(super) fn campaign_delay(&self) -> Ticks {
+        if self.dispute.is_some() { 2 * self.options.longest_election_timeout_ticks() } else { 0 }
     }
 
     /// The disagreement with the present leader; one with an earlier leader says nothing about this one.
@@ -59,7 +66,8 @@ impl Raft {
 
     /// Ends a disagreement: with its leader, or by stopping this node.
     pub(super) fn end_dispute(&mut self) {
-        if self.dispute.is_none() {
+        // The dispute stays open through an election.
+        if self.dispute.is_none() || self.leader.is_none() {
             return;
         }
         let Some(Dispute { difference, since, .. }) = self.present_dispute() else {
@@ -67,7 +75,9 @@ impl Raft {
             self.dispute = None;
             return self.answer_ready_reads();
         };
-        if self.now - since >= PATIENCE_TIMEOUTS * self.options.election_timeout_ticks {
+        // A leader that has gone silent may have stopped because it was the one that was wrong.
+        let hears_leader = self.election_elapsed() < self.options.election_timeout_ticks;
+        if hears_leader && self.now - since >= PATIENCE_TIMEOUTS * self.options.election_timeout_ticks {
             let Difference { index, ours, theirs } = difference;
             self.violate(format!(
                 "State Machine Safety (§5.4.3): after entry {index} the state machine has digest {ours}, but the leader's has {theirs}, and no majority contradicts the leader"

@@ -40,6 +40,7 @@ impl Raft {
         self.timer_reset_at = self.now;
         let (shortest, longest) = (self.options.election_timeout_ticks, self.longest_timeout());
         self.election_timeout = mutant!("M29", shortest + self.rng.below(longest - shortest + 1), shortest);
+        self.election_timeout += self.campaign_delay();
     }
 
     /// Each term without a leader widens the range of timeouts, at once to several times what a campaign takes here.
@@ -338,7 +339,7 @@ impl Raft {
             reads: read::LeaderReads::default(),
             lease: lease::Lease::default(),
             uncommitted_bytes,
-            clock_ahead_us: None,
+            time_origin_us: None,
             catch_up: None,
             members_committed_at: None,
         }));

@@ -9,6 +9,8 @@
 //! term; a node that was removed neither campaigns nor disturbs the others.
 //! Not here: majorities (`configuration.rs`), which configuration is in force (`members.rs`).
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::configuration::{ChangeRefusal, Configuration, MemberChange};
@@ -23,6 +25,8 @@ use crate::mutants::mutant;
 
 /// Rounds in which a learner has to catch up before it is promoted (thesis 4.2.1).
 const ROUNDS_MAX: u32 = 10;
+/// A promotion is refused when its learners make no progress for this long: 30 s, enough to write or restore a large snapshot.
+const STALLED_TICKS: Ticks = 3_000;
 
 /// A change that waits until the learners which it promotes have caught up.
 #[derive(Clone, Debug)]
@@ -36,6 +40,27 @@ pub(super) struct CatchUp {
     /// A round of heartbeats that began after the request: who answers it is there.
     heartbeats: u64,
     began_at: Ticks,
+    /// The furthest that the learners have come together, in entries and in bytes of a snapshot, and when they got there.
+    furthest: (u64, u64),
+    advanced_at: Ticks,
+}
+
+impl CatchUp {
+    /// The learner that it promotes and that `changes` remove, if there is one.
+    fn cancelled_by(&self, changes: &[MemberChange]) -> Option<NodeId> {
+        self.promoted.iter().copied().find(|learner| changes.contains(&MemberChange::Remove(*learner)))
+    }
+
+    /// Ticks since its learners last made progress. A snapshot that starts over is no progress.
+    fn stalled_ticks(&mut self, progress: &BTreeMap<NodeId, Progress>, now: Ticks) -> Ticks {
+        let learners = || self.promoted.iter().filter_map(|learner| progress.get(learner));
+        let entries = learners().map(|peer| peer.match_index.min(self.goal).0).sum();
+        let bytes = learners().filter_map(|peer| peer.sending.as_ref()).map(|sending| sending.acked).sum();
+        if (entries, bytes) > self.furthest {
+            (self.furthest, self.advanced_at) = ((entries, bytes), now);
+        }
+        now - self.advanced_at
+    }
 }
 
 // On every node.
@@ -105,10 +130,11 @@ impl Raft {
         }
     }
 
-    /// A node whose log says that it was removed does not campaign, but has to find out whether that is committed.
+    /// A learner without a leader, or a node whose log says that it was removed, asks whether its removal is committed. It does not
+    /// campaign, whatever the answers are.
     pub(super) fn ask_whether_removed(&mut self) {
-        let configuration = self.members.current();
-        if self.removed || !configuration.has_removed(self.options.id) {
+        let (configuration, id) = (self.members.current(), self.options.id);
+        if self.removed || !(configuration.has_removed(id) || configuration.is_member(id)) {
             return;
         }
         let (term, last) = (self.hard_state.current_term.next(), self.log.last());
@@ -125,6 +151,7 @@ impl Raft {
         match self.plan_change(&changes, decided_on) {
             Err(outcome) => self.effects.replies.push((ticket, outcome)),
             Ok(next) => {
+                self.cancel_catch_up(&changes);
                 let promoted: Vec<_> =
                     next.voters().iter().copied().filter(|voter| !self.members.current().is_voter(*voter)).collect();
                 if promoted.is_empty() {
@@ -135,9 +162,29 @@ impl Raft {
                 self.broadcast_heartbeats();
                 if let RoleState::Leader(leader) = &mut self.role {
                     let heartbeats = leader.round;
-                    leader.catch_up = Some(CatchUp { ticket, next, promoted, round: 1, goal, heartbeats, began_at });
+                    leader.catch_up = Some(CatchUp {
+                        ticket,
+                        next,
+                        promoted,
+                        round: 1,
+                        goal,
+                        heartbeats,
+                        began_at,
+                        furthest: (0, 0),
+                        advanced_at: began_at,
+                    });
                 }
             }
+        }
+    }
+
+    /// Ends the promotion of a learner that `changes` remove.
+    fn cancel_catch_up(&mut self, changes: &[MemberChange]) {
+        let RoleState::Leader(leader) = &mut self.role else { return };
+        let Some(catch_up) = &leader.catch_up else { return };
+        if let Some(learner) = catch_up.cancelled_by(changes) {
+            self.effects.replies.push((catch_up.ticket, Outcome::ChangeRefused(ChangeRefusal::NotAMember(learner))));
+            leader.catch_up = None;
         }
     }
 
@@ -153,6 +200,7 @@ impl Raft {
             return Err(Outcome::NotLeader { leader: self.leader });
         };
         let current = self.members.current();
+        let is_promoting = leader.catch_up.as_ref().is_some_and(|catch_up| catch_up.cancelled_by(changes).is_none());
         let same_members = current.members_since()..=current.index();
         let refusal = if decided_on.is_some_and(|decided_on| !same_members.contains(&decided_on)) {
             ChangeRefusal::Changed { now: current.index() }
@@ -163,9 +211,7 @@ impl Raft {
         } else if current.index() > self.commit && current.members_since() < current.index() {
             // Only the log version is being raised, which takes a moment.
             ChangeRefusal::NotReady
-        } else if mutant!("M31", current.index() > self.commit, false)
-            || mutant!("Z14", leader.catch_up.is_some(), false)
-        {
+        } else if mutant!("M31", current.index() > self.commit, false) || mutant!("Z14", is_promoting, false) {
             ChangeRefusal::UnderWay
         } else {
             match current.changed(changes).and_then(|next| self.readable(next)) {
@@ -188,6 +234,7 @@ impl Raft {
         let (now, timeout) = (self.now, self.options.longest_election_timeout_ticks());
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(catch_up) = &mut leader.catch_up else { return };
+        let is_stalled = catch_up.stalled_ticks(&leader.progress, now) >= STALLED_TICKS.max(10 * timeout);
         let lags = |node: &&NodeId| {
             let has_all = |peer: &Progress| peer.match_index >= catch_up.goal && peer.round >= catch_up.heartbeats;
             !leader.progress.get(node).is_some_and(|peer| peer.counted && has_all(peer))
@@ -199,6 +246,7 @@ impl Raft {
         let behind = catch_up.promoted.iter().find(lags).copied();
         let refusal = match (silent, behind) {
             (Some(silent), _) => Some(ChangeRefusal::Silent(silent)),
+            (None, Some(node)) if is_stalled => Some(ChangeRefusal::Behind { node, rounds: catch_up.round }),
             // A first round may take long: it can need a snapshot.
             (None, Some(_)) if is_short || !is_last => return,
             (None, None) if is_short => None,
@@ -259,10 +307,9 @@ impl Raft {
         let is_committed = configuration.index() <= self.commit;
         let now = self.now;
         let RoleState::Leader(leader) = &mut self.role else { return };
-        let since = *if is_committed { leader.members_committed_at.get_or_insert(now) } else { &now };
-        if !is_committed {
-            leader.members_committed_at = None;
-        }
+        let earlier = leader.members_committed_at.filter(|(index, _)| *index == configuration.index());
+        leader.members_committed_at = is_committed.then(|| earlier.unwrap_or_else(|| (configuration.index(), now)));
+        let since = leader.members_committed_at.map_or(now, |(_, at)| at);
         let before = leader.progress.len();
         leader.progress.retain(|peer, _| configuration.is_member(*peer) || now - since < told_for);
         if leader.progress.len() != before {

@@ -226,6 +226,8 @@ pub struct Raft {
     writes: u64,
     /// Writes that are not durable yet: number, and tick of the request.
     unsynced: VecDeque<(u64, Ticks)>,
+    /// How long the last write took, up to [`Options::disk_stall_ticks`].
+    write_ticks: Ticks,
     /// The disk has stalled: no campaign until it completes a write.
     wait_for_disk: bool,
     epochs: BTreeMap<NodeId, Epoch>,
@@ -276,12 +278,12 @@ struct Leader {
     reads: read::LeaderReads,
     lease: lease::Lease,
     uncommitted_bytes: u64,
-    /// How far the log's time was ahead of this node's clock at its first command: the log's time goes on from there.
-    clock_ahead_us: Option<u64>,
+    /// The log's time and this node's clock at the first command of its term.
+    time_origin_us: Option<(u64, u64)>,
     /// A change of the members that waits for learners.
     catch_up: Option<membership::CatchUp>,
-    /// Since when the newest configuration has been committed.
-    members_committed_at: Option<Ticks>,
+    /// The index of the newest configuration, and since when it has been committed.
+    members_committed_at: Option<(Index, Ticks)>,
 }
 
 impl Raft {
@@ -328,6 +330,7 @@ impl Raft {
             votes_from: lease::votes_from(&options, hard_state),
             writes: 0,
             unsynced: VecDeque::new(),
+            write_ticks: 0,
             wait_for_disk: false,
             epochs: BTreeMap::new(),
             receiving: None,
@@ -439,7 +442,8 @@ impl Raft {
     fn on_persisted(&mut self, point: SyncPoint) {
         let number = point.number.min(self.writes);
         while self.unsynced.front().is_some_and(|(asked, _)| mutant!("Z01", *asked <= number, *asked == number)) {
-            self.unsynced.pop_front();
+            let asked_at = self.unsynced.pop_front().map_or(self.now, |(_, asked_at)| asked_at);
+            self.write_ticks = (self.now - asked_at).min(self.options.disk_stall_ticks);
         }
         let is_hard_state_durable = self.hard_state_write.take_if(|write| *write <= number).is_some();
         self.wait_for_disk = false;
@@ -549,6 +553,10 @@ impl Raft {
         let RoleState::Leader(leader) = &self.role else {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: leader_id }));
         };
+        // A leader that is leaving appends nothing more, so that its successor has the whole log when the change commits.
+        if !self.members.current().is_voter(self.options.id) {
+            return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: None }));
+        }
         if !self.may_append(proposal.kind) {
             return self.effects.replies.push((proposal.ticket, Outcome::Unread));
         }

@@ -5,7 +5,7 @@
 //! Not here: the contents (`election.rs`, `replication.rs`, `snapshot.rs`, `read.rs`, `membership.rs`).
 
 use super::event::{EventKind, IgnoreReason, VoteRefusal};
-use super::message::{Envelope, Message};
+use super::message::{AppendEntries, Envelope, InstallSnapshot, Message};
 use super::types::{Epoch, NodeId};
 use super::{Raft, RoleState};
 use crate::mutants::mutant;
@@ -110,12 +110,10 @@ impl Raft {
     /// CheckQuorum).
     fn on_old_term(&mut self, envelope: &Envelope) {
         match &envelope.message {
-            Message::AppendEntries(append) => {
-                let message = self.not_checked(append.stream, append.round);
-                self.send(envelope.from, message);
-            }
-            Message::InstallSnapshot(piece) => {
-                let message = self.not_checked(piece.stream, piece.round);
+            Message::AppendEntries(AppendEntries { stream, .. })
+            | Message::InstallSnapshot(InstallSnapshot { stream, .. }) => {
+                // Rounds restart in every term. If the sender leads our term by now, its old round would confirm a newer read.
+                let message = self.not_checked(*stream, 0);
                 self.send(envelope.from, message);
             }
             Message::RequestVote { .. } | Message::TransferVote { .. } => {

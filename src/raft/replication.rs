@@ -27,16 +27,7 @@ impl Raft {
     /// Appends an entry of the current term to the leader's log.
     pub(super) fn append(&mut self, kind: EntryKind, proposed_at_us: u64, command: Bytes) -> LogPosition {
         let position = LogPosition { index: self.log.last().index.next(), term: self.hard_state.current_term };
-        let before_us =
-            self.log.last_proposed_at_us().or_else(|| self.snapshot.as_ref().map(|meta| meta.proposed_at_us));
-        let before_us = before_us.unwrap_or(0);
-        let mut ahead_us = 0;
-        if let RoleState::Leader(leader) = &mut self.role
-            && kind.is_from_client()
-        {
-            ahead_us = *leader.clock_ahead_us.get_or_insert_with(|| before_us.saturating_sub(proposed_at_us));
-        }
-        let proposed_at_us = proposed_at_us.saturating_add(ahead_us).max(before_us);
+        let proposed_at_us = self.log_time_us(kind, proposed_at_us);
         let entry = Entry::chained(self.log.last_chain(), position, kind, proposed_at_us, command);
         if let RoleState::Leader(leader) = &mut self.role {
             leader.uncommitted_bytes += entry.cost_bytes();
@@ -521,6 +512,9 @@ impl Raft {
         }
         self.emit(EventKind::Appended { first, last });
         self.note_version(&entries);
+        if entries.iter().any(|entry| entry.kind.is_from_client()) {
+            self.clock.note_command();
+        }
         self.log.append_batch(entries);
         for configuration in configurations {
             self.take_up(configuration);

@@ -140,8 +140,10 @@ impl Raft {
         let is_worth = last_bytes <= LARGE_SNAPSHOT_BYTES || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
         let due = is_urgent || (is_long && is_worth);
         // A new snapshot would force a follower that is receiving the current one to start again, so it has to wait.
-        // But if the log has grown larger than the snapshot, the follower is too slow to wait for.
-        let few = entries < self.options.snapshot_entries.saturating_mul(4) || self.log.bytes() < last_bytes;
+        // The wait ends when the log exceeds either limit and is larger than the snapshot: the follower is too slow.
+        let is_within_limits =
+            entries < self.options.snapshot_entries.saturating_mul(4) && applied_bytes < self.options.snapshot_bytes;
+        let few = is_within_limits || self.log.bytes() < last_bytes;
         let wanted = few && !is_urgent && self.is_sending_snapshot();
         if !due || wanted || self.machine.taking {
             return;

@@ -19,6 +19,8 @@ use crate::mutants::mutant;
 
 /// Round trips that a transfer may take, if that is longer than an election timeout.
 const ROUND_TRIPS: Ticks = 10;
+/// Disk writes in a row that a transfer also waits for: the last entries, the candidate's vote, the others' votes, and one spare.
+const WRITES: Ticks = 4;
 
 /// Why leadership was not transferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -41,8 +43,8 @@ pub enum TransferError {
     /// The leader has not heard from it for an election timeout.
     #[error("{0} does not answer the leader")]
     NotInContact(NodeId),
-    /// It may have lost a part of its log.
-    #[error("{0} is in quarantine")]
+    /// It may have lost a part of its log, or its state differs from the leader's.
+    #[error("{0} is in quarantine, or its state differs from the leader's")]
     Quarantined(NodeId),
     /// The entries that it needs are compacted.
     #[error("{0} is receiving a snapshot")]
@@ -53,7 +55,7 @@ pub enum TransferError {
     /// No other voter could lead.
     #[error("no other node could lead now")]
     Nobody,
-    /// It did not win an election in time.
+    /// It did not win an election in time. It may still do so.
     #[error("{0} has not taken over in time")]
     TookTooLong(NodeId),
 }
@@ -77,7 +79,7 @@ impl Raft {
         match self.transfer_target(to) {
             Ok((to, round_trip)) => {
                 let takes = self.options.election_timeout_ticks.max(ROUND_TRIPS * round_trip);
-                let ends_at = self.now + takes;
+                let ends_at = self.now + takes + WRITES * self.write_ticks;
                 let (told_at, waiting, waiting_bytes) = Default::default();
                 self.transfer = Some(Transfer { ticket, to, ends_at, told_at, waiting, waiting_bytes });
                 self.emit(EventKind::TransferStarted { to });
@@ -113,7 +115,7 @@ impl Raft {
         if progress.silent_ticks(self.now) >= self.options.election_timeout_ticks {
             return Err(TransferError::NotInContact(peer));
         }
-        if !progress.counted {
+        if !progress.counted || progress.disputes {
             return Err(TransferError::Quarantined(peer));
         }
         if progress.mode == ProgressMode::Snapshot {
@@ -203,7 +205,12 @@ impl Raft {
     pub(super) fn on_timeout_now(&mut self, envelope: &Envelope, last: LogPosition) {
         let is_voter = self.members.current().is_voter(self.options.id);
         let is_whole = self.log.last() == last && self.log.durable() == last.index;
-        if self.leader != Some(envelope.from) || !is_whole || !self.can_campaign() || !is_voter {
+        if self.leader != Some(envelope.from)
+            || !is_whole
+            || !self.can_campaign()
+            || !is_voter
+            || self.dispute.is_some()
+        {
             return self.ignore(envelope, IgnoreReason::NotReady);
         }
         self.campaign(true);

@@ -42,6 +42,7 @@ mod raft_checklist_replication;
 mod raft_checklist_snapshots;
 mod raft_checklist_transfer;
 mod raft_golden;
+mod raft_limits;
 mod raft_paper;
 mod raft_paper_sections;
 mod raft_random;

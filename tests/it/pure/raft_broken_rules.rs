@@ -4,7 +4,8 @@
 use raft_tui::raft::event::{EventKind, IgnoreReason};
 use raft_tui::raft::message::{AppendEntries, AppendOutcome, InstallSnapshotReply, SnapshotOutcome};
 use raft_tui::raft::{
-    Base, Batch, Cause, Digest, Entry, Envelope, Index, Input, LogPosition, Message, Outcome, Raft, Ticket,
+    Base, Batch, Cause, Digest, Entry, Envelope, Index, Input, LogPosition, Message, Outcome, Raft, Term, Ticket,
+    TransferError,
 };
 
 use crate::support::cores::{Cores, n};
@@ -199,4 +200,35 @@ fn a_node_with_too_many_reads_waiting_aborts_the_next() {
 #[test]
 fn causes_have_words() {
     assert_eq!(Cause::Disk { number: 7 }.to_string(), "disk 7");
+}
+
+#[test]
+fn a_node_that_disputes_its_leaders_state_is_neither_elected_first_nor_handed_leadership() {
+    for seed in 0..20 {
+        let mut cores = Cores::seeded(3, seed, |_| {});
+        cores.observer.laws.violations_are_expected = true;
+        cores.elect(n(1));
+        cores.node_mut(n(2)).machine.digest.0 ^= 1;
+        cores.propose(n(1), "a");
+        cores.run(20);
+        let ticket = cores.transfer(n(1), Some(n(2)));
+        let refused = Outcome::Transferred(Err(TransferError::Quarantined(n(2))));
+        assert_eq!(cores.answer(n(1), ticket), Some(&refused));
+        cores.crash(n(1));
+        cores.run(60);
+        assert_eq!(cores.leader(), Some(n(3)), "seed {seed}");
+    }
+}
+
+/// Rounds restart in every term, so a round of an old term could confirm a read of a new one.
+#[test]
+fn the_reply_to_a_leader_of_an_old_term_confirms_no_round() {
+    let mut cores = three(&[1]);
+    cores.set_term(n(1), Term(2));
+    cores.hear_append(n(2), n(1), 1, AppendEntries { round: 7, ..append(&[1], 1, 1, 0) });
+    let rounds = cores.take_where(|_| true).into_iter().filter_map(|envelope| match envelope.message {
+        Message::AppendEntriesReply(reply) => Some((envelope.term, reply.round)),
+        _ => None,
+    });
+    assert_eq!(rounds.collect::<Vec<_>>(), [(Term(2), 0)]);
 }

@@ -371,3 +371,70 @@ fn impossible_changes_are_refused_with_a_reason() {
     let far = MemberChange::Move { node: n(1), address: "x".repeat(300) };
     assert_eq!(refused(&[far]), ChangeRefusal::Address);
 }
+
+/// n1 leads and promotes n4, which answers heartbeats but writes nothing.
+fn stalled_promotion() -> (Cores, Ticket) {
+    let mut cores = led(3);
+    with_learner(&mut cores, 4);
+    cores.hold_disk(n(4));
+    cores.propose(n(1), "a");
+    cores.run(3);
+    let ticket = cores.change_members(n(1), [promote(4)]);
+    cores.run(100);
+    assert_eq!(cores.answer(n(1), ticket), None);
+    (cores, ticket)
+}
+
+#[test]
+fn a_promotion_is_refused_when_the_learner_makes_no_progress() {
+    let (mut cores, ticket) = stalled_promotion();
+    cores.run(3_000);
+    assert_eq!(refusal(&cores, ticket), Some(&ChangeRefusal::Behind { node: n(4), rounds: 1 }));
+}
+
+#[test]
+fn removing_a_learner_cancels_its_promotion() {
+    let (mut cores, promotion) = stalled_promotion();
+    let removal = cores.change_members(n(1), [remove(4)]);
+    assert!(matches!(cores.answer(n(1), removal), Some(Outcome::Appended(_))));
+    assert_eq!(refusal(&cores, promotion), Some(&ChangeRefusal::NotAMember(n(4))));
+}
+
+#[test]
+fn a_leader_that_is_removed_under_load_hands_over_without_an_election_timeout() {
+    let mut cores = led(3);
+    cores.change_members(n(1), [remove(1)]);
+    // No tick passes. The followers are always one command behind.
+    for _ in 0..20 {
+        if cores.raft(n(1)).is_leader() {
+            cores.propose(n(1), "load");
+        }
+        for envelope in cores.take_where(|_| true) {
+            cores.deliver_message(envelope);
+        }
+    }
+    assert!(cores.leader().is_some_and(|leader| leader != n(1)), "{:?}", cores.leader());
+}
+
+#[test]
+fn a_learner_that_was_down_during_its_removal_learns_of_it() {
+    let mut cores = led(3);
+    with_learner(&mut cores, 4);
+    cores.crash(n(4));
+    cores.change_members(n(1), [remove(4)]);
+    cores.run(100);
+    cores.restart(n(4));
+    cores.run(100);
+    assert!(cores.node(n(4)).events.iter().any(|event| matches!(event, EventKind::Removed { .. })));
+    assert_eq!(cores.leader(), Some(n(1)));
+}
+
+#[test]
+fn a_leader_keeps_sending_to_a_node_whose_removal_commits_between_two_ticks() {
+    let mut cores = led(3);
+    cores.run(100);
+    cores.change_members(n(1), [remove(3)]);
+    cores.stabilize();
+    cores.run(1);
+    assert!(cores.status(n(1)).peers.iter().any(|peer| peer.id == n(3)));
+}

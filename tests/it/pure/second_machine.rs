@@ -158,7 +158,8 @@ fn a_command_comes_with_its_place_in_the_log_and_a_time_that_never_falls() {
     // The clock starts again with the process, and is behind.
     let second = ApplyContext::new(4, 2, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(7)), [first, second]);
-    let third = ApplyContext::new(6, 3, seconds(51));
+    // A clock that is ahead does not move the time either: this leader has not seen any time pass since the last command.
+    let third = ApplyContext::new(6, 3, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(51)), [first, second, third]);
 }
 

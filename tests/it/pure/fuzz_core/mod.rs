@@ -254,7 +254,10 @@ impl Lone {
             }
             Message::InstallSnapshot(piece) => {
                 let last = piece.meta.last;
-                two_leaders || (last.index <= commit && term_at(last.index).is_some_and(|term| term != last.term))
+                // Terms never fall along a log, so a snapshot beyond the commit index cannot end in an earlier term.
+                let earlier_term = last.index > commit && term_at(commit).is_some_and(|term| term > last.term);
+                let other_term = last.index <= commit && term_at(last.index).is_some_and(|term| term != last.term);
+                two_leaders || earlier_term || other_term
             }
             _ => false,
         }
