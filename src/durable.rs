@@ -5,9 +5,9 @@
 //! Not here: the files of a node's store, whose disk can be simulated (`storage/files.rs`).
 
 use std::ffi::OsStr;
-use std::fs::{File, OpenOptions, Permissions, TryLockError};
+use std::fs::{DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -100,10 +100,25 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Whether something is in every folder of its kind that a file system makes, and says nothing about whose the folder is.
+/// Creates a directory and its missing parents with mode 0700, and makes their names durable.
+pub fn create_dir_all(path: &Path) -> io::Result<()> {
+    let missing: Vec<_> = path.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    missing.into_iter().try_for_each(|created| sync_dir(parent(created)))
+}
+
+/// Whether a file system, a file manager or an archiver puts this name into directories, whoever owns them.
 #[must_use]
 pub fn is_of_file_system(name: &OsStr) -> bool {
-    ["lost+found", ".snapshot", ".zfs"].iter().any(|known| name == *known)
+    is_litter(name) || ["lost+found", ".snapshot", ".zfs"].iter().any(|known| name == *known)
+}
+
+/// Whether this is the name of a file that a file manager, an archiver or NFS leaves behind, and that is safe to delete.
+#[must_use]
+pub fn is_litter(name: &OsStr) -> bool {
+    let name = name.to_string_lossy();
+    [".DS_Store", "Thumbs.db", "desktop.ini", ".directory"].contains(&&*name)
+        || ["._", ".nfs", ".fuse_hidden"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// The folder that `path` is in.

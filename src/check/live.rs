@@ -498,9 +498,14 @@ impl LiveJudge {
                 });
                 self.note(SafetyRule::EqualStates, node, differs);
             }
-            EventKind::Violated { evidence } => self.note(SafetyRule::OwnChecks, node, stopped(node, evidence)),
+            EventKind::Violated { evidence } => self.stopped_itself(node, evidence),
             _ => {}
         }
+    }
+
+    /// A node has found a rule broken and has halted.
+    pub fn stopped_itself(&mut self, node: NodeId, evidence: &str) {
+        self.note(SafetyRule::OwnChecks, node, stopped(node, evidence));
     }
 
     /// So many events of nodes were not told: a leader or a vote may have been among them.

@@ -28,6 +28,7 @@ use super::target::list_parts;
 use crate::raft::NodeId;
 use crate::settings::mistake;
 use crate::text::sanitize_str;
+use crate::transport::address::{self, Purpose};
 
 /// Longest file in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -244,12 +245,7 @@ pub fn node_id(text: &str) -> Result<NodeId, String> {
 /// Whether this can be an address: `host:port`.
 pub fn address(text: &str) -> Result<String, String> {
     let text = text.trim();
-    let fits = text.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-    if fits && text.len() <= 255 && text.bytes().all(|byte| byte.is_ascii_graphic()) {
-        Ok(text.to_owned())
-    } else {
-        Err(format!("`{}` is not an address: write host:port, as in 127.0.0.1:7001", sanitize_str(text)))
-    }
+    address::check(text, Purpose::Listen).map(|()| text.to_owned()).map_err(|error| error.to_string())
 }
 
 /// `1=host:port,2=host:port`.

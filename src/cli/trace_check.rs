@@ -59,7 +59,7 @@ pub(super) fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
         let entries = fs::read_dir(path).with_context(|| format!("reading {}", path.display()))?;
         for entry in entries {
             let path = entry.with_context(|| format!("reading {}", path.display()))?.path();
-            if path.is_file() {
+            if path.is_file() && !path.file_name().is_some_and(crate::durable::is_litter) {
                 files.push(path);
             }
         }

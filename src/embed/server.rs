@@ -18,6 +18,7 @@ use crate::control::Pace;
 use crate::machine::{DefaultMachine, StateMachine};
 use crate::node::driver::MachineFactory;
 use crate::raft::NodeId;
+use crate::transport::address::{self, Purpose};
 use crate::transport::tcp::handshake::VERSIONS;
 
 /// Applied entries between two snapshots, unless it is set.
@@ -226,13 +227,7 @@ impl ServerBuilder {
             return Err(NodeError::Settings("snapshot_entries() takes at least 1".to_owned()));
         }
         for address in self.peers.values().chain([&listen, &self.control]) {
-            let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-            if port.is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
-                let address = crate::text::safe(address);
-                return Err(NodeError::Settings(format!(
-                    "`{address}` is not an address: write host:port, such as 10.0.0.1:7101"
-                )));
-            }
+            address::check(address, Purpose::Listen).map_err(|error| NodeError::Settings(error.to_string()))?;
         }
         Ok(HostSpec {
             id,

@@ -13,25 +13,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Sleep};
 
 use super::background::{Background, Job, join, words_of};
 use super::commit_notices::CommitNotices;
 pub(crate) use super::disk_watch::{DiskWatch, slow_disk};
-use super::meters::{Histograms, LogFacts, Metrics};
+pub use super::handle::{Ended, Handle, Observed, Report, Stop};
+use super::meters::Metrics;
 use super::opening::Opened;
 pub use super::requests::{AnswerTo, ClientRequest, PendingRequest, PendingTransfer};
+use super::store_notes::StoreNotes;
 use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
 pub use super::trouble::Trouble;
-use super::writer::{DiskAnswer, OpenStore, Writer};
+use super::writer::{self, DiskAnswer, OpenStore, Writer};
 use super::{FrozenState, Node, NodeInput, NodeOutput};
 use crate::machine::StateMachine;
 use crate::queue_map::QueueMap;
 use crate::raft::{
-    Epoch, Event, EventKind, Index, LogPosition, NodeId, Options, Raft, Status, TICK_US, Ticket, TransferError,
+    Epoch, EventKind, Index, LogPosition, NodeId, Options, Raft, Remembered, TICK_US, Ticket, TransferError,
 };
 use crate::storage::faulty::FaultHandle;
 use crate::trace::TraceRecord;
@@ -70,6 +71,8 @@ pub type MachineFactory = Arc<dyn Fn() -> Box<dyn StateMachine> + Send + Sync>;
 pub struct NodeSpec {
     /// Node id, members and protocol settings.
     pub options: Options,
+    /// What is known of its earlier runs from outside its store.
+    pub remembered: Remembered,
     /// Seed of the random election timeouts.
     pub seed: u64,
     /// Ticks after which a waiting client is answered with an unknown outcome.
@@ -98,112 +101,6 @@ pub struct NodeSpec {
     pub versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
 }
 
-/// Sent to the observer of a node.
-#[derive(Debug)]
-pub enum Observed {
-    /// An event of the protocol.
-    Event {
-        /// Node that reports it.
-        node: NodeId,
-        /// Cluster time in microseconds.
-        at_us: u64,
-        /// The event with its cause.
-        event: Event,
-    },
-    /// The node applied a command.
-    Applied {
-        /// Node that applied it.
-        node: NodeId,
-        /// Cluster time in microseconds.
-        at_us: u64,
-        /// Index of the entry.
-        index: Index,
-        /// That of the command before it; `None`: it is the first since the start.
-        after: Option<Index>,
-        /// The command as it was submitted.
-        command: Bytes,
-    },
-    /// A write took the disk long; told now and then.
-    SlowWrite {
-        /// Node whose disk it is.
-        node: NodeId,
-        /// Cluster time in microseconds.
-        at_us: u64,
-        /// Real time that it took, in microseconds.
-        took_us: u64,
-    },
-}
-
-/// How to stop a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stop {
-    /// As if the process were killed: queued writes are discarded.
-    Crash,
-    /// Finish queued writes first.
-    Shutdown,
-}
-
-/// How a node stopped.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ended {
-    /// It was asked to stop.
-    Stopped,
-    /// It stopped because of a failure.
-    Halted {
-        /// Reason and remedy, in one sentence.
-        why: String,
-        /// Class of the reason, for exit codes.
-        trouble: Trouble,
-    },
-}
-
-/// State and measurements of a running node.
-#[derive(Clone, Debug)]
-pub struct Report {
-    /// Status of the protocol core.
-    pub status: Status,
-    /// What the node has measured since it started.
-    pub metrics: Metrics,
-    /// What it tells of its log.
-    pub facts: LogFacts,
-    /// All latencies since it started, in buckets.
-    #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only monitoring reads them"))]
-    pub(crate) histograms: Histograms,
-    /// Number of clients that wait for an outcome.
-    pub waiting: usize,
-    /// See [`Node::present_version`].
-    pub present_version: u16,
-    /// Sentences about what the store repaired when it was opened.
-    pub notes: Arc<[String]>,
-    /// What is wrong with the node's disk now, a sentence each.
-    pub alarms: Vec<String>,
-    /// Real time of this report.
-    pub made_at: Instant,
-}
-
-/// Controls a running node.
-pub struct Handle<A> {
-    /// Takes requests from clients; a full queue means that the node is busy.
-    pub requests: mpsc::Sender<PendingRequest<A>>,
-    /// Takes requests to hand leadership over.
-    pub transfers: mpsc::Sender<PendingTransfer>,
-    /// The newest report; `None` until the store is open. That of an idle node does not count as a change.
-    pub report: watch::Receiver<Option<Arc<Report>>>,
-    /// Completes when the node has stopped and its store is closed.
-    pub ended: tokio::task::JoinHandle<Ended>,
-    stop: Option<oneshot::Sender<Stop>>,
-}
-
-impl<A> Handle<A> {
-    /// Asks the node to stop; `ended` completes when it has.
-    pub fn stop(&mut self, how: Stop) {
-        if let Some(stop) = self.stop.take() {
-            // The node may have stopped by itself.
-            let _ = stop.send(how);
-        }
-    }
-}
-
 /// Starts a node.
 pub fn start<A: AnswerTo>(spec: NodeSpec) -> Handle<A> {
     let (requests, incoming) = mpsc::channel(4096);
@@ -228,22 +125,20 @@ async fn run_node<A: AnswerTo>(
             return Ended::Halted { why: format!("no thread for the disk: {error}"), trouble: Trouble::Disk };
         }
     };
-    let opened = match Opened::wait_for(&mut disk, &mut stopped, &spec.options, &spec.machine).await {
+    let opened = match Opened::wait_for(&mut disk, &mut stopped, &spec.options, spec.remembered, &spec.machine).await {
         Ok(opened) => opened,
         Err(ended) => {
             join(writer.crash()).await;
             return ended;
         }
     };
-    let Opened { recovered, store, notes, snapshots, state } = opened;
-    let epoch = recovered.epoch;
-    let id = spec.options.id;
-    let now_us = spec.clock.now_us();
+    let Opened { recovered, remembered, store, notes, snapshots, state } = opened;
+    let (epoch, id, now_us) = (recovered.epoch, spec.options.id, spec.clock.now_us());
     let tracer = spec.trace.map(|sink| Tracer::boot(sink, now_us, &spec.options.configuration, &recovered));
     // Each start has different election timeouts.
     let seed = spec.seed.wrapping_add(epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     let is_quick = state.machine().is_quick();
-    let node = Node::new(Raft::new(spec.options, recovered, seed), state, spec.client_timeout_ticks);
+    let node = Node::new(Raft::resume(spec.options, recovered, remembered, seed), state, spec.client_timeout_ticks);
     let (done, jobs) = mpsc::unbounded_channel();
     let mut driver = Driver {
         id,
@@ -255,6 +150,7 @@ async fn run_node<A: AnswerTo>(
         link: (spec.connect)(epoch, store),
         background: Background::new(id.to_string(), snapshots, spec.machine, done),
         writer,
+        store_notes: StoreNotes::default(),
         disk,
         requests,
         transfers,
@@ -299,8 +195,11 @@ fn done_input(job: Job) -> Result<NodeInput, End> {
     }
 }
 
+/// How the reason begins when a node halts because of a panic.
+pub(crate) const FAILED_ASSERTION: &str = "an assertion of this node failed";
+
 fn failed_assertion(words: &str) -> End {
-    End::Halted(format!("an assertion of this node failed: {words}"), Trouble::Violation)
+    End::Halted(format!("{FAILED_ASSERTION}: {words}"), Trouble::Violation)
 }
 
 struct Driver<A> {
@@ -316,6 +215,7 @@ struct Driver<A> {
     notices: CommitNotices,
     background: Background,
     writer: Writer,
+    store_notes: StoreNotes,
     disk: mpsc::UnboundedReceiver<DiskAnswer>,
     requests: mpsc::Receiver<PendingRequest<A>>,
     transfers: mpsc::Receiver<PendingTransfer>,
@@ -535,6 +435,9 @@ impl<A: AnswerTo> Driver<A> {
         if !outputs.iter().all(|output| matches!(output, NodeOutput::Send(_))) {
             self.ticker.was_busy(now_us);
         }
+        if turned.is_ok() {
+            self.store_notes.after_turn(now_us, &mut self.node, &self.writer);
+        }
         outputs.drain(..).for_each(|output| self.carry_out(now_us, output));
         self.outputs = outputs;
         if let Err(panic) = turned {
@@ -582,7 +485,7 @@ impl<A: AnswerTo> Driver<A> {
             NodeOutput::Event(event) => {
                 tracing::debug!(node = %self.id, term = event.term.0, "{}", event.kind);
                 if event.kind == EventKind::QuarantineLeft {
-                    self.writer.end_quarantine();
+                    self.writer.send(writer::Job::EndQuarantine);
                 }
                 if let EventKind::SnapshotDamaged { last } = event.kind {
                     self.snapshot_damaged = Some((last, Instant::now()));
@@ -609,7 +512,10 @@ impl<A: AnswerTo> Driver<A> {
     }
 
     /// Ends the threads, then the trace.
-    async fn close(self, end: End) -> Ended {
+    async fn close(mut self, end: End) -> Ended {
+        if matches!(end, End::Requested(Stop::Shutdown)) {
+            self.store_notes.record_commit(&self.node, &self.writer);
+        }
         let ended_at_us = self.clock.now_us();
         let is_dead = matches!(end, End::DiskDead);
         let (thread, last, ended) = match end {

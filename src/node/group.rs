@@ -12,7 +12,8 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use super::writer::Job;
-use crate::raft::Persist;
+use crate::raft::{Base, Persist};
+use crate::storage::{Storage, StorageError};
 
 /// Syncs that take less are not worth waiting for.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
@@ -28,7 +29,10 @@ const IN_VAIN_MAX: u32 = 7;
 pub(super) struct Group {
     pub(super) writes: Vec<Persist>,
     /// The log is complete again with them.
-    pub(super) log_complete: bool,
+    log_complete: bool,
+    /// Why the log was incomplete before them, if the store does not know that yet.
+    log_incomplete: Option<String>,
+    committed: Option<Base>,
 }
 
 impl Group {
@@ -44,13 +48,29 @@ impl Group {
     fn add(&mut self, job: Job) {
         match job {
             Job::Persist(persist) => self.writes.push(*persist),
+            Job::Committed(entry) => self.committed = Some(entry),
+            Job::BeginQuarantine(why) => (self.log_incomplete, self.log_complete) = (Some(why), false),
             Job::EndQuarantine => self.log_complete = true,
         }
     }
 
-    /// Whether an election waits for it.
+    /// Hands everything to the store. A quarantine begins before the writes and ends after them.
+    pub(super) fn store(&self, storage: &mut dyn Storage) -> Result<(), StorageError> {
+        if let Some(why) = &self.log_incomplete {
+            storage.begin_quarantine(why)?;
+        }
+        if let Some(entry) = self.committed {
+            storage.note_committed(entry)?;
+        }
+        if !self.writes.is_empty() {
+            storage.persist(&self.writes)?;
+        }
+        if self.log_complete { storage.end_quarantine() } else { Ok(()) }
+    }
+
+    /// Whether an election waits for it, or it has no write that others could share a sync with.
     fn is_urgent(&self) -> bool {
-        self.log_complete || self.writes.iter().any(|write| write.hard_state.is_some())
+        self.writes.is_empty() || self.log_complete || self.writes.iter().any(|write| write.hard_state.is_some())
     }
 }
 

@@ -3,7 +3,9 @@
 //! Kept true: a peer counts as known only when it is in the file, durably.
 //! Not here: the file (`storage/known.rs`), refusing connections (`transport/tcp/`).
 
-use crate::raft::Incarnation;
+use std::collections::BTreeSet;
+
+use crate::raft::{Incarnation, NodeId};
 use crate::storage::known::{KnownStore, KnownStores};
 use crate::transport::tcp::{KnownPeer, KnownPeerError, KnownPeers};
 
@@ -24,5 +26,13 @@ impl KnownPeers for KnownStores {
 
     fn incarnations(&self) -> Vec<Incarnation> {
         Self::incarnations(self)
+    }
+
+    fn refused_by(&self) -> BTreeSet<NodeId> {
+        Self::refused_by(self)
+    }
+
+    fn store_refused_by(&self, peers: &BTreeSet<NodeId>) -> Result<(), KnownPeerError> {
+        Self::store_refused_by(self, peers).map_err(|error| KnownPeerError::NotSaved(error.to_string()))
     }
 }

@@ -10,12 +10,13 @@ use tokio::sync::{mpsc, oneshot};
 use super::driver::{Ended, MachineFactory, Stop, Trouble};
 use super::writer::DiskAnswer;
 use crate::machine::ReplicatedState;
-use crate::raft::{Options, Recovered, SnapshotMeta};
+use crate::raft::{Options, Recovered, Remembered, SnapshotMeta};
 use crate::storage::{Loaded, Snapshots, StorageError};
 
 /// What an opened store gave back, with a state restored from its newest snapshot.
 pub(super) struct Opened {
     pub(super) recovered: Recovered,
+    pub(super) remembered: Remembered,
     pub(super) store: u128,
     pub(super) notes: Arc<[String]>,
     pub(super) snapshots: Arc<dyn Snapshots>,
@@ -28,14 +29,15 @@ impl Opened {
         disk: &mut mpsc::UnboundedReceiver<DiskAnswer>,
         stopped: &mut oneshot::Receiver<Stop>,
         options: &Options,
+        remembered: Remembered,
         machine: &MachineFactory,
     ) -> Result<Self, Ended> {
         let answer = tokio::select! {
             _ = stopped => return Err(Ended::Stopped),
             answer = disk.recv() => answer,
         };
-        let (loaded, snapshots) = match answer {
-            Some(DiskAnswer::Opened(loaded, snapshots)) => (loaded, snapshots),
+        let (loaded, snapshots, committed) = match answer {
+            Some(DiskAnswer::Opened(loaded, snapshots, committed)) => (loaded, snapshots, committed),
             Some(DiskAnswer::Failed(error)) => return Err(halted_by(&error)),
             Some(DiskAnswer::Persisted { .. }) | None => {
                 return Err(Ended::Halted { why: "the writer thread ended".into(), trouble: Trouble::Violation });
@@ -43,10 +45,10 @@ impl Opened {
         };
         let Loaded { recovered, mut notes, store } = *loaded;
         if let Some(why) = &recovered.quarantine {
-            if recovered.configuration(&options.configuration).voters() == [options.id] {
+            if recovered.configuration(&options.configuration).voters() == [options.id] && !remembered.has_met_peers {
                 return Err(Ended::Halted {
                     why: format!(
-                        "{why}; in a cluster of one, no other node can restore the log: restore the folder from a copy"
+                        "{why}; in a cluster of one, no other node can restore the log: restore a backup, or a copy of the folder"
                     ),
                     trouble: Trouble::Corrupt,
                 });
@@ -59,7 +61,14 @@ impl Opened {
                 .await
                 .map_err(|error| halted_by(&error))?,
         };
-        Ok(Self { recovered, store, notes: notes.into(), snapshots, state })
+        Ok(Self {
+            recovered,
+            remembered: Remembered { committed, ..remembered },
+            store,
+            notes: notes.into(),
+            snapshots,
+            state,
+        })
     }
 }
 

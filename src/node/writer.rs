@@ -16,7 +16,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::group::{Group, GroupPace};
 use crate::mutants::mutant;
-use crate::raft::{Persist, SyncPoint};
+use crate::raft::{Base, Persist, SyncPoint};
 use crate::storage::faulty::{FaultHandle, Sleep};
 use crate::storage::mark::SYNC_EVERY;
 use crate::storage::{Loaded, Snapshots, Storage, StorageError};
@@ -26,8 +26,8 @@ pub type OpenStore = Box<dyn FnOnce(Sleep) -> Result<Box<dyn Storage>, StorageEr
 
 /// An answer from the writer thread.
 pub enum DiskAnswer {
-    /// The store is open.
-    Opened(Box<Loaded>, Arc<dyn Snapshots>),
+    /// The store is open: what it holds, its snapshots, and the last entry that it knows to be committed.
+    Opened(Box<Loaded>, Arc<dyn Snapshots>, Option<Base>),
     /// A group of writes is durable.
     Persisted {
         /// The last write of the group.
@@ -43,6 +43,10 @@ pub enum DiskAnswer {
 pub enum Job {
     /// Make this durable.
     Persist(Box<Persist>),
+    /// Record that the log is committed up to this entry.
+    Committed(Base),
+    /// Record why the log is incomplete.
+    BeginQuarantine(String),
     /// Record that the log is complete again.
     EndQuarantine,
 }
@@ -78,12 +82,8 @@ impl Writer {
         self.send(Job::Persist(Box::new(persist)));
     }
 
-    /// Records in the store that its log is complete again, after all queued writes.
-    pub(crate) fn end_quarantine(&self) {
-        self.send(Job::EndQuarantine);
-    }
-
-    fn send(&self, job: Job) {
+    /// Queues a job.
+    pub(crate) fn send(&self, job: Job) {
         if let Some(queue) = &self.queue {
             // A thread that has ended has reported why, so this write needs no answer.
             let _ = queue.send(job);
@@ -130,7 +130,7 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
     let mut storage = match opened {
         Ok((storage, loaded)) => {
             let snapshots = storage.snapshots();
-            let _ = answers.send(DiskAnswer::Opened(Box::new(loaded), snapshots));
+            let _ = answers.send(DiskAnswer::Opened(Box::new(loaded), snapshots, storage.committed()));
             storage
         }
         Err(error) => {
@@ -154,23 +154,20 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
         was_idle = false;
         let mut group = Group::begin(first, jobs);
         pace.gather(&mut group, jobs, was_queued);
-        let Group { writes: group, log_complete } = group;
         let started = Instant::now();
         mutant!("F05", (), {
-            if let Some(last) = group.last() {
+            if let Some(last) = group.writes.last() {
                 let _ = answers.send(DiskAnswer::Persisted { point: last.point, took_us: 0 });
             }
         });
-        let mut result = if group.is_empty() { Ok(()) } else { storage.persist(&group) };
-        // This may be recorded late, but never before the writes that completed the log.
-        if log_complete && result.is_ok() {
-            result = storage.end_quarantine();
-        }
+        let result = group.store(&mut *storage);
         if dead.load(Ordering::Relaxed) {
             return;
         }
-        pace.wrote(&group, started.elapsed());
-        match (result, group.last()) {
+        if !group.writes.is_empty() {
+            pace.wrote(&group.writes, started.elapsed());
+        }
+        match (result, group.writes.last()) {
             (Ok(()), Some(last)) => {
                 let took_us = started.elapsed().as_micros() as u64;
                 let _ = answers.send(DiskAnswer::Persisted { point: last.point, took_us });

@@ -80,7 +80,8 @@ impl Raft {
             return self.ask_again();
         }
         let waited_ticks = self.election_elapsed();
-        let can_campaign = self.can_campaign();
+        // Its vote for itself would break an earlier promise too. The tick that `votes_from` adds is spent on the pre-vote.
+        let can_campaign = self.can_campaign() && self.now + 1 >= self.votes_from;
         self.reset_election_timer();
         if !can_campaign {
             return;

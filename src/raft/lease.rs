@@ -15,7 +15,7 @@
 use std::collections::VecDeque;
 
 use super::types::{HardState, TICK_US, Term, Ticket, Ticks};
-use super::{Options, Raft, RoleState};
+use super::{Options, Raft, Remembered, RoleState};
 use crate::mutants::mutant;
 
 /// What a leader's lease depends on.
@@ -44,10 +44,10 @@ impl Lease {
 }
 
 /// The tick from which on a node that starts may vote for others. Before, it may have promised a leader to protect it.
-pub(super) fn votes_from(options: &Options, recovered: HardState) -> Ticks {
-    let may_have_promised = options.leases && recovered.current_term > Term::ZERO;
+pub(super) fn votes_from(options: &Options, recovered: HardState, remembered: Remembered) -> Ticks {
+    let promised = remembered.lease_ticks.max(if options.leases { options.election_timeout_ticks } else { 0 });
     // One tick more, because the first may be almost over.
-    if may_have_promised { options.election_timeout_ticks + 1 } else { 0 }
+    if promised > 0 && recovered.current_term > Term::ZERO { promised + 1 } else { 0 }
 }
 
 impl Raft {

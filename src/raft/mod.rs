@@ -119,6 +119,7 @@
 //! | thesis 3.10 leadership transfer | `transfer.rs` |
 //! | §5.4.3 comparing state machines, lost entries | `dispute.rs`, `quarantine.rs` |
 //! | §8, thesis 6.4 reads | `read.rs`, `lease.rs` |
+//! | restored disks and changed settings | `remembered.rs` |
 //! | Figure 3 properties | `invariants.rs` |
 //!
 //! Kept true: no message leaves before what it promises is durable.
@@ -147,6 +148,8 @@ mod progress;
 mod quarantine;
 mod read;
 mod receive;
+#[doc(hidden)]
+pub mod remembered;
 mod replication;
 pub mod rng;
 mod snapshot;
@@ -166,6 +169,8 @@ pub use interface::{
 };
 pub use message::{Envelope, Message, MessageKind, SnapshotMeta};
 pub use read::READS_WAITING_MAX;
+#[doc(hidden)]
+pub use remembered::Remembered;
 pub use status::{PeerStatus, Role, Status, TermRun};
 pub use transfer::TransferError;
 pub use types::{
@@ -189,6 +194,7 @@ pub struct Raft {
     options: Options,
     rng: Rng,
     epoch: Epoch,
+    remembered: Remembered,
     members: Members,
     /// Everybody who is sent messages: the other members, and on a leader those that have just left.
     peers: Arc<[NodeId]>,
@@ -290,6 +296,13 @@ impl Raft {
     /// A node at its start, with what its store gave back. The same seed gives the same election timeouts.
     #[must_use]
     pub fn new(options: Options, recovered: Recovered, seed: u64) -> Self {
+        Self::resume(options, recovered, Remembered::default(), seed)
+    }
+
+    /// Like [`Raft::new`], with what the node remembers of its earlier runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn resume(options: Options, recovered: Recovered, remembered: Remembered, seed: u64) -> Self {
         let quarantine = quarantine::Quarantine::new(&recovered);
         let Recovered { epoch, hard_state, snapshot, base, entries, .. } = recovered;
         let mut members = Members::recovered(&options.configuration, snapshot.as_ref(), mutant!("Z18", &entries, &[]));
@@ -306,6 +319,7 @@ impl Raft {
         let mut raft = Self {
             rng: Rng::new(seed).fork(options.id.0),
             epoch,
+            remembered,
             peers: members.current().without(options.id),
             members,
             removed: false,
@@ -327,7 +341,7 @@ impl Raft {
             timer_reset_at: 0,
             election_timeout: options.election_timeout_ticks,
             heard_leader: None,
-            votes_from: lease::votes_from(&options, hard_state),
+            votes_from: lease::votes_from(&options, hard_state, remembered),
             writes: 0,
             unsynced: VecDeque::new(),
             write_ticks: 0,
@@ -359,7 +373,7 @@ impl Raft {
         self.emit(EventKind::Started { epoch, last, snapshot, quarantined });
         if quarantined {
             self.emit(EventKind::Quarantined);
-            if self.members.current().voters() == [self.options.id] {
+            if self.members.current().voters() == [self.options.id] && !self.remembered.has_met_peers {
                 self.violate("the only voter has lost a part of its log, and no other node can restore it".to_owned());
             }
         }

@@ -30,6 +30,8 @@ pub(super) struct Quarantine {
     promised: Option<LogPosition>,
     /// Nothing is missing any more when the log is durable up to this index.
     ends_at: Option<Index>,
+    /// A leader has reported that the log once reached this index, and the store has not been told yet.
+    unstored: Option<Index>,
 }
 
 impl Quarantine {
@@ -70,15 +72,25 @@ impl Raft {
     /// The leader remembers more of this log than there is: the node has forgotten what it promised.
     pub(super) fn on_lost_entries(&mut self, from: NodeId, had: Index, your_epoch: Epoch) {
         let has_less = self.leader == Some(from) && your_epoch == self.epoch && self.log.last().index < had;
-        if has_less {
+        // A store that had more than it knows is an older copy, and so is what it says of its end.
+        let is_older_copy = self.quarantine.promised.is_some_and(|promised| promised.index < had);
+        if has_less && (!self.quarantine.has_lost || is_older_copy) {
             self.enter_quarantine(|quarantine| {
-                quarantine.has_lost = true;
-                // A store that had more than it knows is an older copy, and so is what it says of its end.
-                if quarantine.promised.take_if(|promised| promised.index < had).is_some() {
-                    quarantine.ends_at = None;
-                }
+                *quarantine = Quarantine {
+                    has_lost: true,
+                    sound: quarantine.sound,
+                    unstored: Some(had),
+                    ..Quarantine::default()
+                };
             });
+            // The leader forgets the loss once this node confirms it. Replies wait for this write, which follows the store's note.
+            self.hard_state_changed = true;
         }
+    }
+
+    /// The index that a leader has just reported as lost. The store must record the quarantine before the next write.
+    pub(crate) fn take_reported_loss(&mut self) -> Option<Index> {
+        self.quarantine.unstored.take()
     }
 
     /// The log is the leader's up to `verified`, by a message that this node has accepted.

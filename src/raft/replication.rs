@@ -453,7 +453,7 @@ impl Raft {
         }
         match self.log.term_at(prev.index) {
             Some(term) if term == prev.term => {}
-            Some(term) if prev.index <= self.commit => {
+            Some(term) if prev.index <= self.known_commit() => {
                 return Err(NotStored::Violated(format!(
                     "Leader Completeness (§5.4): entry {} is committed here in term {term}, but the leader has term {}",
                     prev.index, prev.term
@@ -477,7 +477,7 @@ impl Raft {
                         return Err(self.broken_chain(entry.position()));
                     }
                 }
-                Some(term) if entry.index <= self.commit => {
+                Some(term) if entry.index <= self.known_commit() => {
                     return Err(NotStored::Violated(format!(
                         "State Machine Safety (§5.4): entry {} is committed here in term {term}, but the leader has {}",
                         entry.index,

@@ -416,12 +416,12 @@ impl Raft {
             });
         }
         self.mend_by_snapshot(&piece.meta);
+        if let Some(committed) = self.contradicted_by(last) {
+            return self.violate(format!(
+                "Leader Completeness (§5.4): entry {committed} is committed here, but the leader's snapshot ends at {last}"
+            ));
+        }
         if mutant!("M41", last.index <= self.commit, false) {
-            if self.log.term_at(last.index).is_some_and(|term| term != last.term) {
-                return self.violate(format!(
-                    "Leader Completeness (§5.4): the leader's snapshot ends at {last}, but that index is committed here in another term"
-                ));
-            }
             let match_index = self.commit.min(self.log.durable());
             let outcome = SnapshotOutcome::Installed { match_index };
             return self.answer_piece(from, piece, outcome, self.promise());
@@ -458,6 +458,14 @@ impl Raft {
         self.pending_write.snapshot = Some(PersistSnapshot { meta: meta.clone(), discard_log: true });
         self.installing = Some(meta);
         self.answer_piece(from, piece, SnapshotOutcome::Installing, None);
+    }
+
+    /// A committed entry of this log that cannot be part of a log that ends at `last`.
+    fn contradicted_by(&self, last: LogPosition) -> Option<LogPosition> {
+        let index = last.index.min(self.known_commit());
+        let term = self.log.term_at(index)?;
+        let contradicts = if index == last.index { term != last.term } else { term > last.term };
+        contradicts.then_some(LogPosition { index, term })
     }
 
     /// Adds a chunk if it is the next one. True when the snapshot is complete.

@@ -51,7 +51,9 @@ fn largest(folder: &Path, ending: &str) -> io::Result<Option<(PathBuf, u64)>> {
     };
     for entry in entries {
         let path = entry?.path();
-        if path.extension().is_none_or(|found| found != ending) {
+        if path.extension().is_none_or(|found| found != ending)
+            || path.file_name().is_some_and(crate::durable::is_litter)
+        {
             continue;
         }
         let used_bytes = used(&File::open(&path)?)?;

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::faults::{DiskFaults, DiskRequest, DiskRules, DiskVerdict, Survival};
 use super::{Loaded, Snapshots, Storage, StorageError};
 use crate::machine::Frozen;
-use crate::raft::{Digest, LogPosition, Persist, SnapshotMeta};
+use crate::raft::{Base, Digest, LogPosition, Persist, SnapshotMeta};
 use crate::sync::lock;
 
 /// How often a stalled request checks whether the rules have changed.
@@ -202,6 +202,22 @@ impl<S: Storage> Storage for Faulty<S> {
         self.usable()?;
         let done = self.inner.idle();
         self.note(done)
+    }
+
+    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
+        self.usable()?;
+        let begun = self.inner.begin_quarantine(why);
+        self.note(begun)
+    }
+
+    fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {
+        self.usable()?;
+        let noted = self.inner.note_committed(entry);
+        self.note(noted)
+    }
+
+    fn committed(&self) -> Option<Base> {
+        self.inner.committed()
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {

@@ -23,6 +23,7 @@ pub(super) struct Folder {
     pub(super) path: PathBuf,
     pub(super) fence: PathBuf,
     pub(super) mark: PathBuf,
+    pub(super) commit_bound: PathBuf,
     pub(super) database: PathBuf,
     pub(super) snapshots: PathBuf,
     /// The active journal as it was found after an unclean stop.
@@ -43,6 +44,7 @@ impl Folder {
             path: path.to_owned(),
             fence: path.join("fence"),
             mark: path.join("mark"),
+            commit_bound: path.join("commit"),
             database: path.join("db"),
             snapshots: path.join("snap"),
             journal_aside: path.join("journal.aside"),
@@ -92,7 +94,8 @@ impl Folder {
             match name.as_str() {
                 "fence" => return Ok(()),
                 "lock" | "fence.tmp" => {}
-                "mark" | "mark.tmp" | "db" | "snap" | "journal.aside" | "salvage.tmp" | "peers" | "peers.tmp" => {
+                "mark" | "mark.tmp" | "commit" | "commit.tmp" | "db" | "snap" | "journal.aside" | "salvage.tmp"
+                | "peers" | "peers.tmp" => {
                     lost = Some(Ok(name));
                 }
                 _ if name.starts_with(ASIDE) => lost = Some(Ok(name)),

@@ -16,7 +16,7 @@
 //! falls; a crash leaves the old file or the new one.
 //! Not here: what happens to a peer with another store or an older one (`transport/tcp/incarnation.rs`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -32,6 +32,9 @@ use crate::{codec, random};
 
 /// The name of the file in a node's folder.
 pub const FILE_NAME: &str = "peers";
+
+/// The name of the file that lists the peers which refuse this node's own store, one id per line.
+const REFUSED_FILE_NAME: &str = "refused-by";
 
 const MAGIC: [u8; 8] = *b"RAFTPEE1";
 /// Format that is written, and the newest that is read. Format 1 had no starts.
@@ -152,6 +155,22 @@ impl KnownStores {
     pub fn list(&self) -> Vec<(NodeId, KnownStore)> {
         let record = lock(&self.record);
         record.peers.iter().map(|(node, known)| (*node, known.clone())).collect()
+    }
+
+    /// The peers that refuse this node's store.
+    pub fn refused_by(&self) -> BTreeSet<NodeId> {
+        let mut bytes = vec![0; 4 << 10];
+        let file = self.files.open(&self.path.with_file_name(REFUSED_FILE_NAME));
+        // If the file cannot be read, the peers repeat their refusals when they are reached.
+        let length = file.and_then(|file| read_full(file.as_ref(), 0, &mut bytes)).unwrap_or(0);
+        String::from_utf8_lossy(&bytes[..length]).lines().filter_map(|id| id.parse().ok().map(NodeId)).collect()
+    }
+
+    /// Stores the peers that refuse this node's store.
+    pub fn store_refused_by(&self, peers: &BTreeSet<NodeId>) -> Result<(), StorageError> {
+        let lines: Vec<_> = peers.iter().map(|peer| format!("{}\n", peer.0)).collect();
+        write_whole(self.files.as_ref(), &self.path.with_file_name(REFUSED_FILE_NAME), lines.concat().as_bytes())
+            .map(drop)
     }
 
     fn write(&self, record: &Record) -> Result<(), StorageError> {

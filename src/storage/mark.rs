@@ -146,6 +146,14 @@ impl Mark {
         Ok(())
     }
 
+    /// Records durably that more was promised than the mark says: it belongs to an older copy of the store.
+    pub fn distrust(&mut self) -> Result<(), StorageError> {
+        let written = Written { boot: None, exact: false, ..self.written };
+        self.slots.write_both(self.free, self.number + 1, &encode(&written, self.slots.path())?)?;
+        (self.number, self.written, self.unsynced) = (self.number + 1, written, false);
+        Ok(())
+    }
+
     /// Syncs what was written since the last sync, if anything was.
     pub fn catch_up(&mut self, now: Instant) -> Result<(), StorageError> {
         if self.unsynced { self.sync(now) } else { Ok(()) }

@@ -414,6 +414,12 @@ impl Storage for MemoryStorage {
         self.sync()
     }
 
+    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
+        let mut state = self.state()?;
+        (state.quarantine, state.is_mark_doubtful) = (Some(why.to_owned()), true);
+        Ok(())
+    }
+
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         let mut state = self.state()?;
         state.quarantine = None;

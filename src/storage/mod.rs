@@ -5,12 +5,13 @@
 //! | `fjall/` | a node's folder, with the log in a database |
 //! | `memory.rs` | the same in memory, for simulations and clusters without a disk |
 //! | `fence.rs`, `mark.rs` | term and vote; how far the log was promised |
+//! | `commit_bound.rs` | how far the log was known to be committed |
 //! | `snapshots.rs` | bodies of snapshots |
 //! | `known.rs` | the stores of a node's peers |
 //! | `backup.rs`, `founding.rs` | the state of a cluster in a file; a folder that begins with a state |
 //! | `folder.rs`, `files.rs`, `slots.rs`, `records.rs` | folder, files and bytes under these |
 //! | `log_shape.rs`, `judge.rs` | what a group of writes does to a log; whether a log is what was promised |
-//! | `salvage.rs` | opening a damaged database |
+//! | `salvage.rs`, `strays.rs` | opening a damaged database; files of other programs in it |
 //! | `faults.rs`, `faulty.rs` | what a bad disk does; a store with such a disk |
 //!
 //! The crash contract: when [`Storage::persist`] returns `Ok`, all its writes survive any crash, of the process or of the
@@ -22,6 +23,7 @@
 
 #[doc(hidden)]
 pub mod backup;
+mod commit_bound;
 pub mod damage;
 #[doc(hidden)]
 pub mod faults;
@@ -47,6 +49,7 @@ mod salvage;
 mod slots;
 #[doc(hidden)]
 pub mod snapshots;
+mod strays;
 
 pub use folder::holds_nothing;
 
@@ -57,7 +60,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::machine::Frozen;
-use crate::raft::{Configuration, Digest, LogPosition, Persist, Recovered, SnapshotMeta};
+use crate::raft::{Base, Configuration, Digest, LogPosition, Persist, Recovered, SnapshotMeta};
 use crate::units::size;
 
 /// The store of one node: log, term and vote, snapshots.
@@ -76,6 +79,24 @@ pub trait Storage: Send {
     /// Syncs what only the next write would have synced. Called when none has come for [`mark::SYNC_EVERY`].
     fn idle(&mut self) -> Result<(), StorageError> {
         Ok(())
+    }
+
+    /// Records durably that a leader has found this store to have less than it promised. Every opening then reports the quarantine.
+    #[doc(hidden)]
+    fn begin_quarantine(&mut self, _why: &str) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Records that the log is committed up to this entry, which is durable. The record may be lost in a crash.
+    #[doc(hidden)]
+    fn note_committed(&mut self, _entry: Base) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// The newest entry that [`Storage::note_committed`] has recorded, in this run or an earlier one.
+    #[doc(hidden)]
+    fn committed(&self) -> Option<Base> {
+        None
     }
 
     /// Ends the quarantine durably, when a leader has restored what this store had promised. Until then every opening

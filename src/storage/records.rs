@@ -38,6 +38,8 @@ pub(super) enum Unreadable {
     Damaged(String),
     /// A newer version of this program wrote it.
     Newer(String),
+    /// Reading failed for a reason that says nothing about the record.
+    Failed(String),
 }
 
 impl<T: Into<String>> From<T> for Unreadable {
@@ -52,6 +54,7 @@ impl Unreadable {
         match self {
             Self::Damaged(why) => Self::Damaged(format!("{what} is {why}")),
             Self::Newer(why) => Self::Newer(format!("{what} is {why}")),
+            failed @ Self::Failed(_) => failed,
         }
     }
 }

@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::StorageError;
 use super::files::Doing;
-use super::fjall::{Database, OpenError};
+use super::fjall::{Database, EngineError};
 use super::folder::{Folder, remove_if_there};
+use super::{StorageError, strays};
 
 /// A database after an attempt to open it.
 pub(super) enum Salvaged {
@@ -30,6 +30,7 @@ pub(super) enum Salvaged {
 /// Opens the database in `folder`; cuts off the end of its active journal if that is needed. `was_closed`: the node closed
 /// its store when it last stopped.
 pub(super) fn open(folder: &Folder, was_closed: bool, notes: &mut Vec<String>) -> Result<Salvaged, StorageError> {
+    strays::clear(&folder.database)?;
     complete(&folder.database)?;
     if let Some(why) = unfit(&folder.database)? {
         return Ok(Salvaged::Unusable(why));
@@ -41,8 +42,8 @@ pub(super) fn open(folder: &Folder, was_closed: bool, notes: &mut Vec<String>) -
     }
     let why = match Database::open(&folder.database) {
         Ok(database) => return Ok(Salvaged::Usable(database)),
-        Err(OpenError::Failed(error)) => return Err(error),
-        Err(OpenError::Damaged(why)) => why,
+        Err(EngineError::Failed(error)) => return Err(error),
+        Err(EngineError::Damaged(why)) => why,
     };
     let Some(journal) = journal else {
         return Ok(Salvaged::Unusable(why));
@@ -67,21 +68,22 @@ pub(super) fn open(folder: &Folder, was_closed: bool, notes: &mut Vec<String>) -
             ));
             Ok(Salvaged::Usable(database))
         }
-        Err(OpenError::Failed(error)) => Err(error),
-        Err(OpenError::Damaged(_)) => Ok(Salvaged::Unusable(why)),
+        Err(EngineError::Failed(error)) => Err(error),
+        Err(EngineError::Damaged(_)) => Ok(Salvaged::Unusable(why)),
     }
 }
 
 /// Opens a database without cutting its journal.
 pub(super) fn open_as_it_is(database: &Path) -> Result<Salvaged, StorageError> {
+    strays::clear(database)?;
     complete(database)?;
     if let Some(why) = unfit(database)? {
         return Ok(Salvaged::Unusable(why));
     }
     match Database::open(database) {
         Ok(database) => Ok(Salvaged::Usable(database)),
-        Err(OpenError::Damaged(why)) => Ok(Salvaged::Unusable(why)),
-        Err(OpenError::Failed(error)) => Err(error),
+        Err(EngineError::Damaged(why)) => Ok(Salvaged::Unusable(why)),
+        Err(EngineError::Failed(error)) => Err(error),
     }
 }
 
@@ -119,7 +121,11 @@ fn unfit(database: &Path) -> Result<Option<String>, StorageError> {
     for found in fs::read_dir(&keyspaces).doing("listing", &keyspaces)? {
         let found = found.doing("listing", &keyspaces)?;
         let name = found.file_name().to_string_lossy().into_owned();
-        if name.parse::<u64>().is_err() || !found.path().join("current").is_file() {
+        if name.parse::<u64>().is_err() {
+            // A file, which fjall skips.
+            continue;
+        }
+        if !found.path().join("current").is_file() {
             return Ok(Some(format!("keyspace folder `{name}` of the database is damaged")));
         }
         if !manifest_is_sound(&found.path())? {
@@ -214,8 +220,8 @@ fn longest_prefix(folder: &Folder) -> Result<Option<u64>, StorageError> {
         replace_by_prefix(&folder.journal_aside, &scratch, length)?;
         match Database::open(&folder.scratch) {
             Ok(_) => Ok(true),
-            Err(OpenError::Damaged(_)) => Ok(false),
-            Err(OpenError::Failed(error)) => Err(error),
+            Err(EngineError::Damaged(_)) => Ok(false),
+            Err(EngineError::Failed(error)) => Err(error),
         }
     };
     let length = fs::metadata(&folder.journal_aside).doing("measuring", &folder.journal_aside)?.len();

@@ -10,11 +10,13 @@
 //! | `probes.rs`, `sent.rs` | what nodes measure of the links between them; what they sent just now |
 //! | `clock.rs`, `timer.rs` | the clock of a cluster, which can be stopped, slowed and sped up; sleeping by it |
 //! | `net.rs`, `frame.rs`, `tls.rs`, `admission.rs` | what nodes and consoles share: streams, frames, encryption, bounds |
+//! | `address.rs` | the syntax of `HOST:PORT` |
 //! | `renewal.rs`, `expiry.rs` | certificates that change or end while a node runs |
 //!
 //! Kept true: sending never waits; a message is delivered whole, unaltered, or not at all.
 //! Not here: what messages mean (`raft/`), when one may leave (`node/`).
 
+pub mod address;
 pub mod admission;
 pub mod clock;
 pub mod cluster_id;

@@ -31,6 +31,7 @@ use super::super::target::AccessArg;
 use crate::durable;
 use crate::settings::mistake;
 use crate::text::sanitize_str;
+use crate::transport::address::{self, Purpose};
 
 /// How to connect to a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -176,14 +177,9 @@ pub fn check_name(name: &str) -> Result<(), TargetError> {
 
 /// Checks a control address, or `lab:N`.
 pub fn check_endpoint(endpoint: &str) -> Result<(), TargetError> {
-    let (host, port) = endpoint.rsplit_once(':').ok_or_else(|| TargetError::Endpoint(endpoint.to_owned()))?;
-    if host == "lab" && !port.parse().is_ok_and(|nodes: u64| (1..=25).contains(&nodes)) {
-        return Err(TargetError::NoLab(endpoint.to_owned()));
+    match endpoint.strip_prefix("lab:") {
+        Some(nodes) if nodes.parse().is_ok_and(|nodes: u64| (1..=25).contains(&nodes)) => Ok(()),
+        Some(_) => Err(TargetError::NoLab(endpoint.to_owned())),
+        None => address::check(endpoint, Purpose::Connect).map_err(|_| TargetError::Endpoint(endpoint.to_owned())),
     }
-    // Colons are for IPv6, which stands in brackets.
-    let name = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).map_or(host, |_| "ipv6");
-    let is_address = !name.is_empty()
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
-        && port.parse().is_ok_and(|port: u16| port > 0);
-    if host == "lab" || is_address { Ok(()) } else { Err(TargetError::Endpoint(endpoint.to_owned())) }
 }

@@ -10,6 +10,7 @@
 mod address_book;
 mod command_budget;
 mod joining;
+mod lease_promise;
 #[cfg(feature = "metrics")]
 mod monitoring;
 mod preflight;
@@ -36,7 +37,7 @@ use crate::machine::CommandSet;
 use crate::node::driver::{self, MachineFactory, Observed, Stop};
 pub use crate::node::driver::{Ended, Trouble};
 use crate::node::tracer::TraceSink;
-use crate::raft::{Configuration, NodeId, Options, VERSION};
+use crate::raft::{Configuration, NodeId, Options, Remembered, VERSION};
 use crate::storage::faulty::{FaultHandle, Faulty};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::storage::known::KnownStores;
@@ -51,9 +52,9 @@ use crate::transport::timer::Timer;
 use crate::transport::tls::{Tls, TlsError};
 use address_book::AddressBook;
 use command_budget::CommandBudget;
+use lease_promise::LeasePromise;
 #[cfg(feature = "metrics")]
 pub use monitoring::Monitoring;
-pub(super) use preflight::is_local;
 use service::{Asker, HostedNode, HostedNodeSpec};
 
 /// How long a leader gets to hand over when it is asked to end.
@@ -247,6 +248,7 @@ pub struct Host {
     observed: mpsc::Receiver<Observed>,
     data_dir: PathBuf,
     addresses: AddressBook,
+    lease: LeasePromise,
     #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only the port for monitoring is opened later"))]
     guard: Guard,
 }
@@ -276,6 +278,7 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     let renewal = tls.as_ref().map(|tls| Arc::new(Renewal::new(Arc::clone(tls), spec.id)));
     let (observer, observed) = mpsc::channel(OBSERVED_MAX);
     let options = spec.options(configuration.clone());
+    let lease = LeasePromise::read(&spec.data_dir, &options, &clock)?;
     let commands = (spec.machine)().commands();
     let (node, crashes) = hosted(&spec, commands, &clock, Timing::of(&options), insecure, renewal);
     let (audit, waiting) = Audit::waiting();
@@ -308,6 +311,7 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
         listen: spec.listen.clone(),
         peers: spec.peers.clone(),
         heard: addresses.addresses(),
+        seeds: spec.join.clone(),
         control: server.address().to_string(),
         seed: spec.seed,
         rules: clean,
@@ -319,12 +323,24 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     })
     .await?;
     node.set_network(Arc::new(peers.clone()));
-    let identity = Identity { cluster, node: spec.id, configuration };
-    let mut handle = driver::start(driver_spec(&spec, options, identity, &node, &peers, known, observer));
+    let files = NodeFiles { identity: Identity { cluster, node: spec.id, configuration }, known, lease: lease.clone() };
+    let mut handle = driver::start(driver_spec(&spec, options, files, &node, &peers, observer));
     opened(&mut handle, &node, &peers).await?;
     let writing = waiting.open(&spec.data_dir);
     let writing = writing.map_err(|source| HostError::Audit { path: spec.data_dir.clone(), source })?;
-    Ok(Host { node, peers, handle, server, writing, crashes, observed, data_dir: spec.data_dir, addresses, guard })
+    Ok(Host {
+        node,
+        peers,
+        handle,
+        server,
+        writing,
+        crashes,
+        observed,
+        data_dir: spec.data_dir,
+        addresses,
+        lease,
+        guard,
+    })
 }
 
 /// The node as its consoles see it, and what asks for its crash.
@@ -352,14 +368,20 @@ fn hosted(
     (Arc::new(node), crashes)
 }
 
+/// What is checked or written in the data directory when the store is opened.
+struct NodeFiles {
+    identity: Identity,
+    known: Arc<KnownStores>,
+    lease: LeasePromise,
+}
+
 /// Everything that the node's task needs.
 fn driver_spec(
     spec: &HostSpec,
     options: Options,
-    identity: Identity,
+    NodeFiles { identity, known, lease }: NodeFiles,
     node: &HostedNode,
     peers: &Peers,
-    known: Arc<KnownStores>,
     observer: mpsc::Sender<Observed>,
 ) -> driver::NodeSpec {
     let (network, dir, faults) = (peers.clone(), spec.data_dir.clone(), node.spec.disk.clone());
@@ -367,19 +389,25 @@ fn driver_spec(
     let (to_follow, connected, wire_version) = (peers.clone(), peers.clone(), spec.wire_version);
     let (id, events) = (spec.id, node.events.clone());
     let (is_followed, mut commands) = (node.events.commands_wanted(), CommandBudget::default());
+    let has_met_peers = !known.list().is_empty();
     driver::NodeSpec {
         options,
+        remembered: Remembered { committed: None, lease_ticks: lease.previous_ticks(), has_met_peers },
         seed: spec.seed,
         client_timeout_ticks: spec.client_timeout_ticks,
         open: Box::new(move |sleep| {
             let store = FjallStorage::open(&dir, &identity, FjallOptions::default())?;
-            preflight::check_named(&dir, &named, &identity.configuration, &store)?;
+            // A damaged log may have lost the entries that added the other members.
+            if !(has_met_peers && store.is_quarantined()) {
+                preflight::check_named(&dir, &named, &identity.configuration, &store)?;
+            }
             // Before it connects: it has to tell by which entry it is a member, and to know who the others are.
             let configuration = store.configuration(&identity.configuration);
             preflight::check_version(&dir, wire_version, &configuration)?;
             to_follow.follow(&configuration);
             // Durable before any peer hears of this start.
             known.begin(store.store().1)?;
+            lease.extend()?;
             // From here on the folder is known to be ours.
             events.keep_journal(id, &dir);
             Ok(Box::new(Faulty::new(store, faults, sleep)) as Box<dyn Storage>)
@@ -464,12 +492,24 @@ impl Host {
     /// Runs until `stop` is ready, a console crashes the node, or it ends by itself; then the store is closed. A leader that
     /// is stopped hands over first, unless `at_once` is ready.
     pub async fn run(self, stop: impl Future<Output = ()>, at_once: impl Future<Output = ()>) -> Ended {
-        let Self { node, peers, mut handle, server, writing, mut crashes, mut observed, data_dir, addresses, .. } =
-            self;
+        let Self {
+            node,
+            peers,
+            mut handle,
+            server,
+            writing,
+            mut crashes,
+            mut observed,
+            data_dir,
+            addresses,
+            lease,
+            ..
+        } = self;
         let id = node.spec.id;
         node.tell(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
         node.tell_notes();
         let mut upkeep = std::pin::pin!(keep_up(&node, &peers, addresses));
+        let mut shortening = std::pin::pin!(lease.shorten());
         let renewal = node.spec.renewal.clone();
         let mut watching = std::pin::pin!(async move {
             match renewal {
@@ -499,6 +539,7 @@ impl Host {
                 never = &mut watching => match never {},
                 Ok(()) = report.changed() => node.follow(&peers),
                 never = &mut upkeep => match never {},
+                never = &mut shortening => match never {},
             }
         };
         while let Ok(one) = observed.try_recv() {
@@ -554,10 +595,17 @@ async fn put_away(server: ControlServer, writing: Writing, events: EventBus) {
 async fn last_words(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &Ended) {
     let Ended::Halted { why, trouble } = ended else { return peers.detach() };
     let id = node.spec.id;
+    let is_violation = node.violation().is_some_and(|evidence| evidence == *why);
+    if is_violation {
+        preflight::note_violation(data_dir, why);
+    }
     tracing::error!(node = %id, %why, "the node halted");
     let run_state = RunState::Halted { why: why.clone() };
     node.set_run_state(run_state.clone());
     node.tell(ClusterEventKind::RunState { node: id, run_state });
+    if is_violation {
+        peers.announce_violation(why).await;
+    }
     if *trouble == Trouble::Removed {
         preflight::note_removal(data_dir, why);
     } else {

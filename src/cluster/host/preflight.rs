@@ -3,10 +3,9 @@
 //! Kept true: nothing is changed before a node starts but that an absent folder is made.
 //! Not here: what is in the folder (`storage/`).
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io;
-use std::net::IpAddr;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use super::{HostError, HostSpec};
@@ -19,6 +18,7 @@ use crate::storage::files::OsFiles;
 use crate::storage::fjall::FjallStorage;
 use crate::storage::{StorageError, holds_nothing};
 use crate::text::sanitize_str;
+use crate::transport::address::is_loopback;
 use crate::transport::cluster_id;
 
 /// The most members that a cluster has.
@@ -26,6 +26,9 @@ const MEMBERS_MAX: usize = 25;
 
 /// A file in the folder of a node that was removed from its cluster; it says so in a sentence.
 pub(super) const REMOVED: &str = "removed";
+
+/// A file in the directory of a node that halted on a safety violation. It holds the evidence, and only an operator deletes it.
+const HALTED: &str = "halted";
 
 /// What the fence in a node's folder says.
 pub(super) fn record(data_dir: &Path) -> Option<FenceRecord> {
@@ -89,13 +92,6 @@ pub(super) fn check_members(spec: &HostSpec) -> Result<(), HostError> {
     Ok(())
 }
 
-/// Whether an address can be reached from this machine only.
-pub(in crate::cluster) fn is_local(address: &str) -> bool {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
-}
-
 /// Refuses to be open to everybody, unless that is wished; then it is true.
 pub(super) fn check_doors(spec: &HostSpec) -> Result<bool, HostError> {
     let missing = match (&spec.tls, &spec.token_file) {
@@ -104,7 +100,7 @@ pub(super) fn check_doors(spec: &HostSpec) -> Result<bool, HostError> {
         (Some(_), None) => "has no authentication",
         (Some(_), Some(_)) => return Ok(false),
     };
-    match [&spec.listen, &spec.control].into_iter().find(|address| !is_local(address)) {
+    match [&spec.listen, &spec.control].into_iter().find(|address| !is_loopback(address)) {
         None => Ok(false),
         Some(_) if spec.insecure => Ok(true),
         Some(address) => Err(HostError::Open { address: address.clone(), missing }),
@@ -119,6 +115,29 @@ pub(super) fn note_removal(data_dir: &Path, why: &str) {
     }
 }
 
+/// Stores the evidence of a safety violation, so that a restart by a supervisor does not erase it.
+pub(super) fn note_violation(data_dir: &Path, evidence: &str) {
+    if let Err(error) = durable::replace(&data_dir.join(HALTED), durable::PRIVATE, format!("{evidence}\n").as_bytes()) {
+        tracing::error!(%error, "the evidence of the violation could not be stored");
+    }
+}
+
+/// Refuses to start a node that has halted on a safety violation.
+fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
+    let path = data_dir.join(HALTED);
+    if !path.exists() {
+        return Ok(());
+    }
+    let evidence = fs::read_to_string(&path).unwrap_or_else(|error| format!("the evidence cannot be read: {error}"));
+    let why = format!(
+        "this node halted on a safety violation ({}). It may hold the only copy of acknowledged writes: read \"When a node halts\" \
+         in docs/backup.md before you delete {}",
+        sanitize_str(evidence.trim()),
+        path.display()
+    );
+    Err(HostError::Halted { why, trouble: Trouble::Violation })
+}
+
 /// Looks at the folder, or makes it, and says which cluster's it is to be, and with which members the node starts or has started.
 /// `None`: it joins a cluster whose id it does not know yet.
 pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), HostError> {
@@ -127,6 +146,7 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
     if let Ok(why) = fs::read_to_string(path.join(REMOVED)) {
         return Err(HostError::Halted { why: sanitize_str(&why), trouble: Trouble::Removed });
     }
+    check_not_halted(path)?;
     if let Some(record) = record(path) {
         let chaos = cluster_id::allows_faults(record.cluster);
         if spec.chaos && !chaos {
@@ -144,7 +164,7 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
     if !spec.bootstrap && !joins && holds_nothing(path) {
         return Err(HostError::NotBootstrapped { path: path.clone() });
     }
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(path);
+    let made = durable::create_dir_all(path);
     made.map_err(|error| folder(path, format!("cannot be made: {error}; choose another --data-dir")))?;
     if joins {
         return Ok((spec.cluster_id, Configuration::unknown()));
@@ -183,19 +203,4 @@ pub(super) fn kill_ourselves() -> ! {
     // Should the system not kill us, this ends us as abruptly.
     let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
     std::process::exit(137)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_local;
-
-    #[test]
-    fn an_address_is_local_only_if_no_other_machine_can_mean_it() {
-        for near in ["127.0.0.1:7102", "[::1]:7101", "localhost:7101", "127.7.7.7:1", "[::ffff:127.0.0.1]:7101"] {
-            assert!(is_local(near), "{near}");
-        }
-        for far in ["10.0.0.1:7101", "[2001:db8::1]:7101", "node-1:7101", "localhost.example:7101", "0.0.0.0:7101"] {
-            assert!(!is_local(far), "{far}");
-        }
-    }
 }

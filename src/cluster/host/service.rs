@@ -25,7 +25,9 @@ use crate::control::{
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::mutants::mutant;
-use crate::node::driver::{AnswerTo, ClientRequest, Handle, Observed, PendingRequest, PendingTransfer, Report};
+use crate::node::driver::{
+    AnswerTo, ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report,
+};
 use crate::node::{ClientOutcome, FrozenState};
 use crate::raft::{Index, LogVersion, MemberChange, NodeId, Role, SESSIONS_SINCE};
 use crate::storage::faults::{DiskRules, Failure, Kind, Stall, When};
@@ -77,6 +79,11 @@ pub(in crate::cluster) trait Network: Send + Sync {
         None
     }
 
+    /// Why the node must not serve, if a peer refuses its store.
+    fn exclusion(&self) -> Option<String> {
+        None
+    }
+
     /// Whether the other nodes run with the settings of this one, as far as they were heard.
     fn settings_agree(&self) -> bool {
         true
@@ -121,6 +128,10 @@ impl Network for Peers {
 
     fn peer_address(&self, peer: NodeId) -> Option<String> {
         self.address_of(peer)
+    }
+
+    fn exclusion(&self) -> Option<String> {
+        Self::exclusion(self)
     }
 
     fn settings_agree(&self) -> bool {
@@ -221,6 +232,11 @@ impl HostedNode {
 
     pub(in crate::cluster) fn report(&self) -> Option<Arc<Report>> {
         lock(&self.open).as_ref()?.report.borrow().clone()
+    }
+
+    /// The broken safety rule that halted the node, if there was one. A panic is not one.
+    pub(in crate::cluster) fn violation(&self) -> Option<String> {
+        self.report()?.status.halted.clone().filter(|why| !why.starts_with(FAILED_ASSERTION))
     }
 
     /// Its peers are the members by its newest configuration.
@@ -474,6 +490,9 @@ impl NodeService for HostedNode {
     }
 
     fn read(&self, query: Bytes, level: Level, to: ReplyTo) {
+        if let Some(why) = self.network.get().and_then(|network| network.exclusion()) {
+            return to.reply(ControlReply::Client(ClientOutcome::ReadFailed { why: why.into() }));
+        }
         let request = match level {
             Level::Linearizable => ClientRequest::Read { query, by_lease: false },
             Level::Lease => {

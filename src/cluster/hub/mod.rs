@@ -47,7 +47,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::clock::SessionClock;
-use super::host::is_local;
 use super::launch::Launcher;
 use super::{ClusterError, Guard, Session};
 use crate::control::client::ConnectionState;
@@ -61,6 +60,7 @@ use crate::machine::{self, CommandSet};
 use crate::node::driver::Trouble;
 use crate::node::meters::Rate;
 use crate::raft::{Epoch, Index, NodeId, Ticks};
+use crate::transport::address::is_loopback;
 use crate::transport::cluster_id;
 use alarms::AlarmLog;
 use backups::Backups;
@@ -561,7 +561,7 @@ impl Hub {
     fn masks_values(&self) -> bool {
         let found = self.nodes.all().iter().map(|node| node.address.as_str());
         let mut addresses = self.addresses.iter().map(String::as_str).chain(found);
-        self.spec.mask_values.unwrap_or_else(|| addresses.any(|address| !is_local(address)))
+        self.spec.mask_values.unwrap_or_else(|| addresses.any(|address| !is_loopback(address)))
     }
 
     fn mode(&self) -> SessionMode {

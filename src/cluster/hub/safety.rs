@@ -15,6 +15,7 @@ use crate::control::{
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 use crate::sync::lock;
+use crate::transport::tcp::HALTED_ON_VIOLATION;
 use crate::units::seconds;
 
 /// The judge of a session, shared with its clients.
@@ -25,6 +26,9 @@ pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
     let mut judge = lock(judge);
     judge.set_now(now_us);
     for state in nodes.all().iter().filter_map(|node| node.snapshot.node_state.as_deref()) {
+        for (node, evidence) in state.alarms.iter().filter_map(reported_violation) {
+            judge.stopped_itself(node, evidence);
+        }
         if let Some(own) = &state.own {
             judge.report(&NodeReport {
                 status: &own.status,
@@ -34,6 +38,12 @@ pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
             });
         }
     }
+}
+
+/// The node and the evidence, if the alarm says that a peer has halted on a safety violation.
+fn reported_violation(alarm: &Alarm) -> Option<(NodeId, &str)> {
+    let (node, evidence) = alarm.text.split_once(HALTED_ON_VIOLATION)?;
+    Some((NodeId(node.strip_prefix('n')?.parse().ok()?), evidence))
 }
 
 /// Hands over what happened.

@@ -10,7 +10,7 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt as _, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -211,7 +211,7 @@ impl Folder {
         if existed {
             check_is_ours(&path, &file)?;
         } else {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&path).map_err(io_error("making", &path))?;
+            durable::create_dir_all(&path).map_err(io_error("making", &path))?;
         }
         let lock = lock(&path)?;
         let toml = match fs::read_to_string(&file) {

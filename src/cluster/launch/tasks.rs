@@ -28,7 +28,7 @@ use crate::control::{
 use crate::machine::CommandSet;
 use crate::node::driver::{self, Ended, Observed, Stop, Trouble};
 use crate::node::writer::OpenStore;
-use crate::raft::{Configuration, Epoch, NodeId, Options};
+use crate::raft::{Configuration, Epoch, NodeId, Options, Remembered};
 use crate::storage::faults::Survival;
 use crate::storage::faulty::Faulty;
 use crate::storage::fjall::node_dir;
@@ -259,12 +259,13 @@ impl Tasks {
     }
 
     fn start(&mut self, id: NodeId) {
-        let open = self.store(id);
+        let (open, has_met_peers) = (self.store(id), self.nodes.len() > 1);
         let Some(task) = self.nodes.get_mut(&id) else { return };
         let (mesh, service) = (self.places.mesh.clone(), Arc::clone(&task.service));
         let (is_followed, is_wanted) = (service.events.commands_wanted(), self.spec.wants_commands.clone());
         let mut handle = driver::start(driver::NodeSpec {
             options: options(id, &self.spec),
+            remembered: Remembered { has_met_peers, ..Remembered::default() },
             seed: self.spec.seed,
             client_timeout_ticks: self.spec.client_timeout_ticks,
             open,

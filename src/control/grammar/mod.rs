@@ -21,9 +21,9 @@ use super::topic::Topic;
 use super::values::{self, ValueError, did_you_mean, print_chance};
 use super::vocabulary::{ELSEWHERE, EXAMPLES, HELP, READ, SUBMIT, VERBS};
 use crate::machine::{self, CommandSet};
-use crate::raft::configuration::ADDRESS_BYTES_MAX;
 use crate::raft::{Index, MessageKind, NodeId};
 use crate::text::sanitize_str;
+use crate::transport::address::{self, Purpose};
 use crate::units::exact_duration;
 
 /// How long `wait` waits if no timeout is given, in microseconds of real time.
@@ -542,13 +542,9 @@ impl<'a> Words<'a> {
     fn address(&mut self) -> Result<String, GrammarError> {
         let expected = "an address such as 10.0.0.6:7001";
         let word = self.need(expected)?;
-        let port =
-            word.rsplit_once(':').filter(|(host, _)| !host.is_empty()).and_then(|(_, port)| port.parse::<u16>().ok());
-        let is_short = word.len() <= ADDRESS_BYTES_MAX && word == sanitize_str(word);
-        if port.is_some_and(|port| port > 0) && is_short {
-            Ok(word.to_owned())
-        } else {
-            Err(self.wrong(word, expected))
+        match address::check(word, Purpose::Advertise) {
+            Ok(()) => Ok(word.to_owned()),
+            Err(error) => Err(GrammarError { sentence: error.to_string(), ..self.wrong(word, expected) }),
         }
     }
 

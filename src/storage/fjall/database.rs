@@ -12,7 +12,7 @@ use std::path::Path;
 
 use fjall::Slice;
 
-use super::engine::{Fjall, KeyValues, Space, WriteBatch};
+use super::engine::{EngineError, Fjall, KeyValues, Space, WriteBatch};
 use super::segments;
 use crate::raft::{Entry, HardState, Index, SnapshotMeta};
 use crate::storage::StorageError;
@@ -24,26 +24,23 @@ use crate::storage::records::{
 /// Bytes of entries in one batch when a new database is filled, about.
 const FILL_BYTES: u64 = 4 << 20;
 
-/// Why a database did not open.
-#[derive(Debug)]
-pub(in crate::storage) enum OpenError {
-    /// Its files are damaged.
-    Damaged(String),
-    /// Something else is wrong, such as permissions: an attempt to repair the database would do harm.
-    Failed(StorageError),
+fn open_error(error: fjall::Error, path: &Path) -> EngineError {
+    let path = path.to_owned();
+    match error {
+        fjall::Error::Locked => EngineError::Failed(StorageError::Locked { path }),
+        error => match error.into() {
+            EngineError::Failed(StorageError::Io { source, .. }) => {
+                EngineError::Failed(StorageError::Io { doing: "opening", path, source })
+            }
+            other => other,
+        },
+    }
 }
 
-fn open_error(error: fjall::Error, path: &Path) -> OpenError {
-    use std::io::ErrorKind::{AlreadyExists, InvalidData, InvalidInput, NotFound, Other, UnexpectedEof};
+fn unreadable(error: EngineError) -> Unreadable {
     match error {
-        fjall::Error::Locked => OpenError::Failed(StorageError::Locked { path: path.to_owned() }),
-        fjall::Error::Io(source) | fjall::Error::Storage(fjall::LsmError::Io(source)) => match source.kind() {
-            AlreadyExists | InvalidData | InvalidInput | NotFound | Other | UnexpectedEof => {
-                OpenError::Damaged(source.to_string())
-            }
-            _ => OpenError::Failed(StorageError::Io { doing: "opening", path: path.to_owned(), source }),
-        },
-        other => OpenError::Damaged(other.to_string()),
+        EngineError::Damaged(why) => Unreadable::Damaged(format!("unreadable: {why}")),
+        EngineError::Failed(error) => Unreadable::Failed(error.to_string()),
     }
 }
 
@@ -107,17 +104,17 @@ impl Database {
     }
 
     /// Opens a database that exists. A panic of fjall counts as damage.
-    pub(in crate::storage) fn open(path: &Path) -> Result<Self, OpenError> {
+    pub(in crate::storage) fn open(path: &Path) -> Result<Self, EngineError> {
         match catch_unwind(AssertUnwindSafe(|| Fjall::open(path))) {
             Ok(Ok(Ok(store))) => Ok(Self(Box::new(store))),
-            Ok(Ok(Err(name))) => Err(OpenError::Damaged(format!("keyspace `{name}` is missing"))),
+            Ok(Ok(Err(name))) => Err(EngineError::Damaged(format!("keyspace `{name}` is missing"))),
             Ok(Err(error)) => Err(open_error(error, path)),
-            Err(_) => Err(OpenError::Damaged("opening the database panicked".to_owned())),
+            Err(_) => Err(EngineError::Damaged("opening the database panicked".to_owned())),
         }
     }
 
     fn meta<T>(&self, key: &str, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Option<T>, Unreadable> {
-        let value = self.0.meta(key).map_err(|error| format!("reading `{key}`: {error}"))?;
+        let value = self.0.meta(key).map_err(|error| unreadable(error).of(&format!("`{key}`")))?;
         value.map(|bytes| read(&bytes).map_err(|why| why.of(&format!("`{key}`")))).transpose()
     }
 
@@ -133,7 +130,7 @@ impl Database {
         let (first, last) = (bounds.base.position.index.next(), bounds.last.index);
         if first <= last {
             self.0.log(segments::lowest_key(first).0, last.0, &mut |found| {
-                let joined = found.map_err(Unreadable::from).and_then(|(key, value)| {
+                let joined = found.map_err(self::unreadable).and_then(|(key, value)| {
                     let key = <[u8; 8]>::try_from(key).map_err(|_| "the log has a key that is no index")?;
                     let key = Index(u64::from_be_bytes(key));
                     segments::join(&mut entries, key, segment_from_bytes(key, value)?, first..=last);
@@ -143,7 +140,7 @@ impl Database {
             });
         }
         let unreadable = match unreadable {
-            Some(newer @ Unreadable::Newer(_)) => return Err(newer),
+            Some(other @ (Unreadable::Newer(_) | Unreadable::Failed(_))) => return Err(other),
             Some(Unreadable::Damaged(why)) => Some(why),
             None => None,
         };
@@ -256,7 +253,7 @@ mod tests {
             Ok(())
         }
 
-        fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, String> {
+        fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, EngineError> {
             Ok(self.0.borrow().get(&(Space::Meta, key.into())).map(|value| value.to_vec()))
         }
 

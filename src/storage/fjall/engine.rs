@@ -18,8 +18,9 @@ use std::time::{Duration, Instant};
 use fjall::config::{BlockSizePolicy, CompressionPolicy, FilterPolicy};
 use fjall::{AbstractTree as _, CompressionType, Keyspace, KeyspaceCreateOptions, PersistMode, Slice};
 
-use crate::random;
 use crate::storage::StorageError;
+use crate::storage::files::Doing as _;
+use crate::{durable, random};
 
 /// Size of a memtable from which on it is flushed, in bytes: 3 MiB, and up to [`FLUSH_SPREAD`] more.
 const FLUSH_BYTES: u64 = 3 << 20;
@@ -47,7 +48,30 @@ pub enum Space {
 pub type WriteBatch = Vec<(Space, Slice, Option<Slice>)>;
 
 /// Takes keys with their values, and says whether it wants more.
-pub type EachEntry<'a> = dyn FnMut(Result<(&[u8], &[u8]), String>) -> bool + 'a;
+pub type EachEntry<'a> = dyn FnMut(Result<(&[u8], &[u8]), EngineError>) -> bool + 'a;
+
+/// Why a key-value store could not be opened or read.
+#[derive(Debug)]
+pub enum EngineError {
+    /// Its files are not what was written.
+    Damaged(String),
+    /// Nothing shows that they are damaged: the disk may be full, or the process may be out of file descriptors.
+    Failed(StorageError),
+}
+
+impl From<fjall::Error> for EngineError {
+    fn from(error: fjall::Error) -> Self {
+        use std::io::ErrorKind::{InvalidData, InvalidInput, NotFound, Other, UnexpectedEof};
+        let is_damage = match &error {
+            fjall::Error::Io(source) | fjall::Error::Storage(fjall::LsmError::Io(source)) => {
+                matches!(source.kind(), InvalidData | InvalidInput | NotFound | Other | UnexpectedEof)
+            }
+            fjall::Error::InvalidVersion(Some(_)) | fjall::Error::Poisoned | fjall::Error::Locked => false,
+            _ => true,
+        };
+        if is_damage { Self::Damaged(error.to_string()) } else { Self::Failed(failed("reading the database")(error)) }
+    }
+}
 
 /// An open key-value store.
 pub trait KeyValues: Send {
@@ -59,7 +83,7 @@ pub trait KeyValues: Send {
     fn discard(&self, last: u64) -> Result<(), StorageError>;
 
     /// The value of a key in [`Space::Meta`].
-    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, String>;
+    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, EngineError>;
 
     /// Passes the entries of [`Space::Log`] from `first` to `last` on, in order, until `each` returns false.
     fn log(&self, first: u64, last: u64, each: &mut EachEntry<'_>);
@@ -132,6 +156,9 @@ impl Fjall {
         };
         let (log, meta) = (keyspace("log")?, keyspace("meta")?);
         meta.insert(LARGE_MEMTABLES, []).map_err(failed("making a keyspace"))?;
+        // fjall syncs this directory before it creates the keyspaces in it, and not afterwards.
+        let keyspaces = path.join("keyspaces");
+        durable::sync_dir(&keyspaces).doing("syncing", &keyspaces)?;
         Ok(Self::new(inner, log, meta))
     }
 
@@ -190,15 +217,15 @@ impl KeyValues for Fjall {
         tree.drop_range(..=last).map_err(fjall::Error::from).map_err(failed("compacting the log"))
     }
 
-    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, String> {
-        self.meta.get(key).map(|value| value.map(|bytes| bytes.to_vec())).map_err(|error| error.to_string())
+    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, EngineError> {
+        self.meta.get(key).map(|value| value.map(|bytes| bytes.to_vec())).map_err(EngineError::from)
     }
 
     fn log(&self, first: u64, last: u64, each: &mut EachEntry<'_>) {
         for guard in self.log.range(first.to_be_bytes()..=last.to_be_bytes()) {
             let goes_on = match guard.into_inner() {
                 Ok((key, value)) => each(Ok((&key, &value))),
-                Err(error) => each(Err(error.to_string())),
+                Err(error) => each(Err(error.into())),
             };
             if !goes_on {
                 return;

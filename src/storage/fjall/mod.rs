@@ -1,6 +1,6 @@
 //! A node's store on disk: the log in fjall, with fence, mark and snapshots beside it (paper Figure 2, §7).
 //!
-//! `node-N/` holds `lock`, `fence`, `mark`, `snap/` and `db/`.
+//! `node-N/` holds `lock`, `fence`, `mark`, `commit`, `snap/` and `db/`.
 //!
 //! One write: the fence, if term or vote change; pieces of a snapshot; the mark, if the log becomes shorter; one batch
 //! with one sync; the mark. A vote alone is durable with the fence; the copy in the database follows with the next batch.
@@ -17,7 +17,8 @@
 //! Not here: opening a damaged database (`salvage.rs`), what counts as damage (`judge.rs`).
 
 mod database;
-mod engine;
+#[doc(hidden)]
+pub mod engine;
 mod false_quarantine;
 mod opening;
 mod segments;
@@ -26,11 +27,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+pub(super) use database::Database;
 use database::{Change, SnapshotPointer};
-pub(super) use database::{Database, OpenError};
 #[doc(hidden)]
-pub use engine::{EachEntry, Engine, KeyValues, Space, WriteBatch};
+pub use engine::{EachEntry, Engine, EngineError, KeyValues, Space, WriteBatch};
 
+use super::commit_bound::CommitBound;
 use super::fence::Fence;
 use super::files::{Files, OsFiles};
 use super::folder::{Folder, Lock};
@@ -40,7 +42,7 @@ use super::records::{Bounds, may_follow};
 use super::snapshots::SnapshotFiles;
 use super::{Identity, Loaded, Snapshots, Storage, StorageError};
 use crate::mutants::mutant;
-use crate::raft::{Configuration, Epoch, HardState, NodeId, Persist};
+use crate::raft::{Base, Configuration, Epoch, HardState, NodeId, Persist};
 
 /// Free space below which nothing is written, in bytes: 256 MiB.
 pub const MIN_FREE_BYTES: u64 = 256 << 20;
@@ -84,6 +86,7 @@ pub struct FjallStorage {
     folder: Folder,
     fence: Fence,
     mark: Mark,
+    commit_bound: CommitBound,
     snapshots: Arc<SnapshotFiles>,
     shape: LogShape,
     min_free_bytes: u64,
@@ -238,6 +241,11 @@ impl FjallStorage {
 }
 
 impl FjallStorage {
+    /// Whether the store may have less than it promised.
+    pub(crate) fn is_quarantined(&self) -> bool {
+        self.fence.record().quarantine.is_some()
+    }
+
     /// The members by the newest configuration that was found; `first` are those that the node started with.
     #[must_use]
     pub fn configuration(&self, first: &Configuration) -> Configuration {
@@ -268,8 +276,26 @@ impl Storage for FjallStorage {
 
     fn idle(&mut self) -> Result<(), StorageError> {
         self.usable()?;
-        let synced = self.mark.catch_up(Instant::now());
+        let synced = self.mark.catch_up(Instant::now()).and_then(|()| self.commit_bound.sync());
         self.note(synced)
+    }
+
+    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
+        self.usable()?;
+        // The mark first: a node in quarantine with a mark that seems exact would vote.
+        let begun =
+            self.mark.distrust().and_then(|()| self.fence.change(|record| record.quarantine = Some(why.to_owned())));
+        self.note(begun)
+    }
+
+    fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {
+        self.usable()?;
+        let raised = self.commit_bound.raise(entry);
+        self.note(raised)
+    }
+
+    fn committed(&self) -> Option<Base> {
+        Some(self.commit_bound.get())
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
@@ -292,6 +318,7 @@ impl Drop for FjallStorage {
         let closed = self
             .mark
             .sync((self.now)())
+            .and_then(|()| self.commit_bound.sync())
             .and_then(|()| self.fence.change(|record| record.clean = true))
             .and_then(|()| self.fence.settle());
         if let Err(error) = closed {

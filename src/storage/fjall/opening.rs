@@ -19,6 +19,7 @@ use super::database::{Change, Contents, Database, SnapshotPointer};
 use super::{Engine, FjallOptions, FjallStorage, Former, false_quarantine};
 use crate::raft::{Digest, HardState, LogPosition, Recovered};
 use crate::random;
+use crate::storage::commit_bound::CommitBound;
 use crate::storage::fence::{self, Fence, Stage};
 use crate::storage::files::{Doing, Files};
 use crate::storage::folder::{Folder, Lock, holds_nothing, remove_if_there};
@@ -140,6 +141,7 @@ impl Opening {
             Err(Unreadable::Newer(why)) => {
                 return Err(StorageError::NewerData { path: self.folder.database.clone(), why });
             }
+            Err(Unreadable::Failed(why)) => return Err(StorageError::Database { doing: "loading the log", why }),
             Err(Unreadable::Damaged(why)) => StoreContents {
                 log: VerifiedLog { quarantine: Some(why), ..VerifiedLog::default() },
                 hard_state: self.fence.record().hard_state,
@@ -290,6 +292,7 @@ impl Opening {
         Ok(FjallStorage {
             is_simulated: self.engine.is_some(),
             database: Some(database),
+            commit_bound: CommitBound::open(self.files.as_ref(), &self.folder.commit_bound)?,
             folder: self.folder,
             fence: self.fence,
             mark,

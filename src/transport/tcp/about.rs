@@ -18,6 +18,11 @@ const INCARNATIONS: u8 = 1;
 const SETTINGS: u8 = 2;
 const PROGRAM: u8 = 3;
 const MEMBERSHIP: u8 = 4;
+const LISTENS: u8 = 5;
+const VIOLATION: u8 = 6;
+
+/// So much of the evidence of a violation is told, in bytes.
+const VIOLATION_BYTES_MAX: usize = 160;
 
 /// Longest encoded form, in bytes: the longest hello has room for it.
 const BYTES_MAX: usize = 560;
@@ -52,6 +57,10 @@ pub struct About {
     pub program: String,
     /// `None`: it is no member as far as it knows, or runs a version that does not tell it.
     pub membership: Option<Membership>,
+    /// The address that its peer port is bound to, which may differ from the one in `membership`.
+    pub listens: Option<String>,
+    /// The evidence, if it has halted on a safety violation.
+    pub violation: Option<String>,
 }
 
 impl About {
@@ -62,7 +71,7 @@ impl About {
             incarnations: incarnations.iter().copied().map(ShortIncarnation::of).collect(),
             settings,
             program,
-            membership: None,
+            ..Self::default()
         }
     }
 
@@ -95,14 +104,17 @@ impl About {
     pub fn encode(&self) -> Bytes {
         let mut parts = Vec::new();
         let mut bytes = Vec::new();
+        let violation = self.violation.as_ref().and_then(|why| why.get(..why.floor_char_boundary(VIOLATION_BYTES_MAX)));
         let all = [
-            (INCARNATIONS, codec::encode(&self.incarnations)),
-            (MEMBERSHIP, codec::encode(&self.membership)),
-            (SETTINGS, codec::encode(&self.settings)),
-            (PROGRAM, codec::encode(&self.program)),
+            (INCARNATIONS, Some(codec::encode(&self.incarnations))),
+            (MEMBERSHIP, Some(codec::encode(&self.membership))),
+            (VIOLATION, violation.map(|why| codec::encode(&why))),
+            (SETTINGS, Some(codec::encode(&self.settings))),
+            (PROGRAM, Some(codec::encode(&self.program))),
+            (LISTENS, self.listens.as_ref().map(codec::encode)),
         ];
         for (number, part) in all {
-            let Ok(part) = part else { continue };
+            let Some(Ok(part)) = part else { continue };
             parts.push((number, part));
             match codec::encode(&parts) {
                 Ok(more) if more.len() <= BYTES_MAX => bytes = more,
@@ -125,6 +137,8 @@ impl About {
                 SETTINGS => about.settings = codec::decode(&part).unwrap_or_default(),
                 PROGRAM => about.program = codec::decode(&part).unwrap_or_default(),
                 MEMBERSHIP => about.membership = codec::decode(&part).unwrap_or_default(),
+                LISTENS => about.listens = codec::decode(&part).ok(),
+                VIOLATION => about.violation = codec::decode(&part).ok(),
                 _ => {}
             }
         }
@@ -147,7 +161,8 @@ mod tests {
         let settings = vec![("--pace".to_owned(), "real".to_owned())];
         let membership = Some(Membership { index: Index(7), address: "127.0.0.1:7101".to_owned() });
         let about = About::new(&[incarnation(1, 10), incarnation(2, 20)], settings, "0.1.0".to_owned());
-        let about = about.with(membership);
+        let about =
+            About { listens: Some("[::]:1".to_owned()), violation: Some("why".to_owned()), ..about.with(membership) };
         assert_eq!(About::decode(&about.encode()), about);
         let mut parts: Vec<(u8, Vec<u8>)> = codec::decode(&about.encode()).unwrap();
         parts.insert(0, (200, vec![1, 2, 3]));

@@ -188,7 +188,7 @@ async fn read(
             tracing::warn!("{} sent a message from {from} to {to} in epoch {}: connection closed", peer.id, epoch.0);
             return "it sent a message that is not its own".to_owned();
         }
-        if !shared.line.lock().admits(&envelope) {
+        if shared.exclusion.is_on() || !shared.line.lock().admits(&envelope) {
             continue;
         }
         // While this is borrowed no other connection can become the newest.

@@ -11,12 +11,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, PROBES_SINCE, PeerRefusal};
+use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, PROBES_SINCE, PeerRefusal};
 use super::peer::{Peer, count};
 use super::{Local, Shared};
 use crate::raft::rng::Rng;
 use crate::raft::{Envelope, Epoch, MEMBERS_SINCE, NodeId};
 use crate::text::sanitize_str;
+use crate::transport::address;
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
 use crate::transport::probes::Probe;
 use crate::transport::tls::Distrust;
@@ -76,7 +77,26 @@ enum Ended {
         is_alarm: bool,
     },
     /// One side refused the other.
-    Refused(String),
+    Refused {
+        why: String,
+        /// The peer is not at this address, so another address may work.
+        is_misdirected: bool,
+    },
+}
+
+impl Ended {
+    fn into_reason(self) -> String {
+        let (Self::Lasted(why) | Self::Failed { why, .. } | Self::Refused { why, .. }) = self;
+        why
+    }
+}
+
+/// A connection whose handshake is complete.
+struct Greeted {
+    place: String,
+    reader: FrameReader,
+    writer: FrameWriter,
+    negotiated: Negotiated,
 }
 
 /// Keeps a connection to `peer` for as long as the node is attached.
@@ -94,7 +114,8 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>, peer: Arc<Peer>)
                 retry = (retry * 2).min(RETRY_MAX);
                 (why, pause, is_alarm)
             }
-            Ended::Refused(why) => (why, RETRY_REFUSED, true),
+            Ended::Refused { why, is_misdirected: true } if peer.candidates().len() > 1 => (why, RETRY_MAX, true),
+            Ended::Refused { why, .. } => (why, RETRY_REFUSED, true),
         };
         peer.note_connect_error(sanitize_str(&why), is_alarm);
         // Between 75 and 125 percent, so that nodes that lost each other together do not all dial at once.
@@ -112,10 +133,19 @@ const fn failed(why: String) -> Ended {
 
 fn handshake_failed(error: &HandshakeError, peer: NodeId, place: &str) -> Ended {
     let alarm = |why| Ended::Failed { why, is_alarm: true };
+    let refused = |refusal: &PeerRefusal, why| Ended::Refused {
+        why,
+        is_misdirected: matches!(
+            refusal,
+            PeerRefusal::NotAPeer | PeerRefusal::Cluster | PeerRefusal::WrongNode { .. } | PeerRefusal::Certificate
+        ),
+    };
     let distrust = match error {
-        HandshakeError::RefusedHere(refusal) => return Ended::Refused(refusal.of_peer(peer, place)),
-        HandshakeError::OtherCluster(_) => return Ended::Refused(PeerRefusal::Cluster.of_peer(peer, place)),
-        HandshakeError::RefusedThere(refusal) => return Ended::Refused(refusal.of_this_node(peer, place)),
+        HandshakeError::RefusedHere(refusal) => return refused(refusal, refusal.of_peer(peer, place)),
+        HandshakeError::OtherCluster(_) => {
+            return refused(&PeerRefusal::Cluster, PeerRefusal::Cluster.of_peer(peer, place));
+        }
+        HandshakeError::RefusedThere(refusal) => return refused(refusal, refusal.of_this_node(peer, place)),
         HandshakeError::Frame(FrameError::Wire(error)) => Distrust::of(error),
         HandshakeError::Frame(FrameError::Tls) => {
             return alarm(format!("{peer} at {place} uses TLS, but this node does not: {SAME_TLS}"));
@@ -134,17 +164,89 @@ fn handshake_failed(error: &HandshakeError, peer: NodeId, place: &str) -> Ended 
     }
 }
 
-async fn connect(shared: &Arc<Shared>, local: &Local, peer: &Arc<Peer>) -> Ended {
-    let place = &peer.address();
-    if place.is_empty() {
-        return failed(format!("the address of {} is not known yet", peer.id));
+/// Connects at the first address that works, and uses the connection until it ends.
+async fn connect(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Ended {
+    let mut greeted = match greet_anywhere(shared, local, peer).await {
+        Ok(greeted) => greeted,
+        Err(ended) => return ended,
+    };
+    loop {
+        let Greeted { place, mut reader, mut writer, negotiated } = greeted;
+        let mut restarts = peer.restarts.subscribe();
+        // Another incarnation may have connected to this node since the handshake.
+        if !peer.is_current(&negotiated.peer) {
+            return failed(format!("{} restarted during the handshake", peer.id));
+        }
+        peer.set_version(negotiated.version);
+        reader.set_max_bytes(FRAME_BYTES_MAX);
+        writer.set_max_bytes(FRAME_BYTES_MAX);
+        reader.set_seed(negotiated.seed);
+        writer.set_seed(negotiated.seed);
+        peer.drop_stale();
+        let (begun, _open) = (Instant::now(), peer.open_outbound(&place));
+        let why = tokio::select! {
+            biased;
+            better = Box::pin(greet_at_configured(shared, local, peer, &place)) => {
+                greeted = better;
+                continue;
+            }
+            _ = restarts.changed() => "the peer restarted".to_owned(),
+            why = exchange(shared, peer, (local.incarnation.epoch, negotiated.version), reader, writer) => why,
+        };
+        let why = format!("connection to {place}: {why}");
+        return if begun.elapsed() >= LASTED { Ended::Lasted(why) } else { failed(why) };
     }
+}
+
+/// Tries all addresses of the peer. The error is that of the address at which the peer answered, or else that of the first.
+async fn greet_anywhere(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Result<Greeted, Ended> {
+    let mut first_error = None;
+    for place in peer.candidates() {
+        match greet(shared, local, peer, &place).await {
+            Ok(greeted) => return Ok(greeted),
+            Err(refused @ Ended::Refused { is_misdirected: false, .. }) => return Err(refused),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    Err(first_error.unwrap_or_else(|| failed(format!("the address of {} is not known yet", peer.id))))
+}
+
+/// While the peer is connected at `used`, keeps trying its configured address if that is another one.
+async fn greet_at_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, used: &str) -> Greeted {
+    let mut route = peer.route.subscribe();
+    loop {
+        let configured = route.borrow_and_update().configured.clone().filter(|configured| configured.address != used);
+        let Some(configured) = configured else {
+            // The sender lives as long as the peer.
+            let _ = route.changed().await;
+            continue;
+        };
+        match greet(shared, local, peer, &configured.address).await {
+            Ok(greeted) => return greeted,
+            Err(error) if peer.route.borrow().configured.as_ref() == Some(&configured) => {
+                let is_misdirected = matches!(error, Ended::Refused { .. });
+                peer.note_bypassed(configured, &error.into_reason(), is_misdirected);
+            }
+            Err(_) => {}
+        }
+        let _ = timeout(RETRY_MAX, route.changed()).await;
+    }
+}
+
+/// Shakes hands with the peer once more, so that it learns what this node now says of itself.
+pub(super) async fn greet_again(shared: &Arc<Shared>, local: &Local, peer: &Peer) {
+    if let Err(error) = greet_anywhere(shared, local, peer).await {
+        tracing::debug!("{} was not told: {}", peer.id, error.into_reason());
+    }
+}
+
+/// Connects to one address and shakes hands.
+async fn greet(shared: &Arc<Shared>, local: &Local, peer: &Peer, place: &str) -> Result<Greeted, Ended> {
     let wire = match timeout(CONNECT_TIMEOUT, shared.spec.net.dial(place)).await {
         Ok(Ok(wire)) => wire,
-        Ok(Err(error)) => return failed(format!("connecting to {place}: {error}")),
-        Err(_) => return failed(format!("connecting to {place}: no answer in {CONNECT_TIMEOUT:?}")),
+        Ok(Err(error)) => return Err(failed(format!("connecting to {place}: {error}"))),
+        Err(_) => return Err(failed(format!("connecting to {place}: no answer in {CONNECT_TIMEOUT:?}"))),
     };
-    let mut restarts = peer.restarts.subscribe();
     let handshake = timeout(HANDSHAKE_TIMEOUT, async {
         let (wire, name) = match &shared.spec.tls {
             Some(tls) => tls.connect(wire).await.map(|(wire, name)| (wire, Some(name))).map_err(FrameError::from)?,
@@ -156,38 +258,26 @@ async fn connect(shared: &Arc<Shared>, local: &Local, peer: &Arc<Peer>) -> Ended
             if name.is_some_and(|name| !name.is(peer.id)) {
                 return Err(PeerRefusal::Certificate);
             }
-            let host = place.rsplit_once(':').map_or(place.as_str(), |(host, _)| host);
-            shared.identify(peer, &theirs, host).await
+            shared.identify(peer, &theirs, address::host(place)).await
         })
         .await?;
-        Ok::<_, HandshakeError>((reader, writer, negotiated))
+        Ok::<_, HandshakeError>(Greeted { place: place.to_owned(), reader, writer, negotiated })
     });
-    let (mut reader, mut writer, negotiated) = match handshake.await {
-        Ok(Ok(done)) => done,
-        Ok(Err(error)) => return handshake_failed(&error, peer.id, place),
-        Err(_) => return failed(format!("handshake with {place}: no answer in {HANDSHAKE_TIMEOUT:?}")),
+    let Ok(greeted) = handshake.await else {
+        return Err(failed(format!("handshake with {place}: no answer in {HANDSHAKE_TIMEOUT:?}")));
     };
-    restarts.mark_unchanged();
-    // Another incarnation may have connected to this node since the handshake.
-    if !peer.is_current(&negotiated.peer) || peer.address() != *place {
-        return failed(format!("{} restarted or moved during the handshake", peer.id));
-    }
-    peer.set_version(negotiated.version);
-    reader.set_max_bytes(FRAME_BYTES_MAX);
-    writer.set_max_bytes(FRAME_BYTES_MAX);
-    reader.set_seed(negotiated.seed);
-    writer.set_seed(negotiated.seed);
-    peer.drop_stale();
-    let begun = Instant::now();
-    let why = {
-        let _open = peer.open_outbound();
-        tokio::select! {
-            why = exchange(shared, peer, (local.incarnation.epoch, negotiated.version), reader, writer) => why,
-            _ = restarts.changed() => "the peer restarted or moved".to_owned(),
+    match &greeted {
+        Ok(_) => {
+            shared.roster.locate(peer.id, place);
+            shared.exclusion.record(peer.id, false).await;
         }
-    };
-    let why = format!("connection to {place}: {why}");
-    if begun.elapsed() >= LASTED { Ended::Lasted(why) } else { failed(why) }
+        Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => shared.roster.locate(*here, place),
+        Err(HandshakeError::RefusedThere(refusal)) if refusal.is_about_store() => {
+            shared.exclusion.record(peer.id, true).await;
+        }
+        Err(_) => {}
+    }
+    greeted.map_err(|error| handshake_failed(&error, peer.id, place))
 }
 
 /// Sends what waits, and pings, until something fails; returns what.

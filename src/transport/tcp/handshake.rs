@@ -157,6 +157,12 @@ pub enum PeerRefusal {
 }
 
 impl PeerRefusal {
+    /// Whether the refused node has lost what it promised: its store is another one, or an older copy.
+    #[must_use]
+    pub const fn is_about_store(self) -> bool {
+        matches!(self, Self::Store | Self::OldEpoch { .. })
+    }
+
     /// What is wrong with `peer`, which is at `place` and was refused by this node, and what to do.
     #[must_use]
     pub fn of_peer(self, peer: NodeId, place: &str) -> String {
@@ -177,8 +183,8 @@ impl PeerRefusal {
             }
             Self::Replayed => format!("someone at {place} replays an old handshake of {peer}: find out who it is"),
             Self::Store => format!(
-                "{at} has a different store than before: its disk was wiped, or it runs on the wrong folder; restore its \
-                 own folder"
+                "{at} has a different store than before: its disk was wiped, or it runs on the wrong folder; start it on \
+                 its own folder, or use `member replace`"
             ),
             Self::OldEpoch { newest } => format!(
                 "{at} runs on an older copy of its folder (a restored backup?), or an old process of it still runs: what it \
@@ -214,8 +220,8 @@ impl PeerRefusal {
                 format!("{at} takes the handshake of this node for a replay: find out who is in between")
             }
             Self::Store => format!(
-                "{at} remembers a different store of this node: its disk was wiped, or --data-dir is wrong; restore its own \
-                 folder"
+                "{at} remembers a different store of this node: its disk was wiped, or --data-dir is wrong; start it on its \
+                 own folder, or use `member replace`"
             ),
             Self::OldEpoch { newest } => format!(
                 "{at} knows start {newest} of this node, which this folder does not: it is an older copy (a restored \

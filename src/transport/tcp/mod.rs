@@ -6,7 +6,8 @@
 //! | `introduction.rs` | how a new node learns to which cluster it belongs |
 //! | `about.rs` | what a node tells of itself besides who it is |
 //! | `incarnation.rs` | which store of a peer, and which start of it, is the right one |
-//! | `roster.rs` | who the peers are, and where they are reached |
+//! | `exclusion.rs` | what a node does when a peer refuses its store |
+//! | `roster.rs`, `route.rs` | who the peers are, and where they are reached |
 //! | `peer.rs` | what is kept of one peer: queue, connections that count, errors, counters |
 //! | `dialer.rs` | this node's connection to a peer, for what it sends |
 //! | `acceptor.rs` | the peers' connections to this node, for what they send |
@@ -21,18 +22,20 @@
 pub mod about;
 mod acceptor;
 mod dialer;
+mod exclusion;
 pub mod handshake;
 mod incarnation;
 pub mod introduction;
 mod peer;
 mod roster;
+mod route;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -53,6 +56,7 @@ use crate::raft::{Configuration, Envelope, Epoch, Incarnation, MessageKind, Node
 use crate::random;
 use crate::sync::lock;
 use about::About;
+use exclusion::Exclusion;
 use handshake::{HandshakeError, MAGIC, PeerHello, PeerRefusal, VERSIONS};
 use peer::{Peer, count};
 use roster::Roster;
@@ -61,6 +65,9 @@ pub use acceptor::HANDSHAKE_LIMITS;
 pub use dialer::{FRAME_BYTES_MAX, PeerFrame, Pong};
 pub use incarnation::MetStore;
 pub use peer::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
+
+/// In the alarm about a peer that has halted on a safety violation, this stands between the peer's id and the evidence.
+pub const HALTED_ON_VIOLATION: &str = " halted on a safety violation: ";
 
 /// Messages that may wait for the node.
 const LINK_CAPACITY: usize = 4_096;
@@ -84,6 +91,8 @@ pub struct TcpSpec {
     pub peers: BTreeMap<NodeId, String>,
     /// Where members were reached before this start; what peers say counts more.
     pub heard: BTreeMap<NodeId, String>,
+    /// Addresses of members whose ids are not known.
+    pub seeds: Vec<String>,
     /// Where this node's consoles connect. Peers replace a wildcard address by the one that they see.
     pub control: String,
     /// Seed of the faults and of the pauses between attempts to connect.
@@ -124,6 +133,16 @@ pub trait KnownPeers: Send + Sync + 'static {
 
     /// The last starts of this node's own store, oldest first.
     fn incarnations(&self) -> Vec<Incarnation>;
+
+    /// The peers that refused this node's store, as they were stored last.
+    fn refused_by(&self) -> BTreeSet<NodeId> {
+        BTreeSet::new()
+    }
+
+    /// Stores them durably. May block on a disk.
+    fn store_refused_by(&self, _peers: &BTreeSet<NodeId>) -> Result<(), KnownPeerError> {
+        Ok(())
+    }
 }
 
 /// Why a peer is not accepted as the one that is remembered.
@@ -202,7 +221,9 @@ struct Local {
 
 impl Local {
     fn hello(&self, shared: &Shared, to: NodeId) -> PeerHello {
-        let membership = shared.roster.claim(&shared.address.to_string());
+        let listens = shared.address.to_string();
+        let mut about = self.about.with(shared.roster.claim(&listens));
+        (about.listens, about.violation) = (Some(listens), shared.violation.get().cloned());
         PeerHello {
             magic: MAGIC,
             versions: (shared.oldest_version.load(Relaxed), shared.spec.version),
@@ -214,7 +235,7 @@ impl Local {
             boot: self.incarnation.boot,
             control: shared.spec.control.clone(),
             nonce: random::id(),
-            more: self.about.with(membership).encode(),
+            more: about.encode(),
         }
     }
 }
@@ -226,6 +247,9 @@ struct Shared {
     roster: Arc<Roster>,
     line: DelayLine<Arc<Roster>>,
     handshakes: Arc<PendingHandshakes>,
+    exclusion: Exclusion,
+    /// The evidence, once this node has halted on a safety violation.
+    violation: OnceLock<String>,
     malformed: AtomicU64,
     /// The oldest version of the wire that can say all that this node has in its log.
     oldest_version: AtomicU16,
@@ -250,15 +274,14 @@ impl Shared {
         if !is_ours {
             count(&peer.counts.unfit, 1);
         }
-        is_ours
+        is_ours && !self.exclusion.is_on()
     }
 
     /// The peer that has proved to be there with this hello, at `host`. One that is new here is dialed from now on.
     fn meet(self: &Arc<Self>, hello: &PeerHello, host: &str) -> Arc<Peer> {
-        let membership = About::decode(&hello.more).membership;
-        let (peer, is_new) = self.roster.meet(hello.from, membership.map(|own| reachable(&own.address, host)));
+        let (peer, is_new) = self.roster.meet(hello.from);
         if is_new {
-            tracing::info!("{} at {} is not known here as a member, and was let in", peer.id, peer.address());
+            tracing::info!("{} at {host} is not known here as a member, and was let in", peer.id);
             self.dial(&peer);
         }
         peer
@@ -291,7 +314,10 @@ impl Shared {
             peer.replace(hello);
         }
         peer.set_control(control);
-        peer.set_about(About::decode(&hello.more));
+        let about = About::decode(&hello.more);
+        let claimed = about.membership.iter().map(|own| &own.address).chain(&about.listens);
+        self.roster.hear_claim(peer.id, claimed.map(|address| reachable(address, host)).collect());
+        peer.set_about(about);
         Ok(())
     }
 
@@ -344,6 +370,10 @@ impl Shared {
         };
         tracing::debug!("{why}");
         if let Some(peer) = self.roster.get(node) {
+            if !refused_here && refusal.is_about_store() && !self.exclusion.is_on() {
+                // The other side has proved nothing yet. It will when this node dials it.
+                peer.dial_now.notify_one();
+            }
             peer.note_refused((from.ip(), refused_here, std::mem::discriminant(refusal)), why);
             return;
         }
@@ -413,6 +443,8 @@ pub async fn open(spec: TcpSpec) -> Result<Peers, TcpError> {
         address,
         roster,
         handshakes: Arc::new(PendingHandshakes::new(HANDSHAKE_LIMITS)),
+        exclusion: Exclusion::new(Arc::clone(&spec.known)),
+        violation: OnceLock::new(),
         malformed: AtomicU64::new(0),
         oldest_version: AtomicU16::new(VERSIONS.0),
         non_members: Mutex::default(),
@@ -516,6 +548,21 @@ impl Peers {
         Link { outgoing, incoming }
     }
 
+    /// Tells the peers that this node has halted on a safety violation. They raise an alarm until it connects again.
+    pub async fn announce_violation(&self, evidence: &str) {
+        let shared = self.shared();
+        shared.violation.get_or_init(|| evidence.to_owned());
+        let Some(local) = lock(&shared.local).clone() else { return };
+        let peers = shared.roster.all();
+        futures_util::future::join_all(peers.iter().map(|peer| dialer::greet_again(shared, &local, peer))).await;
+    }
+
+    /// Why this node takes no part in its cluster, if a peer refuses its store.
+    #[must_use]
+    pub fn exclusion(&self) -> Option<String> {
+        self.shared().exclusion.alarm()
+    }
+
     /// Closes all connections; messages under way are lost.
     pub fn detach(&self) {
         let shared = self.shared();
@@ -596,6 +643,7 @@ impl Peers {
         let recent = non_members.iter().filter(|(.., at)| at.elapsed() < NON_MEMBER_FOR);
         alarms.extend(recent.map(|(_, why, _)| why.clone()));
         drop(non_members);
+        alarms.extend(self.exclusion());
         alarms.sort();
         alarms.dedup();
         alarms

@@ -18,9 +18,11 @@ use tokio::time::{Instant, sleep};
 use super::about::About;
 use super::handshake::{PROBES_SINCE, PeerHello, PeerRefusal};
 use super::incarnation::{Compared, KnownIncarnation};
-use super::{KnownPeer, PeerView};
+use super::route::{Configured, Route};
+use super::{HALTED_ON_VIOLATION, KnownPeer, PeerView};
 use crate::raft::{Envelope, NodeId};
 use crate::sync::lock;
+use crate::text::sanitize_str;
 use crate::transport::Dropped;
 use crate::transport::delay_line::Undelivered;
 use crate::transport::probes::{Probe, Prober};
@@ -75,6 +77,8 @@ pub(super) fn count(counter: &AtomicU64, more: u64) {
 struct Errors {
     /// The last attempt to dial the peer, and whether that is an alarm.
     dialing: Option<(String, bool)>,
+    /// The configured address that failed while another one worked, and the alarm about it, if it deserves one.
+    bypassed: Option<(Configured, Option<String>)>,
     /// Attempts that failed one after the other while the peer was connected to this node.
     one_way: u32,
     /// Handshakes of incoming connections that ended with a refusal: the last of each sort, oldest first.
@@ -87,8 +91,10 @@ pub(super) type RefusalSort = (IpAddr, bool, Discriminant<PeerRefusal>);
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) id: NodeId,
-    /// Where it is dialed; empty while nobody has said it.
-    address: Mutex<String>,
+    /// Where it is dialed.
+    pub(super) route: watch::Sender<Route>,
+    /// Where this node's last connection to it was made.
+    reached_at: Mutex<Option<String>>,
     /// The task that dials it.
     dialer: Mutex<Option<AbortHandle>>,
     /// The version of the wire that was agreed on last; 0 before that.
@@ -98,7 +104,7 @@ pub(super) struct Peer {
     pub(super) queued: Notify,
     /// The peer has connected to this node, so dialing it makes sense at once.
     pub(super) dial_now: Notify,
-    /// Counts newer incarnations and addresses of the peer: a connection to an earlier one is to be closed.
+    /// Counts newer incarnations of the peer: a connection to an earlier one is to be closed.
     pub(super) restarts: watch::Sender<u64>,
     /// Number of the newest connection from the peer: only that one delivers.
     pub(super) inbound: watch::Sender<u64>,
@@ -121,12 +127,13 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn new(id: NodeId, address: String, known: Option<KnownPeer>) -> Self {
+    pub(super) fn new(id: NodeId, route: Route, known: Option<KnownPeer>) -> Self {
         let incarnation =
             KnownIncarnation::new(known.as_ref().map(|known| known.store), known.as_ref().and_then(|k| k.incarnation));
         Self {
             id,
-            address: Mutex::new(address),
+            route: watch::Sender::new(route),
+            reached_at: Mutex::default(),
             dialer: Mutex::default(),
             version: AtomicU16::new(0),
             counts: PeerCounts::default(),
@@ -148,20 +155,37 @@ impl Peer {
         }
     }
 
-    /// Where it is dialed; empty while nobody has said it.
+    /// Where it was reached last, or else where it is dialed first; empty while nobody has said it.
     pub(super) fn address(&self) -> String {
-        lock(&self.address).clone()
+        let reached_at = lock(&self.reached_at).clone();
+        reached_at.or_else(|| self.candidates().into_iter().next()).unwrap_or_default()
     }
 
-    /// Sets where it is dialed. A connection to another place is closed, and it is dialed at once.
-    pub(super) fn set_address(&self, address: String) {
-        let mut current = lock(&self.address);
-        if *current != address {
-            *current = address;
-            drop(current);
-            self.restarts.send_modify(|restarts| *restarts += 1);
+    /// The addresses to dial, in order. The one that worked last comes first if the configured one is known to fail.
+    pub(super) fn candidates(&self) -> Vec<String> {
+        let (reached_at, is_bypassed) = (lock(&self.reached_at).clone(), lock(&self.errors).bypassed.is_some());
+        self.route.borrow().candidates(reached_at.as_ref().filter(|_| is_bypassed), reached_at.as_ref())
+    }
+
+    /// Sets where it is dialed. An open connection stays until a better one is made.
+    pub(super) fn set_route(&self, route: Route) {
+        lock(&self.errors).bypassed.take_if(|(failed, _)| Some(&*failed) != route.configured.as_ref());
+        let is_new = self.route.send_if_modified(|current| std::mem::replace(current, route) != *current);
+        if is_new && self.outbound.load(Relaxed) == 0 {
             self.dial_now.notify_one();
         }
+    }
+
+    /// Remembers that the configured address has failed while the peer is connected at another one. An outdated `--peers` is only
+    /// logged, unless someone else answers there.
+    pub(super) fn note_bypassed(&self, configured: Configured, error: &str, is_misdirected: bool) {
+        let advice = sanitize_str(&configured.advice(self.id, &self.address(), error));
+        let bypassed = &mut lock(&self.errors).bypassed;
+        if bypassed.is_none() {
+            tracing::warn!("{advice}");
+        }
+        let is_alarm = configured.is_in_log || is_misdirected;
+        *bypassed = Some((configured, is_alarm.then_some(advice)));
     }
 
     /// The version of the wire that was agreed on last.
@@ -377,9 +401,11 @@ impl Peer {
         let _ = self.inbound_open.compare_exchange(number, 0, Relaxed, Relaxed);
     }
 
-    pub(super) fn open_outbound(&self) -> Outbound<'_> {
+    pub(super) fn open_outbound(&self, address: &str) -> Outbound<'_> {
         self.outbound.fetch_add(1, Relaxed);
+        *lock(&self.reached_at) = Some(address.to_owned());
         let errors = &mut *lock(&self.errors);
+        errors.bypassed.take_if(|(configured, _)| configured.address == address);
         (errors.dialing, errors.one_way) = (None, 0);
         Outbound(self)
     }
@@ -419,10 +445,15 @@ impl Peer {
                 ));
             }
         }
+        if let Some(evidence) = lock(&self.about).as_ref().and_then(|(theirs, _)| theirs.violation.as_ref()) {
+            alarms.push(format!("{}{HALTED_ON_VIOLATION}{}", self.id, sanitize_str(evidence)));
+        }
         if lock(&self.incarnation).is_duplicated() {
             alarms.push(PeerRefusal::Duplicate.of_peer(self.id, &self.address()));
         }
         let errors = lock(&self.errors);
+        let bypassed = errors.bypassed.as_ref().filter(|_| self.outbound.load(Relaxed) > 0);
+        alarms.extend(bypassed.and_then(|(_, alarm)| alarm.clone()));
         match &errors.dialing {
             Some((why, true)) => alarms.push(why.clone()),
             Some((why, false)) if errors.one_way >= ONE_WAY_DIALS => alarms.push(format!(

@@ -1,7 +1,7 @@
 //! Who the peers of a node are, and where they are reached.
 //!
-//! The newest configuration of the node's log says who is a member. Where members are reached, the first of these says that
-//! knows: that configuration, `--peers`, the peer itself in its hello, another peer.
+//! The newest configuration of the node's log says who is a member. The addresses of a member come from that
+//! configuration, `--peers`, the member's own hello, other peers, the previous run and `--join`, and are tried in that order.
 //!
 //! A node that is not known can be a member all the same: this node may lack the entry that added it, and its vote may be needed
 //! (thesis 4.1). And one that was removed has to be told so. Both are let in as *guests* ([`Roster::admits`]).
@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::about::Membership;
 use super::peer::Peer;
+use super::route::{Configured, Route};
 use super::{KnownPeers, TcpSpec};
 use crate::raft::{Configuration, Envelope, Index, NodeId};
 use crate::sync::lock;
@@ -37,6 +38,8 @@ pub(super) struct Roster {
     node: NodeId,
     /// Where members are reached at first.
     first: BTreeMap<NodeId, String>,
+    /// Where members were reached before this start.
+    previous: BTreeMap<NodeId, String>,
     known: Arc<dyn KnownPeers>,
     present: Mutex<Present>,
 }
@@ -46,8 +49,12 @@ struct Present {
     peers: BTreeMap<NodeId, Arc<Peer>>,
     /// The peers that are in no configuration, and when they were there last.
     guests: BTreeMap<NodeId, Instant>,
-    /// Where peers say that they or others are reached.
+    /// Where peers say that they are reached.
+    claimed: BTreeMap<NodeId, Vec<String>>,
+    /// Where peers say that they reach others.
     heard: BTreeMap<NodeId, String>,
+    /// Addresses of members, until it is known whose they are.
+    seeds: Vec<String>,
 }
 
 /// What a change of the members means for connections.
@@ -65,10 +72,12 @@ impl Roster {
             configuration: Configuration::unknown(),
             peers: BTreeMap::new(),
             guests: BTreeMap::new(),
-            heard: spec.heard.clone(),
+            claimed: BTreeMap::new(),
+            heard: BTreeMap::new(),
+            seeds: spec.seeds.clone(),
         };
         let (node, first, known) = (spec.node, spec.peers.clone(), Arc::clone(&spec.known));
-        let roster = Self { node, first, known, present: Mutex::new(present) };
+        let roster = Self { node, first, previous: spec.heard.clone(), known, present: Mutex::new(present) };
         let mut present = lock(&roster.present);
         for id in roster.first.keys().filter(|id| **id != node) {
             roster.enter(&mut present, *id);
@@ -79,15 +88,30 @@ impl Roster {
 
     fn enter(&self, present: &mut Present, id: NodeId) -> Arc<Peer> {
         let known = self.known.list().into_iter().find(|known| known.node == id);
-        let peer = Arc::new(Peer::new(id, self.address(present, id), known));
+        let peer = Arc::new(Peer::new(id, self.route(present, id), known));
         present.peers.insert(id, Arc::clone(&peer));
         peer
     }
 
-    /// Where a node is reached; empty if nobody has said it.
-    fn address(&self, present: &Present, id: NodeId) -> String {
-        let told = present.configuration.addresses().get(&id);
-        told.or_else(|| self.first.get(&id)).or_else(|| present.heard.get(&id)).cloned().unwrap_or_default()
+    /// The addresses that are known to be those of a node.
+    fn own_route(&self, present: &Present, id: NodeId) -> Route {
+        let (in_log, in_flag) = (present.configuration.addresses().get(&id), self.first.get(&id));
+        let configured =
+            in_log.or(in_flag).map(|address| Configured { address: address.clone(), is_in_log: in_log.is_some() });
+        let claimed = present.claimed.get(&id).into_iter().flatten();
+        let fallbacks = in_flag.into_iter().chain(claimed).chain(present.heard.get(&id)).chain(self.previous.get(&id));
+        Route { configured, fallbacks: fallbacks.cloned().collect() }
+    }
+
+    /// The same, followed by the seeds that may be anyone's.
+    fn route(&self, present: &Present, id: NodeId) -> Route {
+        let is_assigned = |seed: &String| {
+            let mut nodes = present.configuration.members().into_iter().chain(present.peers.keys().copied());
+            nodes.any(|node| self.own_route(present, node).candidates(None, None).contains(seed))
+        };
+        let mut route = self.own_route(present, id);
+        route.fallbacks.extend(present.seeds.iter().filter(|seed| !is_assigned(seed)).cloned());
+        route
     }
 
     /// Takes up the newest configuration of the node's log.
@@ -118,13 +142,14 @@ impl Roster {
         for (id, _) in present.guests.extract_if(.., |_, seen| now.duration_since(*seen) > KEPT_FOR) {
             changes.removed.extend(present.peers.remove(&id));
             present.heard.remove(&id);
+            present.claimed.remove(&id);
         }
         changes
     }
 
     fn readdress(&self, present: &Present) {
         for (id, peer) in &present.peers {
-            peer.set_address(self.address(present, *id));
+            peer.set_route(self.route(present, *id));
         }
     }
 
@@ -143,30 +168,41 @@ impl Roster {
         !is_used && !self.first.contains_key(&id) && self.known.list().iter().all(|known| known.node != id)
     }
 
-    /// The peer with this id, which has proved who it is; true: it is new here. `address`: where it says that it is reached.
-    pub(super) fn meet(&self, id: NodeId, address: Option<String>) -> (Arc<Peer>, bool) {
+    /// The peer with this id, which has proved who it is; true: it is new here.
+    pub(super) fn meet(&self, id: NodeId) -> (Arc<Peer>, bool) {
         let present = &mut *lock(&self.present);
-        if let Some(address) = address {
-            present.heard.insert(id, address);
-        }
         if let Some(peer) = present.peers.get(&id) {
-            peer.set_address(self.address(present, id));
             return (Arc::clone(peer), false);
         }
         present.guests.insert(id, Instant::now());
         (self.enter(present, id), true)
     }
 
+    /// A verified peer tells where it is reached.
+    pub(super) fn hear_claim(&self, id: NodeId, addresses: Vec<String>) {
+        let present = &mut *lock(&self.present);
+        present.claimed.insert(id, addresses);
+        self.readdress(present);
+    }
+
     /// A peer tells where it reaches others.
     pub(super) fn hear(&self, addresses: Vec<(NodeId, String)>) {
         let present = &mut *lock(&self.present);
         for (id, address) in addresses {
-            if present.heard.len() < HEARD_MAX {
-                // What a node says of itself counts more.
-                present.heard.entry(id).or_insert(address);
+            if present.heard.len() < HEARD_MAX || present.heard.contains_key(&id) {
+                present.heard.insert(id, address);
             }
         }
         self.readdress(present);
+    }
+
+    /// Node `id` has answered at `address`. If that is a seed, it is no longer tried for other nodes.
+    pub(super) fn locate(&self, id: NodeId, address: &str) {
+        let present = &mut *lock(&self.present);
+        if let Some(place) = present.seeds.iter().position(|seed| seed == address) {
+            present.heard.insert(id, present.seeds.remove(place));
+            self.readdress(present);
+        }
     }
 
     /// What this node says of itself: by which configuration it is a member, and where it is reached. `listens`: its port.
@@ -174,8 +210,8 @@ impl Roster {
         let present = lock(&self.present);
         // One that was removed has to be told that this is committed, where it is now.
         let is_known = present.configuration.is_member(self.node) || present.configuration.has_removed(self.node);
-        let told = self.address(&present, self.node);
-        let address = if told.is_empty() { listens.to_owned() } else { told };
+        let told = self.own_route(&present, self.node).candidates(None, None).into_iter().next();
+        let address = told.unwrap_or_else(|| listens.to_owned());
         is_known.then(|| Membership { index: present.configuration.index(), address })
     }
 

@@ -68,10 +68,10 @@ fn a_cluster_begins_with_a_backup_and_refuses_the_nodes_of_the_old_one() {
         said,
         serde_json::from_str::<Value>(&good(&["snapshot", "inspect", text(&file), "-o", "json"])).expect("the same")
     );
-    let (code, why) = told(&save);
-    assert!(code == Some(73) && why.contains("--force"), "{code:?}: {why}");
     assert!(is_refused_where_values_are_hidden(controls[0], &root.path().join("hidden")));
     write(&controls, "a", "after");
+    let (code, why) = told(&save);
+    assert!(code == Some(73) && why.contains("--force"), "{code:?}: {why}");
 
     // The old n3 stays.
     running.drain(..2);
@@ -179,7 +179,7 @@ fn one_survivor_of_three_goes_on_alone_and_becomes_three_again() {
     until("n2 has it too", || (read_local(controls[1], "a") == "old").then_some(()));
     let old = text(&members[&2].dir).to_owned();
     let recover = ["recover", "--data-dir", &old, "--as-only-member"];
-    let (code, why) = told(&[&recover[..], &["--yes"]].concat());
+    let (code, why) = told(&[&recover[..], &["--yes", "--cluster", "another"]].concat());
     assert!(code == Some(73) && why.contains("in use"), "{code:?}: {why}");
     drop(running);
 
@@ -187,7 +187,8 @@ fn one_survivor_of_three_goes_on_alone_and_becomes_three_again() {
     let (code, why) = told(&recover);
     assert!(code == Some(77) && why.contains("type n2") && why.contains("are lost"), "{code:?}: {why}");
     assert!(!Path::new(&format!("{old}.recovered")).exists());
-    good(&[&recover[..], &["--yes"]].concat());
+    // The id of this test's cluster was not derived from a name.
+    good(&[&recover[..], &["--yes", "--cluster", "demo"]].concat());
     let (code, why) = told(&[&recover[..], &["--yes"]].concat());
     assert!(code == Some(73) && why.contains("is not empty"), "{code:?}: {why}");
 

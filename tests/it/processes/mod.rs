@@ -1,5 +1,6 @@
 //! The real binary.
 
+mod addresses;
 mod attach;
 mod backup;
 mod certificates;
@@ -33,6 +34,7 @@ mod node;
 mod outages;
 #[cfg(target_os = "linux")]
 mod power;
+mod restored_disks;
 mod screens;
 mod scripts;
 mod sim;

@@ -227,7 +227,7 @@ fn t62_a_snapshot_that_takes_back_what_is_committed_stops_the_node() {
     cores.observer.laws.violations_are_expected = true;
     cores.hear_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 4));
     cores.hear(n(3), n(1), 2, piece(&snapshot, 0, snapshot.1.len()));
-    assert!(cores.status(n(1)).halted.unwrap_or_default().contains("committed here in another term"));
+    assert!(cores.status(n(1)).halted.unwrap_or_default().contains("is committed here"));
     assert_eq!(cores.terms(n(1)), [1; 4]);
 }
 

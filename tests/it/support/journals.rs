@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use raft_tui::codec;
 use raft_tui::storage::StorageError;
 use raft_tui::storage::files::{FileHandle, Files};
-use raft_tui::storage::fjall::{EachEntry, Engine, KeyValues, Space, WriteBatch};
+use raft_tui::storage::fjall::{EachEntry, Engine, EngineError, KeyValues, Space, WriteBatch};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::recorded_files::RecordedFiles;
@@ -106,7 +106,7 @@ impl KeyValues for Journal {
         Ok(())
     }
 
-    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, String> {
+    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, EngineError> {
         let state = self.state.lock().expect("not poisoned");
         Ok(state.content.get(&(Space::Meta, key.as_bytes().to_vec())).cloned())
     }

@@ -38,6 +38,7 @@ pub mod syncs;
 pub mod telling;
 pub mod terminal;
 pub mod trace_checker;
+pub mod trio;
 pub mod unplugged;
 pub mod views;
 pub mod wire;

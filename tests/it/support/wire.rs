@@ -102,6 +102,7 @@ pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
         tls: None,
         known: Arc::new(Memory::default()),
         heard: BTreeMap::new(),
+        seeds: Vec::new(),
         settings: Vec::new(),
         program: "0.1.0".to_owned(),
         version: VERSIONS.1,

@@ -159,9 +159,9 @@ fn half_a_folder_is_never_started() {
         for part in ["snap", "db", "mark", "fence"].iter().take(placed) {
             fs::rename(dir.join("founding.tmp").join(part), dir.join(part)).expect("moved");
         }
-        assert_eq!(is_free(&dir), placed == 0);
+        assert!(is_free(&dir));
         let opened = FjallStorage::open(&dir, &identity(), options());
         assert!(opened.is_err(), "{placed} parts are in place");
-        assert_eq!(found(&dir, &identity(), initial(), options()).is_ok(), placed == 0);
+        found(&dir, &identity(), initial(), options()).expect("it starts over");
     }
 }

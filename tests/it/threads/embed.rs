@@ -113,7 +113,7 @@ async fn settings_that_cannot_work_are_refused_with_what_to_try() {
     wrong(Server::builder().id(1).start().await.err(), "peers()");
     let server = || Server::builder().id(1).data_dir("never-made");
     wrong(server().peers([(2, "127.0.0.1:1")]).listen("127.0.0.1:1").start().await.err(), "peers()");
-    wrong(server().peers([(1, "127.0.0.1")]).start().await.err(), "host:port");
+    wrong(server().peers([(1, "127.0.0.1")]).start().await.err(), "HOST:PORT");
     wrong(server().peers([(1, "0.0.0.0:1")]).start().await.err(), "tls() and token_file()");
     assert!(Client::connect(["127.0.0.1:1"]).await.is_err());
 }

@@ -388,5 +388,17 @@ fn incarnations_leave_nothing_behind() {
     let mut names: Vec<_> =
         fs::read_dir(&dir).expect("listed").map(|entry| entry.expect("listed").file_name()).collect();
     names.sort();
-    assert_eq!(names, ["db", "fence", "lock", "mark", "snap"]);
+    assert_eq!(names, ["commit", "db", "fence", "lock", "mark", "snap"]);
+}
+
+#[test]
+fn a_quarantine_that_a_leader_orders_survives_a_restart_and_trusts_no_mark() {
+    let root = root_folder();
+    let (dir, _) = lived(root.path());
+    open(&dir).begin_quarantine("the leader says so").expect("it is written");
+    for _ in 0..2 {
+        let recovered = recover(&dir);
+        assert_eq!((recovered.quarantine.as_deref(), recovered.promised), (Some("the leader says so"), None));
+        assert_eq!(recovered.entries.last().map(|entry: &Entry| entry.index), Some(Index(20)));
+    }
 }

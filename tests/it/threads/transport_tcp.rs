@@ -590,7 +590,7 @@ async fn a_node_that_has_moved_is_dialed_at_its_new_address() {
     let link = moved.attach(Epoch(2), store(N3));
     let mut three = End { node: N3, epoch: Epoch(2), peers: moved, link, number: 0 };
     one.peers.follow(&changed(5, &[MemberChange::Move { node: N3, address: "elsewhere".to_owned() }]));
-    assert!(one.peers.view().iter().any(|peer| peer.id == N3 && peer.address == "elsewhere"));
+    until("it is reached there", || one.peers.address_of(N3).as_deref() == Some("elsewhere")).await;
     until_heard(&mut one, &mut three).await;
 }
 

@@ -27,7 +27,6 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use super::preflight::is_local;
 use super::service::HostedNode;
 use super::{Host, HostError};
 use crate::control::RunState;
@@ -35,6 +34,7 @@ use crate::control::server::NodeService as _;
 use crate::control::tokens::{Token, Tokens};
 use crate::node::ClientOutcome;
 use crate::node::driver::ClientRequest;
+use crate::transport::address::is_loopback;
 use crate::transport::net::{Listener, Net as _, Tcp, Wire};
 use crate::transport::tls::Tls;
 
@@ -88,7 +88,7 @@ impl Host {
     /// Opens a port for monitoring on `host:port`. One that other machines reach needs TLS, and takes only those who show a
     /// certificate of the cluster's CA, or a token; without them it is refused, unless the node is insecure anyway.
     pub async fn monitor(&self, address: &str) -> Result<Monitoring, HostError> {
-        let guarded = !is_local(address) && !self.node.spec.insecure;
+        let guarded = !is_loopback(address) && !self.node.spec.insecure;
         if guarded && self.guard.tls.is_none() {
             return Err(HostError::Open { address: address.to_owned(), missing: "nothing is encrypted" });
         }

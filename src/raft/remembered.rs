@@ -1,0 +1,35 @@
+//! What a node remembers of its earlier runs, in addition to the persistent state of the paper.
+//!
+//! Raft assumes that no node forgets and that settings never change. Operators break both assumptions: they restore a volume from
+//! a snapshot, or restart a node with a shorter election timeout. None of this is needed while the assumptions hold.
+
+use super::Raft;
+use super::interface::Base;
+use super::types::{Index, Ticks};
+
+/// See the module.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Remembered {
+    /// An entry that this node knew to be committed. It halts if a leader contradicts the log up to there.
+    pub committed: Option<Base>,
+    /// The longest election timeout under which this node may have granted a lease that is still running.
+    pub lease_ticks: Ticks,
+    /// The cluster has had other members, even if a damaged log no longer shows them.
+    pub has_met_peers: bool,
+}
+
+impl Raft {
+    /// The index up to which this log is known to be committed, in this run or an earlier one.
+    pub(super) fn known_commit(&self) -> Index {
+        let is_in_log =
+            |known: &Base| self.log.has(known.position) && self.log.chain_at(known.position.index) == Some(known.chain);
+        let earlier = self.remembered.committed.filter(|known| known.position.index > self.commit).filter(is_in_log);
+        earlier.map_or(self.commit, |known| known.position.index)
+    }
+
+    /// The last entry that is both committed and durable here: the next [`Remembered::committed`].
+    pub(crate) fn durable_commit(&self) -> Option<Base> {
+        self.log.base_at(self.commit.min(self.log.durable()))
+    }
+}

@@ -1,0 +1,68 @@
+//! The file `commit`: the newest entry that the node knew to be committed.
+//!
+//! Raft does not need it. It matters when another node was restored from an old copy and has helped to elect a leader that lacks
+//! committed entries. Without this bound, a restarted node would delete the only remaining copy of them.
+//!
+//! The bound may lag, so it is synced only when the disk is idle. A missing or unreadable file only means that there is no bound.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use super::StorageError;
+use super::files::Files;
+use super::slots::{Kind, Slots};
+use crate::codec;
+use crate::raft::Base;
+
+const KIND: Kind = Kind { magic: *b"RAFTCMT1", format: 1 };
+
+/// The open file.
+#[derive(Debug)]
+pub(super) struct CommitBound {
+    slots: Slots,
+    number: u64,
+    bound: Base,
+    is_synced: bool,
+}
+
+impl CommitBound {
+    /// Opens the file, or creates it if the directory is new or comes from an earlier release.
+    pub(super) fn open(files: &dyn Files, path: &Path) -> Result<Self, StorageError> {
+        let (slots, found) = match Slots::open(files, path, KIND) {
+            Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
+                (Slots::create(files, path, KIND, 0, &encode(Base::default())?)?, [None, None])
+            }
+            opened => opened?,
+        };
+        let read =
+            found.into_iter().flatten().filter_map(|slot| Some((slot.number, codec::decode(&slot.payload).ok()?)));
+        let (number, bound) = read.max_by_key(|(number, _)| *number).unwrap_or_default();
+        Ok(Self { slots, number, bound, is_synced: true })
+    }
+
+    pub(super) fn get(&self) -> Base {
+        self.bound
+    }
+
+    /// Writes `bound` to the older slot, if it is higher than the current one.
+    pub(super) fn raise(&mut self, bound: Base) -> Result<(), StorageError> {
+        if bound.position.index > self.bound.position.index {
+            let number = self.number + 1;
+            self.slots.write((number % 2) as usize, number, &encode(bound)?)?;
+            (self.number, self.bound, self.is_synced) = (number, bound, false);
+        }
+        Ok(())
+    }
+
+    pub(super) fn sync(&mut self) -> Result<(), StorageError> {
+        if !self.is_synced {
+            self.slots.sync()?;
+            self.is_synced = true;
+        }
+        Ok(())
+    }
+}
+
+fn encode(bound: Base) -> Result<Vec<u8>, StorageError> {
+    codec::encode(&bound).map_err(|error| StorageError::Database { doing: "encoding", why: error.to_string() })
+}

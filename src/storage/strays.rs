@@ -1,0 +1,45 @@
+//! Files that other programs have left in a database's directory.
+//!
+//! fjall fails on names that it does not expect, with the same errors as on damaged files. So they are dealt with before it opens
+//! the database: known litter is deleted, and any other name that would make it fail stops the node, which then names the file.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::StorageError;
+use super::files::Doing as _;
+use super::folder::remove_if_there;
+use crate::durable;
+
+/// Deletes litter where fjall would fail on it, and refuses a database with other names that fjall would fail on.
+pub(super) fn clear(database: &Path) -> Result<(), StorageError> {
+    let is_number = |name: &str| name.parse::<u64>().is_ok();
+    let is_journal = |name: &str| Path::new(name).extension().is_some_and(|found| found.eq_ignore_ascii_case("jnl"));
+    check(database, |name, is_file| !is_journal(name) || is_file && name.strip_suffix(".jnl").is_some_and(is_number))?;
+    for keyspace in check(&database.join("keyspaces"), |name, is_file| is_file || is_number(name))? {
+        check(&keyspace.join("tables"), |name, is_file| is_file && is_number(name))?;
+    }
+    Ok(())
+}
+
+/// Checks each name in one directory, given whether it is a regular file. Returns the subdirectories.
+fn check(directory: &Path, is_harmless: impl Fn(&str, bool) -> bool) -> Result<Vec<PathBuf>, StorageError> {
+    let mut subdirectories = Vec::new();
+    if !directory.is_dir() {
+        return Ok(subdirectories);
+    }
+    for entry in fs::read_dir(directory).doing("listing", directory)? {
+        let entry = entry.doing("listing", directory)?;
+        let (name, path) = (entry.file_name(), entry.path());
+        let is_file = entry.file_type().doing("reading", &path)?.is_file();
+        if name.to_str().is_some_and(|name| is_harmless(name, is_file)) {
+            subdirectories.extend((!is_file).then_some(path));
+        } else if is_file && durable::is_litter(&name) {
+            remove_if_there(&path, |path| fs::remove_file(path))?;
+        } else {
+            let why = format!("raft-tui did not write {}; move it elsewhere and start the node again", path.display());
+            return Err(StorageError::Foreign { path: directory.to_owned(), why });
+        }
+    }
+    Ok(subdirectories)
+}

@@ -1,0 +1,126 @@
+//! The syntax of `HOST:PORT`, for every flag, setting and command that takes an address.
+
+use std::net::{IpAddr, Ipv6Addr};
+
+use crate::raft::configuration::ADDRESS_BYTES_MAX;
+use crate::text::sanitize_str;
+
+/// What an address is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Listening: port 0 picks a free port, and a wildcard means all interfaces.
+    Listen,
+    /// Connecting from this machine: the port must not be 0.
+    Connect,
+    /// Connecting from other machines: a wildcard is refused too.
+    Advertise,
+}
+
+/// Why a text is not an address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{}` is not an address: {problem}write HOST:PORT, as in 10.0.0.1:7001", sanitize_str(.text))]
+pub struct AddressError {
+    text: String,
+    problem: &'static str,
+}
+
+/// Checks that `text` is a host name, an IPv4 address or an IPv6 address, followed by a colon and a port.
+pub fn check(text: &str, purpose: Purpose) -> Result<(), AddressError> {
+    let wrong = |problem| Err(AddressError { text: text.to_owned(), problem });
+    if text.contains("://") {
+        return wrong("URLs are not accepted; ");
+    }
+    let Some((host, port)) = split(text).filter(|(host, _)| is_host(host) && text.len() <= ADDRESS_BYTES_MAX) else {
+        return wrong("");
+    };
+    if port == 0 && purpose != Purpose::Listen {
+        return wrong("nothing listens on port 0; ");
+    }
+    if purpose == Purpose::Advertise && ip(host).is_some_and(|ip| ip.is_unspecified()) {
+        return wrong("other nodes cannot connect to a wildcard; ");
+    }
+    Ok(())
+}
+
+/// The host of an address, with its brackets if it has any.
+#[must_use]
+pub fn host(address: &str) -> &str {
+    split(address).map_or(address, |(host, _)| host)
+}
+
+/// Whether only this machine can reach the address.
+#[must_use]
+pub fn is_loopback(address: &str) -> bool {
+    let host = host(address);
+    host.eq_ignore_ascii_case("localhost") || ip(host).is_some_and(|ip| ip.to_canonical().is_loopback())
+}
+
+/// Whether two addresses are the same, without resolving names.
+#[must_use]
+pub fn is_same(one: &str, other: &str) -> bool {
+    let canonical = |address| {
+        let (host, port) = split(address)?;
+        let host = if host.eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { host };
+        Some((ip(host).map_or_else(|| host.to_ascii_lowercase(), |ip| ip.to_canonical().to_string()), port))
+    };
+    canonical(one).is_some_and(|one| Some(one) == canonical(other))
+}
+
+fn split(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':').filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()))?;
+    Some((host, port.parse().ok()?))
+}
+
+fn without_brackets(host: &str) -> &str {
+    host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host)
+}
+
+fn ip(host: &str) -> Option<IpAddr> {
+    without_brackets(host).parse().ok()
+}
+
+fn is_host(host: &str) -> bool {
+    let is_name = |name: &str| {
+        !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+    };
+    let inner = without_brackets(host);
+    let (ipv6, zone) = inner.split_once('%').unwrap_or((inner, "0"));
+    is_name(host) || ipv6.parse::<Ipv6Addr>().is_ok() && is_name(zone)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Purpose, check, is_loopback, is_same};
+
+    #[test]
+    fn each_purpose_accepts_only_the_addresses_that_can_serve_it() {
+        let accepted = |text| [Purpose::Listen, Purpose::Connect, Purpose::Advertise].map(|to| check(text, to).is_ok());
+        for text in ["10.0.0.1:7001", "node-1.example_a.org.:1", "[::1]:7001", "[fe80::1%2]:65535"] {
+            assert_eq!(accepted(text), [true; 3], "{text}");
+        }
+        let long = format!("{}:1", "a".repeat(254));
+        for text in
+            ["", ":1", "a", "a:", "a:+1", "a:65536", "http://a:1", "a:1/", "u@a:1", "a b:1", "[a]:1", "ä:1", &long]
+        {
+            assert_eq!(accepted(text), [false; 3], "{text}");
+        }
+        assert_eq!(accepted("a:0"), [true, false, false]);
+        assert_eq!([accepted("0.0.0.0:1"), accepted("[::]:1")], [[true, true, false]; 2]);
+    }
+
+    #[test]
+    fn an_address_is_loopback_only_if_no_other_machine_can_mean_it() {
+        for near in ["127.0.0.1:7102", "[::1]:7101", "localhost:7101", "127.7.7.7:1", "[::ffff:127.0.0.1]:7101"] {
+            assert!(is_loopback(near), "{near}");
+        }
+        for far in ["10.0.0.1:7101", "[2001:db8::1]:7101", "node-1:7101", "localhost.example:7101", "0.0.0.0:7101"] {
+            assert!(!is_loopback(far), "{far}");
+        }
+    }
+
+    #[test]
+    fn spellings_of_one_address_are_the_same() {
+        assert!(is_same("localhost:1", "127.0.0.1:01") && is_same("A:1", "a:1") && is_same("[::1]:1", "[0::1]:1"));
+        assert!(!is_same("a:1", "a:2") && !is_same("", ""));
+    }
+}

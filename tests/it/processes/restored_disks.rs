@@ -1,0 +1,146 @@
+//! Disks that were wiped, restored from a volume snapshot or damaged, and settings that changed between two starts.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use crate::support::members::{Member, alarm, ask, copy, node, read, status, until};
+use crate::support::trio::Cluster;
+
+fn leader(cluster: &Cluster) -> u64 {
+    cluster.stand().0.as_str().and_then(|id| id.strip_prefix('n')?.parse().ok()).expect("a node leads")
+}
+
+fn exit_code_of_check(cluster: &Cluster) -> Option<i32> {
+    ask("check", &cluster.controls(), &["--expect", "3"]).status.code()
+}
+
+#[test]
+fn the_only_node_with_acknowledged_writes_halts_and_keeps_them() {
+    let mut cluster = Cluster::start();
+    let intact = leader(&cluster);
+    let (restored, away) = (intact % 3 + 1, (intact + 1) % 3 + 1);
+    let snapshot = cluster.root.path().join("snapshot");
+    cluster.running[&restored].signal(Signal::STOP);
+    copy(&cluster.members[&restored].dir, &snapshot);
+    cluster.running[&restored].signal(Signal::CONT);
+    cluster.terminate(away);
+    cluster.write("acknowledged");
+    until("the intact node has applied the write", || {
+        let local = ["acknowledged", "--level", "local", "--via", &format!("n{intact}")];
+        ask("read", &[cluster.control(intact)], &local).status.success().then_some(())
+    });
+    cluster.running.remove(&restored);
+    cluster.terminate(intact);
+    cluster.members.get_mut(&restored).expect("one of three").dir = snapshot;
+    cluster.run(restored);
+    cluster.run(away);
+    cluster.write("other");
+
+    let intact = cluster.members[&intact].clone();
+    let (code, said) = intact.end(&[]);
+    assert!(code == Some(70) && said.contains("is committed here"), "{code:?}: {said}");
+    until("check is CRITICAL", || (exit_code_of_check(&cluster) == Some(2)).then_some(()));
+    let (code, said) = intact.end(&[]);
+    assert!(code == Some(70) && said.contains("is committed here") && said.contains("/halted"), "{code:?}: {said}");
+
+    let mut recover = std::process::Command::new(crate::support::nodes::PROGRAM);
+    let recovered = recover.args(["recover", "--as-only-member", "--yes", "--data-dir"]).arg(&intact.dir).output();
+    assert!(recovered.expect("it runs").status.success());
+    let (dir, peers) = (intact.dir.with_extension("recovered"), [(intact.id, intact.listen)].into());
+    let record = raft_tui::storage::fence::peek(&raft_tui::storage::files::OsFiles, &dir.join("fence"));
+    let cluster_id = format!("{:x}", record.expect("it has a fence").cluster).leak();
+    let _alone = Member { dir, peers, cluster: Some(cluster_id), ..intact }.start();
+    assert_eq!(read(&[intact.control], "acknowledged"), "acknowledged");
+}
+
+#[test]
+fn a_wiped_majority_does_not_serve_even_after_the_survivor_has_stopped() {
+    let mut cluster = Cluster::start();
+    for id in [2, 3] {
+        cluster.running.remove(&id);
+        fs::remove_dir_all(&cluster.members[&id].dir).expect("a directory of our own");
+    }
+    let wiped = [cluster.control(2), cluster.control(3)];
+    let assert_excluded = |cluster: &mut Cluster| {
+        for id in [2, 3] {
+            cluster.run(id);
+            alarm(&[cluster.control(id)], id, "neither votes nor serves");
+        }
+        assert!(!ask("submit", &wiped, &["SET a 1", "--timeout", "2s"]).status.success());
+        let local = ask("read", &wiped, &["first", "--level", "local", "--via", "n2", "--timeout", "2s"]);
+        assert!(String::from_utf8_lossy(&local.stderr).starts_with("not read"), "{local:?}");
+        until("check is CRITICAL", || (exit_code_of_check(cluster) == Some(2)).then_some(()));
+    };
+    assert_excluded(&mut cluster);
+    for id in 1..=3 {
+        cluster.terminate(id);
+    }
+    assert_excluded(&mut cluster);
+}
+
+#[test]
+fn voters_that_restart_with_a_shorter_timeout_keep_the_lease_that_they_granted() {
+    const PROMISED: Duration = Duration::from_secs(3);
+    let mut cluster = Cluster::still();
+    for id in 1..=3 {
+        cluster.members.get_mut(&id).expect("one of three").more =
+            ["--lease-reads", "--election-timeout", "3s"].map(str::to_owned).into();
+        cluster.run(id);
+    }
+    cluster.write("first");
+    cluster.settled();
+    cluster.running.clear();
+    let restarted = Instant::now();
+    for id in [1, 2] {
+        cluster.members.get_mut(&id).expect("one of three").more.clear();
+        cluster.run(id);
+    }
+    cluster.write("second");
+    assert!(restarted.elapsed() >= PROMISED, "{:?}", restarted.elapsed());
+    let file = cluster.members[&1].dir.join("lease");
+    until("the next start need not wait", || (fs::read_to_string(&file).ok()? == "0\n").then_some(()));
+}
+
+#[test]
+fn the_first_node_of_a_cluster_that_has_grown_recovers_from_a_lost_log() {
+    let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
+    let mut console = nodes.console();
+    for _ in 0..2 {
+        let id = nodes.join();
+        console.good(&format!("member add n{id} {}", nodes.peer_address(id)));
+    }
+    console.good("submit SET a 1");
+    nodes.terminate(1);
+    fs::remove_dir_all(nodes.path("n1/db")).expect("a directory of our own");
+    nodes.restart(1);
+    until("n1 has the state again", || {
+        let output = nodes.command("read").args(["a", "--level", "local", "--via", "n1"]).output().expect("it runs");
+        (output.stdout == b"1\n").then_some(())
+    });
+}
+
+#[test]
+fn files_of_other_programs_never_cost_a_node_its_log() {
+    let mut cluster = Cluster::start();
+    let dir = cluster.members[&1].dir.clone();
+    cluster.terminate(1);
+    for stray in ["db/keyspaces/1/tables/notes.txt", "db/0 copy.jnl"] {
+        fs::write(dir.join(stray), "x").expect("a file of our own");
+        let (code, said) = cluster.members[&1].end(&[]);
+        assert!(code == Some(76) && said.contains(stray), "{code:?}: {said}");
+        fs::remove_file(dir.join(stray)).expect("a file of our own");
+    }
+    for place in ["", "snap", "db", "db/keyspaces", "db/keyspaces/1", "db/keyspaces/1/tables"] {
+        for litter in [".DS_Store", "._0.jnl", ".nfs0001", "Thumbs.db"] {
+            fs::write(dir.join(place).join(litter), "x").expect("a file of our own");
+        }
+    }
+    cluster.running.clear();
+    cluster.run(1);
+    let own = until("n1 reports", || {
+        Some(node(&status(&[cluster.control(1)]), 1).clone()).filter(|own| own["term"].is_u64())
+    });
+    assert!(own["log"]["last"].as_u64() > Some(0) && !dir.join("db.broken-1").exists(), "{own}");
+}
