@@ -5,7 +5,7 @@
 //! Not here: the files of a node's store, whose disk can be simulated (`storage/files.rs`).
 
 use std::ffi::OsStr;
-use std::fs::{DirBuilder, File, OpenOptions, Permissions, TryLockError};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -47,6 +47,10 @@ pub fn replace(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     new.publish(true)
 }
 
+/// A file that is being written has its final name, then so many random characters, then this suffix.
+const RANDOM_BYTES: usize = 6;
+const PARTIAL: &str = ".raft-tui-partial";
+
 /// A file that is written piece by piece, and gets its name when it is complete. If it is dropped before, nothing is left.
 #[derive(Debug)]
 pub struct NewFile {
@@ -59,10 +63,27 @@ impl NewFile {
     pub fn new(path: &Path, mode: u32) -> io::Result<Self> {
         let file = tempfile::Builder::new()
             .prefix(path.file_name().unwrap_or_default())
-            .suffix(".new")
+            .rand_bytes(RANDOM_BYTES)
+            .suffix(PARTIAL)
             .permissions(Permissions::from_mode(mode))
             .tempfile_in(parent(path))?;
+        // The lock shows that its writer is alive. Not every file system has locks.
+        let _ = file.as_file().try_lock();
         Ok(Self { file, path: path.to_owned() })
+    }
+
+    /// Deletes the partial files that killed writers of `path` have left. What cannot be deleted only costs space.
+    pub fn remove_abandoned(path: &Path) {
+        let prefix = path.file_name().unwrap_or_default().as_encoded_bytes();
+        for entry in fs::read_dir(parent(path)).into_iter().flatten().flatten() {
+            let name = entry.file_name();
+            let random =
+                name.as_encoded_bytes().strip_prefix(prefix).and_then(|rest| rest.strip_suffix(PARTIAL.as_bytes()));
+            let is_partial = random.is_some_and(|random| random.len() == RANDOM_BYTES) && entry.path().is_file();
+            if is_partial && File::open(entry.path()).is_ok_and(|file| file.try_lock().is_ok()) {
+                let _ = fs::remove_file(entry.path());
+            }
+        }
     }
 
     /// Syncs it and gives it its name. Unless it `replaces` what has that name, it fails with `AlreadyExists` then.

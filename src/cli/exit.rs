@@ -181,7 +181,7 @@ impl Exit {
             ClusterError::Locked { .. } | ClusterError::Open { .. } | ClusterError::Io { doing: "making", .. } => {
                 Self::NoDataFolder
             }
-            ClusterError::NotOurs { .. } => Self::WrongIdentity,
+            ClusterError::NotOurs { .. } | ClusterError::SeveralClusters { .. } => Self::WrongIdentity,
             ClusterError::Stores(error) => Self::of_trouble(Trouble::of(error)),
             ClusterError::Unreadable { .. } => Self::CorruptData,
             ClusterError::Io { source, .. } => Self::of_io(source),

@@ -212,6 +212,11 @@ pub enum ClusterError {
         /// How many were asked for.
         wanted: u64,
     },
+    /// The endpoints belong to more than one cluster.
+    #[error(
+        "the endpoints belong to different clusters ({one} and {other}): name the nodes of one cluster; `status` shows the difference"
+    )]
+    SeveralClusters { one: String, other: String },
     /// Somebody else has the folder open.
     #[error("{path} is in use by another raft-tui; stop it, or choose another --data-dir")]
     Locked { path: PathBuf },

@@ -33,11 +33,20 @@ pub type Answered = Result<ControlReply, RequestError>;
 pub trait Asked: Future<Output = Answered> + Send + Unpin {
     /// Ends the wait, and says what is known by then. `None`: the node answers by itself when time is up, so wait for that.
     fn give_up(&mut self) -> Option<Answered>;
+
+    /// Whether the request is still waiting for a connection.
+    fn is_unsent(&self) -> bool {
+        false
+    }
 }
 
 impl Asked for PendingReply {
     fn give_up(&mut self) -> Option<Answered> {
         Some(Self::give_up(self))
+    }
+
+    fn is_unsent(&self) -> bool {
+        Self::is_unsent(self)
     }
 }
 

@@ -171,6 +171,16 @@ impl SessionHandle {
         self.now()
     }
 
+    /// Like [`Self::settled`], and also waits for the report of the leader, if any node follows one.
+    pub async fn settled_with_leader(&self, within: Duration) -> Arc<ClusterView> {
+        let is_leader_unheard = |view: &ClusterView| {
+            view.leader().is_none() && view.nodes.iter().any(|node| node.is_running() && node.leader.is_some())
+        };
+        let mut view = self.view.clone();
+        let _ = timeout(within, view.wait_for(|view| is_settled(view) && !is_leader_unheard(view))).await;
+        self.now()
+    }
+
     /// The cluster as it is now: not older than any answer that was given before this was asked, to whomever.
     pub async fn status(&self, within: Duration) -> Arc<ClusterView> {
         let settled = self.settled(within).await;

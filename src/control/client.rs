@@ -155,6 +155,12 @@ pub struct PendingReply {
 }
 
 impl PendingReply {
+    /// Whether the request is still waiting for a connection.
+    #[must_use]
+    pub fn is_unsent(&self) -> bool {
+        !self.sent.load(Ordering::SeqCst)
+    }
+
     /// Ends the wait: gives the answer if it has just come, and otherwise says whether the node may have acted.
     pub fn give_up(&mut self) -> Result<ControlReply, RequestError> {
         // First nobody can answer any more, then it is seen whether it was sent: the line looks the other way round.

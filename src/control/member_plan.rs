@@ -10,7 +10,8 @@ use crate::raft::{ChangeRefusal, Configuration, MemberChange, NodeId};
 /// A change of the members, decided on those of now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberPlan {
-    /// Each is one change of the configuration, and begins when the one before is committed.
+    /// Each is one change of the configuration, and begins when the one before is committed. There are none if the members are
+    /// already as the operation asks.
     pub steps: Vec<Vec<MemberChange>>,
     /// The members of now.
     pub before: Configuration,
@@ -33,30 +34,50 @@ impl MemberPlan {
     }
 
     fn whatever_runs(view: &ClusterView, operation: &MemberOperation) -> Result<Self, Refused> {
-        let add = |node: &NodeId, address: &Option<String>| {
-            vec![MemberChange::Add { node: *node, address: address.clone().unwrap_or_default() }]
+        let now = view.members.after_joint();
+        // Each step is left out if an earlier attempt has taken it, so that the same command continues where that one stopped.
+        let add = |node: NodeId, address: &Option<String>| {
+            (!now.is_member(node)).then(|| MemberChange::Add { node, address: address.clone().unwrap_or_default() })
         };
-        let (steps, added, removed) = match operation {
-            MemberOperation::Add { node, address, learner: true } => (vec![add(node, address)], Some(*node), None),
-            MemberOperation::Add { node, address, learner: false } => {
-                (vec![add(node, address), vec![MemberChange::Promote(*node)]], Some(*node), None)
+        let promote = |node: NodeId| (!now.is_voter(node)).then_some(MemberChange::Promote(node));
+        let remove = |node: NodeId| (!now.has_removed(node)).then_some(MemberChange::Remove(node));
+        let (first, second) = match operation {
+            MemberOperation::Add { node, learner: true, .. } if now.is_voter(*node) => {
+                return Err(Refused::from(&ChangeRefusal::IsVoter(*node)));
             }
-            MemberOperation::Replace { old, new, address } => {
-                let both = vec![MemberChange::Promote(*new), MemberChange::Remove(*old)];
-                (vec![add(new, address), both], Some(*new), Some(*old))
+            MemberOperation::Add { node, address, learner } => {
+                (add(*node, address), [promote(*node).filter(|_| !learner), None])
             }
-            MemberOperation::Promote(node) => (vec![vec![MemberChange::Promote(*node)]], None, None),
-            MemberOperation::Demote(node) => (vec![vec![MemberChange::Demote(*node)]], None, None),
-            MemberOperation::Remove(node) => (vec![vec![MemberChange::Remove(*node)]], None, Some(*node)),
+            MemberOperation::Replace { old, new, .. } if now.is_voter(*new) && now.is_member(*old) => {
+                return Err(Refused::from(&ChangeRefusal::UsedId { next: now.next_id() }));
+            }
+            MemberOperation::Replace { old, new, address } => (add(*new, address), [promote(*new), remove(*old)]),
+            MemberOperation::Promote(node) => (promote(*node), [None, None]),
+            MemberOperation::Demote(node) => {
+                ((!now.learners().contains(node)).then_some(MemberChange::Demote(*node)), [None, None])
+            }
+            MemberOperation::Remove(node) => (remove(*node), [None, None]),
             MemberOperation::Move { node, address } => {
-                (vec![vec![MemberChange::Move { node: *node, address: address.clone() }]], None, None)
+                let change = MemberChange::Move { node: *node, address: address.clone() };
+                ((now.addresses().get(node) != Some(address)).then_some(change), [None, None])
             }
             MemberOperation::Forced(operation) => return Self::whatever_runs(view, operation),
         };
+        let mut steps: Vec<Vec<_>> = vec![first.into_iter().collect(), second.into_iter().flatten().collect()];
+        steps.retain(|step| !step.is_empty());
+        let added = steps.iter().flatten().find_map(|change| match change {
+            MemberChange::Add { node, .. } => Some(*node),
+            _ => None,
+        });
+        let removed = steps.iter().flatten().find_map(|change| match change {
+            MemberChange::Remove(node) => Some(*node),
+            _ => None,
+        });
         let before = view.members.clone();
         let after = steps.iter().try_fold(before.clone(), |before, step: &Vec<_>| {
             before.changed(step).map(|next| next.after_joint()).map_err(|why| Refused::from(&why))
         })?;
+        let after = after.after_joint();
         Ok(Self { steps, before, after, added, removed })
     }
 
@@ -68,7 +89,7 @@ impl MemberPlan {
 
     fn check(&self, view: &ClusterView, operation: &MemberOperation) -> Result<(), Refused> {
         let runs = |voter: NodeId| self.runs(view, voter);
-        if self.after.is_majority(runs) {
+        if self.steps.is_empty() || self.after.is_majority(runs) {
             return Ok(());
         }
         if view.leader().is_none() {

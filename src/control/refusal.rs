@@ -42,7 +42,7 @@ pub enum RefusalCode {
     OutOfBounds,
     /// The request contradicts itself.
     Invalid,
-    /// No node can take leadership over now, or none did in time.
+    /// It cannot be done now; for example, no node can take leadership over.
     NotReady,
     /// The node that was asked does not lead.
     NotLeader,
@@ -129,7 +129,7 @@ impl RefusalCode {
             Self::Unsupported => "this cluster does not support it",
             Self::OutOfBounds => "a value is out of bounds, or too many requests are in progress",
             Self::Invalid => "the request contradicts itself",
-            Self::NotReady => "no other node can lead now, or none took over in time",
+            Self::NotReady => "it cannot be done now; for example, no other node can lead",
             Self::NotLeader => "the node that was asked does not lead",
             Self::Busy => "too many requests wait on the node",
             Self::NotApplied => "it was not carried out, and never will be: ask again",
@@ -179,8 +179,8 @@ impl From<TransferError> for Refused {
             TransferError::Quarantined(_)
             | TransferError::NeedsSnapshot(_)
             | TransferError::Behind(_)
-            | TransferError::Nobody
-            | TransferError::TookTooLong(_) => RefusalCode::NotReady,
+            | TransferError::Nobody => RefusalCode::NotReady,
+            TransferError::TookTooLong(_) => return Self::unknown(format!("{error}, but it may still do so")),
         };
         Self::new(code, format!("leadership was not handed over: {error}"))
     }
@@ -190,5 +190,17 @@ impl Refused {
     #[must_use]
     pub fn new(code: RefusalCode, why: impl Into<String>) -> Self {
         Self { code, why: why.into() }
+    }
+
+    /// For an operation that was not confirmed, and may have taken effect or may still do so.
+    #[must_use]
+    pub fn unknown(why: impl Into<String>) -> Self {
+        Self::new(RefusalCode::TimedOut, why)
+    }
+
+    /// Whether the operation may take effect despite this. Such an outcome must never be shown as "refused".
+    #[must_use]
+    pub const fn may_take_effect(&self) -> bool {
+        matches!(self.code, RefusalCode::Unknown | RefusalCode::TimedOut)
     }
 }

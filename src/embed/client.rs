@@ -207,6 +207,7 @@ impl ClientBuilder {
     pub async fn connect(self) -> Result<Client, ConnectError> {
         let wrong = |error: &dyn std::error::Error| ConnectError(for_builders(&error.to_string()));
         let mut spec = AttachSpec {
+            requires_one_cluster: true,
             follow_events: false,
             // Programs submit the bytes that their machine takes.
             commands: Some(&PlainText),

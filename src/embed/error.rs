@@ -36,7 +36,9 @@ impl From<ClusterError> for NodeError {
             ClusterError::Nodes { .. } | ClusterError::OtherMembers { .. } | ClusterError::MemoryProcesses => {
                 Self::Settings(text)
             }
-            ClusterError::NoAnswer { .. } | ClusterError::NotLetIn { .. } => Self::Address(text),
+            ClusterError::NoAnswer { .. } | ClusterError::NotLetIn { .. } | ClusterError::SeveralClusters { .. } => {
+                Self::Address(text)
+            }
             ClusterError::Locked { .. }
             | ClusterError::NotOurs { .. }
             | ClusterError::Open { .. }

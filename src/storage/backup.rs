@@ -92,6 +92,7 @@ fn head() -> [u8; HEAD_BYTES as usize] {
 impl BackupWriter {
     /// Begins a file that gets the name `path` when it is finished.
     pub fn new(path: &Path) -> Result<Self, StorageError> {
+        NewFile::remove_abandoned(path);
         let new = NewFile::new(path, PRIVATE).doing("making", path)?;
         let mut file = io::BufWriter::with_capacity(BUFFER_BYTES, new);
         file.write_all(&head()).doing("writing", path)?;
@@ -193,7 +194,7 @@ impl Backup {
         }
         let Written { label, snapshot } = codec::decode(&label).map_err(|error| corrupt(&error.to_string()))?;
         let covers = snapshot_from_bytes(&snapshot).map_err(|error| match error {
-            Unreadable::Damaged(why) => corrupt(&why),
+            Unreadable::Damaged(why) | Unreadable::Failed(why) => corrupt(&why),
             Unreadable::Newer(why) => StorageError::NewerData { path: path.to_owned(), why },
         })?;
         Ok((Self { path: path.to_owned(), label, covers, id }, body))

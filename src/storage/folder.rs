@@ -10,8 +10,8 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use super::StorageError;
 use super::files::Doing;
+use super::{StorageError, founding};
 use crate::durable;
 
 /// The name of a database that was set aside, before its number.
@@ -84,6 +84,10 @@ impl Folder {
 
     /// A folder without a fence is ours only if it is empty, or if the fence was being made when the node stopped.
     fn refuse_foreign(&self) -> Result<(), StorageError> {
+        if !self.fence.exists() && self.path.join(founding::ASIDE).exists() {
+            let why = "`snapshot restore` or `recover` was interrupted here; run that command again".to_owned();
+            return Err(StorageError::Foreign { path: self.path.clone(), why });
+        }
         let mut lost = None;
         for found in fs::read_dir(&self.path).doing("listing", &self.path)? {
             let name = found.doing("listing", &self.path)?.file_name();

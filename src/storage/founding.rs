@@ -16,20 +16,24 @@ use std::path::{Path, PathBuf};
 use super::files::{Doing, Files as _, OsFiles};
 use super::fjall::{FjallOptions, FjallStorage};
 use super::folder::{Folder, Lock, holds_nothing, remove_if_there};
-use super::{Identity, Storage as _, StorageError};
+use super::{Identity, Storage as _, StorageError, fence};
 use crate::durable;
-use crate::raft::{Entry, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
+use crate::raft::{Entry, Epoch, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
 
 /// What is made first, and the copy of a survivor's folder; a crash may leave them.
-const ASIDE: &str = "founding.tmp";
+pub(super) const ASIDE: &str = "founding.tmp";
 const COPY: &str = "survivor.tmp";
 /// The parts of a node's folder that a new one needs, in the order in which they are put in place.
-const PARTS: [&str; 4] = ["snap", "db", "mark", "fence"];
+const PARTS: [&str; 5] = ["snap", "db", "mark", ORIGIN, "fence"];
+/// The file that says what the directory was made from.
+const ORIGIN: &str = "origin";
 /// Bytes of entries that are written at a time, about.
 const WRITE_BYTES: u64 = 4 << 20;
 
 /// With what a node begins.
 pub struct InitialState {
+    /// Describes its source exactly, so that a repeated command can recognize its own result.
+    pub origin: String,
     /// A term that no entry exceeds, and no vote.
     pub hard_state: HardState,
     /// A snapshot and its body.
@@ -41,9 +45,22 @@ pub struct InitialState {
 /// Whether a node can be founded in a folder: it is missing, or has nothing in it but what an interrupted attempt has left.
 #[must_use]
 pub fn is_free(path: &Path) -> bool {
-    let is_left = |entry: fs::DirEntry| [ASIDE, COPY].iter().any(|left| entry.file_name() == *left);
-    let only_left = || fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_left)));
-    holds_nothing(path) || only_left()
+    // The fence is moved last. While it is still aside, the parts that are in place belong to that attempt.
+    let was_moving = path.join(ASIDE).join("fence").exists();
+    let is_left = |entry: fs::DirEntry| {
+        let name = entry.file_name();
+        let is_part = was_moving && name != "fence" && PARTS.iter().any(|part| name == *part);
+        is_part || name == ASIDE || name == COPY || name == "lock" || durable::is_of_file_system(&name)
+    };
+    holds_nothing(path) || fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_left)))
+}
+
+/// Whether a node was founded in this directory from `origin`, and has never been started.
+#[must_use]
+pub fn is_founded(path: &Path, origin: &str) -> bool {
+    // Founding opens the store once.
+    let is_unstarted = fence::peek(&OsFiles, &path.join("fence")).is_some_and(|record| record.epoch == Epoch(1));
+    is_unstarted && fs::read_to_string(path.join(ORIGIN)).is_ok_and(|found| found == origin)
 }
 
 /// Makes the folder of a node that begins so. It must be free.
@@ -58,6 +75,9 @@ pub fn found(
         return Err(StorageError::Io { doing: "making a node in", path: path.to_owned(), source });
     }
     let aside = path.join(ASIDE);
+    for part in PARTS.map(|part| path.join(part)) {
+        remove_if_there(&part, |part| if part.is_dir() { fs::remove_dir_all(part) } else { fs::remove_file(part) })?;
+    }
     remove_if_there(&aside, |path| fs::remove_dir_all(path))?;
     options.files.create_dir(path).doing("making", path)?;
     let made = fill(&aside, identity, initial, options);
@@ -133,9 +153,10 @@ fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn fill(aside: &Path, identity: &Identity, initial: InitialState, options: FjallOptions) -> Result<(), StorageError> {
-    let InitialState { hard_state, snapshot, entries } = initial;
+    let InitialState { origin, hard_state, snapshot, entries } = initial;
     let mut store = FjallStorage::open(aside, identity, options)?;
     store.load()?;
+    durable::create(&aside.join(ORIGIN), durable::PRIVATE, origin.as_bytes()).doing("writing", aside)?;
     let mut number = 0;
     let mut write = |store: &mut FjallStorage, snapshot, entries: Vec<Entry>| {
         number += 1;

@@ -28,6 +28,12 @@ pub fn successor(id: u128, origin: u128) -> u128 {
     id >> 64 << 64 | u128::from(rest & !1) | id & 1
 }
 
+/// The same id, as if it had been made of this name.
+#[must_use]
+pub fn with_name(id: u128, name: &str) -> u128 {
+    u128::from(xxh3_64(name.as_bytes())) << 64 | id & u128::from(u64::MAX)
+}
+
 /// Whether an id was made of this name.
 #[must_use]
 pub fn has_name(id: u128, name: &str) -> bool {

@@ -20,7 +20,7 @@ use crate::cluster::{FaultsLast, Session};
 use crate::control::grammar::{Grammar, GrammarError};
 use crate::control::impact::{self, Impact};
 use crate::control::leases::TTL_MS_MAX;
-use crate::control::{Access, ClusterView, Hosting, MemberPlan, Operation, policy};
+use crate::control::{Access, Answer, ClusterView, Hosting, MemberPlan, Operation, policy};
 use crate::insight;
 use crate::machine::{self, CommandSet, PlainText};
 use crate::report::forecast::ForecastDocument;
@@ -206,7 +206,11 @@ async fn ask(
 
 /// Why there is no answer.
 fn unanswered(end: &End) -> &'static str {
-    if end.has_come() { "interrupted before it was answered" } else { "no answer in time" }
+    if end.has_come() {
+        "interrupted before it was answered; it may still take effect"
+    } else {
+        "no answer in time; it may still take effect"
+    }
 }
 
 /// What must be confirmed was, and nothing is asked for in vain.
@@ -243,6 +247,12 @@ fn forecast_document(view: &ClusterView, operation: &Operation) -> Option<Foreca
     insight::forecast(view, operation).map(|forecast| ForecastDocument::of(view, &forecast))
 }
 
+/// What breaks something, or changes who leads or votes, is judged by the whole cluster. All else need not wait for silent nodes.
+fn needs_whole_view(operation: &Operation) -> bool {
+    policy::of(operation).armed_for() == Access::Chaos
+        || matches!(operation, Operation::Members(_) | Operation::Transfer(_))
+}
+
 /// Carries the script out.
 pub async fn run(
     session: Session,
@@ -255,13 +265,8 @@ pub async fn run(
     let plan = script.parse(session.commands)?;
     let hand = SessionHandle::take(session);
     let patience = arguments.endpoints.patience();
-    // What breaks something, or changes who votes, is judged by the whole cluster; all else need not wait for nodes that are
-    // silent.
-    let is_judged = |operation: &Operation| {
-        policy::of(operation).armed_for() == Access::Chaos || matches!(operation, Operation::Members(_))
-    };
-    let is_judged = plan.iter().any(|(_, operation)| is_judged(operation));
-    let view = if is_judged { hand.settled(patience).await } else { hand.now() };
+    let is_judged = plan.iter().any(|(_, operation)| needs_whole_view(operation));
+    let view = if is_judged { hand.settled_with_leader(patience).await } else { hand.now() };
     check(&plan, &view, arguments)?;
     if let Some(reason) = &arguments.arm {
         hand.arm(access(&plan), reason, patience).await.map_err(not_armed)?;
@@ -289,7 +294,9 @@ pub async fn run(
             session_handle::AskResult::Answered(answer) => {
                 (form.answered_as(forecast, &asked, &answer, hand.commands), answer.is_success(hand.commands))
             }
-            session_handle::AskResult::NoAnswer => (form.wrong(&asked, unanswered(end)), false),
+            session_handle::AskResult::NoAnswer => {
+                (form.answered(&asked, &Answer::TimedOut { why: unanswered(end).to_owned() }, hand.commands), false)
+            }
             session_handle::AskResult::NotTaken => (form.wrong(&asked, "the cluster has ended"), false),
         };
         writeln!(out, "{line}")?;

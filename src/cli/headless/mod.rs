@@ -218,6 +218,8 @@ pub struct SessionNeeds {
     pub masking: Masking,
     /// Addresses at which nobody listens are an answer too: nodes that are about to start are not waited for.
     pub at_once: bool,
+    /// It reads values, which must come from the intended cluster, as writes must go to it.
+    pub reads_values: bool,
     /// How long faults last.
     pub faults_last: FaultsLast,
 }
@@ -245,6 +247,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) 
         follow_events: news.wanted,
         mask_values: news.masking.mask_values,
         faults_last: news.faults_last,
+        requires_one_cluster: access > Access::Viewer || news.reads_values,
         ..found.spec(TokenChoice::For(access))?
     };
     let to = found.cluster.endpoints.join(", ");
@@ -326,6 +329,7 @@ impl Headless {
                 Self::Watch(arguments) => {
                     SessionNeeds { wanted: true, masking: arguments.masking, ..SessionNeeds::default() }
                 }
+                Self::Read(_) => SessionNeeds { reads_values: true, ..SessionNeeds::default() },
                 Self::Check(_) => SessionNeeds { at_once: true, ..SessionNeeds::default() },
                 Self::Ctl(arguments) => {
                     SessionNeeds { faults_last: arguments.faults_last(), ..SessionNeeds::default() }
@@ -356,7 +360,7 @@ impl Headless {
                 Self::Read(arguments) => submit::read(session, arguments, out, err).await,
                 Self::Ctl(arguments) => ctl::run(session, arguments, &script.unwrap_or_default(), out, err, &end).await,
                 Self::Load(arguments) => load::run(session, arguments, out, err, &end).await,
-                Self::Snapshot(arguments) => snapshot::save(session, arguments, out).await,
+                Self::Snapshot(arguments) => snapshot::save(session, arguments, out, &end).await,
                 Self::Client(_) | Self::Recover(_) | Self::Context(_) | Self::Completions(_) | Self::Man(_) => {
                     Ok(Exit::Fine)
                 }

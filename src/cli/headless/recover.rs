@@ -12,7 +12,8 @@ use super::super::Exit;
 use super::super::node::{CLUSTER, cluster_name};
 use super::NotAllowed;
 use super::snapshot::tell_start;
-use crate::cluster::host::rescue::Survivor;
+use crate::cluster::host::rescue::{self, Survivor};
+use crate::raft::NodeId;
 use crate::text::sanitize_str;
 
 /// Shown at the end of the help.
@@ -37,9 +38,9 @@ pub struct RecoverArguments {
     #[arg(long, value_name = "NEW")]
     pub to: Option<PathBuf>,
 
-    /// Name of the new cluster [default: demo]
-    #[arg(long, value_name = "NAME", value_parser = cluster_name, default_value = CLUSTER, hide_default_value = true)]
-    pub cluster: String,
+    /// Name of the new cluster [default: that of the old one]
+    #[arg(long, value_name = "NAME", value_parser = cluster_name)]
+    pub cluster: Option<String>,
 
     /// Do not ask for confirmation
     #[arg(long)]
@@ -55,6 +56,10 @@ pub fn run(
 ) -> anyhow::Result<Exit> {
     let RecoverArguments { data_dir, to, cluster, yes, .. } = arguments;
     let to = to.clone().unwrap_or_else(|| beside(data_dir));
+    let name = cluster.as_deref();
+    if let Some(id) = rescue::recovered_before(data_dir, &to, name) {
+        return tell_result(id, name, &to, out);
+    }
     let survivor = Survivor::open(data_dir, &to)?;
     let (id, last) = (survivor.id(), survivor.last());
     writeln!(err, "{id}, one of the members {}, continues alone with its log up to entry {last}.", survivor.members())?;
@@ -74,9 +79,14 @@ pub fn run(
             return Err(NotAllowed(format!("nothing was changed: type {id} to confirm, or add --yes")).into());
         }
     }
-    survivor.found(cluster)?;
+    survivor.found(name)?;
+    tell_result(id, name, &to, out)
+}
+
+fn tell_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     writeln!(out, "{id} is the only member of a new cluster in {}; the old folder is kept", to.display())?;
-    tell_start(id, &[id], cluster, &to, out)?;
+    let name = name.or_else(|| rescue::has_cluster_name(to, CLUSTER).then_some(CLUSTER));
+    tell_start(id, &[id], name.unwrap_or("ITS-FORMER-NAME"), to, out)?;
     writeln!(out, "then start the others as new nodes with `node --join`, and add each with `member add`")?;
     Ok(Exit::Fine)
 }

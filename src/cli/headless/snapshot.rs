@@ -7,13 +7,12 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::super::Exit;
 use super::super::node::cluster_name;
-use super::{Endpoints, NotAllowed, NotReached, Output, OutputArguments};
+use super::{End, Endpoints, NotAllowed, NotReached, Output, OutputArguments};
 use crate::cluster::host::rescue::{self, Backup, Restoration};
 use crate::cluster::{BackupError, BackupSpec, ClusterError, Session};
 use crate::control::{RefusalCode, values};
@@ -177,17 +176,26 @@ impl<'a> BackupDocument<'a> {
 }
 
 /// Takes a backup.
-pub async fn save(session: Session, arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub async fn save(
+    session: Session,
+    arguments: &SnapshotArguments,
+    out: &mut dyn Write,
+    end: &End,
+) -> anyhow::Result<Exit> {
     let SnapshotCommand::Save(arguments) = &arguments.what else { return Ok(Exit::Fine) };
     let SaveArguments { file, force, via, endpoints, output } = arguments;
-    if !force && file.symlink_metadata().is_ok() {
-        let why =
-            io::Error::new(io::ErrorKind::AlreadyExists, "it exists already; choose another name, or add --force");
-        return Err(why).with_context(|| format!("writing {}", file.display()));
-    }
     let taken_at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let spec = BackupSpec { file, replaces: *force, via: *via, within: endpoints.patience(), taken_at_s };
-    let backup = session.backups.save(spec).await.map_err(|error| match error {
+    let saved = tokio::select! {
+        saved = session.backups.save(spec) => saved,
+        () = end.came() => anyhow::bail!("interrupted; no backup was taken"),
+    };
+    let backup = saved.map_err(|error| match error {
+        BackupError::Exists => {
+            let why = "it exists already; choose another name, or add --force";
+            anyhow::Error::from(io::Error::new(io::ErrorKind::AlreadyExists, why))
+                .context(format!("writing {}", file.display()))
+        }
         BackupError::File(error) => ClusterError::Stores(error).into(),
         BackupError::Refused(refused) => match refused.code {
             RefusalCode::AccessDenied => anyhow::Error::from(NotAllowed(refused.why)),
@@ -274,6 +282,10 @@ pub(super) fn tell_start(
         id.0,
         peers.join(","),
         data_dir.display()
+    )?;
+    writeln!(
+        out,
+        "keep the node's TLS and token settings; in a node.toml, set `data-dir`, `peers` and `cluster` as above"
     )?;
     Ok(Exit::Fine)
 }

@@ -20,7 +20,7 @@ use crate::raft::{Configuration, Entry, EntryKind, HardState, LogPosition, NodeI
 pub use crate::storage::backup::Backup;
 use crate::storage::fence::FenceRecord;
 use crate::storage::fjall::{FjallOptions, FjallStorage};
-use crate::storage::founding::{FolderCopy, InitialState, found, is_free};
+use crate::storage::founding::{FolderCopy, InitialState, found, is_founded, is_free};
 use crate::storage::{Identity, Storage as _, StorageError};
 use crate::transport::cluster_id;
 use crate::{codec, random};
@@ -41,22 +41,26 @@ pub fn read_backup(file: &Path) -> Result<Backup, HostError> {
     Ok(Backup::open(file)?)
 }
 
-/// Makes the folder of a node that begins with this backup.
+/// Makes the folder of a node that begins with this backup, unless an earlier call has made exactly that.
 pub fn restore(backup: &Backup, wanted: &Restoration) -> Result<(), HostError> {
     let Restoration { data_dir, id, members, cluster } = wanted;
     if !members.contains(id) {
         return Err(HostError::Members(format!("--members does not include {id}: list all members, this one too")));
     }
-    check_free(data_dir)?;
     let members = Configuration::new(members.iter().copied());
     let name = cluster.as_ref().unwrap_or(&backup.label.name);
     let like = cluster_id::of(name, &members, cluster_id::allows_faults(backup.label.cluster));
     let identity =
         Identity { cluster: cluster_id::successor(like, backup.id), node: *id, configuration: members.clone() };
+    let origin = format!("backup {:032x}, as {id} of cluster {:032x}\n", backup.id, identity.cluster);
+    if is_founded(data_dir, &origin) {
+        return Ok(());
+    }
+    check_free(data_dir)?;
     let covers = SnapshotMeta { configuration: members, ..backup.covers.clone() };
     let hard_state = HardState { current_term: covers.last.term, voted_for: None };
     let body: Box<dyn Read + Send> = Box::new(backup.body()?);
-    let initial = InitialState { hard_state, snapshot: Some((covers, body)), entries: Vec::new() };
+    let initial = InitialState { origin, hard_state, snapshot: Some((covers, body)), entries: Vec::new() };
     Ok(found(data_dir, &identity, initial, FjallOptions::default())?)
 }
 
@@ -80,6 +84,32 @@ pub struct Survivor {
     was_removed: bool,
     /// What is read; after the store, which is closed first.
     _copy: FolderCopy,
+}
+
+/// The id of the survivor's cluster, with the name changed if another one is wanted.
+fn renamed(record: &FenceRecord, name: Option<&str>) -> u128 {
+    name.map_or(record.cluster, |name| cluster_id::with_name(record.cluster, name))
+}
+
+fn origin(record: &FenceRecord, name: Option<&str>) -> String {
+    format!(
+        "store {:032x} after start {}, in a cluster like {:032x}\n",
+        record.store,
+        record.epoch,
+        renamed(record, name)
+    )
+}
+
+/// The survivor's id, if the directory `to` has been recovered from it in its present state and has not been started.
+#[must_use]
+pub fn recovered_before(data_dir: &Path, to: &Path, name: Option<&str>) -> Option<NodeId> {
+    preflight::record(data_dir).filter(|record| is_founded(to, &origin(record, name))).map(|record| record.node)
+}
+
+/// Whether the node in this directory belongs to a cluster of this name. Directories store only a hash of the name.
+#[must_use]
+pub fn has_cluster_name(data_dir: &Path, name: &str) -> bool {
+    preflight::record(data_dir).is_some_and(|record| cluster_id::has_name(record.cluster, name))
 }
 
 impl Survivor {
@@ -136,8 +166,9 @@ impl Survivor {
         self.recovered.quarantine.iter().map(damaged).chain(self.was_removed.then(removed)).collect()
     }
 
-    /// Makes the folder of a node that has the same state, and is the only member of a new cluster of this name.
-    pub fn found(self, cluster: &str) -> Result<(), HostError> {
+    /// Makes the folder of a node that has the same state, and is the only member of a new cluster. That keeps the name of the
+    /// old one unless another is given.
+    pub fn found(self, name: Option<&str>) -> Result<(), HostError> {
         let (id, members, last) = (self.id(), self.members(), self.last());
         if members.members().is_empty() {
             let why = format!("{id} has never been a member of its cluster, so there is nothing to save");
@@ -159,15 +190,19 @@ impl Survivor {
         let position = LogPosition { index, term };
         entries.push(Entry::chained(chain, position, EntryKind::Configuration, proposed_at_us, Bytes::from(alone)));
 
-        let like = cluster_id::of(cluster, &members, cluster_id::allows_faults(record.cluster));
         let identity = Identity {
-            cluster: cluster_id::successor(like, random::id()),
+            cluster: cluster_id::successor(renamed(&record, name), random::id()),
             node: id,
             configuration: Configuration::new([id]),
         };
         let with_body = |meta: SnapshotMeta| Ok::<_, StorageError>((meta.clone(), store.snapshots().open(&meta)?));
         let snapshot = snapshot.map(with_body).transpose()?;
         let hard_state = HardState { current_term: term, voted_for: None };
-        Ok(found(&data_dir, &identity, InitialState { hard_state, snapshot, entries }, FjallOptions::default())?)
+        Ok(found(
+            &data_dir,
+            &identity,
+            InitialState { origin: origin(&record, name), hard_state, snapshot, entries },
+            FjallOptions::default(),
+        )?)
     }
 }

@@ -326,7 +326,7 @@ impl HostedNode {
         while leads() {
             match self.transfer(None).await {
                 Ok(leader) => return tracing::info!(node = %self.spec.id, %leader, "leadership was handed over"),
-                Err(Refused { code: RefusalCode::NotReady, why }) => {
+                Err(Refused { code: RefusalCode::NotReady | RefusalCode::TimedOut, why }) => {
                     tracing::warn!(node = %self.spec.id, "{why}");
                     return;
                 }
@@ -535,7 +535,7 @@ impl NodeService for HostedNode {
         Box::pin(async move {
             match answered.await {
                 Ok(outcome) => Ok(outcome?),
-                Err(_) if is_sent => Err(Refused::new(RefusalCode::NotRunning, "the node stopped before it answered")),
+                Err(_) if is_sent => Err(Refused::unknown("the node stopped before it answered")),
                 Err(_) => Err(Refused::new(RefusalCode::NotRunning, "the node does not run, or is busy")),
             }
         })

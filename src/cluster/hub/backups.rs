@@ -50,6 +50,9 @@ pub enum BackupError {
     /// No node gave one.
     #[error("{0}")]
     Refused(Refused),
+    /// The file exists, may not be replaced, and is not a backup of the cluster's present state.
+    #[error("the file exists already")]
+    Exists,
     /// The file cannot be written.
     #[error(transparent)]
     File(#[from] StorageError),
@@ -76,6 +79,9 @@ impl Backups {
             let why = "a backup holds all values, and this session hides them: use mask_values=false";
             return Err(Refused::new(RefusalCode::AccessDenied, why).into());
         }
+        if !spec.replaces && spec.file.symlink_metadata().is_ok() {
+            return up_to_date(clients, &spec).await.ok_or(BackupError::Exists);
+        }
         let mut file = BackupWriter::new(spec.file)?;
         let (node, handle, begun) = begin(clients, &spec).await?;
         let BackupPart::Begun { mut covers, summary } = begun else { return Err(unexpected(node).into()) };
@@ -101,6 +107,14 @@ impl Backups {
         };
         Ok(file.finish(label, *covers, spec.replaces)?)
     }
+}
+
+/// The existing file, if it is a backup of exactly the present state: a repeated command has nothing left to do.
+async fn up_to_date(clients: &Clients, spec: &BackupSpec<'_>) -> Option<Backup> {
+    let existing = spec.file.is_file().then(|| Backup::open(spec.file).ok()).flatten()?;
+    let (_, handle, BackupPart::Begun { covers, .. }) = begin(clients, spec).await.ok()? else { return None };
+    let present = (handle.snapshot().welcome?.cluster, covers.last, covers.chain);
+    (present == (existing.label.cluster, existing.covers.last, existing.covers.chain)).then_some(existing)
 }
 
 /// Asks until a node has frozen its state, or time is up.

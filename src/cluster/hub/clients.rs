@@ -28,21 +28,18 @@ use crate::cluster::clock::SessionClock;
 use crate::cluster::node_handle::{Answered, NodeHandle};
 use crate::control::client::RequestError;
 use crate::control::protocol::{ControlReply, ControlRequest};
-use crate::control::{Answer, ClientsView, ClusterView, Level, LoadView, Operation, RefusalCode, narrate, policy};
+use crate::control::{Answer, ClientsView, ClusterView, Level, Operation, RefusalCode, narrate, policy};
 use crate::history::EncodedCall;
+use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
-use crate::machine::{CommandSet, Translation};
 use crate::node::ClientOutcome;
 use crate::node::meters::{Rate, Samples};
-use crate::raft::{Index, MemberChange, NodeId, Ticks};
+use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Ticks};
 use crate::sync::lock;
 use crate::transport::net::BoxFuture;
 
 /// How long a client sleeps before it looks for a leader again, in microseconds of cluster time.
 const LOOK_AGAIN_US: u64 = 20_000;
-
-/// Requests of the automatic load that wait at the same time; what is beyond is not sent.
-const LOAD_WAITING_MAX: u64 = 1_024;
 
 #[derive(Default)]
 struct Seen {
@@ -153,7 +150,7 @@ impl Clients {
         &*self.shared.clock
     }
 
-    fn now_us(&self) -> u64 {
+    pub(super) fn now_us(&self) -> u64 {
         self.shared.clock.cluster_now().0
     }
 
@@ -175,25 +172,43 @@ impl Clients {
     }
 
     async fn submit_once(&self, command: Bytes, via: Option<NodeId>, began: Began) -> Answer {
-        let numbered = match via {
-            Some(_) => None,
-            None => match self.shared.sessions.place(began.at_us) {
-                Place::Numbered(numbered) => Some(numbered),
-                Place::Without => None,
-                Place::NotOpen => match Box::pin(self.number(began)).await {
-                    Ok(numbered) => numbered,
-                    Err(answer) => return answer,
+        loop {
+            let numbered = match via {
+                Some(_) => None,
+                None => match self.shared.sessions.place(began.at_us) {
+                    Place::Numbered(numbered) => Some(numbered),
+                    Place::Without if !self.resume_sessions() => None,
+                    Place::Without | Place::NotOpen => match Box::pin(self.number(began)).await {
+                        Ok(numbered) => numbered,
+                        Err(answer) => return answer,
+                    },
                 },
-            },
-        };
-        let Some(numbered) = numbered else { return self.ask(&ControlRequest::Submit { command }, via, began).await };
-        let mut answer = self.ask(&numbered.request(command), None, began).await;
-        if let Answer::Client { outcome: outcome @ ClientOutcome::SessionExpired, .. } = &mut answer {
+            };
+            let Some(numbered) = numbered else {
+                return self.ask(&ControlRequest::Submit { command }, via, began).await;
+            };
+            let mut answer = self.ask(&numbered.request(command.clone()), None, began).await;
+            let Answer::Client { outcome: outcome @ ClientOutcome::SessionExpired, .. } = &mut answer else {
+                return answer;
+            };
+            // No attempt has acted, so the command can be sent again in a new session.
             self.shared.sessions.expired(&numbered);
-            // Sent anew in another session, the command could act twice.
-            *outcome = ClientOutcome::Unknown { why: narrate::SESSION_EXPIRED.into() };
+            if began.deadline.is_over(&*self.shared.clock) {
+                *outcome = ClientOutcome::NotApplied { why: "the client's session was closed, and time is up".into() };
+                return answer;
+            }
         }
-        answer
+    }
+
+    /// Stops doing without sessions if the leader reports that all members support them by now.
+    fn resume_sessions(&self) -> bool {
+        let view = self.shared.view.borrow();
+        let status = view.leader().and_then(|leader| leader.status());
+        let is_supported = status.is_some_and(|status| status.log_version.version >= SESSIONS_SINCE);
+        if is_supported {
+            self.shared.sessions.supported();
+        }
+        is_supported
     }
 
     /// Asks, and lets a node that runs the machine translate where this program lacks its commands.
@@ -362,8 +377,8 @@ impl Clients {
         }
     }
 
-    /// Asks one node once. With `may_move` a request that does no harm when it is asked twice does not wait for a leader that is
-    /// silent when there is a new one; `before` led when it was asked.
+    /// Asks one node once. With `may_move` a request that was not sent yet, or does no harm when it is asked twice, does not wait
+    /// for a silent leader when there is a new one; `before` led when it was asked.
     async fn ask_node(
         &self,
         node: NodeId,
@@ -374,7 +389,7 @@ impl Clients {
         deadline: Deadline,
     ) -> Answered {
         let clock = &self.shared.clock;
-        let may_move = may_move && matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
+        let is_repeatable = matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
         let every = Duration::from_micros(clock.real_us(LOOK_AGAIN_US));
         let silent = |why: String| Err(RequestError { maybe_acted: true, why });
@@ -394,7 +409,12 @@ impl Clients {
                 return silent(format!("{node} did not answer in time"));
             }
             if may_move && self.leader().is_some_and(is_new) {
-                return silent(format!("{node} did not answer, and no longer leads"));
+                if is_repeatable {
+                    return silent(format!("{node} did not answer, and no longer leads"));
+                }
+                if let Some(answered) = asked.is_unsent().then(|| asked.give_up()).flatten() {
+                    return answered;
+                }
             }
         }
     }
@@ -568,6 +588,10 @@ impl RequestState {
                 self.maybe_acted = Some(why.clone()).filter(|_| !self.is_opening);
                 (None, why)
             }
+            ClientOutcome::SessionExpired if self.maybe_acted.is_some() => {
+                // In another session the command could act twice.
+                return Next::Answer(ClientOutcome::Unknown { why: narrate::SESSION_EXPIRED.into() });
+            }
             // That is true of what was sent to this node, not of what was sent before.
             ClientOutcome::NotApplied { why }
                 if self.maybe_acted.is_some() || ClientOutcome::PASSING.contains(&&*why) =>
@@ -592,91 +616,4 @@ impl RequestState {
         };
         Next::Retry { at, because }
     }
-}
-
-/// What a load came to, counted by kind of outcome.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LoadCount {
-    pub(super) applied: u64,
-    pub(super) not_applied: u64,
-    pub(super) unknown: u64,
-    /// Not even sent, because too many were waiting.
-    pub(super) held_back: u64,
-}
-
-impl fmt::Display for LoadCount {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { applied, not_applied, unknown, held_back } = self;
-        write!(f, "{applied} applied, {not_applied} not applied, {unknown} unknown")?;
-        if *held_back > 0 {
-            write!(f, ", {held_back} held back because too many were waiting")?;
-        }
-        Ok(())
-    }
-}
-
-/// A load that runs.
-pub(super) struct Load {
-    per_second: u32,
-    until_us: Option<u64>,
-    task: tokio::task::JoinHandle<()>,
-}
-
-impl Load {
-    /// Submits so many of the machine's commands a second of cluster time; `finished` gets the count at the end.
-    pub(super) fn start(
-        clients: Clients,
-        commands: &'static dyn CommandSet,
-        per_second: u32,
-        duration_us: Option<u64>,
-        finished: impl FnOnce(LoadCount) + Send + 'static,
-    ) -> Self {
-        let clock = Arc::clone(&clients.shared.clock);
-        let started_us = clients.now_us();
-        let until_us = duration_us.map(|duration_us| started_us + duration_us);
-        let task = tokio::spawn(async move {
-            let count = Arc::new(Mutex::new((LoadCount::default(), 0_u64)));
-            let mut requests = tokio::task::JoinSet::new();
-            let mut sent = 0_u64;
-            while until_us.is_none_or(|until_us| due_us(started_us, sent, per_second) < until_us) {
-                clock.cluster_sleep_until(due_us(started_us, sent, per_second)).await;
-                let number = sent;
-                sent += 1;
-                while requests.try_join_next().is_some() {}
-                if requests.len() as u64 >= LOAD_WAITING_MAX {
-                    lock(&count).0.held_back += 1;
-                    continue;
-                }
-                let (clients, count) = (clients.clone(), Arc::clone(&count));
-                requests.spawn(async move {
-                    let answer = clients.submit(commands.generate(number), None, None).await;
-                    let count = &mut lock(&count).0;
-                    match answer {
-                        Answer::Client { outcome: ClientOutcome::Applied { .. }, .. } => count.applied += 1,
-                        Answer::Client { outcome: ClientOutcome::Unknown { .. }, .. } => count.unknown += 1,
-                        _ => count.not_applied += 1,
-                    }
-                });
-            }
-            while requests.join_next().await.is_some() {}
-            let result = lock(&count).0;
-            finished(result);
-        });
-        Self { per_second, until_us, task }
-    }
-
-    pub(super) fn view(&self, now_us: u64) -> Option<LoadView> {
-        let left_us = self.until_us.map(|until_us| until_us.saturating_sub(now_us));
-        (!self.task.is_finished()).then_some(LoadView { per_second: self.per_second, left_us })
-    }
-}
-
-impl Drop for Load {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-fn due_us(started_us: u64, number: u64, per_second: u32) -> u64 {
-    started_us + number * 1_000_000 / u64::from(per_second.max(1))
 }

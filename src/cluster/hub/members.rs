@@ -19,6 +19,7 @@ use crate::cluster::clock::SessionClock;
 use crate::control::{Answer, ClusterView, MemberOperation, MemberPlan, OperationId, RefusalCode, Refused, narrate};
 use crate::node::ClientOutcome;
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
+use crate::transport::address::is_same;
 
 /// How long a step may take: a new node may need the whole state.
 const STEP_WITHIN: Duration = Duration::from_mins(2);
@@ -41,10 +42,14 @@ impl Hub {
             return Err(Refused::new(RefusalCode::Unsupported, why));
         }
         let mut plan = MemberPlan::of(&self.published.borrow().clone(), operation)?;
+        if !self.capabilities.is_own() {
+            self.check_address(operation, &plan.before)?;
+        }
         if let (Some(new), [first, ..]) = (plan.added, plan.steps.as_mut_slice()) {
             self.start_new(new, first)?;
         }
         let (removed, done) = (plan.removed, format!("{}; {}", done(operation), plan.tolerance()));
+        let done = if plan.steps.is_empty() { format!("nothing to change: {done}") } else { done };
         let changed = carry_out(plan, self.clients.clone(), self.published.subscribe(), Arc::clone(&self.clock));
         self.later(changed, move |hub, result: Result<(), Refused>| {
             if let (Ok(()), Some(removed)) = (&result, removed) {
@@ -54,6 +59,35 @@ impl Hub {
             hub.answer(id, result.map_or_else(Answer::from, |()| Answer::Done(done)));
         });
         Ok(Progress::Later)
+    }
+
+    /// Refuses an address that another member has, and a repeated `add` that names another address than the first.
+    fn check_address(&self, operation: &MemberOperation, members: &Configuration) -> Result<(), Refused> {
+        let (node, address, leaving) = match operation {
+            MemberOperation::Add { node, address: Some(address), .. } | MemberOperation::Move { node, address } => {
+                (*node, address, None)
+            }
+            MemberOperation::Replace { old, new, address: Some(address) } => (*new, address, Some(*old)),
+            _ => return Ok(()),
+        };
+        let address_of =
+            |member| members.addresses().get(&member).map(String::as_str).or_else(|| self.nodes.peer_address(member));
+        let has_it = |member: &NodeId| address_of(*member).is_some_and(|known| is_same(known, address));
+        let others = members.members().into_iter().filter(|member| *member != node && Some(*member) != leaving);
+        if let Some(owner) = others.into_iter().find(has_it) {
+            let why = format!("{address} is the address of {owner}: each member needs its own");
+            return Err(Refused::new(RefusalCode::Invalid, why));
+        }
+        let is_new = !matches!(operation, MemberOperation::Move { .. });
+        match address_of(node).filter(|known| is_new && members.is_member(node) && !is_same(known, address)) {
+            Some(known) => {
+                let next = members.next_id();
+                let why =
+                    format!("{node} is already a member, at {known}: use `member move`, or {next} for a new node");
+                Err(Refused::new(RefusalCode::Invalid, why))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Starts the new node, if nodes are started here, and fills its address in.
@@ -97,13 +131,39 @@ async fn carry_out(
     views: watch::Receiver<Arc<ClusterView>>,
     clock: Arc<dyn SessionClock>,
 ) -> Result<(), Refused> {
-    let MemberPlan { steps, before: mut now, .. } = plan;
+    let MemberPlan { steps, before: mut now, after, .. } = plan;
+    if steps.is_empty() {
+        return confirm(&after, views, &*clock).await;
+    }
     for (number, changes) in steps.into_iter().enumerate() {
         let wanted = now.changed(&changes).map_err(|why| Refused::from(&why))?.after_joint();
-        let step = Step { changes, now, wanted, is_first: number == 0 };
-        now = step.take(&clients, views.clone(), &clock).await?;
+        let step = Step { changes, now, wanted };
+        let advice =
+            if number == 0 { "" } else { "; the new node is a learner: run the same command again to continue" };
+        let taken = step.take(&clients, views.clone(), &clock).await;
+        now = taken.map_err(|refused| Refused::new(refused.code, refused.why + advice))?;
     }
     Ok(())
+}
+
+/// Waits until a leader shows that these members are committed: an earlier attempt may not have finished.
+async fn confirm(
+    wanted: &Configuration,
+    mut views: watch::Receiver<Arc<ClusterView>>,
+    clock: &dyn SessionClock,
+) -> Result<(), Refused> {
+    let is_reached = |view: &Arc<ClusterView>| committed(view).is_some_and(|now| has_same_members(now, wanted));
+    tokio::select! {
+        biased;
+        true = async { views.wait_for(is_reached).await.is_ok() } => Ok(()),
+        () = clock.sleep_until(clock.now() + SILENT_FOR) => {
+            Err(Refused::unknown(format!("no leader has confirmed yet that the members are {wanted}; see `status`")))
+        }
+    }
+}
+
+fn has_same_members(one: &Configuration, other: &Configuration) -> bool {
+    (one.voters(), one.learners(), one.addresses()) == (other.voters(), other.learners(), other.addresses())
 }
 
 /// One entry of the log, or two where voters change.
@@ -111,7 +171,6 @@ struct Step {
     changes: Vec<MemberChange>,
     now: Configuration,
     wanted: Configuration,
-    is_first: bool,
 }
 
 impl Step {
@@ -130,17 +189,21 @@ impl Step {
             let why = match answer {
                 Answer::Client { outcome: ClientOutcome::Applied { .. }, .. } => {
                     let reached = self.reached(&mut views, clock, until).await;
-                    return reached.unwrap_or_else(|| Err(self.not_yet(&views.borrow())));
+                    let reached = reached.unwrap_or_else(|| Err(self.not_yet(&views.borrow())));
+                    return reached.map_err(|refused| Refused::unknown(refused.why));
                 }
                 Answer::Client { outcome: ClientOutcome::NotApplied { why }, .. } => why.into_owned(),
                 Answer::Client { outcome: ClientOutcome::Unknown { why }, .. } => {
                     may_be_taken = true;
                     why.into_owned()
                 }
-                other => return Err(Refused::new(RefusalCode::NotReady, narrate::answer(&other))),
+                other => return Err(failure(narrate::answer(&other), may_be_taken)),
             };
             let is_under_way = why == ChangeRefusal::UnderWay.to_string();
-            if is_under_way && self.is_first && !may_be_taken {
+            // The promotion that is under way may be that of an interrupted attempt at this very step.
+            may_be_taken |=
+                is_under_way && self.changes.iter().any(|change| matches!(change, MemberChange::Promote(_)));
+            if is_under_way && !may_be_taken {
                 return Err(Refused::new(RefusalCode::NotReady, why));
             }
             // A request times out long before a new node has a large state, and the leader goes on with it.
@@ -150,12 +213,10 @@ impl Step {
             }
             let again_at = clock.now() + if is_ours { UNDER_WAY_AGAIN_AFTER } else { AGAIN_AFTER };
             if let Some(reached) = self.reached(&mut views, clock, again_at).await {
-                return reached;
+                return reached.map_err(|refused| if may_be_taken { Refused::unknown(refused.why) } else { refused });
             }
             if clock.now() >= silent_until {
-                let refused =
-                    if is_ours { self.not_yet(&views.borrow()) } else { Refused::new(RefusalCode::NotReady, why) };
-                return Err(refused);
+                return Err(if is_ours { self.not_yet(&views.borrow()) } else { failure(why, may_be_taken) });
             }
         }
     }
@@ -182,24 +243,34 @@ impl Step {
         let why = format!(
             "the members are {now} and not {wanted} yet; the change may still complete: look again with `status`"
         );
-        Refused::new(RefusalCode::NotReady, why)
+        Refused::unknown(why)
     }
 
     /// Whether these members are what the step leads to, and not what somebody else has made of them.
     fn is_done(&self, now: Configuration) -> Result<Configuration, Refused> {
-        let wanted = &self.wanted;
-        let is_same = now.voters() == wanted.voters() && now.learners() == wanted.learners();
-        if is_same && now.addresses() == wanted.addresses() {
+        if has_same_members(&now, &self.wanted) {
             return Ok(now);
         }
         Err(Refused::from(&ChangeRefusal::Changed { now: now.index() }))
     }
 }
 
-/// The members by the leader's log, if they were changed by an entry after `before`, and that is complete and committed.
-fn settled(view: &ClusterView, before: Index) -> Option<Configuration> {
+/// Why a step has not succeeded. It counts as refused only if no attempt can have reached a log.
+fn failure(why: String, may_be_taken: bool) -> Refused {
+    if may_be_taken {
+        Refused::unknown(format!("{why}; the change may still take effect: see `status`, or run the command again"))
+    } else {
+        Refused::new(RefusalCode::NotReady, why)
+    }
+}
+
+/// The members by the leader's log, if their last change is complete and committed.
+fn committed(view: &ClusterView) -> Option<&Configuration> {
     let status = view.leader()?.status()?;
-    let members = &status.configuration;
-    let is_settled = members.members_since() > before && !members.is_joint() && members.index() <= status.commit;
-    is_settled.then(|| members.clone())
+    Some(&status.configuration).filter(|members| !members.is_joint() && members.index() <= status.commit)
+}
+
+/// The same, if they were changed by an entry after `before`.
+fn settled(view: &ClusterView, before: Index) -> Option<Configuration> {
+    committed(view).filter(|members| members.members_since() > before).cloned()
 }

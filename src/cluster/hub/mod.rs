@@ -28,8 +28,10 @@ mod before;
 pub(super) mod clients;
 mod conditions;
 mod faults;
+mod first_contact;
 mod idle;
 mod inject;
+mod load;
 mod members;
 mod nodes;
 mod operations;
@@ -48,8 +50,7 @@ use tokio::time::Instant;
 
 use super::clock::SessionClock;
 use super::launch::Launcher;
-use super::{ClusterError, Guard, Session};
-use crate::control::client::ConnectionState;
+use super::{Guard, Session};
 use crate::control::protocol::{ControlRequest, FollowDetail};
 use crate::control::{
     Access, ActiveFault, Answer, Capabilities, ClusterEvent, ClusterEventKind, ClusterView, NodeView, Observation,
@@ -65,16 +66,11 @@ use crate::transport::cluster_id;
 use alarms::AlarmLog;
 use backups::Backups;
 use before::Journals;
-use clients::{Clients, Load, SessionClients};
+use clients::{Clients, SessionClients};
 use conditions::Wait;
 use faults::{OwnFaults, Reported};
+use load::Load;
 use nodes::Nodes;
-
-/// How long the first answer of any address may take.
-const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(5);
-
-/// How long addresses are tried at which nobody listens: nodes that were started a moment ago are waited for.
-const NOBODY_FOR: Duration = Duration::from_secs(1);
 
 /// Real time between two looks at the nodes, and between two of their reports.
 const VIEW_EVERY: Duration = Duration::from_millis(50);
@@ -243,34 +239,6 @@ impl Hub {
             continued: Some(continued),
             ended: false,
             spec,
-        }
-    }
-
-    /// Ready when any node answers; fails at once where all refuse this console, after a second where nobody is there,
-    /// and when none answers within five seconds.
-    pub(super) async fn reached(&mut self) -> Result<(), ClusterError> {
-        loop {
-            self.nodes.look();
-            if self.nodes.all().iter().any(nodes::Node::is_live) {
-                return Ok(());
-            }
-            let states: Vec<_> =
-                self.nodes.all().iter().map(|node| (&node.address, &node.snapshot.connection)).collect();
-            let refused = states.iter().all(|(_, state)| matches!(state, ConnectionState::Lost { refused: true, .. }));
-            let nobody = states.iter().all(|(_, state)| state.finds_nobody());
-            let waited = self.clock.now().saturating_duration_since(self.started);
-            if refused || nobody && waited > NOBODY_FOR || waited > FIRST_ANSWER_WITHIN {
-                let why = operations::each_once(states.iter().filter_map(|(address, state)| match state {
-                    ConnectionState::Lost { why, .. } => Some(((*address).clone(), why.clone())),
-                    ConnectionState::Connecting => Some(((*address).clone(), "no answer".to_owned())),
-                    ConnectionState::Live => None,
-                }));
-                if refused {
-                    return Err(ClusterError::NotLetIn { why });
-                }
-                return Err(ClusterError::NoAnswer { why });
-            }
-            self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
         }
     }
 

@@ -117,6 +117,11 @@ impl Nodes {
         self.members.keys().copied().collect()
     }
 
+    /// Where the other nodes reach a member, if any of them has said so.
+    pub(super) fn peer_address(&self, id: NodeId) -> Option<&str> {
+        self.members.get(&id).map(|member| member.peer_address.as_str()).filter(|address| !address.is_empty())
+    }
+
     /// The ways to all nodes that can be asked now.
     pub(super) fn handles(&self) -> BTreeMap<NodeId, Arc<dyn NodeHandle>> {
         let handle = |id: NodeId| Some((id, Arc::clone(&self.live(id)?.handle)));
@@ -254,6 +259,17 @@ impl Nodes {
             Some(id) if live.contains(&id) => node.is_live() && served.insert(id),
             Some(_) | None => true,
         });
+    }
+
+    /// Those of `addresses` that belong to another cluster than the first node that answered.
+    pub(super) fn foreign_among(&self, addresses: &[String]) -> Vec<String> {
+        addresses.iter().filter(|address| self.foreign.contains_key(*address)).cloned().collect()
+    }
+
+    /// Whether the first attempt to connect to one of `addresses` is still under way.
+    pub(super) fn is_connecting(&self, addresses: &[String]) -> bool {
+        let is_connecting = |node: &Node| node.snapshot.connection == ConnectionState::Connecting;
+        self.open.iter().any(|node| addresses.contains(&node.address) && is_connecting(node))
     }
 
     /// What the console itself finds wrong.

@@ -17,8 +17,8 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::Instant;
 
-use super::clients::{Load, LoadCount};
 use super::conditions::{self, Wait};
+use super::load::{Load, LoadCount};
 use super::targets::Members;
 use super::{ANSWER_WITHIN, Armed, Hub};
 use crate::cluster::node_handle::Answered;
@@ -74,6 +74,8 @@ enum Wanted {
     Up(Instant),
     /// They have handed leadership over. Until then it may not be known here who leads.
     Succeeded(Instant),
+    /// They have not confirmed that they handed leadership over. Until then a successor may still appear.
+    PerhapsSucceeded(Instant),
 }
 
 /// Which nodes did not do what they were asked, and why.
@@ -82,10 +84,12 @@ pub(super) fn refusals(answers: &Answers) -> Vec<(NodeId, Refused)> {
         let refused = match answer {
             Ok(ControlReply::Done(_)) => return None,
             Ok(ControlReply::Refused { code, why }) => Refused::new(*code, why.clone()),
-            Ok(ControlReply::Client(ClientOutcome::NotApplied { why } | ClientOutcome::Unknown { why })) => {
+            Ok(ControlReply::Client(ClientOutcome::NotApplied { why })) => {
                 Refused::new(RefusalCode::Unreachable, why.clone())
             }
+            Ok(ControlReply::Client(ClientOutcome::Unknown { why })) => Refused::unknown(why.clone()),
             Ok(_) => Refused::new(RefusalCode::Invalid, "it gave an unexpected answer"),
+            Err(error) if error.maybe_acted => Refused::unknown(error.why.clone()),
             Err(error) => Refused::new(RefusalCode::Unreachable, error.why.clone()),
         };
         Some((*node, refused))
@@ -105,15 +109,20 @@ pub(super) fn each_once(said: impl IntoIterator<Item = (String, String)>) -> Str
     reasons.iter().map(|(who, why)| format!("{who}: {why}")).collect::<Vec<_>>().join("; ")
 }
 
-/// All of them in one sentence, with the code of the first.
+/// All of them in one sentence, with the code of the first. If any node may have acted, the outcome is unknown.
 pub(super) fn together(refusals: &[(NodeId, Refused)]) -> Refused {
-    let code = refusals.first().map_or(RefusalCode::Unreachable, |(_, refused)| refused.code);
+    let decisive = refusals.iter().find(|(_, refused)| refused.may_take_effect()).or_else(|| refusals.first());
+    let code = decisive.map_or(RefusalCode::Unreachable, |(_, refused)| refused.code);
     Refused::new(code, each_once(refusals.iter().map(|(node, refused)| (node.to_string(), refused.why.clone()))))
 }
 
 impl From<Refused> for Answer {
-    fn from(Refused { code, why }: Refused) -> Self {
-        Self::Refused { code, why }
+    fn from(refused: Refused) -> Self {
+        if refused.may_take_effect() {
+            Self::TimedOut { why: refused.why }
+        } else {
+            Self::Refused { code: refused.code, why: refused.why }
+        }
     }
 }
 
@@ -436,9 +445,12 @@ impl Hub {
                 }
                 Wanted::Down(until) if now >= until => Answer::TimedOut { why: format!("{names} has not ended yet") },
                 Wanted::Down(_) | Wanted::Gone(_) => return true,
-                Wanted::Succeeded(until) => match nodes.leader() {
+                Wanted::Succeeded(until) | Wanted::PerhapsSucceeded(until) => match nodes.leader() {
                     Some(leader) if !pending.nodes.contains(&leader) => Answer::Done(format!("{leader} leads now")),
                     _ if now < until => return true,
+                    _ if pending.wanted == Wanted::PerhapsSucceeded(until) => Answer::TimedOut {
+                        why: format!("nobody has taken over from {names} yet, but that may still happen; see `status`"),
+                    },
                     _ => Answer::Done(format!("{names} has handed leadership over")),
                 },
                 Wanted::Up(until) => {
@@ -500,10 +512,12 @@ impl Hub {
         let asked = self.ask_nodes(asks, TRANSFER_WITHIN);
         self.later(asked, move |hub, answers: Answers| {
             let refused = refusals(&answers);
-            if !refused.is_empty() {
-                return hub.answer(id, together(&refused).into());
-            }
-            let wanted = Wanted::Succeeded(hub.clock.now() + ANSWER_WITHIN);
+            let until = hub.clock.now() + ANSWER_WITHIN;
+            let wanted = match together(&refused) {
+                _ if refused.is_empty() => Wanted::Succeeded(until),
+                unconfirmed if unconfirmed.may_take_effect() => Wanted::PerhapsSucceeded(until),
+                refused => return hub.answer(id, refused.into()),
+            };
             hub.pending.push(Pending { id, nodes: answers.iter().map(|(node, _)| *node).collect(), wanted });
             hub.publish();
         });
@@ -568,7 +582,10 @@ impl Hub {
         self.later(asked, move |hub, answers: Answers| {
             let refused = refusals(&answers);
             if refused.len() == answers.len() {
-                return hub.answer(id, together(&refused).into());
+                // This session is not armed, whatever a silent node has done.
+                let refused = together(&refused);
+                let code = if refused.may_take_effect() { RefusalCode::Unreachable } else { refused.code };
+                return hub.answer(id, Refused { code, ..refused }.into());
             }
             let now = hub.clock.now();
             for (node, _) in answers.iter().filter(|(_, answer)| answer.is_ok()) {

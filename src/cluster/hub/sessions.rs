@@ -2,7 +2,7 @@
 //!
 //! All clients of a hub share a session, which the first command opens. It is left for a new one when it was idle for so
 //! long that it may have expired, or when too many later commands were answered while an earlier one waits. Commands that
-//! have a number keep it, and are never sent in another session.
+//! may have acted keep their number, and are never sent in another session.
 //!
 //! Kept true: a number is given to one command; a session is left before a command is sent, never after.
 //! Not here: sending and asking again (`clients.rs`), what nodes do with a number (`machine/sessions.rs`).
@@ -97,6 +97,11 @@ impl ClientSessions {
     /// The cluster has no sessions for now.
     pub(super) fn unsupported(&self, now_us: u64) {
         lock(&self.present).without_until_us = now_us + WITHOUT_US;
+    }
+
+    /// The cluster has sessions again.
+    pub(super) fn supported(&self) {
+        lock(&self.present).without_until_us = 0;
     }
 
     /// The session of this command has expired: later ones need another.

@@ -58,6 +58,8 @@ pub struct AttachSpec {
     pub mask_values: Option<bool>,
     /// How commands are written and replies shown; `None`: as the machine of the cluster has it.
     pub commands: Option<&'static dyn CommandSet>,
+    /// Fail if the addresses belong to different clusters, instead of raising an alarm.
+    pub requires_one_cluster: bool,
 }
 
 impl AttachSpec {
@@ -76,6 +78,7 @@ impl AttachSpec {
             follow_events: true,
             mask_values: None,
             commands: None,
+            requires_one_cluster: false,
         }
     }
 
@@ -113,6 +116,9 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
         Elsewhere { dial, addresses: spec.addresses, clock: ClusterClock::new(1, 1), commands: spec.commands };
     let mut hub = Hub::new(hub, Box::new(launcher));
     hub.reached().await?;
+    if spec.requires_one_cluster {
+        hub.check_one_cluster().await?;
+    }
     Ok(hub.serve())
 }
 

@@ -147,7 +147,9 @@ impl ServerState {
         let (state, session) = (Arc::clone(self), peer.session);
         tokio::spawn(async move {
             let result = transferred.await.map(|leader| format!("{leader} leads now"));
-            entry.result = result.as_ref().map_or_else(|why| format!("refused: {why}"), Clone::clone);
+            let failed =
+                |why: &Refused| format!("{}: {why}", if why.may_take_effect() { "unknown" } else { "refused" });
+            entry.result = result.as_ref().map_or_else(failed, Clone::clone);
             state.tell(entry);
             let refused = |Refused { code, why }| ControlReply::Refused { code, why };
             state.settle(session, number, result.map_or_else(refused, ControlReply::Done));

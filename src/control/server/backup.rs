@@ -71,7 +71,10 @@ impl ServerState {
     fn send_backup(&self, session: u128, state: FrozenState) -> Result<BackupPart, Refused> {
         let FrozenState { covers, digest, summary, body } = state;
         let mut current = lock(&self.backup);
-        if current.as_ref().is_some_and(|(whose, stream)| *whose != session && stream.is_read()) {
+        if current
+            .as_ref()
+            .is_some_and(|(whose, stream)| *whose != session && stream.is_read() && self.is_connected(*whose))
+        {
             let why =
                 "another backup is being taken from this node: wait until it is done, or ask another node with --via";
             return Err(Refused::new(RefusalCode::NotReady, why));

@@ -216,6 +216,10 @@ impl ServerState {
         })
     }
 
+    pub(super) fn is_connected(&self, session: u128) -> bool {
+        self.lock().sessions.get(&session).is_some_and(|session| session.connections > 0)
+    }
+
     /// The session was heard.
     pub(super) fn alive(&self, session: u128) {
         let now_ms = self.now_ms();

@@ -34,6 +34,7 @@ mod node;
 mod outages;
 #[cfg(target_os = "linux")]
 mod power;
+mod repeated_commands;
 mod restored_disks;
 mod screens;
 mod scripts;

@@ -105,6 +105,7 @@ fn a_file_is_replaced_only_if_that_was_said_and_half_of_one_is_never_there() {
 
 fn initial() -> InitialState {
     InitialState {
+        origin: String::new(),
         hard_state: HardState { current_term: Term(3), voted_for: None },
         snapshot: Some((covers(), Box::new(STATE))),
         entries: Vec::new(),

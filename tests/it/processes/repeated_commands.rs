@@ -1,0 +1,159 @@
+//! Commands tell what is known of their outcome, and can be run again after they were interrupted or have finished.
+
+use std::fs;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+
+use crate::support::members::{Member, ask, until};
+use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::trio::Cluster;
+
+/// The exit code, and everything that the command printed.
+fn run(command: &mut Command) -> (Option<i32>, String) {
+    let output = command.output().expect("it runs");
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+fn succeed(command: &mut Command) -> String {
+    let (code, said) = run(command);
+    assert_eq!(code, Some(0), "{said}");
+    said
+}
+
+fn ctl(nodes: &Nodes, operation: &str) -> Command {
+    let mut command = nodes.command("ctl");
+    command.args(["--arm", "test", "--timeout", "60s", operation]);
+    command
+}
+
+fn cluster_status(nodes: &Nodes) -> Value {
+    let output = nodes.command("status").args(["-o", "json"]).output().expect("it runs");
+    serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()["cluster"].clone()
+}
+
+#[test]
+fn an_interrupted_replacement_continues_and_a_finished_one_succeeds() {
+    let mut nodes = Nodes::start(3, &[]);
+    let mut console = nodes.console();
+    console.good("submit SET a 1");
+    console.good("wait converged");
+    let new = nodes.join();
+    let address = nodes.peer_address(new);
+    until("n4 has joined", || nodes.log(new).contains("waiting to be added").then_some(()));
+    nodes.kill(new);
+    let replace = format!("member replace n3 n4 {address}");
+    let mut first = ctl(&nodes, &replace).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+    until("n4 is a learner", || (cluster_status(&nodes)["members"] == 4).then_some(()));
+    first.kill().and_then(|()| first.wait()).expect("a process of our own");
+
+    nodes.restart(new);
+    for operation in [&replace, &replace, &format!("member add n4 {address}"), "member remove n3", "member promote n4"]
+    {
+        succeed(&mut ctl(&nodes, operation));
+    }
+    assert_eq!(cluster_status(&nodes)["voters"], serde_json::json!(["n1", "n2", "n4"]));
+    let (code, said) = run(&mut ctl(&nodes, &format!("member add n5 {} learner", nodes.peer_address(1))));
+    assert!(code == Some(1) && said.contains("is the address of n1"), "{said}");
+    let (code, said) = run(&mut ctl(&nodes, "member add n4 127.0.0.1:1"));
+    assert!(code == Some(1) && said.contains("already a member"), "{said}");
+}
+
+#[test]
+fn a_change_that_is_in_a_log_is_never_called_refused() {
+    let nodes = Nodes::start(3, &[]);
+    let mut console = nodes.console();
+    console.good("submit SET a 1");
+    console.good("wait converged");
+    console.good("stall-disk all");
+    let add = ["--arm", "test", "--timeout", "3s", "-o", "json", "member add n4 127.0.0.1:1 learner"];
+    let (code, said) = run(nodes.command("ctl").args(add));
+    assert!(code == Some(1) && said.contains("\"timed_out\""), "{said}");
+}
+
+#[test]
+fn a_transfer_through_one_follower_waits_for_the_leader() {
+    let cluster = Cluster::start();
+    for _ in 0..3 {
+        let follower = if cluster.stand().0 == "n1" { 2 } else { 1 };
+        let output =
+            ask("ctl", &[cluster.control(follower)], &["transfer", &format!("n{follower}"), "--arm", "test", "--yes"]);
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(
+            said.contains("transfer") && !said.contains("no node leads") && !said.contains("arm first"),
+            "{output:?}"
+        );
+        cluster.settled();
+    }
+}
+
+#[test]
+fn endpoints_of_two_clusters_take_no_write_and_answer_no_read() {
+    let cluster = Cluster::still();
+    let alone = |id: u64| {
+        let member = cluster.members[&id].clone();
+        Member { cluster: None, peers: [(id, member.listen)].into(), ..member }.start()
+    };
+    let _running = [alone(1), alone(2)];
+    let both = [cluster.control(1), cluster.control(2)];
+    for control in both {
+        crate::support::members::write(&[control], "a", "1");
+    }
+    for (verb, words) in [("submit", "SET a 2"), ("read", "a")] {
+        let refused = until("both nodes answer in time", || {
+            Some(ask(verb, &both, &[words])).filter(|done| !done.status.success())
+        });
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("different clusters"), "{refused:?}");
+    }
+}
+
+#[test]
+fn large_replies_leave_no_outcome_unknown() {
+    let nodes = Nodes::start(1, &[]);
+    succeed(nodes.command("submit").args(["SET", "big", &"x".repeat(65_000)]));
+    let line = |op| format!("{{\"op\":{op},\"f\":\"cas\",\"k\":\"big\",\"a\":[\"y\",\"z\"]}}\n");
+    fs::write(nodes.path("input"), (0..600).map(line).collect::<String>()).expect("a file of our own");
+    let input = fs::File::open(nodes.path("input")).expect("it was just written");
+    let said = succeed(nodes.command("client").args(["--jsonl", "--timeout", "60s"]).stdin(input));
+    assert_eq!(said.matches("\"e\":\"ok\"").count(), 600);
+}
+
+#[test]
+fn save_restore_and_recover_can_be_repeated() {
+    let mut nodes = Nodes::start(1, &[]);
+    succeed(nodes.command("submit").args(["SET", "a", "1"]));
+    let (backup, abandoned) = (nodes.path("backup"), nodes.path("backupAb12Cd.raft-tui-partial"));
+    fs::write(&abandoned, "half").expect("a file of our own");
+    let save = || {
+        let mut command = Command::new(PROGRAM);
+        command.args(["snapshot", "save", "--endpoints", &nodes.endpoints()]).arg(&backup);
+        run(command.arg("--token-file").arg(nodes.path("tokens"))).0
+    };
+    assert_eq!([save(), save()], [Some(0); 2]);
+    assert!(!abandoned.exists());
+    succeed(nodes.command("submit").args(["SET", "a", "2"]));
+    assert_eq!(save(), Some(73), "the file holds an older state");
+
+    let restored = nodes.path("restored");
+    let restore = || succeed(Command::new(PROGRAM).args(["snapshot", "restore"]).arg(&backup).arg("-d").arg(&restored));
+    restore();
+    let parts = ["snap", "db", "mark", "origin", "fence"];
+    for in_place in 0..=parts.len() {
+        fs::create_dir(restored.join("founding.tmp")).expect("a directory of our own");
+        for part in &parts[in_place..] {
+            fs::rename(restored.join(part), restored.join("founding.tmp").join(part)).expect("a file of our own");
+        }
+        restore();
+        assert!(parts.iter().all(|part| restored.join(part).exists()), "after {in_place} renames");
+    }
+
+    nodes.terminate(1);
+    for _ in 0..2 {
+        succeed(Command::new(PROGRAM).args(["recover", "--as-only-member", "--yes", "-d"]).arg(nodes.path("n1")));
+    }
+    fs::remove_dir_all(nodes.path("n1")).expect("a directory of our own");
+    fs::rename(nodes.path("n1.recovered"), nodes.path("n1")).expect("a directory of our own");
+    // With the name that the cluster had before.
+    nodes.restart(1);
+    assert_eq!(succeed(nodes.command("read").args(["a", "--timeout", "60s"])), "2\n");
+}
