@@ -20,6 +20,7 @@ pub mod grammar;
 pub mod impact;
 pub mod journal;
 pub mod leases;
+pub mod live_tokens;
 pub mod member_plan;
 pub mod narrate;
 pub mod observation;

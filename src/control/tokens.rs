@@ -218,6 +218,19 @@ impl Tokens {
         Ok(Self { holders })
     }
 
+    /// Those of these tokens whose lines are still in a file that is otherwise unusable; all of them if it cannot be read.
+    #[must_use]
+    pub(super) fn still_in(mut self, path: &Path) -> Self {
+        let mut bytes = Vec::new();
+        if path.is_file() && File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)).is_ok()
+        {
+            let text = String::from_utf8_lossy(&bytes);
+            let found: Vec<_> = without_bom(&text).lines().filter_map(|line| holder(line).ok()).collect();
+            self.holders.retain(|holder| found.contains(holder));
+        }
+        self
+    }
+
     /// Whether there is none.
     #[must_use]
     pub const fn is_empty(&self) -> bool {

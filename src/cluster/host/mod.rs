@@ -29,6 +29,7 @@ use tokio::sync::mpsc;
 
 use crate::cluster::Timing;
 use crate::control::audit::{Audit, Writing};
+use crate::control::live_tokens::{Following, LiveTokens};
 use crate::control::policy::ChaosKeys;
 use crate::control::server::{ControlServer, EventBus, Secure, ServerSpec};
 use crate::control::tokens::{TokenError, Tokens};
@@ -246,18 +247,24 @@ pub struct Host {
     writing: Writing,
     crashes: mpsc::Receiver<()>,
     observed: mpsc::Receiver<Observed>,
+    files: SideFiles,
+    #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only the port for monitoring is opened later"))]
+    guard: Guard,
+}
+
+/// The files that are kept up to date beside the store while the node runs.
+struct SideFiles {
     data_dir: PathBuf,
     addresses: AddressBook,
     lease: LeasePromise,
-    #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only the port for monitoring is opened later"))]
-    guard: Guard,
+    token_file: Option<Following>,
 }
 
 /// Who is let in.
 #[cfg_attr(not(feature = "metrics"), allow(dead_code, reason = "only the port for monitoring is opened later"))]
 struct Guard {
     tls: Option<Arc<Tls>>,
-    tokens: Option<Tokens>,
+    tokens: Option<LiveTokens>,
 }
 
 /// Starts a node; it is there when its store is open and both of its ports listen. Must be called within a tokio runtime.
@@ -269,7 +276,7 @@ pub async fn start(spec: HostSpec) -> Result<Host, HostError> {
 pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostError> {
     preflight::check_members(&spec)?;
     let insecure = preflight::check_doors(&spec)?;
-    let tokens = spec.token_file.as_deref().map(Tokens::read).transpose()?;
+    let tokens = spec.token_file.as_deref().map(Tokens::read).transpose()?.map(LiveTokens::from);
     let tls = spec.tls.as_ref().map(|files| files.load(spec.id)).transpose()?;
     let (cluster, configuration) = joining::settle(&*net, tls.as_deref(), &spec).await?;
     let keys = ChaosKeys { cluster: cluster_id::allows_faults(cluster), node: spec.enable_chaos };
@@ -282,6 +289,7 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     let commands = (spec.machine)().commands();
     let (node, crashes) = hosted(&spec, commands, &clock, Timing::of(&options), insecure, renewal);
     let (audit, waiting) = Audit::waiting();
+    let token_file = follow_token_file(&spec, tokens.as_ref(), &node, &audit)?;
     let guard = Guard { tls: tls.clone(), tokens: tokens.clone() };
     let server = ServerSpec {
         node: Arc::clone(&node) as _,
@@ -328,19 +336,19 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     opened(&mut handle, &node, &peers).await?;
     let writing = waiting.open(&spec.data_dir);
     let writing = writing.map_err(|source| HostError::Audit { path: spec.data_dir.clone(), source })?;
-    Ok(Host {
-        node,
-        peers,
-        handle,
-        server,
-        writing,
-        crashes,
-        observed,
-        data_dir: spec.data_dir,
-        addresses,
-        lease,
-        guard,
-    })
+    let files = SideFiles { data_dir: spec.data_dir, addresses, lease, token_file };
+    Ok(Host { node, peers, handle, server, writing, crashes, observed, files, guard })
+}
+
+fn follow_token_file(
+    spec: &HostSpec,
+    tokens: Option<&LiveTokens>,
+    node: &HostedNode,
+    audit: &Audit,
+) -> Result<Option<Following>, TokenError> {
+    let Some((tokens, path)) = tokens.zip(spec.token_file.as_ref()) else { return Ok(None) };
+    node.set_tokens(tokens.clone());
+    tokens.follow(path.clone(), audit.clone()).map(Some).map_err(|source| TokenError::Io { path: path.clone(), source })
 }
 
 /// The node as its consoles see it, and what asks for its crash.
@@ -492,19 +500,8 @@ impl Host {
     /// Runs until `stop` is ready, a console crashes the node, or it ends by itself; then the store is closed. A leader that
     /// is stopped hands over first, unless `at_once` is ready.
     pub async fn run(self, stop: impl Future<Output = ()>, at_once: impl Future<Output = ()>) -> Ended {
-        let Self {
-            node,
-            peers,
-            mut handle,
-            server,
-            writing,
-            mut crashes,
-            mut observed,
-            data_dir,
-            addresses,
-            lease,
-            ..
-        } = self;
+        let Self { node, peers, mut handle, server, writing, mut crashes, mut observed, files, .. } = self;
+        let SideFiles { data_dir, addresses, lease, token_file } = files;
         let id = node.spec.id;
         node.tell(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
         node.tell_notes();
@@ -559,6 +556,7 @@ impl Host {
             };
             ended.map_or_else(|_| late(), end_of)
         };
+        drop(token_file);
         put_away(server, writing, node.events.clone()).await;
         ended
     }

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::space::SpaceMeter;
 use crate::cluster::Timing;
 use crate::control::journal;
+use crate::control::live_tokens::LiveTokens;
 use crate::control::protocol::{ControlReply, Level, Member, NodeState, Precondition};
 use crate::control::server::{EventBus, LeasedDisk, NodeService, ReplyTo};
 use crate::control::{
@@ -176,6 +177,7 @@ pub(in crate::cluster) struct HostedNode {
     open: Mutex<Option<Open>>,
     control: OnceLock<SocketAddr>,
     network: OnceLock<Arc<dyn Network>>,
+    tokens: OnceLock<LiveTokens>,
     /// Since when clients have asked for sessions in vain.
     without_sessions_since: Mutex<Option<Instant>>,
     space: Option<SpaceMeter>,
@@ -193,6 +195,7 @@ impl HostedNode {
             open: Mutex::default(),
             control: OnceLock::new(),
             network: OnceLock::new(),
+            tokens: OnceLock::new(),
             without_sessions_since: Mutex::default(),
         }
     }
@@ -205,6 +208,11 @@ impl HostedNode {
     /// Set once, by the one who starts the node.
     pub(in crate::cluster) fn set_network(&self, network: Arc<dyn Network>) {
         let _ = self.network.set(network);
+    }
+
+    /// Set once, by the one who starts the node.
+    pub(in crate::cluster) fn set_tokens(&self, tokens: LiveTokens) {
+        let _ = self.tokens.set(tokens);
     }
 
     /// Its store is open: it takes part from now on.
@@ -316,7 +324,11 @@ impl HostedNode {
         let text = "INSECURE: open beyond this machine without proof or encryption; restart without --insecure-i-know";
         let insecure = self.spec.insecure.then(|| text.to_owned());
         let of_renewal = self.spec.renewal.iter().flat_map(|renewal| renewal.alarms());
-        insecure.into_iter().chain(self.events.journal_alarm()).chain(of_renewal)
+        insecure
+            .into_iter()
+            .chain(self.events.journal_alarm())
+            .chain(of_renewal)
+            .chain(self.tokens.get().and_then(LiveTokens::alarm))
     }
 
     /// Lets another node lead, if this one does and any other can.

@@ -56,12 +56,21 @@ pub(super) async fn serve(state: Arc<ServerState>, peer: Peer, reader: FrameRead
     let (outbox, said) = Outbox::new();
     let outbox = Arc::new(outbox);
     tokio::select! {
+        () = revoked(&state, &peer) => tracing::info!(who = %peer.who, "disconnected a console whose token was revoked"),
         () = listen(&state, &peer, reader, &outbox) => {}
         result = speak(&state, peer.version, writer, said, &outbox) => {
             if let Err(error) = result {
                 tracing::debug!(from = %peer.from, %error, "a console was given up");
             }
         }
+    }
+}
+
+/// Completes when the token that the console has proved is no longer in force.
+async fn revoked(state: &ServerState, peer: &Peer) {
+    match (&state.spec.tokens, &peer.holder) {
+        (Some(tokens), Some(holder)) => tokens.revoked(holder).await,
+        _ => std::future::pending().await,
     }
 }
 

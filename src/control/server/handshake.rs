@@ -13,7 +13,7 @@ use crate::control::operation::Access;
 use crate::control::protocol::{
     Admission, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, Proof, Rejection, VERSIONS, Welcome,
 };
-use crate::control::tokens::{Claim, is_name, random_bytes};
+use crate::control::tokens::{Claim, Holder, is_name, random_bytes};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
 use crate::transport::net::Wire;
 
@@ -24,6 +24,8 @@ pub(super) struct Peer {
     pub(super) from: SocketAddr,
     pub(super) session: u128,
     pub(super) access: Access,
+    /// The token that it has proved to have.
+    pub(super) holder: Option<Holder>,
     /// The version of the protocol that both speak.
     pub(super) version: u16,
     pub(super) _guard: SessionGuard,
@@ -97,10 +99,13 @@ fn judge(
     proof_wanted: bool,
     from: SocketAddr,
 ) -> Result<(Peer, Welcome), Rejection> {
-    let proved = match &state.spec.tokens {
-        Some(tokens) => Some(tokens.check(claim, &proof.hmac).ok_or(Rejection::NotAllowed)?.name.clone()),
+    let holder = match &state.spec.tokens {
+        Some(tokens) => {
+            Some(tokens.with(|tokens| tokens.check(claim, &proof.hmac).cloned()).ok_or(Rejection::NotAllowed)?)
+        }
         None => None,
     };
+    let proved = holder.as_ref().map(|holder| holder.name.clone());
     if hello.access == Access::Chaos && !state.spec.keys.both() {
         return Err(Rejection::ChaosDisabled);
     }
@@ -110,6 +115,6 @@ fn judge(
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
     let who = proved.clone().unwrap_or_else(|| format!("~{}", hello.name));
     let stay = state.enter(hello.session, proved.as_deref())?;
-    let peer = Peer { who, from, session: hello.session, access: hello.access, version, _guard: stay };
+    let peer = Peer { who, from, session: hello.session, access: hello.access, holder, version, _guard: stay };
     Ok((peer, welcome))
 }

@@ -41,8 +41,15 @@ impl LocalConsole {
     pub fn new(server: Arc<ServerState>, session: u128, name: &str) -> Result<Self, Rejection> {
         let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let guard = server.enter(session, None)?;
-        let peer =
-            Peer { who: name.to_owned(), from, session, access: Access::Chaos, version: VERSIONS.1, _guard: guard };
+        let peer = Peer {
+            who: name.to_owned(),
+            from,
+            session,
+            access: Access::Chaos,
+            holder: None,
+            version: VERSIONS.1,
+            _guard: guard,
+        };
         Ok(Self { server, peer, requests: AtomicU64::new(0), events: Mutex::default() })
     }
 

@@ -45,12 +45,12 @@ use tokio::time::Instant;
 
 use super::audit::Audit;
 use super::journal::{self, Journal, JournalPart};
+use super::live_tokens::LiveTokens;
 use super::observation::{ClusterEvent, ClusterEventKind};
 use super::operation::{ClockRate, LinkRule, Links};
 use super::policy::ChaosKeys;
 use super::protocol::{ControlReply, FollowDetail, Level, Member, NodeState, Precondition};
 use super::refusal::Refused;
-use super::tokens::Tokens;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::node::FrozenState;
@@ -280,7 +280,7 @@ pub struct ServerSpec {
     /// Whether faults can be injected.
     pub keys: ChaosKeys,
     /// Who may what; `None`: whoever comes may watch and submit.
-    pub tokens: Option<Tokens>,
+    pub tokens: Option<LiveTokens>,
     pub secure: Option<Secure>,
     /// It is open beyond this machine without proof or encryption.
     pub insecure: bool,

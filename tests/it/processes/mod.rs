@@ -42,6 +42,7 @@ mod sim;
 mod surroundings;
 mod terminal;
 mod three_processes;
+mod token_file;
 mod upgrade;
 mod verdicts;
 mod walkthroughs;

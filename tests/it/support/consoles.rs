@@ -279,7 +279,7 @@ pub fn server(node: Arc<Fake>, keys: ChaosKeys, tokens: Option<Tokens>, audit: A
         commands: raft_tui::machine::default_commands(),
         clean: clean(),
         keys,
-        tokens,
+        tokens: tokens.map(Into::into),
         secure: None,
         insecure: false,
         audit,

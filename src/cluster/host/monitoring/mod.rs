@@ -30,8 +30,9 @@ use tokio::time::{Instant, timeout};
 use super::service::HostedNode;
 use super::{Host, HostError};
 use crate::control::RunState;
+use crate::control::live_tokens::LiveTokens;
 use crate::control::server::NodeService as _;
-use crate::control::tokens::{Token, Tokens};
+use crate::control::tokens::Token;
 use crate::node::ClientOutcome;
 use crate::node::driver::ClientRequest;
 use crate::transport::address::is_loopback;
@@ -79,7 +80,7 @@ struct Server {
     node: Arc<HostedNode>,
     /// On a port that other machines reach: the certificates of the node.
     tls: Option<Arc<Tls>>,
-    tokens: Option<Tokens>,
+    tokens: Option<LiveTokens>,
     /// When the last confirmed read ended, and why it failed if it did.
     ready: Mutex<Option<(Instant, Result<(), String>)>>,
 }
@@ -159,7 +160,7 @@ impl Server {
     fn has_token<B>(&self, request: &Request<B>) -> bool {
         let shown = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
         let token = shown.and_then(|value| value.strip_prefix("Bearer ")).and_then(|hex| Token::from_hex(hex.trim()));
-        token.is_some_and(|token| self.tokens.as_ref().is_some_and(|tokens| tokens.has(&token)))
+        token.is_some_and(|token| self.tokens.as_ref().is_some_and(|tokens| tokens.with(|tokens| tokens.has(&token))))
     }
 
     async fn answer(&self, method: &Method, path: &str) -> Response<Full<Bytes>> {
