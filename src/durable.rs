@@ -109,6 +109,16 @@ impl io::Write for NewFile {
     }
 }
 
+/// Renames a log file to `PATH.1`, that one to `PATH.2` and so on, keeping `kept` of them. Returns a new, empty file at `path`.
+pub fn rotate(path: &Path, kept: u32) -> io::Result<File> {
+    let numbered = |number: u32| path.with_added_extension(number.to_string());
+    for number in (1..kept).rev().filter(|number| numbered(*number).exists()) {
+        fs::rename(numbered(number), numbered(number + 1))?;
+    }
+    fs::rename(path, numbered(1))?;
+    OpenOptions::new().append(true).create_new(true).mode(PRIVATE).open(path)
+}
+
 /// Where files go that nobody keeps. An empty `TMPDIR` is none, and not the folder in which the program was started.
 #[must_use]
 pub fn temporary() -> PathBuf {

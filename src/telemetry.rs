@@ -65,7 +65,41 @@ const BYTES_WAITING: usize = 1 << 20;
 #[derive(Debug)]
 enum Sink {
     Waiting(Vec<u8>),
-    File(File),
+    File(LogFile),
+}
+
+/// The default log in a data directory is rotated at this size, and so many older files are kept.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+const FILES_KEPT: u32 = 3;
+/// The name of that log.
+const DEFAULT_NAME: &str = "raft-tui.log";
+
+/// An open log file.
+#[derive(Debug)]
+struct LogFile {
+    file: File,
+    bytes: u64,
+    /// Its path, if this program rotates it. A file with another name is left to logrotate.
+    rotated: Option<PathBuf>,
+}
+
+impl LogFile {
+    fn new(file: File, path: &Path) -> Self {
+        let is_default = path.ends_with(DEFAULT_NAME) && path.symlink_metadata().is_ok_and(|meta| meta.is_file());
+        Self { bytes: file.metadata().map_or(0, |meta| meta.len()), file, rotated: is_default.then(|| path.to_owned()) }
+    }
+
+    fn write_line(&mut self, line: &[u8]) -> io::Result<usize> {
+        if let Some(path) = self.rotated.as_ref().filter(|_| self.bytes + line.len() as u64 > FILE_BYTES_MAX) {
+            // If this fails, logging continues in the open file, and the next attempt follows after as many bytes.
+            if let Ok(file) = durable::rotate(path, FILES_KEPT) {
+                self.file = file;
+            }
+            self.bytes = 0;
+        }
+        self.bytes += line.len() as u64;
+        self.file.write_all(line).map(|()| line.len())
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -83,14 +117,14 @@ impl io::Write for Shared {
         match &mut *self.lock() {
             Sink::Waiting(waiting) if waiting.len() + bytes.len() > BYTES_WAITING => Ok(bytes.len()),
             Sink::Waiting(waiting) => waiting.write(bytes),
-            Sink::File(file) => file.write(bytes),
+            Sink::File(log) => log.write_line(bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match &mut *self.lock() {
             Sink::Waiting(_) => Ok(()),
-            Sink::File(file) => file.flush(),
+            Sink::File(log) => log.file.flush(),
         }
     }
 }
@@ -137,7 +171,7 @@ impl Telemetry {
         if let Sink::Waiting(waiting) = &*sink {
             opened.write_all(waiting).map_err(failed)?;
         }
-        *sink = Sink::File(opened);
+        *sink = Sink::File(LogFile::new(opened, file));
         Ok(())
     }
 
@@ -177,7 +211,7 @@ pub fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
 #[must_use]
 pub fn default_file(data_dir: Option<&Path>) -> PathBuf {
     match data_dir {
-        Some(folder) => folder.join("raft-tui.log"),
+        Some(folder) => folder.join(DEFAULT_NAME),
         None => durable::temporary().join(format!("raft-tui-{}.log", std::process::id())),
     }
 }

@@ -8,7 +8,7 @@
 //! Kept true: nobody waits for the disk here; a line holds nothing that a terminal would obey, and no secret.
 //! Not here: what is worth a line (`policy.rs`, `server/`).
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -21,6 +21,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::durable;
 use crate::text::{clip, is_safe, sanitize_str, utc};
 
 /// Its name in the node's folder.
@@ -240,24 +241,10 @@ impl Log {
         Ok(())
     }
 
-    /// The full file becomes number 1, that one 2, and so on; the oldest goes.
     fn turn_over(&mut self) -> io::Result<()> {
         self.file.sync_data()?;
-        for number in (1..FILES_KEPT).rev() {
-            let aside = self.aside(number);
-            if aside.exists() {
-                fs::rename(aside, self.aside(number + 1))?;
-            }
-        }
-        fs::rename(&self.path, self.aside(1))?;
-        let mut options = OpenOptions::new();
-        self.file = options.append(true).create_new(true).mode(0o600).open(&self.path)?;
-        self.bytes = 0;
+        (self.file, self.bytes) = (durable::rotate(&self.path, FILES_KEPT)?, 0);
         Ok(())
-    }
-
-    fn aside(&self, number: u32) -> PathBuf {
-        self.path.with_file_name(format!("{FILE}.{number}"))
     }
 }
 

@@ -403,3 +403,20 @@ async fn a_console_with_a_token_breaks_a_node_and_the_folder_keeps_no_secret() {
         assert!(!all.windows(32).any(|bytes| bytes == raw));
     }
 }
+
+#[test]
+fn the_log_in_the_data_directory_is_rotated_by_size() {
+    let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
+    for _ in 0..4 {
+        nodes.console().good("submit SET a 1");
+        nodes.terminate(1);
+        let log = fs::OpenOptions::new().write(true).open(nodes.path("n1/raft-tui.log"));
+        log.and_then(|log| log.set_len(16 << 20)).expect("a file of our own");
+        nodes.start_all();
+    }
+    nodes.console().good("submit SET a 1");
+    nodes.terminate(1);
+    let size = |suffix: &str| nodes.path(&format!("n1/raft-tui.log{suffix}")).metadata().ok().map(|meta| meta.len());
+    assert!(size("").is_some_and(|bytes| (1..1 << 20).contains(&bytes)));
+    assert_eq!([".1", ".3", ".4"].map(|suffix| size(suffix).map(|bytes| bytes >> 20)), [Some(16), Some(16), None]);
+}
