@@ -4,7 +4,7 @@
 //! on disks that lose, tear and reorder them.
 //!
 //! fjall 3.1.13 needs no `clear()`, no further use after an error, and every handle dropped before it is opened again. It gets
-//! one worker and is told when to flush ([`Fjall::flush_if_full`]): of two workers, one would spin at 100 % of a core while
+//! one worker and is told when to flush (`Fjall::flush_if_full`): of two workers, one would spin at 100 % of a core while
 //! the other flushes; and one that gets its requests from commits fills its own queue with them, and deadlocks.
 //!
 //! Kept true: a batch is on disk whole, synced, when [`KeyValues::commit`] returns `Ok`.
