@@ -80,6 +80,9 @@ fn has_conflict(screen: &str) -> bool {
 fn the_first_minute_of_the_readme() {
     let mut reader = Reader::start(README, "cargo run -- ", "## The first minute");
     reader.step(&["LOAD 20/s", "WRITES ok"]);
+    // A client that is still opening its session sends no commands, so the old leader would get no entries that conflict.
+    let is_applied_write = |line: &str| line.contains("applies entry") && line.contains("SET load-");
+    reader.terminal.until("applied a write", |screen| Reader::events(screen).lines().any(is_applied_write));
     reader.step(&["FAULTS 1", "followed by 3/5"]);
     reader.terminal.until("showed conflicting entries", has_conflict);
     reader.step(&["followed by 5/5"]);
