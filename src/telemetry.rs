@@ -16,17 +16,18 @@ use std::time::Duration;
 
 use rustix::process::{Pid, geteuid, test_kill_process};
 use tracing::field::{Field, Visit};
-use tracing::{Event, Subscriber};
+use tracing::{Event, Level, Subscriber};
 use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
-use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::durable;
+use crate::storage::fjall::worker_failure;
 use crate::text::{is_safe, sanitize_str};
 
 /// What is logged when nothing is said.
@@ -148,7 +149,7 @@ impl Telemetry {
             .finish(sink.clone());
         let errors = writer.error_counter();
         let lines = tracing_subscriber::fmt::layer().with_ansi(false).event_format(OneSafeLine).with_writer(writer);
-        let listening = tracing_subscriber::registry().with(level.clone()).with(lines).try_init();
+        let listening = tracing_subscriber::registry().with(level.clone()).with(DatabaseErrors).with(lines).try_init();
         listening.map_err(|_| TelemetryError::Twice)?;
         Ok(Self { sink, errors, guard })
     }
@@ -274,6 +275,19 @@ where
         let metadata = event.metadata();
         let target = fields.log_target.as_deref().unwrap_or_else(|| metadata.target());
         writeln!(out, " {:>5} {}: {}{}", metadata.level(), safe(target), fields.message, fields.others)
+    }
+}
+
+/// Passes the errors that fjall only logs on to the store.
+struct DatabaseErrors;
+
+impl<S: Subscriber> Layer<S> for DatabaseErrors {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        if *event.metadata().level() == Level::ERROR {
+            let mut fields = Fields::default();
+            event.record(&mut fields);
+            worker_failure::note(fields.log_target.as_deref().unwrap_or_default(), &fields.message);
+        }
     }
 }
 

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use fjall::config::{BlockSizePolicy, CompressionPolicy, FilterPolicy};
 use fjall::{AbstractTree as _, CompressionType, Keyspace, KeyspaceCreateOptions, PersistMode, Slice};
 
+use super::worker_failure;
 use crate::storage::StorageError;
 use crate::storage::files::Doing as _;
 use crate::{durable, random};
@@ -112,7 +113,10 @@ pub(super) struct Fjall {
 
 pub(super) fn failed(doing: &'static str) -> impl Fn(fjall::Error) -> StorageError {
     move |error| match error {
-        fjall::Error::Poisoned => StorageError::Poisoned(format!("{doing}: an earlier write of the database failed")),
+        fjall::Error::Poisoned => match worker_failure::newest() {
+            Some(source) => StorageError::Io { doing: "writing a table of", path: "db".into(), source },
+            None => StorageError::Poisoned(format!("{doing}: an earlier write of the database failed")),
+        },
         fjall::Error::Io(source) | fjall::Error::Storage(fjall::LsmError::Io(source)) => {
             StorageError::Io { doing, path: "db".into(), source }
         }

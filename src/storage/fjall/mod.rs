@@ -12,6 +12,7 @@
 //! | `segments.rs` | which entries share a key |
 //! | `false_quarantine.rs` | restoring a log that an earlier release set aside by mistake |
 //! | `engine.rs` | the database below: fjall |
+//! | `worker_failure.rs` | why a flush or compaction of it failed |
 //!
 //! Kept true: what `persist` has acknowledged is found again, or the node is in quarantine.
 //! Not here: opening a damaged database (`salvage.rs`), what counts as damage (`judge.rs`).
@@ -22,6 +23,8 @@ pub mod engine;
 mod false_quarantine;
 mod opening;
 mod segments;
+#[doc(hidden)]
+pub mod worker_failure;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -327,8 +330,8 @@ impl Drop for FjallStorage {
     }
 }
 
-/// Says how much room there is where an error comes of a full disk. A database whose background work failed does not say why;
-/// often it is this.
+/// Says how much room there is where an error comes of a full disk. That is also the likely cause if background work has failed
+/// for an unknown reason.
 fn explain(folder: &Folder, min_free_bytes: u64, error: StorageError) -> StorageError {
     let is_full = matches!(error, StorageError::Io { .. }) && error.is_no_space();
     if is_full || matches!(error, StorageError::Poisoned(_)) {

@@ -125,7 +125,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     // floor 10
     ("export", &["text", "units", "raft", "control", "insight", "recording", "drill", "tui"]),
-    ("telemetry", &["text", "sync", "durable"]),
+    ("telemetry", &["storage", "text", "sync", "durable"]),
     (
         "cli",
         &[
