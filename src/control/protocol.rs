@@ -98,7 +98,7 @@ pub enum Rejection {
     #[error("no version in common: use a raft-tui of the same release")]
     Version,
     /// The token does not allow it.
-    #[error("the token does not allow that access; pass another one with --token-file")]
+    #[error("the token is unknown, was revoked, or does not allow that access; pass another one with --token-file")]
     NotAllowed,
     /// Faults are not allowed in this cluster, or not on this node.
     #[error(

@@ -12,8 +12,9 @@ use super::{Endpoints, NotReached, Output, OutputArguments};
 use crate::cluster::Session;
 use crate::cluster::session_handle::{SessionHandle, is_reached};
 use crate::control::grammar::{self, GrammarError};
+use crate::control::narrate::safe;
 use crate::control::{Operation, Topic};
-use crate::insight;
+use crate::insight::{self, Reason};
 use crate::report::why::WhyDocument;
 
 /// Shown at the end of the help.
@@ -67,6 +68,11 @@ pub async fn run(
             let (form, sentence) = (Form::for_people(), why.sentence());
             let to: &mut dyn Write = if is_there { &mut *out } else { &mut *err };
             writeln!(to, "{}", form.spell(&sentence))?;
+            // Nodes know causes that do not show in their Raft state, such as a refused data directory.
+            let is_fine = matches!(why.reason, Reason::Good { .. } | Reason::InStep { .. } | Reason::Committed { .. });
+            for alarm in view.alarms.iter().filter(|_| is_there && !is_fine) {
+                writeln!(to, "alarm of {}: {}", alarm.node, safe(&alarm.text))?;
+            }
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&WhyDocument::of(&view, topic))?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&WhyDocument::of(&view, topic))?)?,

@@ -120,7 +120,9 @@ fn done(operation: &MemberOperation) -> String {
         MemberOperation::Add { node, .. } | MemberOperation::Promote(node) => format!("{node} votes now"),
         MemberOperation::Remove(node) => format!("{node} is removed"),
         MemberOperation::Replace { old, new, .. } => format!("{new} has taken the place of {old}"),
-        MemberOperation::Move { node, address } => format!("{node} is at {address} now"),
+        MemberOperation::Move { node, address } => {
+            format!("the address of {node} is now {address}; `status` shows an alarm if it is not reached there")
+        }
         MemberOperation::Forced(operation) => done(operation),
     }
 }

@@ -418,7 +418,7 @@ impl Nodes {
             (Some(ConnectionState::Connecting | ConnectionState::Live), _) | (None, Some(_)) => RunState::Connecting,
             (None, None) => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
-                let why = "no node has told yet where it listens to consoles: name its address too".to_owned();
+                let why = "no node has reported its control address yet: add that address to --endpoints".to_owned();
                 RunState::Unreachable { since_us: self.since_us(since), why }
             }
         };

@@ -42,6 +42,10 @@ impl Exclusion {
             }
             self.is_on.store(!refused_by.is_empty(), Relaxed);
         }
+        match self.alarm() {
+            Some(alarm) => tracing::warn!("{alarm}"),
+            None => tracing::info!("no peer refuses this node's data directory any more"),
+        }
         let _alone = self.storing.lock().await;
         let (known, refused_by) = (Arc::clone(&self.known), lock(&self.refused_by).clone());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || known.store_refused_by(&refused_by)).await {
@@ -55,7 +59,7 @@ impl Exclusion {
         (!refused_by.is_empty()).then(|| {
             format!(
                 "this node neither votes nor serves, because its data directory is not the one known to {}: use `member replace`, \
-                 or `raft-tui recover` on an intact node if a majority is affected",
+                 or, if a majority is affected, stop those nodes and run `raft-tui recover` on an intact one",
                 names(&refused_by)
             )
         })

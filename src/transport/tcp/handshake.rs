@@ -183,8 +183,8 @@ impl PeerRefusal {
             }
             Self::Replayed => format!("someone at {place} replays an old handshake of {peer}: find out who it is"),
             Self::Store => format!(
-                "{at} has a different store than before: its disk was wiped, or it runs on the wrong folder; start it on \
-                 its own folder, or use `member replace`"
+                "{at} has a different store than before: its disk was wiped, or it runs on the wrong directory; start it \
+                 on its own one, or use `member replace` (`raft-tui recover` if a majority is wiped)"
             ),
             Self::OldEpoch { newest } => format!(
                 "{at} runs on an older copy of its folder (a restored backup?), or an old process of it still runs: what it \
@@ -205,7 +205,9 @@ impl PeerRefusal {
         let at = format!("{peer} at {place}");
         match self {
             Self::NotAPeer => {
-                format!("{at} does not understand this node: check --peers, and which release runs there")
+                format!(
+                    "{at} does not understand this node: check that this is its --listen address, not its --control address"
+                )
             }
             Self::Version { supported: (oldest, newest) } => format!(
                 "{at} supports wire versions {oldest} to {newest}, this node {} to {}: run compatible releases",
@@ -221,7 +223,7 @@ impl PeerRefusal {
             }
             Self::Store => format!(
                 "{at} remembers a different store of this node: its disk was wiped, or --data-dir is wrong; start it on its \
-                 own folder, or use `member replace`"
+                 own directory, or use `member replace` (`raft-tui recover` if a majority is wiped)"
             ),
             Self::OldEpoch { newest } => format!(
                 "{at} knows start {newest} of this node, which this folder does not: it is an older copy (a restored \

@@ -414,6 +414,9 @@ impl Peer {
     pub(super) fn note_connect_error(&self, why: String, is_alarm: bool) {
         let errors = &mut *lock(&self.errors);
         errors.one_way = if self.inbound_open.load(Relaxed) > 0 { errors.one_way + 1 } else { 0 };
+        if is_alarm && errors.dialing.as_ref().is_none_or(|(former, _)| *former != why) {
+            tracing::warn!("{why}");
+        }
         errors.dialing = Some((why, is_alarm));
     }
 
@@ -463,8 +466,16 @@ impl Peer {
             _ => {}
         }
         let recent = errors.accepting.iter().filter(|(.., at)| at.elapsed() < REFUSED_FOR);
-        alarms.extend(recent.map(|(_, why, _)| why.clone()));
+        // A refusal happens on the connections of both sides, and the two messages differ only in the address.
+        let dialed = errors.dialing.as_ref().and_then(|(why, _)| self.after_address(why));
+        let others = recent.filter(|(_, why, _)| dialed.is_none() || self.after_address(why) != dialed);
+        alarms.extend(others.map(|(_, why, _)| why.clone()));
         alarms
+    }
+
+    /// The rest of a message that begins with this peer's id and address.
+    fn after_address<'a>(&self, message: &'a str) -> Option<&'a str> {
+        Some(message.strip_prefix(&format!("{} at ", self.id))?.split_once(' ')?.1)
     }
 
     /// The peer without what the delay line counts.
