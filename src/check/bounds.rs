@@ -3,20 +3,19 @@
 //! For a leader: messages and bytes in flight to each follower, uncommitted bytes, waiting reads. For every node: the
 //! length of its log before it takes a snapshot, and the entries it keeps behind one.
 //!
-//! There are five exceptions. One entry may exceed what is left of a bound. New configurations are never refused. A new leader starts with the uncommitted
-//! bytes it inherits. Entries that a responding follower lacks are kept while they are smaller than the snapshot. While
-//! a snapshot is being sent no newer one is taken, until there are four times as many entries as usual and they
-//! outweigh the snapshot.
+//! There are five exceptions. One entry may exceed what is left of a bound. New configurations are never refused. A new leader starts
+//! with the uncommitted bytes it inherits. Entries that a responding follower lacks are kept while they are smaller than the snapshot.
+//! While a snapshot is being sent no newer one is taken, until the log outweighs it and has either `snapshot_bytes` or four times
+//! `snapshot_entries`.
 //!
-//! Kept true: bounds come from the options, exceptions from observed events.
-//! Not here: the bound on bytes between snapshots (`snapshot_bytes`), which no status shows.
+//! Kept true: bounds come from the options, exceptions from observed events, and sizes from the judge's own model of the log.
 
-use super::cluster_model::NodeModel;
+use super::cluster_model::{ClusterModel, NodeModel};
 use super::{CheckResult, Property, broken};
 use crate::raft::event::ProgressMode;
 use crate::raft::{
-    Entry, EntryKind, Event, EventKind, Index, NodeId, Options, PeerStatus, READS_WAITING_MAX, Role, Status, Term,
-    Ticks,
+    Entry, EntryKind, Event, EventKind, FixedLimits, Index, NodeId, Options, PeerStatus, READS_WAITING_MAX, Role,
+    Status, Term, Ticks,
 };
 
 /// The bounds that the options set.
@@ -29,11 +28,66 @@ pub(super) struct Bounds {
     snapshot_entries: u64,
     keep_entries: u64,
     timeout: Ticks,
+    snapshot_bytes: u64,
+    keep_in_memory_bytes: u64,
+    limits: FixedLimits,
+}
+
+/// The size of a node's log from the first entry of the cluster up to each of the node's indexes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LogBytes {
+    /// Up to the entry before the first one on disk.
+    before_first: u64,
+    /// Up to the last entry that all followers have; as `last` without followers.
+    matched: u64,
+    snapshot: u64,
+    pub(crate) applied: u64,
+    pub(crate) commit: u64,
+    pub(crate) last: u64,
+}
+
+impl LogBytes {
+    pub(super) fn of(cluster: &ClusterModel, status: &Status) -> Option<Self> {
+        let node = Some(cluster.node(status.id)).filter(|node| node.installing.is_none())?;
+        let up_to = |index: Index| {
+            if index == Index::ZERO {
+                return Some(0);
+            }
+            let (term, _) = node.log.at(index).or_else(|| cluster.committed_at(index))?;
+            Some(cluster.known(index, term)?.bytes_to)
+        };
+        Some(Self {
+            before_first: up_to(status.first_index.previous())?,
+            matched: up_to(status.peers.iter().map(|peer| peer.match_index).min().unwrap_or(status.last.index))?,
+            snapshot: up_to(status.snapshot)?,
+            applied: up_to(status.applied)?,
+            commit: up_to(status.commit)?,
+            last: up_to(status.last.index)?,
+        })
+    }
+
+    /// Checks the sizes that a node reports, by which it bounds its memory. Only applied entries may be evicted.
+    pub(crate) fn check(self, status: &Status) -> CheckResult {
+        let uncommitted = if status.role == Role::Leader { self.last - self.commit } else { 0 };
+        let in_memory = self.last - self.applied..=self.last - self.before_first;
+        if status.uncommitted_bytes == uncommitted && in_memory.contains(&status.log_bytes) {
+            return Ok(());
+        }
+        broken(Property::Bounds, || {
+            format!(
+                "{} counts {} bytes in memory and {} uncommitted, but there are {in_memory:?} and {uncommitted}",
+                status.id, status.log_bytes, status.uncommitted_bytes
+            )
+        })
+    }
 }
 
 impl Bounds {
-    pub(super) fn of(options: &Options) -> Self {
+    pub(super) fn of(options: &Options, limits: FixedLimits) -> Self {
         Self {
+            snapshot_bytes: options.snapshot_bytes,
+            keep_in_memory_bytes: options.keep_in_memory_bytes,
+            limits,
             window_messages: options.window_messages,
             window_bytes: options.window_bytes,
             append_bytes: options.append_bytes_max,
@@ -59,6 +113,8 @@ pub(super) struct Usage {
     snapshot_bytes: u64,
     /// A snapshot is being taken.
     taking: bool,
+    /// The size of the committed log when the last snapshot was begun or installed. `None` until the end of that turn.
+    grows_from: Option<u64>,
     /// In this turn a snapshot was taken.
     taken: bool,
     /// In this turn the node became leader, or a follower came, left, restarted or changed its mode: what followers have
@@ -66,6 +122,10 @@ pub(super) struct Usage {
     unsure: bool,
     /// In this turn entries were applied.
     applied: bool,
+    /// After the previous turn: the bytes of the log that were not in memory, and those that all followers had.
+    evicted: (u64, u64),
+    /// After the previous turn it was in quarantine.
+    was_quarantined: bool,
     /// A follower needs a snapshot.
     sends_snapshot: bool,
     /// After the previous turn: size of the log, and the index before it.
@@ -93,11 +153,11 @@ impl Usage {
     }
 
     pub(super) fn installs(&mut self, size_bytes: u64) {
-        self.snapshot_bytes = size_bytes;
+        (self.snapshot_bytes, self.grows_from) = (size_bytes, None);
     }
 
     pub(super) fn takes_snapshot(&mut self) {
-        self.taking = true;
+        (self.taking, self.grows_from) = (true, None);
     }
 
     pub(super) fn event(&mut self, event: &Event) {
@@ -123,20 +183,26 @@ impl Usage {
         bounds: &Bounds,
         node: &NodeModel,
         is_new: bool,
-        id: NodeId,
+        bytes: Option<LogBytes>,
         status: &Status,
     ) -> CheckResult {
+        let id = status.id;
         reads(id, status)?;
+        if let Some(bytes) = bytes {
+            self.evicted(bounds, bytes, status)?;
+            self.grows_from.get_or_insert(bytes.commit);
+        }
         self.windows(bounds, id, status)?;
         self.uncommitted(bounds, id, status)?;
-        self.kept(bounds, id, status)?;
+        self.kept(bounds, bytes, status)?;
         self.needed(bounds, id, status)?;
         if !is_new {
-            self.grown(bounds, node, id, status)?;
+            self.grown(bounds, node, bytes, status)?;
         }
         (self.stored, self.taken, self.applied, self.unsure) = (0, false, false, false);
         self.sends_snapshot = status.peers.iter().any(|peer| peer.mode == ProgressMode::Snapshot);
         (self.log_bytes, self.before_first) = (status.log_bytes, status.first_index.previous());
+        self.was_quarantined = status.quarantined;
         self.had.clear();
         self.had.extend(status.peers.iter().map(|peer| (peer.match_index, is_awaited(bounds, peer))));
         Ok(())
@@ -188,10 +254,11 @@ impl Usage {
     }
 
     /// Checks the entries that are kept behind a snapshot taken in this turn.
-    fn kept(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
-        let before_first = status.first_index.previous();
+    fn kept(&self, bounds: &Bounds, bytes: Option<LogBytes>, status: &Status) -> CheckResult {
+        let (id, before_first) = (status.id, status.first_index.previous());
+        let kept_bytes = bytes.map_or(0, |bytes| bytes.snapshot.saturating_sub(bytes.before_first));
         let kept = status.snapshot.0.saturating_sub(before_first.0);
-        if !self.taken || kept <= bounds.keep_entries {
+        if !self.taken || (kept <= bounds.keep_entries && kept_bytes <= bounds.limits.keep_bytes) {
             return Ok(());
         }
         // In the same turn a follower may have answered again, received all it lacked, or become silent; or the node has
@@ -209,9 +276,9 @@ impl Usage {
         }
         broken(Property::Bounds, || {
             format!(
-                "{id} keeps {kept} entries behind its snapshot at {}; the limit is {}. Its followers lack entries after \
-                 {lacks}; the log has {} bytes, the snapshot {}",
-                status.snapshot, bounds.keep_entries, status.log_bytes, self.snapshot_bytes
+                "{id} keeps {kept} entries with {kept_bytes} bytes behind its snapshot at {}; the limits are {} and {}. Its \
+                 followers lack entries after {lacks}; the log has {} bytes, the snapshot {}",
+                status.snapshot, bounds.keep_entries, bounds.limits.keep_bytes, status.log_bytes, self.snapshot_bytes
             )
         })
     }
@@ -235,24 +302,48 @@ impl Usage {
     }
 
     /// Checks the entries since the last snapshot.
-    fn grown(&self, bounds: &Bounds, node: &NodeModel, id: NodeId, status: &Status) -> CheckResult {
+    fn grown(&self, bounds: &Bounds, node: &NodeModel, bytes: Option<LogBytes>, status: &Status) -> CheckResult {
         let entries = status.applied.0.saturating_sub(status.snapshot.0);
-        let due = self.applied && entries >= bounds.snapshot_entries;
-        if !due || self.taking || node.installing.is_some() {
+        let grown = bytes.zip(self.grows_from).map_or(0, |(bytes, from)| bytes.applied.saturating_sub(from));
+        let is_long = entries >= bounds.snapshot_entries || (entries > 0 && grown >= bounds.snapshot_bytes);
+        let is_worth = self.snapshot_bytes <= bounds.limits.large_snapshot_bytes || grown >= self.snapshot_bytes / 4;
+        if !(self.applied && is_long && is_worth) || self.taking || node.installing.is_some() {
             return Ok(());
         }
-        let few =
-            entries < bounds.snapshot_entries.saturating_mul(4) || status.log_bytes < self.snapshot_bytes + self.stored;
+        let is_within_limits = entries < bounds.snapshot_entries.saturating_mul(4) && grown < bounds.snapshot_bytes;
+        let few = is_within_limits || status.log_bytes < self.snapshot_bytes + self.stored;
         let sends = self.sends_snapshot || status.peers.iter().any(|peer| peer.mode == ProgressMode::Snapshot);
         if few && sends {
             return Ok(());
         }
         broken(Property::Bounds, || {
             format!(
-                "{id} has applied {entries} entries since its snapshot at {} and does not take another; one is due after {}",
-                status.snapshot, bounds.snapshot_entries
+                "{} has applied {entries} entries with {grown} bytes since its snapshot at {} and does not take another; one \
+                 is due after {} entries or {} bytes",
+                status.id, status.snapshot, bounds.snapshot_entries, bounds.snapshot_bytes
             )
         })
+    }
+
+    /// Checks that a follower with a large state evicts applied entries, and that a leader evicts none that a follower lacks.
+    fn evicted(&mut self, bounds: &Bounds, bytes: LogBytes, status: &Status) -> CheckResult {
+        let (id, evicted) = (status.id, bytes.last.saturating_sub(status.log_bytes));
+        let (evicted_before, matched_before) = std::mem::replace(&mut self.evicted, (evicted, bytes.matched));
+        if !self.applied || self.taken || self.unsure {
+            return Ok(());
+        }
+        if self.led.is_some() && evicted > evicted_before.max(matched_before).max(bytes.matched) {
+            return broken(Property::Bounds, || format!("{id} evicts entries that a follower lacks"));
+        }
+        let is_large = self.snapshot_bytes / 4 > bounds.keep_in_memory_bytes;
+        let is_exempt = self.led.is_some() || status.role == Role::Leader || self.was_quarantined || status.quarantined;
+        let (held, most) = (bytes.applied.saturating_sub(evicted), bounds.keep_in_memory_bytes);
+        if is_large && !is_exempt && held > most + self.largest {
+            return broken(Property::Bounds, || {
+                format!("{id} keeps {held} bytes of applied entries; the limit is {most}")
+            });
+        }
+        Ok(())
     }
 }
 

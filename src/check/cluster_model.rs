@@ -58,6 +58,12 @@ pub(super) struct Known {
     pub(super) term: Term,
     pub(super) chain: Digest,
     pub(super) proposed_at_us: u64,
+    /// Virtual time at which an entry with this timestamp was first written, in microseconds.
+    pub(super) stamped_us: u64,
+    /// The size of the log up to and including it.
+    pub(super) bytes_to: u64,
+    /// No client command of its term comes before it, and it is none itself.
+    pub(super) is_before_commands: bool,
     /// What the machine must apply; `None` for a no-op. For an entry of a session it is known when that is committed.
     pub(super) command: Option<Bytes>,
     /// Of an entry of a session that is not committed yet.
@@ -77,6 +83,8 @@ pub(super) struct ClusterModel {
     pub(super) commits: BTreeMap<Term, Index>,
     /// All entries that any node ever wrote, by index.
     pub(super) entries: Vec<Vec<Known>>,
+    /// Virtual time in microseconds.
+    pub(super) now_us: u64,
     /// Digest of the state machine after each index, once a node has reported it.
     pub(super) digests: Vec<Option<Digest>>,
 }
@@ -90,6 +98,7 @@ impl ClusterModel {
             committed: vec![(Term::ZERO, Digest::default())],
             commits: BTreeMap::new(),
             entries: vec![Vec::new()],
+            now_us: 0,
             digests: vec![None],
         }
     }

@@ -41,8 +41,8 @@ impl KvModel {
                     .value_at(key, index)
                     .map_or(Some(0), |value| str::from_utf8(value).ok().and_then(|text| text.parse::<i64>().ok()));
                 let Some(sum) = number.and_then(|number| number.checked_add(*delta)) else {
-                    // The text of an error is not compared.
-                    return KvReply::Error(String::new());
+                    // The text is not compared, but its length counts against the replies that sessions keep.
+                    return KvReply::Error("the value is not a whole number of 64 bits".to_owned());
                 };
                 (key, Some(Bytes::from(sum.to_string())), KvReply::Number(sum))
             }

@@ -1,7 +1,7 @@
 //! Linearizability of every run, with the log index as the witness (paper §8; thesis 6.3, 6.4).
 //!
 //! Raft reports where each operation takes effect: a write at its index, a read after its index. So no search is
-//! needed. The index must be higher than that of every operation that returned before this one was invoked, it must be
+//! needed. The index must not be below any that was committed when the operation was invoked, it must be
 //! committed when the operation returns, and the result must be that of a model at this index.
 //!
 //! Kept true: real time is that of the clients, not of the nodes.
@@ -12,7 +12,7 @@ use std::fmt::Display;
 
 use super::cluster_model::ClusterModel;
 use super::kv_model::{KvModel, agrees};
-use super::{CheckResult, Property, broken};
+use super::{CheckResult, Property, Violation, broken};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::raft::{Index, LogPosition};
 
@@ -22,32 +22,36 @@ pub(super) struct Witness {
     model: KvModel,
     /// The expected reply to the command at each index.
     replies: Vec<Option<KvReply>>,
-    /// For each open operation: the highest index that had been returned to a client when it was invoked.
+    /// For each open operation: the highest index that was committed when it was invoked.
     floors: BTreeMap<u64, Index>,
     /// The same for reads that are open at a node, but not for their client.
     late: BTreeMap<u64, Index>,
     claimed: BTreeMap<Index, u64>,
-    returned: Index,
     acknowledged: Index,
 }
 
 impl Witness {
-    /// The entry at the next index is committed; `command` is `None` for a no-op.
-    pub(super) fn committed(&mut self, index: Index, command: Option<&[u8]>) -> CheckResult {
+    /// The entry at the next index is committed; `command` is `None` for a no-op. Returns the expected reply.
+    pub(super) fn committed(
+        &mut self,
+        index: Index,
+        command: Option<&[u8]>,
+    ) -> Result<Option<&KvReply>, Box<Violation>> {
         self.replies.resize(index.0 as usize, None);
         let right = match command.map(KvCommand::decode) {
             None => None,
             Some(Ok(command)) => Some(self.model.apply(index.0, &command)),
             Some(Err(why)) => {
-                return broken(Property::Outcomes, || format!("the command at {index} cannot be decoded: {why}"));
+                let evidence = format!("the command at {index} cannot be decoded: {why}");
+                return Err(Box::new(Violation { property: Property::Outcomes, evidence }));
             }
         };
         self.replies.push(right);
-        Ok(())
+        Ok(self.replies.last().and_then(Option::as_ref))
     }
 
-    pub(super) fn invoked(&mut self, operation: u64) {
-        self.floors.insert(operation, self.returned);
+    pub(super) fn invoked(&mut self, operation: u64, committed: Index) {
+        self.floors.insert(operation, committed);
     }
 
     /// The operation ended without an index.
@@ -80,7 +84,6 @@ impl Witness {
                 format!("operations {other} and {operation} both took effect at {index}")
             });
         }
-        self.returned = self.returned.max(index);
         self.acknowledged = self.acknowledged.max(index);
         let right = self.replies.get(index.0 as usize).and_then(Option::as_ref);
         compare(operation, index, right, reply)
@@ -101,7 +104,6 @@ impl Witness {
                 format!("read {operation} reads at {index}, but only {} is committed", cluster.frontier())
             });
         }
-        self.returned = self.returned.max(index);
         compare(operation, index, Some(&self.model.query(index.0, query)), reply)
     }
 
@@ -110,7 +112,7 @@ impl Witness {
         let floor = self.late.remove(&operation).unwrap_or_default();
         if index < floor {
             return broken(Property::Linearizability, || {
-                format!("read {operation} was invoked after {floor} had returned, but reads at {index}, and late")
+                format!("read {operation} was invoked after {floor} was committed, but reads at {index}, and late")
             });
         }
         compare(operation, index, Some(&self.model.query(index.0, query)), reply)
@@ -127,22 +129,22 @@ impl Witness {
     }
 }
 
-/// A write took effect at `index`; when it was invoked, clients had been told of `floor`.
+/// A write took effect at `index`; when it was invoked, `floor` was known to be committed.
 pub(super) fn writes_after(who: impl Display, floor: Index, index: Index) -> CheckResult {
     if index > floor {
         return Ok(());
     }
     broken(Property::Linearizability, || {
-        format!("{who} was invoked after {floor} had returned, but took effect at {index}")
+        format!("{who} was invoked after {floor} was committed, but took effect at {index}")
     })
 }
 
-/// A read saw the state at `index`; when it was invoked, clients had been told of `floor`.
+/// A read saw the state at `index`; when it was invoked, `floor` was known to be committed.
 pub(super) fn reads_after(who: impl Display, floor: Index, index: Index) -> CheckResult {
     if index >= floor {
         return Ok(());
     }
-    broken(Property::Linearizability, || format!("{who} was invoked after {floor} had returned, but reads at {index}"))
+    broken(Property::Linearizability, || format!("{who} was invoked after {floor} was committed, but reads at {index}"))
 }
 
 fn compare(operation: u64, index: Index, right: Option<&KvReply>, reply: &[u8]) -> CheckResult {

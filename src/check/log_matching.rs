@@ -8,10 +8,21 @@
 use super::cluster_model::{ClusterModel, Known};
 use super::{CheckResult, Property, broken};
 use crate::machine::sessions::SessionRequest;
-use crate::raft::{Entry, EntryKind, LogPosition, NodeId};
+use crate::raft::{Entry, EntryKind, LogPosition, NodeId, TICK_US};
 
-pub(super) fn check(cluster: &mut ClusterModel, id: NodeId, entries: &[Entry]) -> CheckResult {
+/// How much faster than virtual time the fastest simulated clock runs.
+const CLOCK_SPEED_MAX: u64 = 2;
+
+/// `entries` come after `before`.
+pub(super) fn check(cluster: &mut ClusterModel, id: NodeId, mut before: LogPosition, entries: &[Entry]) -> CheckResult {
     for entry in entries {
+        let previous = cluster.known(before.index, before.term);
+        let (before_us, stamped_us, bytes_to) =
+            previous.map_or((0, 0, 0), |known| (known.proposed_at_us, known.stamped_us, known.bytes_to));
+        // The first command of a term follows the leader's empty entry.
+        let is_first = previous.is_some_and(|known| known.term != entry.term || known.is_before_commands);
+        let now_us = cluster.now_us;
+        before = entry.position();
         let place = entry.index.0 as usize;
         if cluster.entries.len() <= place {
             cluster.entries.resize_with(place + 1, Vec::new);
@@ -30,29 +41,38 @@ pub(super) fn check(cluster: &mut ClusterModel, id: NodeId, entries: &[Entry]) -
                 });
             }
             None => {
-                let command = (entry.kind == EntryKind::Command).then(|| entry.command.clone());
                 let proposed_at_us = entry.proposed_at_us;
+                let passed_us = is_first.then(|| now_us - stamped_us).filter(|_| before_us > 0 && now_us > 0);
+                check_time(id, entry, before_us, passed_us)?;
                 cluster.configurations.note(entry);
-                let session =
-                    (entry.kind == EntryKind::Session).then(|| SessionRequest::decode(&entry.command)).flatten();
-                let (term, chain) = (entry.term, entry.chain);
-                here.push(Known { term, chain, proposed_at_us, command, session, is_repeated: false });
+                here.push(Known {
+                    term: entry.term,
+                    chain: entry.chain,
+                    proposed_at_us,
+                    stamped_us: if proposed_at_us == before_us { stamped_us } else { now_us },
+                    bytes_to: bytes_to + entry.cost_bytes(),
+                    is_before_commands: (is_first || entry.index.0 == 1) && !entry.kind.is_from_client(),
+                    command: (entry.kind == EntryKind::Command).then(|| entry.command.clone()),
+                    session: (entry.kind == EntryKind::Session)
+                        .then(|| SessionRequest::decode(&entry.command))
+                        .flatten(),
+                    is_repeated: false,
+                });
             }
         }
     }
     Ok(())
 }
 
-/// Checks that time never falls along a log: `entries` come after `before`.
-pub(super) fn time_rises(cluster: &ClusterModel, id: NodeId, before: LogPosition, entries: &[Entry]) -> CheckResult {
-    let mut before_us = cluster.known(before.index, before.term).map_or(0, |known| known.proposed_at_us);
-    for entry in entries {
-        if entry.proposed_at_us < before_us {
-            return broken(Property::Order, || {
-                format!("{id} writes {} of {} us after one of {before_us} us", entry.position(), entry.proposed_at_us)
-            });
-        }
-        before_us = entry.proposed_at_us;
+/// Time never falls along a log. With a new leader it advances by no more than has really passed, `passed_us`: otherwise sessions
+/// would expire early.
+fn check_time(id: NodeId, entry: &Entry, before_us: u64, passed_us: Option<u64>) -> CheckResult {
+    let latest_us = passed_us.map_or(u64::MAX, |passed_us| before_us + CLOCK_SPEED_MAX * passed_us + TICK_US);
+    if (before_us..=latest_us).contains(&entry.proposed_at_us) {
+        return Ok(());
     }
-    Ok(())
+    broken(Property::Order, || {
+        let passed = passed_us.map(|us| format!(", {us} us later")).unwrap_or_default();
+        format!("{id} writes {} of {} us after one of {before_us} us{passed}", entry.position(), entry.proposed_at_us)
+    })
 }

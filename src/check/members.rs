@@ -153,3 +153,12 @@ pub(super) fn in_snapshot(cluster: &ClusterModel, id: NodeId, last: Index, found
     }
     broken(Property::Snapshots, || format!("{id} takes a snapshot at {last} with `{found}`, the members are `{right}`"))
 }
+
+/// Checks that a node which is told that it was removed, or concludes so, really was.
+pub(super) fn was_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
+    let members = cluster.committed_members();
+    if id < members.next_id() && !members.is_member(id) {
+        return Ok(());
+    }
+    broken(Property::Members, || format!("{id} is treated as removed, but the committed members are `{members}`"))
+}

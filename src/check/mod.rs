@@ -29,7 +29,7 @@
 //! and events. Each call checks only what has changed.
 //!
 //! Kept true: a judge changes nothing in what it judges; the same calls give the same result.
-//! Not here: running a cluster (`sim/`), whether it makes progress (`sim/liveness.rs`).
+//! Not here: running a cluster (`sim/`), the promises of a single node (`sim/conduct/`), whether it makes progress (`sim/liveness.rs`).
 
 mod agreement;
 mod bounds;
@@ -68,9 +68,10 @@ use bytes::Bytes;
 use crate::machine::kv::{KvQuery, KvReply};
 use crate::machine::sessions::SessionLimits;
 use crate::raft::{
-    Configuration, Digest, Envelope, Epoch, Event, EventKind, Index, LogPosition, NodeId, Options, Persist, Recovered,
-    SnapshotMeta, SnapshotRequest, Status, Term,
+    Configuration, Digest, Envelope, Epoch, Event, EventKind, FixedLimits, Index, LogPosition, NodeId, Options,
+    Persist, Recovered, SnapshotMeta, SnapshotRequest, Status, Term,
 };
+pub(crate) use bounds::LogBytes;
 use bounds::{Bounds, Usage};
 use cluster_model::ClusterModel;
 use election_safety::Elections;
@@ -155,7 +156,7 @@ impl Judge {
     /// Also checks the bounds that these options set, for all nodes.
     #[must_use]
     pub fn with_bounds(mut self, options: &Options) -> Self {
-        self.bounds = vec![Bounds::of(options); self.usage.len()];
+        self.bounds = vec![Bounds::of(options, FixedLimits::DEFAULT); self.usage.len()];
         self
     }
 
@@ -173,10 +174,37 @@ impl Judge {
     }
 
     /// The options of one node, if it has its own. After [`Judge::with_bounds`].
-    pub fn bound(&mut self, options: &Options) {
+    pub(crate) fn bound(&mut self, options: &Options, limits: FixedLimits) {
         if let Some(bounds) = self.bounds.get_mut(options.id.0 as usize - 1) {
-            *bounds = Bounds::of(options);
+            *bounds = Bounds::of(options, limits);
         }
+    }
+
+    /// Virtual time has advanced to `now_us`.
+    pub(crate) const fn set_time(&mut self, now_us: u64) {
+        self.cluster.now_us = now_us;
+    }
+
+    /// The sizes in the log of a node with this status; `None` while a snapshot replaces it.
+    pub(crate) fn log_bytes(&self, status: &Status) -> Option<LogBytes> {
+        LogBytes::of(&self.cluster, status)
+    }
+
+    /// Whether a node with this status votes in its committed configuration, or in its newest one.
+    pub(crate) fn may_lead(&self, status: &Status) -> bool {
+        let node = self.cluster.node(status.id);
+        let votes = |members: &Configuration| members.is_voter(status.id);
+        node.installing.is_none()
+            && (votes(&status.configuration) || votes(self.cluster.members_at(&node.log, status.commit)))
+    }
+
+    /// The last index that the node has applied.
+    pub(crate) fn applied_on(&self, id: NodeId) -> Index {
+        self.cluster.node(id).applied
+    }
+
+    pub(crate) const fn sessions(&self) -> &SessionModel {
+        &self.sessions
     }
 
     fn usage(&mut self, id: NodeId) -> &mut Usage {
@@ -216,6 +244,11 @@ impl Judge {
     #[must_use]
     pub fn is_quarantined(&self, id: NodeId) -> bool {
         self.cluster.node(id).quarantined
+    }
+
+    /// Whether the node's disk says that it is in quarantine.
+    pub(crate) fn has_stored_quarantine(&self, id: NodeId) -> bool {
+        self.cluster.node(id).quarantine_on_disk
     }
 
     /// The node starts with what its disk gave back.
@@ -262,11 +295,10 @@ impl Judge {
 
     /// The node asks its disk for a write.
     pub fn write_requested(&mut self, id: NodeId, persist: &Persist) -> CheckResult {
-        log_matching::check(&mut self.cluster, id, &persist.entries)?;
         if let Some(first) = persist.entries.first() {
             let index = first.index.previous();
             let term = self.cluster.node(id).log.at(index).map_or(Term::ZERO, |(term, _)| term);
-            log_matching::time_rises(&self.cluster, id, LogPosition { index, term }, &persist.entries)?;
+            log_matching::check(&mut self.cluster, id, LogPosition { index, term }, &persist.entries)?;
         }
         if let Some(snapshot) = &persist.snapshot {
             let SnapshotMeta { last, chain, digest, .. } = snapshot.meta;
@@ -331,6 +363,7 @@ impl Judge {
                 self.restarted.push((*peer, *epoch));
                 Ok(())
             }
+            EventKind::Removed { .. } => members::was_removed(&self.cluster, id),
             EventKind::Violated { evidence } => broken(Property::Evidence, || format!("{id}: {evidence}")),
             EventKind::Started { .. }
             | EventKind::ElectionTimeout { .. }
@@ -352,7 +385,6 @@ impl Judge {
             | EventKind::SnapshotReceived { .. }
             | EventKind::Compacted { .. }
             | EventKind::MembersChanged { .. }
-            | EventKind::Removed { .. }
             | EventKind::Ignored { .. }
             | EventKind::TransferStarted { .. }
             | EventKind::TransferFailed { .. } => Ok(()),
@@ -402,7 +434,8 @@ impl Judge {
                 if let Some(command) = &command {
                     self.outcomes.committed(at, command)?;
                 }
-                self.witness.committed(at, command.as_deref())?;
+                let reply = self.witness.committed(at, command.as_deref())?;
+                self.sessions.replied(reply);
             }
             at = at.next();
         }
@@ -435,6 +468,11 @@ impl Judge {
     /// The node takes a snapshot of its state machine.
     pub fn snapshot_taken(&mut self, id: NodeId, request: &SnapshotRequest, digest: Digest) -> CheckResult {
         self.usage(id).takes_snapshot();
+        self.state_frozen(id, request, digest)
+    }
+
+    /// The node freezes its state, for a snapshot or a backup.
+    pub(crate) fn state_frozen(&mut self, id: NodeId, request: &SnapshotRequest, digest: Digest) -> CheckResult {
         members::in_snapshot(&self.cluster, id, request.last.index, &request.configuration)?;
         snapshots::check(&mut self.cluster, id, request.last, request.chain, digest)?;
         state_machine_safety::digest(&mut self.cluster, id, request.last.index, digest)
@@ -460,7 +498,8 @@ impl Judge {
         if let Some(bounds) = self.bounds.get(id.0 as usize - 1) {
             let members = self.cluster.members_at(&node.log, status.applied);
             let is_new = members.is_first() && !members.is_member(id);
-            self.usage[id.0 as usize - 1].check(bounds, node, is_new, id, status)?;
+            let bytes = LogBytes::of(&self.cluster, status);
+            self.usage[id.0 as usize - 1].check(bounds, node, is_new, bytes, status)?;
         }
         self.cluster.node_mut(id).truncated = None;
         if status.applied > Index::ZERO {
@@ -480,6 +519,17 @@ impl Judge {
         let last = node.durable.last_index();
         node.promised = left.map_or(last, |left| left.min(last));
         Ok(())
+    }
+
+    /// The node's disk has recorded a quarantine that its leader ordered.
+    pub(crate) fn quarantine_stored(&mut self, id: NodeId) {
+        self.cluster.node_mut(id).quarantine_on_disk = true;
+    }
+
+    /// The disk of a node that is down was replaced by an earlier copy, which cannot tell what is missing.
+    pub(crate) fn rolled_back(&mut self, id: NodeId) {
+        let node = self.cluster.node_mut(id);
+        (node.lost, node.damaged, node.promised) = (Some(node.durable.clone()), true, Index::ZERO);
     }
 
     /// The node's disk has recorded the end of its quarantine.
@@ -536,7 +586,7 @@ impl Judge {
 
     /// A client starts an operation; `command` is `None` for a read.
     pub fn invoked(&mut self, operation: u64, command: Option<&[u8]>) {
-        self.witness.invoked(operation);
+        self.witness.invoked(operation, self.cluster.frontier());
         if let Some(command) = command {
             self.outcomes.submitted(command);
         }

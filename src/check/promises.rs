@@ -19,7 +19,12 @@ pub(super) fn check(cluster: &ClusterModel, envelope: &Envelope) -> CheckResult 
     if speaks_for_own_term && node.hard_state.current_term < term {
         return not_durable(envelope, &format!("the disk has term {}", node.hard_state.current_term));
     }
+    let is_uncounted = matches!(message, Message::AppendEntriesReply(reply) if !reply.counted);
+    if is_uncounted && node.quarantined && !node.quarantine_on_disk {
+        return not_durable(envelope, "the disk has no record of the quarantine");
+    }
     match message {
+        Message::Removed { .. } => super::members::was_removed(cluster, to),
         Message::RequestVote { last } | Message::TransferVote { last } => {
             if node.hard_state.current_term == term && node.hard_state.voted_for != Some(from) {
                 return not_durable(envelope, &format!("the disk has the vote {:?}", node.hard_state.voted_for));
@@ -53,8 +58,7 @@ pub(super) fn check(cluster: &ClusterModel, envelope: &Envelope) -> CheckResult 
         | Message::ReadIndex { .. }
         | Message::ReadIndexReply { .. }
         | Message::LostEntries { .. }
-        | Message::TimeoutNow { .. }
-        | Message::Removed { .. } => Ok(()),
+        | Message::TimeoutNow { .. } => Ok(()),
     }
 }
 

@@ -54,11 +54,17 @@ pub enum Property {
     ExactlyOnce,
     /// An entry is of a kind that every member reads.
     Versions,
+    /// A node votes, campaigns, changes its term and steps down only when the protocol says so.
+    Protocol,
+    /// A majority has confirmed each read and each lease, and voters keep what they have confirmed.
+    Confirmation,
+    /// Each request is answered once and in time, and the answer is true.
+    Answers,
 }
 
 impl Property {
     /// All properties, in the order of their declaration.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 26] = [
         Self::ElectionSafety,
         Self::LeaderAppendOnly,
         Self::LogMatching,
@@ -82,6 +88,9 @@ impl Property {
         Self::Members,
         Self::ExactlyOnce,
         Self::Versions,
+        Self::Protocol,
+        Self::Confirmation,
+        Self::Answers,
     ];
 
     /// Its name in reports.
@@ -111,6 +120,9 @@ impl Property {
             Self::Members => "members",
             Self::ExactlyOnce => "exactly once",
             Self::Versions => "every member reads the log",
+            Self::Protocol => "protocol rules",
+            Self::Confirmation => "confirmed reads and leases",
+            Self::Answers => "true answers",
         }
     }
 }

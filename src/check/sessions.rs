@@ -1,34 +1,41 @@
 //! Sessions of clients: a command acts once, however often it is committed, and its reply never changes (thesis 6.3).
 //!
 //! A second implementation of the table that nodes keep. It remembers every command that acted, and looks through all
-//! sessions for the one to close. Bytes of kept replies are not bounded here: simulated ones stay far below.
+//! sessions for the one to close.
 //!
 //! Kept true: it gets every committed entry of a session once, in order.
 //! Not here: whether nodes do as this says (`state_machine_safety.rs`), replies (`linearizable.rs`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
 use super::cluster_model::Known;
 use super::{CheckResult, Property, broken};
+use crate::machine::kv::KvReply;
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
 use crate::raft::{Index, LogPosition};
+
+/// What a kept reply costs besides its own length.
+const REPLY_COST_BYTES: u64 = 64;
 
 #[derive(Clone, Debug, Default)]
 struct Seen {
     at: Index,
     us: u64,
     unanswered: u64,
-    acted: BTreeSet<u64>,
+    /// The commands that have acted, with the entry of each and what its reply costs in bytes.
+    acted: BTreeMap<u64, (Index, u64)>,
 }
 
 /// The sessions of a cluster after its newest committed entry.
 #[derive(Clone, Debug)]
-pub(super) struct SessionModel {
+pub(crate) struct SessionModel {
     limits: SessionLimits,
     open: BTreeMap<u64, Seen>,
     seen: SessionsSeen,
+    /// The command of the newest entry, if it acts and its reply is not known yet.
+    acting: Option<Stamp>,
     /// What clients were told, by operation.
     told: BTreeMap<u64, (LogPosition, Bytes)>,
 }
@@ -46,7 +53,7 @@ pub struct SessionsSeen {
 
 impl SessionModel {
     pub(super) fn new(limits: SessionLimits) -> Self {
-        Self { limits, open: BTreeMap::new(), seen: SessionsSeen::default(), told: BTreeMap::new() }
+        Self { limits, open: BTreeMap::new(), seen: SessionsSeen::default(), acting: None, told: BTreeMap::new() }
     }
 
     pub(super) fn seen(&self) -> SessionsSeen {
@@ -65,28 +72,63 @@ impl SessionModel {
             SessionRequest::Open => {
                 self.open.insert(index.0, Seen { at: index, us, ..Seen::default() });
                 if self.open.len() > self.limits.sessions {
-                    let oldest = self.open.iter().min_by_key(|(_, session)| session.at).map(|(id, _)| *id);
-                    oldest.and_then(|oldest| self.open.remove(&oldest));
-                    self.seen.replaced += 1;
+                    self.close_oldest();
                 }
             }
             SessionRequest::Submit { stamp, command } => {
                 entry.command = self.acts(index, us, stamp).then_some(command);
                 entry.is_repeated = entry.command.is_none();
+                self.acting = entry.command.is_some().then_some(stamp);
             }
         }
+    }
+
+    /// The newest entry has this reply. Sessions are closed while the kept replies are too large.
+    pub(super) fn replied(&mut self, reply: Option<&KvReply>) {
+        let (Some(stamp), Some(reply)) = (self.acting.take(), reply) else { return };
+        if let Some(session) = self.open.get_mut(&stamp.session) {
+            session.acted.insert(stamp.number, (session.at, reply.encode().len() as u64 + REPLY_COST_BYTES));
+        }
+        let kept = |session: &Seen| session.acted.range(session.unanswered..).map(|(_, (_, bytes))| bytes).sum::<u64>();
+        while self.open.values().map(kept).sum::<u64>() > self.limits.kept_bytes {
+            self.close_oldest();
+        }
+    }
+
+    fn close_oldest(&mut self) {
+        let oldest = self.open.iter().min_by_key(|(_, session)| session.at).map(|(id, _)| *id);
+        oldest.and_then(|oldest| self.open.remove(&oldest));
+        self.seen.replaced += 1;
     }
 
     fn acts(&mut self, index: Index, us: u64, stamp: Stamp) -> bool {
         let Some(session) = self.open.get_mut(&stamp.session) else { return false };
         (session.at, session.us) = (index, us);
         session.unanswered = session.unanswered.max(stamp.unanswered);
-        if session.acted.contains(&stamp.number) {
+        if session.acted.contains_key(&stamp.number) {
             self.seen.repeated += 1;
             return false;
         }
         let kept = session.acted.range(session.unanswered..).count();
-        stamp.number >= session.unanswered && kept < self.limits.in_flight && session.acted.insert(stamp.number)
+        stamp.number >= session.unanswered && kept < self.limits.in_flight
+    }
+
+    /// A client was told that its session has expired.
+    pub(crate) fn check_expired(&self, stamp: Stamp) -> CheckResult {
+        if !self.open.contains_key(&stamp.session) {
+            return Ok(());
+        }
+        broken(Property::ExactlyOnce, || format!("session {} is reported as expired, but is open", stamp.session))
+    }
+
+    /// A client was told that its command has had no effect, by an entry after `applied`.
+    pub(crate) fn check_not_applied(&self, stamp: Stamp, applied: Index) -> CheckResult {
+        match self.open.get(&stamp.session).and_then(|session| session.acted.get(&stamp.number)) {
+            Some((at, _)) if *at <= applied => {
+                broken(Property::ExactlyOnce, || format!("{stamp:?} is reported as not applied, but acted at {at}"))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// A client was told the reply to its operation, perhaps not for the first time.

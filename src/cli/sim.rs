@@ -376,7 +376,7 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
         mutants::choose(Some(mutant.name));
         let found = first_failure(arguments).and_then(|report| Some((report.seed, report.violation?.0)));
         let took = started.elapsed().as_secs_f64();
-        let as_named = found.as_ref().is_some_and(|(_, violation)| mutant.found_by.contains(&violation.property));
+        let as_named = found.as_ref().is_some_and(|(_, violation)| mutant.may_be_found_by(violation.property));
         missed += u64::from(!as_named);
         let (name, what) = (mutant.name, mutant.what);
         let verdict = match (&found, as_named) {

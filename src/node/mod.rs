@@ -18,6 +18,7 @@ pub mod driver;
 mod group;
 mod handle;
 pub(crate) mod histogram;
+pub(crate) mod inspection;
 mod known;
 pub(crate) mod meters;
 pub(crate) mod opening;
@@ -384,16 +385,6 @@ impl Node {
     #[must_use]
     pub fn machine(&self) -> Option<&dyn StateMachine> {
         self.machine.as_ref().map(|machine| machine.state().machine())
-    }
-
-    /// The machine, for the simulator, which damages it.
-    pub(crate) fn machine_mut(&mut self) -> Option<&mut dyn StateMachine> {
-        self.machine.as_mut().map(|machine| machine.state_mut().machine_mut())
-    }
-
-    /// Damages the end of the log in memory, for the simulator. False if there is nothing in the log.
-    pub(crate) fn damage_log(&mut self) -> bool {
-        self.raft.damage_log()
     }
 
     /// Answers at once from the state of this node alone, unless the machine works elsewhere. The answer may be stale, but never

@@ -48,6 +48,11 @@ impl WaitingClients {
         self.tickets.len()
     }
 
+    /// Number of log positions that clients wait for, and the lowest index among them.
+    pub(super) fn positions(&self) -> (usize, Option<Index>) {
+        (self.commands.len(), self.commands.iter().next().map(|((index, _), _)| index))
+    }
+
     /// Adds a client with a command.
     pub(super) fn submitted(&mut self, now_us: u64, ticket: Ticket) {
         self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Command(None)));

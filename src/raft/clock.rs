@@ -29,7 +29,7 @@ impl Clock {
         self.now_us = mutant!("M23", self.now_us.max(now_us), self.now_us + awake_us);
     }
 
-    /// Records that a client's command was just added to the log.
+    /// Records that a client's command was just added to the log, or arrived in a snapshot.
     pub(super) fn note_command(&mut self) {
         self.last_command = Some(self.now_us);
     }
@@ -62,7 +62,11 @@ impl Raft {
             return last_us;
         }
         let passed_us = self.clock.last_command.map_or(0, |at_us| self.clock.now_us - at_us);
-        let first_us = if last_us == 0 { own_us } else { own_us.clamp(last_us, last_us.saturating_add(passed_us)) };
+        let first_us = if last_us == 0 {
+            own_us
+        } else {
+            own_us.clamp(last_us, mutant!("T02", last_us.saturating_add(passed_us), u64::MAX))
+        };
         let (log_from_us, own_from_us) = *leader.time_origin_us.get_or_insert((first_us, own_us));
         self.clock.note_command();
         log_from_us.saturating_add(own_us.saturating_sub(own_from_us)).max(last_us)

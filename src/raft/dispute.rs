@@ -12,6 +12,7 @@ use super::event::EventKind;
 use super::message::AppendOutcome;
 use super::types::{Digest, Index, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
+use crate::mutants::mutant;
 
 /// How many election timeouts a majority has to find its leader wrong, before a follower that differs stops itself.
 const PATIENCE_TIMEOUTS: Ticks = 10;
@@ -45,7 +46,11 @@ impl Raft {
 
     /// How much longer than usual this node waits before it campaigns. While its state may be wrong, the others go first.
     pub(super) fn campaign_delay(&self) -> Ticks {
-        if self.dispute.is_some() { 2 * self.options.longest_election_timeout_ticks() } else { 0 }
+        if mutant!("D03", self.dispute.is_some(), false) {
+            2 * self.options.longest_election_timeout_ticks()
+        } else {
+            0
+        }
     }
 
     /// The disagreement with the present leader; one with an earlier leader says nothing about this one.

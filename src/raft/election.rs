@@ -83,6 +83,9 @@ impl Raft {
         // Its vote for itself would break an earlier promise too. The tick that `votes_from` adds is spent on the pre-vote.
         let can_campaign = self.can_campaign() && self.now + 1 >= self.votes_from;
         self.reset_election_timer();
+        if mutant!("P04", self.quarantine.is_on(), false) {
+            self.ask_whether_removed();
+        }
         if !can_campaign {
             return;
         }
@@ -235,7 +238,8 @@ impl Raft {
     pub(super) fn on_pre_vote_reply(&mut self, envelope: &Envelope, campaign_term: Term, granted: bool) {
         // A refusal has the voter's own term, so that a node in a lower term can catch up (T-17). One that comes late must
         // not part this node from the leader that it has by now.
-        let is_news = !granted && envelope.term > self.hard_state.current_term && self.leader.is_none();
+        let is_news =
+            !granted && envelope.term > self.hard_state.current_term && mutant!("V05", self.leader.is_none(), true);
         if mutant!("M25", is_news, false) {
             self.adopt_term(envelope.term);
             return self.step_down(StepDownReason::HigherTerm, None);
@@ -324,7 +328,7 @@ impl Raft {
             .iter()
             .map(|&peer| {
                 let epoch = self.epochs.get(&peer).copied().unwrap_or_default();
-                (peer, Progress::new(epoch, next_index, first_answers_at))
+                (peer, Progress::new(epoch, next_index, first_answers_at, &self.limits))
             })
             .collect();
         let uncommitted_bytes = mutant!("Z06", self.log.bytes_between(self.commit, self.log.last().index), 0);

@@ -5,17 +5,15 @@
 //! take longer than at the best of times, something is queued in front of them, and less is sent at once. This is
 //! congestion control by delay, as in LEDBAT (RFC 6817). It sees every queue on the way, in any layer.
 //!
-//! Kept true: at least [`BYTES_MIN`] may be in flight, so a follower always makes progress.
+//! Kept true: some bytes may always be in flight, so a follower always makes progress.
 //! Not here: what is sent (`replication.rs`, `snapshot.rs`).
 
 use super::types::Ticks;
 
-/// Bytes that may always be in flight: a quarter of a second on a link of 2 Mbit/s.
-const BYTES_MIN: u64 = 64 << 10;
-
 /// What a leader knows of the way to one follower.
 #[derive(Clone, Debug)]
 pub(super) struct Flow {
+    bytes_min: u64,
     bytes_max: u64,
     /// A heartbeat whose answer is awaited: its round, and when it was sent.
     measured: Option<(u64, Ticks)>,
@@ -26,8 +24,8 @@ pub(super) struct Flow {
 }
 
 impl Flow {
-    pub(super) const fn new() -> Self {
-        Self { bytes_max: BYTES_MIN, measured: None, shortest_ticks: None, is_short: false }
+    pub(super) const fn new(bytes_min: u64) -> Self {
+        Self { bytes_min, bytes_max: bytes_min, measured: None, shortest_ticks: None, is_short: false }
     }
 
     /// Most bytes of entries or of a snapshot that may be in flight.
@@ -58,9 +56,9 @@ impl Flow {
         let shortest = self.shortest_ticks.map_or(took, |shortest| shortest.min(took));
         self.shortest_ticks = Some(shortest);
         if took - shortest > queued_max {
-            self.bytes_max = (self.bytes_max / 4 * 3).max(BYTES_MIN);
+            self.bytes_max = (self.bytes_max / 4 * 3).max(self.bytes_min);
         } else if std::mem::take(&mut self.is_short) {
-            self.bytes_max = (self.bytes_max / 2 * 3).min(most).max(BYTES_MIN);
+            self.bytes_max = (self.bytes_max / 2 * 3).min(most).max(self.bytes_min);
         }
     }
 }

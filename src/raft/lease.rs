@@ -45,7 +45,8 @@ impl Lease {
 
 /// The tick from which on a node that starts may vote for others. Before, it may have promised a leader to protect it.
 pub(super) fn votes_from(options: &Options, recovered: HardState, remembered: Remembered) -> Ticks {
-    let promised = remembered.lease_ticks.max(if options.leases { options.election_timeout_ticks } else { 0 });
+    let before = mutant!("L06", remembered.lease_ticks, 0);
+    let promised = before.max(if options.leases { options.election_timeout_ticks } else { 0 });
     // One tick more, because the first may be almost over.
     if promised > 0 && recovered.current_term > Term::ZERO { promised + 1 } else { 0 }
 }
@@ -79,11 +80,17 @@ impl Raft {
 
     /// A client wants to read, and trusts the clocks. Without a lease its read is like every other.
     pub(super) fn on_lease_read(&mut self, ticket: Ticket) {
-        if self.lease_until_us().is_none() || mutant!("Z08", !self.has_committed_own_term(), false) {
+        let is_full = mutant!("B05", self.pending_reads() >= self.limits.reads_waiting, false);
+        if is_full || self.lease_until_us().is_none() || mutant!("Z08", !self.has_committed_own_term(), false) {
             return self.on_read(ticket);
         }
         self.reads.wait_for(self.commit, ticket);
         self.answer_ready_reads();
+    }
+
+    /// The number of rounds whose time a leader keeps.
+    pub(crate) fn lease_rounds_kept(&self) -> usize {
+        if let RoleState::Leader(leader) = &self.role { leader.lease.sent.len() } else { 0 }
     }
 
     pub(super) fn give_up_lease(&mut self) {

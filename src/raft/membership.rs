@@ -25,8 +25,6 @@ use crate::mutants::mutant;
 
 /// Rounds in which a learner has to catch up before it is promoted (thesis 4.2.1).
 const ROUNDS_MAX: u32 = 10;
-/// A promotion is refused when its learners make no progress for this long: 30 s, enough to write or restore a large snapshot.
-const STALLED_TICKS: Ticks = 3_000;
 
 /// A change that waits until the learners which it promotes have caught up.
 #[derive(Clone, Debug)]
@@ -48,7 +46,8 @@ pub(super) struct CatchUp {
 impl CatchUp {
     /// The learner that it promotes and that `changes` remove, if there is one.
     fn cancelled_by(&self, changes: &[MemberChange]) -> Option<NodeId> {
-        self.promoted.iter().copied().find(|learner| changes.contains(&MemberChange::Remove(*learner)))
+        let removed = self.promoted.iter().copied().find(|learner| changes.contains(&MemberChange::Remove(*learner)));
+        mutant!("P02", removed, None)
     }
 
     /// Ticks since its learners last made progress. A snapshot that starts over is no progress.
@@ -88,7 +87,7 @@ impl Raft {
         if let RoleState::Leader(leader) = &mut self.role {
             for &member in &*others {
                 let epoch = self.epochs.get(&member).copied().unwrap_or_default();
-                leader.progress.entry(member).or_insert_with(|| Progress::new(epoch, next_index, now));
+                leader.progress.entry(member).or_insert_with(|| Progress::new(epoch, next_index, now, &self.limits));
             }
             // Those that have left still get the log for a while, so that they learn of it.
             self.peers = leader.progress.keys().copied().collect();
@@ -130,11 +129,11 @@ impl Raft {
         }
     }
 
-    /// A learner without a leader, or a node whose log says that it was removed, asks whether its removal is committed. It does not
-    /// campaign, whatever the answers are.
+    /// A node that has no leader and may not campaign asks whether it was removed: a learner, a node in quarantine, or one whose log
+    /// removes it. It does not campaign, whatever the answers are.
     pub(super) fn ask_whether_removed(&mut self) {
         let (configuration, id) = (self.members.current(), self.options.id);
-        if self.removed || !(configuration.has_removed(id) || configuration.is_member(id)) {
+        if self.removed || !(configuration.has_removed(id) || mutant!("P03", configuration.is_member(id), false)) {
             return;
         }
         let (term, last) = (self.hard_state.current_term.next(), self.log.last());
@@ -176,6 +175,11 @@ impl Raft {
                 }
             }
         }
+    }
+
+    /// Whether a change waits for learners to catch up.
+    pub(crate) const fn is_promoting(&self) -> bool {
+        matches!(&self.role, RoleState::Leader(leader) if leader.catch_up.is_some())
     }
 
     /// Ends the promotion of a learner that `changes` remove.
@@ -234,7 +238,8 @@ impl Raft {
         let (now, timeout) = (self.now, self.options.longest_election_timeout_ticks());
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(catch_up) = &mut leader.catch_up else { return };
-        let is_stalled = catch_up.stalled_ticks(&leader.progress, now) >= STALLED_TICKS.max(10 * timeout);
+        let is_stalled =
+            catch_up.stalled_ticks(&leader.progress, now) >= self.limits.promotion_stall_ticks.max(10 * timeout);
         let lags = |node: &&NodeId| {
             let has_all = |peer: &Progress| peer.match_index >= catch_up.goal && peer.round >= catch_up.heartbeats;
             !leader.progress.get(node).is_some_and(|peer| peer.counted && has_all(peer))
@@ -246,7 +251,9 @@ impl Raft {
         let behind = catch_up.promoted.iter().find(lags).copied();
         let refusal = match (silent, behind) {
             (Some(silent), _) => Some(ChangeRefusal::Silent(silent)),
-            (None, Some(node)) if is_stalled => Some(ChangeRefusal::Behind { node, rounds: catch_up.round }),
+            (None, Some(node)) if mutant!("P01", is_stalled, false) => {
+                Some(ChangeRefusal::Behind { node, rounds: catch_up.round })
+            }
             // A first round may take long: it can need a snapshot.
             (None, Some(_)) if is_short || !is_last => return,
             (None, None) if is_short => None,

@@ -120,6 +120,7 @@
 //! | §5.4.3 comparing state machines, lost entries | `dispute.rs`, `quarantine.rs` |
 //! | §8, thesis 6.4 reads | `read.rs`, `lease.rs` |
 //! | restored disks and changed settings | `remembered.rs` |
+//! | limits that are not options | `limits.rs` |
 //! | Figure 3 properties | `invariants.rs` |
 //!
 //! Kept true: no message leaves before what it promises is durable.
@@ -140,6 +141,7 @@ mod flow;
 pub mod interface;
 mod invariants;
 mod lease;
+mod limits;
 mod log;
 mod members;
 mod membership;
@@ -167,6 +169,7 @@ pub use interface::{
     Base, COMMAND_BYTES_MAX, ChangeMembers, ChunkRequest, Effects, Input, Options, Outcome, Persist, PersistSnapshot,
     Proposal, Recovered, Send, SnapshotPiece, SnapshotRequest,
 };
+pub(crate) use limits::FixedLimits;
 pub use message::{Envelope, Message, MessageKind, SnapshotMeta};
 pub use read::READS_WAITING_MAX;
 #[doc(hidden)]
@@ -192,6 +195,7 @@ use rng::Rng;
 #[derive(Clone, Debug)]
 pub struct Raft {
     options: Options,
+    limits: FixedLimits,
     rng: Rng,
     epoch: Epoch,
     remembered: Remembered,
@@ -318,6 +322,7 @@ impl Raft {
         }
         let mut raft = Self {
             rng: Rng::new(seed).fork(options.id.0),
+            limits: FixedLimits::DEFAULT,
             epoch,
             remembered,
             peers: members.current().without(options.id),
@@ -568,7 +573,7 @@ impl Raft {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: leader_id }));
         };
         // A leader that is leaving appends nothing more, so that its successor has the whole log when the change commits.
-        if !self.members.current().is_voter(self.options.id) {
+        if mutant!("H05", !self.members.current().is_voter(self.options.id), false) {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: None }));
         }
         if !self.may_append(proposal.kind) {

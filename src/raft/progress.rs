@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use super::chunks::Sending;
 use super::event::ProgressMode;
 use super::flow::Flow;
+use super::limits::FixedLimits;
 use super::message::SnapshotMeta;
 use super::types::{Epoch, Index, Ticks};
 use crate::mutants::mutant;
@@ -47,7 +48,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(epoch: Epoch, next_index: Index, now: Ticks) -> Self {
+    pub(super) fn new(epoch: Epoch, next_index: Index, now: Ticks, limits: &FixedLimits) -> Self {
         Self {
             epoch,
             match_index: Index::ZERO,
@@ -65,7 +66,7 @@ impl Progress {
             sent_commit: Index::ZERO,
             counted: true,
             sending: None,
-            flow: Flow::new(),
+            flow: Flow::new(limits.flow_bytes_min),
         }
     }
 

@@ -79,7 +79,7 @@ impl Raft {
                 *quarantine = Quarantine {
                     has_lost: true,
                     sound: quarantine.sound,
-                    unstored: Some(had),
+                    unstored: mutant!("Q06", Some(had), None),
                     ..Quarantine::default()
                 };
             });

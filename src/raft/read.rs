@@ -63,7 +63,7 @@ pub(super) struct FollowerReads {
 impl Raft {
     pub(super) fn on_read(&mut self, ticket: Ticket) {
         let leader = self.leader;
-        if self.pending_reads() >= READS_WAITING_MAX {
+        if self.pending_reads() >= self.limits.reads_waiting {
             return self.effects.replies.push((ticket, Outcome::ReadAborted { leader }));
         }
         if let RoleState::Leader(state) = &mut self.role {
@@ -96,7 +96,7 @@ impl Raft {
             }
         });
         if let RoleState::Leader(leader) = &mut self.role
-            && leader.reads.waiting() < READS_WAITING_MAX
+            && leader.reads.waiting() < self.limits.reads_waiting
         {
             leader.reads.unstarted.push(WaitingRead { follower: Some((from, epoch)), ticket });
         }

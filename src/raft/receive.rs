@@ -61,17 +61,16 @@ impl Raft {
         let answer = matches!(envelope.message, Message::AppendEntriesReply(_) | Message::RequestVoteReply { .. });
         let term = self.hard_state.current_term;
         if envelope.term > term {
-            mutant!("M15", (), {
-                if answer {
-                    return self.ignore(&envelope, IgnoreReason::LateAnswer);
-                }
-            });
+            if mutant!("M15", false, answer) {
+                return self.ignore(&envelope, IgnoreReason::LateAnswer);
+            }
             // It may have campaigned before it learned of its removal; a late answer of it must not depose a leader.
             if self.is_removed_for_good(envelope.from) {
                 return self.ignore(&envelope, IgnoreReason::NotAMember);
             }
             // Nor must a refusal that comes when the election is over. A leader that reaches its sender hears the term from it.
-            if self.leader.is_some() && matches!(envelope.message, Message::RequestVoteReply { .. }) {
+            let is_vote = matches!(envelope.message, Message::RequestVoteReply { .. });
+            if is_vote && mutant!("V04", self.leader.is_some(), false) {
                 return self.ignore(&envelope, IgnoreReason::LateAnswer);
             }
             let why = self.reason_of_higher_term(envelope.from);
@@ -110,10 +109,10 @@ impl Raft {
     /// CheckQuorum).
     fn on_old_term(&mut self, envelope: &Envelope) {
         match &envelope.message {
-            Message::AppendEntries(AppendEntries { stream, .. })
-            | Message::InstallSnapshot(InstallSnapshot { stream, .. }) => {
+            Message::AppendEntries(AppendEntries { stream, round, .. })
+            | Message::InstallSnapshot(InstallSnapshot { stream, round, .. }) => {
                 // Rounds restart in every term. If the sender leads our term by now, its old round would confirm a newer read.
-                let message = self.not_checked(*stream, 0);
+                let message = self.not_checked(*stream, mutant!("R05", 0, *round));
                 self.send(envelope.from, message);
             }
             Message::RequestVote { .. } | Message::TransferVote { .. } => {

@@ -26,16 +26,9 @@ use super::types::{Digest, Index, LogPosition, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::mutants::mutant;
 
-/// After a larger snapshot, the next one also waits for the log to grow by a part of its size.
-const LARGE_SNAPSHOT_BYTES: u64 = 32 << 20;
-/// That part is a quarter: the log is in memory, so waiting longer would cost more than it saves.
+/// After a large snapshot, the next one waits for the log to grow by a quarter of its size. The log is in memory, so waiting longer
+/// would cost more than it saves.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
-
-/// Bounds `keep_entries`: the log is in memory, and a few thousand large commands are gigabytes.
-const KEEP_BYTES_MAX: u64 = 32 << 20;
-
-/// Most digests of the state machine that are kept.
-const DIGESTS_MAX: usize = 1024;
 
 /// What the core knows of the state machine.
 #[derive(Clone, Debug)]
@@ -76,10 +69,10 @@ impl MachineState {
         }
     }
 
-    fn applied(&mut self, applied: &[(Index, Digest)]) -> Option<Difference> {
+    fn applied(&mut self, applied: &[(Index, Digest)], digests_max: usize) -> Option<Difference> {
         let reached = self.expected.take_if(|(index, _)| applied.last().is_some_and(|(last, _)| last >= index));
         self.digests.extend(applied);
-        let excess = self.digests.len().saturating_sub(DIGESTS_MAX);
+        let excess = self.digests.len().saturating_sub(digests_max);
         self.digests.drain(..excess);
         let (index, theirs) = reached?;
         let (_, ours) = applied.iter().find(|(at, _)| *at == index)?;
@@ -100,12 +93,17 @@ impl Raft {
         self.machine.unapplied_bytes = self.machine.unapplied_bytes.saturating_sub(bytes);
         self.applied = index;
         self.emit(EventKind::Applied { index });
-        if let Some(difference) = self.machine.applied(applied) {
+        if let Some(difference) = self.machine.applied(applied, self.limits.digests) {
             self.dispute(difference);
         }
         self.answer_ready_reads();
         self.take_snapshot_if_due();
         self.evict();
+    }
+
+    /// The number of digests of the state machine that are kept.
+    pub(crate) fn digests_kept(&self) -> usize {
+        self.machine.digests.len()
     }
 
     /// Evicts applied entries if the state is large. A leader keeps what any follower lacks, even one that is silent.
@@ -137,12 +135,13 @@ impl Raft {
         let is_long =
             entries >= self.options.snapshot_entries || (entries > 0 && applied_bytes >= self.options.snapshot_bytes);
         // A large state is written again only when the log has grown in proportion (thesis §5.1.2).
-        let is_worth = last_bytes <= LARGE_SNAPSHOT_BYTES || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
+        let is_worth =
+            last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
         let due = is_urgent || (is_long && is_worth);
         // A new snapshot would force a follower that is receiving the current one to start again, so it has to wait.
         // The wait ends when the log exceeds either limit and is larger than the snapshot: the follower is too slow.
-        let is_within_limits =
-            entries < self.options.snapshot_entries.saturating_mul(4) && applied_bytes < self.options.snapshot_bytes;
+        let is_within_limits = entries < self.options.snapshot_entries.saturating_mul(4)
+            && mutant!("B04", applied_bytes < self.options.snapshot_bytes, true);
         let few = is_within_limits || self.log.bytes() < last_bytes;
         let wanted = few && !is_urgent && self.is_sending_snapshot();
         if !due || wanted || self.machine.taking {
@@ -214,7 +213,7 @@ impl Raft {
             return;
         }
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
-        let mut keep_from = self.log.before_tail(meta.last.index, self.options.keep_entries, KEEP_BYTES_MAX);
+        let mut keep_from = self.log.before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
         // If a follower lacks entries, sending them is cheaper than the snapshot, as long as the log is smaller.
         if mutant!("B03", self.log.bytes() < meta.size_bytes, true) {
             keep_from = keep_from.min(self.common_match());
@@ -512,6 +511,7 @@ impl Raft {
         self.on_members_changed();
         self.machine = MachineState::new(Some(&meta));
         self.dispute = None;
+        self.clock.note_command();
         self.emit(EventKind::SnapshotInstalled { last });
         self.notice_removal();
         self.answer_ready_reads();

@@ -135,7 +135,7 @@ impl RunPlan {
 
 impl World<'_> {
     pub(super) fn schedule_folder(&mut self) {
-        let is_watched = self.stalls.is_watched() || self.interventions.are_enabled();
+        let is_watched = self.is_observed();
         let faults_us = self.plan.faults_us;
         if let Some(copies) = self.copies.as_mut().filter(|_| !is_watched) {
             let wait_us = copies.rng.below(faults_us);
@@ -178,7 +178,7 @@ impl World<'_> {
         let down_us = 10_000 + self.timing.below(200_000);
         self.crash_for(host, true, Some(down_us))?;
         let Some(copies) = &mut self.copies else { return Ok(()) };
-        self.hosts[host].disk = copies.replace();
+        self.hosts[host].restore_disk(copies.replace());
         let what = if copies.is_wiped { "an empty folder" } else { "an older copy of its folder" };
         self.trace.line(self.now_us, || format!("{} starts again on {what}", Self::id(host)));
         Ok(())

@@ -170,6 +170,43 @@ situations! {
     SessionRestored "sessions are restored from a snapshot",
     VersionHeldBack "newer kinds of entries wait for a member that runs an older version",
     VersionRaised "all members read newer kinds of entries",
+    FaultAtMoment "a fault strikes just after the event that it waited for",
+    StrandedWithLearners "a leader is cut off with learners",
+    StrandedWhileJoint "a leader is cut off with a part of its voters while they change",
+    MessageOfEarlierTerm "messages of earlier terms arrive when their node campaigns or leads again",
+    RemovedNodeEnded "a removed node stops permanently",
+    PromiseShortened "a node restarts with a shorter election timeout than it has promised",
+    AllMoved "all nodes restart at new addresses",
+    ReachedAtFallback "a node is reached at another address than its configured one",
+    OperationDone "an operation on a healthy cluster succeeds",
+    PromotionStuck "a learner that makes no progress is to be promoted",
+    DiskRestored "a follower restarts on an earlier snapshot of its volume",
+    LossReported "a node enters quarantine because its leader remembers more of its log",
+    FaultDuringDamage "a second fault strikes while a node's memory is wrong",
+    VoteRequestOvertaken "a candidate hears the winner of its term before its own vote is synced",
+    LateWinner "a node wins a term after a higher term has committed entries",
+    LateCommit "a leader commits in its term after a higher term has committed entries",
+    TruncatedForPastLeader "a follower removes entries for the leader of a term that has passed",
+    QuarantineResumed "a node crashes between leaving quarantine and storing that",
+    OnlyVoterLost "a damaged log makes a node take itself for the only voter",
+    DamageAfterUnsyncedSurvived "a disk is damaged after a write has survived a crash without a sync",
+    KeptForFollower "a leader keeps more entries behind a snapshot because a follower lacks them",
+    LeaderOutsideCore "a node outside the healed core still leads when the core works",
+}
+
+impl Situation {
+    /// Those that a batch may miss. `tests/it/simulated/regressions.rs` has a seed for each.
+    pub const RARE: [Self; 9] = [
+        Self::VoteRequestOvertaken,
+        Self::LateWinner,
+        Self::LateCommit,
+        Self::TruncatedForPastLeader,
+        Self::QuarantineResumed,
+        Self::OnlyVoterLost,
+        Self::DamageAfterUnsyncedSurvived,
+        Self::KeptForFollower,
+        Self::LeaderOutsideCore,
+    ];
 }
 
 /// How often each situation occurred.
@@ -208,9 +245,13 @@ impl Coverage {
         }
     }
 
-    /// The situations that never occurred.
+    /// The situations that never occurred, apart from the rare ones.
     #[must_use]
     pub fn missing(&self) -> Vec<Situation> {
-        Situation::ALL.iter().copied().filter(|mark| self.count(*mark) == 0).collect()
+        Situation::ALL
+            .iter()
+            .copied()
+            .filter(|mark| self.count(*mark) == 0 && !Situation::RARE.contains(mark))
+            .collect()
     }
 }

@@ -22,7 +22,9 @@ use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
 use crate::node::driver::Trouble;
 use crate::node::meters::{Histograms, LogFacts, Metrics};
 use crate::node::{ClientOutcome, FrozenState, NodeInput, NodeOutput};
-use crate::raft::{Envelope, Event, Index, MessageKind, NodeId, Options, Status, Ticket, Ticks, TransferError};
+use crate::raft::{
+    Envelope, Event, FixedLimits, Index, MessageKind, NodeId, Options, Status, Ticket, Ticks, TransferError,
+};
 use crate::storage::faults::{DiskRules, TornTail};
 use crate::transport::faults::Rules;
 
@@ -175,6 +177,7 @@ impl DrivenPlan {
             operations: 0,
             faults_us: u64::MAX,
             options: self.options.clone(),
+            limits: FixedLimits::DEFAULT,
             mixed: false,
             climate: Climate::default(),
             client_timeout_ticks: self.client_timeout_ticks,
@@ -197,6 +200,8 @@ impl DrivenPlan {
             replays: false,
             upgrades: false,
             copies: false,
+            operates: false,
+            moves: false,
             beyond_model: false,
             faults: Vec::new(),
         }

@@ -6,7 +6,8 @@
 
 use std::fmt;
 
-use crate::raft::MessageKind;
+use super::moments::Trigger;
+use crate::raft::{MessageKind, Ticks};
 use crate::transport::faults::LinkRule;
 
 /// The node that a fault hits, chosen when the fault happens.
@@ -18,6 +19,19 @@ pub enum Victim {
     Follower(u64),
     /// The n-th node; counts from 0 and wraps.
     Node(u64),
+    /// The node that the fault's moment concerns; the leader if the fault waits for none.
+    Involved,
+}
+
+/// The nodes that stay with a leader that is cut off. Each could make a wrong count of the voters look right.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Company {
+    /// Every node that does not vote, and one voter less than a majority.
+    Learners,
+    /// The voters before the change that is in progress.
+    OldVoters,
+    /// The voters after it.
+    NewVoters,
 }
 
 /// What goes wrong with a disk.
@@ -88,6 +102,10 @@ pub enum NodeFault {
     },
     /// Its snapshots rot on the disk while it runs. It notices when it sends one.
     RotSnapshots,
+    /// Its state machine needs up to `work_us` for each piece of work.
+    SlowMachine {
+        work_us: u64,
+    },
     /// A bit flips in the next entry that it sends.
     Garble,
     Disk(DiskFault),
@@ -104,6 +122,25 @@ pub enum FaultKind {
     /// Cuts the leader and so many others off from the rest, which may elect another leader.
     Retreat {
         others: u64,
+    },
+    /// Cuts the leader off with some company, and then asks it for a transfer or a change of the members.
+    Strand {
+        company: Company,
+    },
+    /// Restarts one node, or all, with these settings.
+    Reconfigure {
+        victim: Option<Victim>,
+        timeout_ticks: Ticks,
+        leases: bool,
+    },
+    /// Restarts one node, or all, at a new address.
+    Move {
+        victim: Option<Victim>,
+    },
+    /// An operator tells the leader an address of a member: the right one, or one with a typo.
+    Readdress {
+        member: u64,
+        is_right: bool,
     },
     /// Cuts one directed link, for one kind of message or for all. `from` and `to` count as in [`Victim::Node`].
     CutLink {
@@ -134,6 +171,19 @@ pub enum FaultKind {
     },
 }
 
+impl FaultKind {
+    /// Whether an onlooker can learn of it from what simulated nodes report.
+    pub(super) const fn is_reported(self) -> bool {
+        !matches!(
+            self,
+            Self::Reconfigure { .. }
+                | Self::Move { .. }
+                | Self::Readdress { .. }
+                | Self::Node { fault: NodeFault::SlowMachine { .. }, .. }
+        )
+    }
+}
+
 /// A fault with its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedFault {
@@ -142,6 +192,8 @@ pub struct PlannedFault {
     pub at_us: u64,
     pub for_us: u64,
     pub kind: FaultKind,
+    /// The event that it waits for, starting at `at_us`.
+    pub when: Option<Trigger>,
 }
 
 impl fmt::Display for Victim {
@@ -150,8 +202,13 @@ impl fmt::Display for Victim {
             Self::Leader => write!(f, "leader"),
             Self::Follower(n) => write!(f, "follower {n}"),
             Self::Node(n) => write!(f, "node {n}"),
+            Self::Involved => write!(f, "the node involved"),
         }
     }
+}
+
+fn one_or_all(victim: Option<Victim>) -> String {
+    victim.map_or_else(|| "all".to_owned(), |victim| victim.to_string())
 }
 
 impl fmt::Display for FaultKind {
@@ -159,6 +216,15 @@ impl fmt::Display for FaultKind {
         match self {
             Self::Partition { sides } => write!(f, "partition {sides:b}"),
             Self::Retreat { others } => write!(f, "cut off the leader and {others} more"),
+            Self::Strand { company } => write!(f, "cut off the leader with {company:?}"),
+            Self::Reconfigure { victim, timeout_ticks, leases } => {
+                let leases = if *leases { "on" } else { "off" };
+                write!(f, "restart {} with a timeout of {timeout_ticks} ticks and leases {leases}", one_or_all(*victim))
+            }
+            Self::Move { victim } => write!(f, "restart {} at a new address", one_or_all(*victim)),
+            Self::Readdress { member, is_right } => {
+                write!(f, "give member {member} {} address", if *is_right { "its current" } else { "a wrong" })
+            }
             Self::CutLink { from, to, kind: None } => write!(f, "cut node {from} > node {to}"),
             Self::CutLink { from, to, kind: Some(kind) } => write!(f, "cut {kind} node {from} > node {to}"),
             Self::Links { victim: None, rule } => write!(f, "all links {rule:?}"),
@@ -188,6 +254,7 @@ impl fmt::Display for NodeFault {
             Self::Hold { kind, inward: true } => write!(f, "hold back {kind} on the way in"),
             Self::Hold { kind, .. } => write!(f, "hold back {kind} on the way out"),
             Self::RotSnapshots => write!(f, "damage the snapshots"),
+            Self::SlowMachine { work_us } => write!(f, "state machine takes up to {work_us} us"),
             Self::Garble => write!(f, "garble the next entry on the way out"),
             Self::Disk(fault) => write!(f, "disk {fault:?}"),
             Self::Damage(damage) => write!(f, "damage {damage:?}"),
@@ -198,6 +265,7 @@ impl fmt::Display for NodeFault {
 impl fmt::Display for PlannedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |us: u64| format!("{}.{:03} s", us / 1_000_000, us / 1000 % 1000);
-        write!(f, "[{}] at {} {} for {}", self.number, ms(self.at_us), self.kind, ms(self.for_us))
+        let when = self.when.map(|moment| format!(", at the next {moment:?},")).unwrap_or_default();
+        write!(f, "[{}] at {}{when} {} for {}", self.number, ms(self.at_us), self.kind, ms(self.for_us))
     }
 }

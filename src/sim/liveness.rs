@@ -78,13 +78,12 @@ impl Healing {
         self.stalled == Some(host)
     }
 
-    pub(super) fn has_begun(&self) -> bool {
-        self.begun_us.is_some()
+    pub(super) const fn has_stalled_disk(&self) -> bool {
+        self.stalled.is_some()
     }
 
-    /// Whether the memory of this host was damaged on purpose.
-    pub(super) fn is_damaged(&self, host: usize) -> bool {
-        matches!(self.trial, Some(Trial::Damage { host: damaged, .. }) if damaged == host)
+    pub(super) fn has_begun(&self) -> bool {
+        self.begun_us.is_some()
     }
 
     /// The core's leader, or any of its members.
@@ -105,6 +104,7 @@ impl World<'_> {
     pub(super) fn begin_healing(&mut self) -> CheckResult {
         self.era += 1;
         self.meddling.end();
+        self.armed.clear();
         self.healing.begun_us = Some(self.now_us);
         // What arrives last may be written to a slow disk, and answered, before it raises a term.
         self.healing.quiet_from_us = self.last_trouble_us() + self.plan.climate.slack_us(2);
@@ -142,6 +142,7 @@ impl World<'_> {
         for host in 0..count {
             self.hosts[host].clock.set_pace(self.plan.clock_permille(host), self.now_us);
             self.hosts[host].crash_after = None;
+            self.hosts[host].work_us = self.plan.apply_us;
             if core.contains(&host) {
                 self.heal_disk(host)?;
                 self.resume(host)?;
@@ -196,6 +197,12 @@ impl World<'_> {
             self.after(CHECK_EVERY_US, SimEvent::CheckProgress);
             return Ok(());
         }
+        if self.operations.is_busy() {
+            self.check_operation()?;
+            (self.healing.begun_us, self.healing.stable) = (Some(self.now_us), None);
+            self.after(CHECK_EVERY_US, SimEvent::CheckProgress);
+            return Ok(());
+        }
         if !self.healing.demanded {
             if waited_us > 2_000_000 {
                 return self.end();
@@ -225,7 +232,8 @@ impl World<'_> {
                 // A vote from before healing may have made a leader outside the core; it gives up when nobody answers.
                 let gives_up =
                     self.leader_outside_core().is_some() && self.now_us < self.healing.quiet_from_us + self.bound_us();
-                if self.now_us - since_us >= QUIET_US && !gives_up && !self.try_outsiders() {
+                self.coverage.hit_if(Situation::LeaderOutsideCore, gives_up);
+                if self.now_us - since_us >= QUIET_US && !gives_up && !self.try_operation()? && !self.try_outsiders() {
                     return self.end();
                 }
             }
@@ -295,13 +303,16 @@ impl World<'_> {
     }
 
     /// Why the core does not work yet.
-    fn why_not_working(&self) -> Option<String> {
+    pub(super) fn why_not_working(&self) -> Option<String> {
         let mut all: Vec<Status> = Vec::new();
         for host in self.working_members() {
             match self.hosts[host].node() {
                 None => return Some(format!("{} is down", Self::id(host))),
                 Some(node) => all.push(node.status()),
             }
+        }
+        if let Some(host) = self.healing.members().find(|host| self.must_learn_of_removal(*host)) {
+            return Some(format!("{} was removed, and has not learned of it", Self::id(host)));
         }
         let describe = |status: &Status| {
             format!(
@@ -320,7 +331,9 @@ impl World<'_> {
         let settled = leader.is_some_and(|leader| self.judge.members().is_voter(leader))
             && leader != self.healing.stalled.map(Self::id)
             && all.iter().all(|status| status.leader == leader);
-        let whole = all.iter().all(|status| !status.quarantined && !status.configuration.is_joint());
+        let whole = all
+            .iter()
+            .all(|status| !status.quarantined && !status.configuration.is_joint() && status.pending_reads == 0);
         let (applied, digest) = all.first().map(|status| (status.applied, status.digest))?;
         let level = all.iter().all(|s| (s.applied, s.commit, s.digest) == (applied, applied, digest));
         let probed = self.workload.probes_answered() >= PROBES;
@@ -329,6 +342,13 @@ impl World<'_> {
         }
         let lines: Vec<_> = all.iter().map(describe).collect();
         Some(format!("{} probes answered; {}", self.workload.probes_answered(), lines.join("; ")))
+    }
+
+    /// Whether a removed node still runs, although it knows a working voter that could tell it.
+    fn must_learn_of_removal(&self, host: usize) -> bool {
+        let (id, this) = (Self::id(host), &self.hosts[host]);
+        let Some(known) = this.members().filter(|_| self.judge.members().has_removed(id)) else { return false };
+        id < known.next_id() && self.working_members().into_iter().any(|other| known.is_voter(Self::id(other)))
     }
 
     /// A node outside the core that leads although it should step down by CheckQuorum.

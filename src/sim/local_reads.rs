@@ -1,9 +1,9 @@
 //! Clients that read the applied state of one node, whether or not it can reach a leader (local reads).
 //!
-//! Local reads change nothing. They draw from their own random stream, so a run is the same without them. They happen
-//! between two turns, as in the driver; a node that is down or paused, or whose machine is at work, does not answer.
+//! Most happen between two turns, as in the driver; a node that is down or paused, or whose machine is at work, does not answer them.
+//! Some are inputs of a turn, and so are requests for a backup.
 //!
-//! Kept true: every answer is judged at once.
+//! Kept true: every answer between turns, and every backup, is judged at once.
 //! Not here: linearizable reads (`workload.rs`).
 
 use super::coverage::Situation;
@@ -11,7 +11,7 @@ use super::plan::{RunPlan, Stream};
 use super::world::{SimEvent, World};
 use crate::check::{CheckResult, Property, broken};
 use crate::machine::kv::KvQuery;
-use crate::node::ClientOutcome;
+use crate::node::{ClientOutcome, NodeInput};
 use crate::raft::Index;
 use crate::raft::rng::Rng;
 
@@ -49,6 +49,16 @@ impl World<'_> {
             0 => KvQuery::List { prefix: format!("k{slot}").into(), limit: 1 + rng.below(6) },
             choice => KvQuery::Get { key: self.workload.key(slot, if choice < 3 { 'c' } else { 'k' }) },
         };
+        if rng.chance(1, 16) && self.hosts[place].is_up() {
+            // As the driver asks when the machine may be at work, and for a backup.
+            let ticket = self.hosts[place].new_ticket();
+            let asks = if rng.chance(1, 4) {
+                NodeInput::Freeze(ticket)
+            } else {
+                NodeInput::ReadLocal { ticket, query: query.encode() }
+            };
+            return self.give(place, asks);
+        }
         let host = &self.hosts[place];
         let Some(node) = host.node().filter(|_| !host.is_paused() && !self.is_replaced(place)) else { return Ok(()) };
         let id = Self::id(place);

@@ -6,12 +6,15 @@
 //!
 //! | file | what |
 //! | --- | --- |
-//! | `plan.rs`, `fault.rs` | the plan that a seed stands for |
+//! | `plan.rs`, `schedule.rs`, `fault.rs` | the plan that a seed stands for |
 //! | `climate.rs` | slowness that is no fault, and lasts |
 //! | `world.rs` | the queue of events and the network |
 //! | `host/` | a machine: node, disk, writer, crashes and restarts |
 //! | `nemesis.rs` | injecting and ending faults |
-//! | `meddling.rs` | messages that are held back or garbled |
+//! | `moments.rs` | faults that wait for an election, a transfer, a snapshot |
+//! | `meddling.rs` | messages that are held back, garbled or delivered terms later |
+//! | `addresses.rs`, `settings.rs` | nodes that restart at another address, or with other settings |
+//! | `conduct/` | the promises of each node, checked in every turn |
 //! | `workload.rs` | clients |
 //! | `local_reads.rs` | clients that read from one node alone |
 //! | `former_leaders.rs` | clients that ask nodes which have missed a change of leaders |
@@ -22,6 +25,7 @@
 //! | `stalls.rs` | an onlooker who says why writes wait, and what to do |
 //! | `interventions.rs` | somebody who does something, and what follows |
 //! | `copies.rs` | a node on an older copy of its folder, or on an empty one |
+//! | `operator.rs`, `operations.rs` | membership changes under faults, and routine operations without any |
 //! | `trials.rs` | provoking a cluster that is at peace |
 //! | `upgrades.rs` | nodes that run an older version of the program at first |
 //! | `coverage.rs` | situations that must occur sometimes |
@@ -33,7 +37,9 @@
 //! Kept true: a run is a function of its plan; the same seed gives the same trace, byte for byte.
 //! Not here: which behaviour is right (`check/`), the command line (`cli/sim.rs`).
 
+mod addresses;
 mod climate;
+mod conduct;
 mod copies;
 mod coverage;
 mod custody;
@@ -47,11 +53,15 @@ mod interventions;
 mod liveness;
 mod local_reads;
 mod meddling;
+mod moments;
 pub mod museum;
 mod nemesis;
+mod operations;
 mod operator;
 mod plan;
+mod schedule;
 mod sessions;
+mod settings;
 mod stalls;
 pub mod swarm;
 mod trace;

@@ -26,14 +26,22 @@ pub struct Mutant {
     pub found_by: &'static [Property],
 }
 
+impl Mutant {
+    /// Whether `property` may be the first that it breaks. The checks of a node's conduct see most bugs before their results.
+    #[must_use]
+    pub fn may_be_found_by(&self, property: Property) -> bool {
+        self.found_by.contains(&property) || matches!(property, Protocol | Confirmation | Answers)
+    }
+}
+
 const fn mutant(name: &'static str, what: &'static str, found_by: &'static [Property]) -> Mutant {
     Mutant { name, what, found_by }
 }
 
 use Property::{
-    Assertion, Bounds, CommitOnQuorum, CommittedImmutable, Detection, Durability, ElectionSafety, Evidence,
-    ExactlyOnce, LeaderCompleteness, Linearizability, Liveness, LocalReads, LogMatching, Members, Monotonic, Order,
-    Outcomes, Promise, Snapshots, StateMachineSafety, Versions,
+    Answers, Assertion, Bounds, CommitOnQuorum, CommittedImmutable, Confirmation, Detection, Durability,
+    ElectionSafety, Evidence, ExactlyOnce, LeaderCompleteness, Linearizability, Liveness, LocalReads, LogMatching,
+    Members, Monotonic, Order, Outcomes, Promise, Protocol, Snapshots, StateMachineSafety, Versions,
 };
 
 /// All variants that the simulator must find.
@@ -175,6 +183,22 @@ pub const MUSEUM: &[Mutant] = &[
     mutant("Z19", "messages leave one write too early", &[Promise, Durability]),
     mutant("Z20", "a client's command is matched by index only", &[Outcomes]),
     mutant("B03", "a log keeps entries for any follower, however large it gets", &[Bounds]),
+    mutant("B04", "a log grows without a limit in bytes while a snapshot is sent", &[Bounds]),
+    mutant("B05", "lease reads wait without a limit", &[Bounds]),
+    mutant("A01", "a node dials only the address in its log, or else that of --peers", &[Liveness]),
+    mutant("A02", "a node ignores where a peer says that it listens", &[Liveness]),
+    mutant("R05", "the reply to a heartbeat of an old term repeats its round", &[Confirmation]),
+    mutant("L06", "a voter that restarts with a shorter timeout forgets what it promised", &[Confirmation]),
+    mutant("P01", "a promotion waits forever for a learner that makes no progress", &[Liveness]),
+    mutant("P02", "a learner cannot be removed while its promotion waits", &[Liveness]),
+    mutant("P03", "a learner that was down when it was removed never learns of it", &[Liveness]),
+    mutant("P04", "a node in quarantine never learns that it was removed", &[Liveness]),
+    mutant("T02", "the time of the log jumps to the uptime of a new leader", &[Order]),
+    mutant("V04", "a late refusal of a vote deposes the leader", &[Protocol]),
+    mutant("V05", "a late refusal of a pre-vote parts a follower from its leader", &[Protocol]),
+    mutant("H05", "a leader that is leaving keeps appending commands", &[Protocol]),
+    mutant("Q06", "a quarantine that the leader orders is not stored", &[Promise]),
+    mutant("D03", "a node whose state differs from its leader's campaigns as early as the others", &[Protocol]),
 ];
 
 /// A variant with a deliberate bug that the simulator cannot meet: in files, handshakes, consoles or the course of time.

@@ -5,7 +5,7 @@
 //! Not here: which faults there are (`plan.rs`), healing at the end of a run (`liveness.rs`).
 
 use super::coverage::Situation;
-use super::fault::{Damage, DiskFault, FaultKind, NodeFault, Victim};
+use super::fault::{Company, Damage, DiskFault, FaultKind, NodeFault, Victim};
 use super::meddling::Hold;
 use super::world::{SimEvent, World};
 use crate::check::CheckResult;
@@ -21,13 +21,15 @@ pub(super) enum Heal {
     Resume { host: usize, incarnation: u64 },
     Clock { host: usize },
     Disk { host: usize },
+    Machine { host: usize },
 }
 
 impl World<'_> {
-    fn find(&self, victim: Victim) -> Option<usize> {
+    fn find(&self, victim: Victim, involved: Option<usize>) -> Option<usize> {
         let count = self.hosts.len() as u64;
         match victim {
             Victim::Leader => self.leader(),
+            Victim::Involved => involved.or_else(|| self.leader()),
             Victim::Node(place) => Some((place % count) as usize),
             Victim::Follower(place) => {
                 let leader = self.leader();
@@ -35,6 +37,13 @@ impl World<'_> {
                     (0..self.hosts.len()).filter(|host| Some(*host) != leader && self.hosts[*host].is_up()).collect();
                 others.get((place as usize).checked_rem(others.len())?).copied()
             }
+        }
+    }
+
+    fn one_or_all(&self, victim: Option<Victim>, involved: Option<usize>) -> Vec<usize> {
+        match victim {
+            Some(victim) => self.find(victim, involved).into_iter().collect(),
+            None => (0..self.hosts.len()).collect(),
         }
     }
 
@@ -61,12 +70,19 @@ impl World<'_> {
         self.after(for_us, SimEvent::Heal { heal, era });
     }
 
-    /// Injects the fault at `place` of the plan.
-    pub(super) fn inject(&mut self, place: usize) -> CheckResult {
+    /// Injects the fault at `place` of the plan, or arms it if it waits for a moment that has not come.
+    pub(super) fn inject(&mut self, place: usize, involved: Option<usize>) -> CheckResult {
         if self.healing.has_begun() || self.stalls.is_treated() || self.interventions.is_watched() {
             return Ok(());
         }
         let fault = self.plan.faults[place];
+        if fault.when.is_some() && involved.is_none() {
+            self.armed.push(place);
+            return Ok(());
+        }
+        if self.is_observed() && !fault.kind.is_reported() {
+            return Ok(());
+        }
         self.faults += 1;
         self.trace.note([fault.number as u64]);
         self.trace.line(self.now_us, || fault);
@@ -80,9 +96,17 @@ impl World<'_> {
                     (0..=others).map(|more| 1 << ((leader as u64 + more) % count)).fold(0, |all, one| all | one);
                 self.partition(sides, fault.for_us);
             }
+            FaultKind::Strand { company } => self.strand(company, fault.for_us),
+            FaultKind::Reconfigure { victim, timeout_ticks, leases } => {
+                for host in self.one_or_all(victim, involved) {
+                    self.reconfigure(host, timeout_ticks, leases, fault.for_us)?;
+                }
+            }
+            FaultKind::Move { victim } => return self.move_hosts(&self.one_or_all(victim, involved), fault.for_us),
+            FaultKind::Readdress { member, is_right } => return self.readdress(member, is_right),
             FaultKind::CutLink { from, to, kind } => self.cut_link(from as usize, to as usize, kind, fault.for_us),
             FaultKind::Links { victim, rule } => {
-                let host = victim.and_then(|victim| self.find(victim));
+                let host = victim.and_then(|victim| self.find(victim, involved));
                 let pairs = self.pairs(|from, to| host.is_none_or(|host| host == from || host == to));
                 self.set_rule(pairs, rule, fault.for_us);
             }
@@ -94,13 +118,13 @@ impl World<'_> {
                 }
             }
             FaultKind::Transfer { asked, to } => {
-                let Some(host) = self.find(asked) else { return Ok(()) };
+                let Some(host) = self.find(asked, involved) else { return Ok(()) };
                 let to = to.map(|to| Self::id((to % self.hosts.len() as u64) as usize));
                 let ticket = self.hosts[host].new_ticket();
                 return self.give(host, NodeInput::Transfer { ticket, to });
             }
             FaultKind::Node { victim, fault: node_fault } => {
-                if let Some(host) = self.find(victim) {
+                if let Some(host) = self.find(victim, involved) {
                     self.strike(host, node_fault, fault.for_us)?;
                 }
             }
@@ -126,6 +150,10 @@ impl World<'_> {
                 self.meddling.hold(Hold { node: Self::id(host), kind, inward, until_us });
             }
             NodeFault::RotSnapshots => self.rot_snapshots(host),
+            NodeFault::SlowMachine { work_us } => {
+                self.hosts[host].work_us = work_us;
+                self.heal_later(for_us, Heal::Machine { host });
+            }
             NodeFault::Garble => self.meddling.garble(Self::id(host)),
             NodeFault::Clock { permille } => {
                 let permille = self.plan.within_drift(permille);
@@ -156,6 +184,33 @@ impl World<'_> {
         let side = |host: usize| sides >> host & 1;
         let pairs = self.pairs(|from, to| side(from) != side(to));
         self.set_rule(pairs, LinkRule::Cut { kind: None }, for_us);
+    }
+
+    /// Cuts the leader off with some company, by the roles in its configuration.
+    fn strand(&mut self, company: Company, for_us: u64) {
+        let Some(leader) = self.leader() else { return };
+        let Some(members) = self.hosts[leader].members().cloned() else { return };
+        let count = self.hosts.len();
+        let first = self.timing.below(count as u64) as usize;
+        let mut side = vec![Self::id(leader)];
+        for node in (0..count).map(|host| Self::id((first + host) % count)) {
+            let stays = match company {
+                Company::OldVoters if members.is_joint() => members.outgoing().contains(&node),
+                Company::NewVoters if members.is_joint() => members.voters().contains(&node),
+                _ => true,
+            };
+            // As many as possible without a majority.
+            if stays && !members.is_majority(|voter| voter == node || side.contains(&voter)) {
+                side.push(node);
+            }
+        }
+        self.coverage.hit_if(Situation::StrandedWithLearners, members.learners().iter().any(|it| side.contains(it)));
+        self.coverage.hit_if(Situation::StrandedWhileJoint, members.is_joint() && side.len() > 1);
+        self.partition(side.iter().fold(0, |sides, node| sides | 1 << (node.0 - 1)), for_us);
+        if !self.is_observed() {
+            let wait_us = self.timing.below(for_us);
+            self.after(wait_us, SimEvent::AskStranded { host: leader });
+        }
     }
 
     fn isolate(&mut self, host: usize, inward: bool, outward: bool, for_us: u64) {
@@ -215,6 +270,7 @@ impl World<'_> {
         if !self.may_damage(host) {
             return Ok(());
         }
+        self.coverage.hit_if(Situation::DamageAfterUnsyncedSurvived, self.hosts[host].has_unsynced_survivors);
         self.crash_for(host, true, Some(down_us))?;
         let id = Self::id(host);
         self.judge.damaged(id);
@@ -267,6 +323,10 @@ impl World<'_> {
                 Ok(())
             }
             Heal::Disk { host } => self.heal_disk(host),
+            Heal::Machine { host } => {
+                self.hosts[host].work_us = self.plan.apply_us;
+                Ok(())
+            }
         }
     }
 

@@ -1,24 +1,20 @@
 //! The plan of one run, drawn from its seed before anything runs: the cluster, its options, its clients and its faults.
 //!
-//! Swarm testing: each seed turns each class of faults off with a chance of one half and draws the rates of the others
-//! over several orders of magnitude. One seed in ten has no faults and one in ten has a single class. Some bugs show
-//! only when a fault is absent.
-//!
 //! Kept true: the same seed, profile and limits give the same plan; each concern draws from its own random stream.
-//! Not here: running it (`world.rs`).
+//! Not here: drawing the faults (`schedule.rs`), running it (`world.rs`).
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::climate::Climate;
-use super::fault::{Damage, DiskFault, FaultKind, NodeFault, PlannedFault, Victim};
+use super::fault::{FaultKind, PlannedFault};
+use super::schedule::draw_faults;
 use crate::machine::sessions::SessionLimits;
 use crate::raft::TICK_US;
 use crate::raft::rng::Rng;
-use crate::raft::{Configuration, MessageKind, NodeId, Options};
+use crate::raft::{Configuration, FixedLimits, NodeId, Options};
 use crate::storage::faults::{DiskRules, TornTail};
-use crate::transport::faults::LinkRule;
 
 /// The classes of faults that a run may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +53,8 @@ pub(super) enum Stream {
     Machine = 16,
     Upgrades = 17,
     Copies = 18,
+    Limits = 19,
+    Meddling = 20,
 }
 
 /// Overrides of what a seed draws; `None` leaves it to the seed.
@@ -91,6 +89,8 @@ pub struct RunPlan {
     pub faults_us: u64,
     /// Options of every node, except for its id.
     pub options: Options,
+    /// The limits that real nodes have no option for.
+    pub(crate) limits: FixedLimits,
     /// Each node has limits and timeouts of its own.
     pub mixed: bool,
     /// What lasts through the whole run. Delays and disks below include it.
@@ -125,24 +125,25 @@ pub struct RunPlan {
     pub upgrades: bool,
     /// A node may start on an older copy of its folder, or on an empty one.
     pub copies: bool,
+    /// After healing, an operator may transfer leadership, change the members or restore a volume.
+    pub operates: bool,
+    /// Nodes have addresses, which may change.
+    pub moves: bool,
     /// More disks may be lost than a cluster survives. It may then stop working, but must not give wrong answers.
     pub beyond_model: bool,
     /// All faults, in order of time.
     pub faults: Vec<PlannedFault>,
 }
 
-const MS: u64 = 1000;
-const SECOND: u64 = 1_000_000;
+pub(super) const MS: u64 = 1000;
+pub(super) const SECOND: u64 = 1_000_000;
 
 /// A number between `low` and `high`; each power of two is equally likely.
-fn spread(rng: &mut Rng, low: u64, high: u64) -> u64 {
+pub(super) fn spread(rng: &mut Rng, low: u64, high: u64) -> u64 {
     let octaves = u64::from((high / low).ilog2()) + 1;
     let base = low << rng.below(octaves);
     (base + rng.below(base)).clamp(low, high)
 }
-
-/// Number of classes of faults.
-const CLASSES: usize = 22;
 
 impl RunPlan {
     /// Draws the plan of `seed`.
@@ -174,6 +175,8 @@ impl RunPlan {
         let mut faults = draw_faults(&mut rng, profile, nodes, faults_us, beyond_model);
         let members_change = faults.iter().any(|fault| matches!(fault.kind, FaultKind::ChangeMembers { .. }));
         let spares = if members_change { 1 + shape.below(3) } else { 0 };
+        let moves =
+            faults.iter().any(|fault| matches!(fault.kind, FaultKind::Move { .. } | FaultKind::Readdress { .. }));
         if let Some(keep) = &limits.keep {
             faults.retain(|fault| keep.contains(&fault.number));
         }
@@ -188,6 +191,7 @@ impl RunPlan {
             operations: limits.operations.unwrap_or(u64::MAX),
             faults_us,
             options: Options { leases, ..draw_options(&mut root.fork(Stream::Options as u64), nodes) },
+            limits: draw_fixed_limits(&mut root.fork(Stream::Limits as u64)),
             mixed,
             climate,
             client_timeout_ticks: client_timeout_ticks + climate.slack_us(8) / TICK_US,
@@ -206,6 +210,8 @@ impl RunPlan {
             replays: profile != Profile::Quiet && shape.chance(1, 3),
             upgrades: profile != Profile::Quiet && root.fork(Stream::Upgrades as u64).chance(1, 8),
             copies: Self::draw_copies(&mut root.fork(Stream::Copies as u64), profile, nodes, spares),
+            operates: profile == Profile::Everything,
+            moves,
             beyond_model,
             faults,
         }
@@ -289,9 +295,26 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
     options.snapshot_bytes = if rng.chance(1, 4) { spread(rng, 512, 1 << 16) } else { 64 << 20 };
     options.uncommitted_bytes_max = if rng.chance(1, 4) { spread(rng, 128, 4096) } else { 32 << 20 };
     options.apply_bytes_max = spread(rng, 64, 4 << 20);
-    // Derived, not drawn: the seeds of regressions keep their faults.
-    if options.append_bytes_max.is_multiple_of(8) {
-        options.keep_in_memory_bytes = options.apply_bytes_max % 64;
+    if rng.chance(1, 4) {
+        options.keep_in_memory_bytes = rng.below(64);
+    }
+    if rng.chance(1, 6) {
+        options.unapplied_entries_max = 1 + rng.below(8);
+    }
+}
+
+/// Each limit is small in one seed of four.
+fn draw_fixed_limits(rng: &mut Rng) -> FixedLimits {
+    let usual = FixedLimits::DEFAULT;
+    let mut draw = |usual: u64, low: u64, high: u64| if rng.chance(1, 4) { spread(rng, low, high) } else { usual };
+    FixedLimits {
+        reads_waiting: draw(usual.reads_waiting as u64, 1, 4) as usize,
+        digests: draw(usual.digests as u64, 8, 32) as usize,
+        keep_bytes: draw(usual.keep_bytes, 64, 4096),
+        large_snapshot_bytes: draw(usual.large_snapshot_bytes, 64, 1024),
+        flow_bytes_min: draw(usual.flow_bytes_min, 256, 4096),
+        // The real value takes too much virtual time to wait for.
+        promotion_stall_ticks: 300,
     }
 }
 
@@ -302,153 +325,6 @@ fn draw_session_limits(rng: &mut Rng, clients: u64) -> SessionLimits {
         sessions: if rng.chance(1, 4) { few } else { SessionLimits::DEFAULT.sessions },
         in_flight: [1, 2, 8, 64][rng.below(4) as usize],
         idle: Duration::from_micros(spread(rng, 300 * MS, 60 * SECOND)),
-        ..SessionLimits::DEFAULT
-    }
-}
-
-fn draw_faults(rng: &mut Rng, profile: Profile, nodes: u64, faults_us: u64, beyond_model: bool) -> Vec<PlannedFault> {
-    let allowed: &[usize] = match profile {
-        Profile::Quiet => &[],
-        Profile::Network => &[0, 1, 2, 3, 4, 5, 6, 7, 16, 18, 19],
-        Profile::Disk => &[8, 9, 12, 13, 14, 15, 19, 21],
-        Profile::Crash => &[8, 9, 10, 11, 17, 19],
-        Profile::Everything => &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21],
-    };
-    // Every class draws, whether the profile allows it or not, so that profiles do not change each other's faults.
-    let swarm = rng.below(10);
-    let single = rng.below(CLASSES as u64) as usize;
-    let mut faults = Vec::new();
-    for class in 0..CLASSES {
-        let mut stream = rng.fork(class as u64);
-        let on = match swarm {
-            0 => beyond_model && class == 15,
-            1 => class == allowed.get(single % allowed.len().max(1)).copied().unwrap_or(CLASSES),
-            _ => stream.chance(1, 2) || (beyond_model && class == 15),
-        };
-        // Faults that stop a whole cluster, or a disk for good, are rarer than the others.
-        let rarity = if matches!(class, 9 | 14 | 15) { 3 } else { 1 };
-        let every_us = rarity * spread(&mut stream, 150 * MS, 8 * SECOND);
-        // A node may be back before the messages to its former incarnation have arrived.
-        let quick = matches!(class, 8 | 9 | 15) && stream.chance(1, 3);
-        let lasts_us = if quick { spread(&mut stream, MS, 50 * MS) } else { spread(&mut stream, 20 * MS, 2 * SECOND) };
-        if !on || !allowed.contains(&class) {
-            continue;
-        }
-        let mut at_us = stream.below(every_us) + 1;
-        while at_us < faults_us {
-            let for_us = lasts_us / 2 + stream.below(lasts_us);
-            let kind = draw_fault(&mut stream, class, nodes);
-            let (kind, cut) = with_late_cut(&mut stream, kind);
-            faults.push(PlannedFault { number: 0, at_us, for_us, kind });
-            if let Some((after_us, cut)) = cut {
-                faults.push(PlannedFault { number: 0, at_us: at_us + after_us, for_us: for_us * 2, kind: cut });
-            }
-            at_us += every_us / 2 + stream.below(every_us) + 1;
-        }
-    }
-    faults.sort_by_key(|fault| fault.at_us);
-    for (number, fault) in faults.iter_mut().enumerate() {
-        fault.number = number;
-    }
-    faults
-}
-
-/// Some faults are worst when the links of their victim are cut a moment later: what was on its way still arrives, and what
-/// comes then does not. A sleeper wakes up with old answers only; a leader does not hear whom it has made leader.
-fn with_late_cut(rng: &mut Rng, kind: FaultKind) -> (FaultKind, Option<(u64, FaultKind)>) {
-    let (kind, victim) = match kind {
-        FaultKind::Node { victim, fault: NodeFault::Sleep { .. } } if rng.chance(1, 2) => {
-            (FaultKind::Node { victim, fault: NodeFault::Pause }, victim)
-        }
-        FaultKind::Transfer { asked: Victim::Leader, .. } if rng.chance(1, 3) => (kind, Victim::Leader),
-        _ => return (kind, None),
-    };
-    let fault = NodeFault::Isolate { inward: true, outward: rng.chance(1, 2) };
-    (kind, Some((spread(rng, 100, 16 * MS), FaultKind::Node { victim, fault })))
-}
-
-fn draw_victim(rng: &mut Rng, nodes: u64) -> Victim {
-    match rng.below(3) {
-        0 => Victim::Leader,
-        1 => Victim::Follower(rng.below(nodes)),
-        _ => Victim::Node(rng.below(nodes)),
-    }
-}
-
-fn draw_fault(rng: &mut Rng, class: usize, nodes: u64) -> FaultKind {
-    let victim = draw_victim(rng, nodes);
-    let link = |rng: &mut Rng, rule| FaultKind::Links { victim: rng.chance(1, 2).then_some(victim), rule };
-    match class {
-        0 if rng.chance(1, 2) => FaultKind::Partition { sides: rng.below(1 << nodes) },
-        0 => FaultKind::Retreat { others: rng.below((nodes.saturating_sub(1) / 2).max(1)) },
-        2 => FaultKind::CutLink { from: rng.below(nodes), to: rng.below(nodes), kind: None },
-        3 => FaultKind::CutLink { from: rng.below(nodes), to: rng.below(nodes), kind: Some(draw_kind(rng)) },
-        4 => {
-            let per_million = spread(rng, 5_000, 500_000) as u32;
-            link(rng, LinkRule::Loss { per_million })
-        }
-        5 => {
-            let per_million = spread(rng, 5_000, 500_000) as u32;
-            link(rng, LinkRule::Duplicate { per_million })
-        }
-        6 => {
-            let per_million = spread(rng, 5_000, 500_000) as u32;
-            link(rng, LinkRule::Reorder { per_million })
-        }
-        7 => {
-            let (delay_us, jitter_us) = (spread(rng, MS, 300 * MS), spread(rng, MS, 300 * MS));
-            link(rng, LinkRule::Delay { delay_us, jitter_us })
-        }
-        9 => FaultKind::CrashAll { power: rng.chance(2, 3) },
-        19 => {
-            let asked = if rng.chance(7, 8) { Victim::Leader } else { victim };
-            FaultKind::Transfer { asked, to: rng.chance(1, 2).then(|| rng.below(nodes)) }
-        }
-        20 => FaultKind::ChangeMembers { draw: rng.next_u64() },
-        _ => FaultKind::Node { victim, fault: draw_node_fault(rng, class) },
-    }
-}
-
-fn draw_kind(rng: &mut Rng) -> MessageKind {
-    MessageKind::ALL[rng.below(MessageKind::ALL.len() as u64) as usize]
-}
-
-fn draw_node_fault(rng: &mut Rng, class: usize) -> NodeFault {
-    match class {
-        1 => {
-            let (inward, outward) = [(true, true), (true, false), (false, true)][rng.below(3) as usize];
-            NodeFault::Isolate { inward, outward }
-        }
-        8 => {
-            let after_outputs = rng.chance(1, 2).then(|| spread(rng, 1, 64));
-            NodeFault::Crash { power: rng.chance(1, 2), after_outputs }
-        }
-        10 => NodeFault::Pause,
-        11 => NodeFault::Clock { permille: 600 + rng.below(1000) },
-        12 => NodeFault::Disk(DiskFault::Slow { latency_us: spread(rng, MS, 500 * MS) }),
-        13 => {
-            let stall_us = spread(rng, 50 * MS, 4 * SECOND);
-            NodeFault::Disk(if rng.chance(1, 2) { DiskFault::Stall } else { DiskFault::StallOnce { stall_us } })
-        }
-        14 => NodeFault::Disk(match rng.below(4) {
-            0 => DiskFault::FailSync,
-            1 => DiskFault::FailWrite,
-            2 => DiskFault::FailSnapshot,
-            _ => DiskFault::Full { space_bytes: spread(rng, 256, 64 << 10) },
-        }),
-        16 => NodeFault::Hold { kind: draw_kind(rng), inward: rng.chance(1, 2) },
-        17 => NodeFault::Sleep { deaf_us: spread(rng, 10 * MS, SECOND) },
-        18 => NodeFault::Garble,
-        21 => NodeFault::RotSnapshots,
-        _ => {
-            // Often only the newest entries are gone.
-            let permille = if rng.chance(1, 2) { 900 + rng.below(101) } else { rng.below(1001) };
-            NodeFault::Damage(match rng.below(8) {
-                0..=2 => Damage::Entry { permille },
-                3..=5 => Damage::Tail { permille },
-                6 => Damage::Snapshot,
-                _ => Damage::Fence,
-            })
-        }
+        kept_bytes: if rng.chance(1, 4) { spread(rng, 128, 2048) } else { SessionLimits::DEFAULT.kept_bytes },
     }
 }

@@ -3,17 +3,19 @@
 //! - *Outsiders*: some members lose their leader, but not each other, nor one of the followers; or they go deaf. They must
 //!   not depose a leader that a majority hears (thesis 4.2.3, 9.6).
 //! - *Damage*: in the memory of one member, its state machine or the end of its log goes wrong. The digests of a later
-//!   write, or the chain of a later message, must show it; and a log must be mended.
+//!   write, or the chain of a later message, must show it; and a log must be mended. In some of these trials the leader
+//!   pauses, or is asked to hand over to the damaged node, just when that node notices.
 //!
 //! Kept true: trials begin when everything else has been checked, so they cannot hide another violation.
 //! Not here: how the core got there (`liveness.rs`).
 
 use super::coverage::Situation;
 use super::host::Host;
-use super::world::World;
-use crate::check::{Property, broken};
+use super::world::{SimEvent, World};
+use crate::check::{CheckResult, Property, broken};
 use crate::machine::ApplyContext;
 use crate::machine::kv::KvCommand;
+use crate::node::NodeInput;
 use crate::raft::event::VoteRefusal;
 use crate::raft::{EventKind, Term};
 use crate::transport::faults::{LinkRule, Links};
@@ -25,7 +27,18 @@ const LOG: &str = "log";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trial {
     Outsiders { leader: usize, term: Term, until_us: u64 },
-    Damage { host: usize, what: &'static str, until_us: u64 },
+    Damage { host: usize, what: &'static str, until_us: u64, second: SecondFault },
+}
+
+/// Whether another fault strikes when the damage is noticed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SecondFault {
+    Waits,
+    Struck,
+    /// None does. Only the damaged node may stop, if the others can tell that it is the one.
+    Never {
+        is_outvoted: bool,
+    },
 }
 
 impl World<'_> {
@@ -103,6 +116,7 @@ impl World<'_> {
         if self.judge.possible_members().any(|configuration| configuration.voters().len() < 2) {
             return false;
         }
+        let members = self.working_members();
         let host = members[self.healing.rng.below(members.len() as u64) as usize];
         let Some(node) = self.hosts[host].node_mut() else { return false };
         let what = if self.healing.rng.chance(1, 2) && node.damage_log() {
@@ -118,7 +132,17 @@ impl World<'_> {
         self.note_planned(host, || super::HostEventKind::Planned(told()));
         // Where messages get lost, there may be elections first.
         let until_us = self.trial_ends_us() + if self.plan.climate.keeps_leaders() { 0 } else { self.bound_us() };
-        self.healing.trial = Some(Trial::Damage { host, what, until_us });
+        // A damaged leader may spread its state through snapshots, and then no majority disagrees with it.
+        let is_outvoted = self.leader() != Some(host) && self.plan.climate.keeps_leaders();
+        // A node with a damaged log does not vote, so the others must be able to elect a leader without it.
+        let is_spare =
+            self.judge.members().is_majority(|voter| members.iter().any(|it| *it != host && Self::id(*it) == voter));
+        let second = if is_spare && self.healing.rng.chance(2, 3) {
+            SecondFault::Waits
+        } else {
+            SecondFault::Never { is_outvoted }
+        };
+        self.healing.trial = Some(Trial::Damage { host, what, until_us, second });
         true
     }
 
@@ -136,7 +160,7 @@ impl World<'_> {
                 }
                 Ok(self.now_us >= until_us)
             }
-            Trial::Damage { host, what, until_us } => {
+            Trial::Damage { host, what, until_us, .. } => {
                 if self.now_us >= until_us && !self.is_voter_to_all(host) {
                     // It was being removed, and nobody listens to it any more. Its state cannot be judged either.
                     self.finish();
@@ -155,6 +179,7 @@ impl World<'_> {
                     let client = self.plan.clients as usize;
                     self.abandon(client);
                     self.invoke(client);
+                    self.read_at(client + 1 + host, &"damaged".into(), host, 0);
                 }
                 Ok(false)
             }
@@ -171,6 +196,43 @@ impl World<'_> {
     pub(super) fn note_trial(&mut self, event: &EventKind) {
         let refuses = matches!(event, EventKind::VoteRefused { why: VoteRefusal::HearsLeader(_), .. });
         self.coverage.hit_if(Situation::StickinessNeeded, refuses && self.healing.trial.is_some());
+    }
+
+    /// An event of a node while the memory of one is damaged.
+    pub(super) fn check_damage_event(&mut self, host: usize, event: &EventKind) -> CheckResult {
+        let Some(Trial::Damage { host: damaged, what, until_us, second }) = self.healing.trial else { return Ok(()) };
+        match event {
+            EventKind::Violated { evidence }
+                if host != damaged && second == (SecondFault::Never { is_outvoted: true }) =>
+            {
+                return broken(Property::Evidence, || {
+                    format!("{} stops, but the {what} of {} is damaged: {evidence}", Self::id(host), Self::id(damaged))
+                });
+            }
+            EventKind::Violated { .. } => self.damage_noticed(),
+            // A damaged log is noticed first, and then it has to heal; or what was damaged is gone.
+            EventKind::QuarantineLeft | EventKind::SnapshotInstalled { .. } if host == damaged => self.damage_noticed(),
+            EventKind::Quarantined | EventKind::StateDisputed { .. } if second == SecondFault::Waits => {
+                let until_us = until_us + self.bound_us();
+                self.healing.trial = Some(Trial::Damage { host: damaged, what, until_us, second: SecondFault::Struck });
+                let wait_us = self.healing.rng.below(100_000) * self.healing.rng.below(2);
+                self.after(wait_us, SimEvent::SecondFault { host });
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The leader pauses, or is asked to hand over to a node that has noticed damage.
+    pub(super) fn second_fault(&mut self, host: usize) -> CheckResult {
+        let Some(leader) = self.leader() else { return Ok(()) };
+        self.coverage.hit(Situation::FaultDuringDamage);
+        if self.healing.rng.chance(1, 2) {
+            self.pause(leader, 1_500_000);
+            return Ok(());
+        }
+        let ticket = self.hosts[leader].new_ticket();
+        self.give(leader, NodeInput::Transfer { ticket, to: Some(Self::id(host)) })
     }
 
     /// A node has noticed damage and stopped, or its leader has mended it.

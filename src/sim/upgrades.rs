@@ -12,7 +12,7 @@ use super::plan::{RunPlan, Stream};
 use super::world::{SimEvent, World};
 use crate::check::CheckResult;
 use crate::node::NodeInput;
-use crate::raft::{Envelope, NodeId, Options, VERSION};
+use crate::raft::{Envelope, MEMBERS_SINCE, NodeId, Options, SESSIONS_SINCE, VERSION};
 
 impl RunPlan {
     /// Makes the options of a node those of an older program, if it has one at first.
@@ -20,10 +20,11 @@ impl RunPlan {
         if !self.upgrades {
             return;
         }
-        options.log_version = 1;
+        let oldest = [1, 1, MEMBERS_SINCE, SESSIONS_SINCE][self.rng(Stream::Upgrades).fork(0).below(4) as usize];
+        options.log_version = oldest;
         let mut rng = self.rng(Stream::Upgrades).fork(options.id.0);
         if options.id.0 <= self.nodes && rng.chance(1, 2) {
-            options.reads = 1 + rng.below(u64::from(VERSION) - 1) as u16;
+            options.reads = oldest + rng.below(u64::from(VERSION - oldest)) as u16;
         }
     }
 }

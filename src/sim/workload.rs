@@ -129,6 +129,10 @@ impl Workload {
         }
     }
 
+    pub(super) const fn invoked(&self) -> u64 {
+        self.invoked
+    }
+
     pub(super) fn answered(&self) -> u64 {
         self.answered
     }
@@ -323,7 +327,8 @@ impl World<'_> {
             Request::Open => NodeInput::InSession { ticket, request: SessionRequest::Open },
             // Half of them. Without leases there is no difference.
             Request::Query(_, bytes) => {
-                NodeInput::Read { by_lease: operation.is_multiple_of(2), ticket, query: bytes.clone() }
+                let by_lease = operation.is_multiple_of(2) && self.hosts[host].settings.agree();
+                NodeInput::Read { by_lease, ticket, query: bytes.clone() }
             }
         };
         let fresh = self.hosts[host].leads().is_some_and(|term| {

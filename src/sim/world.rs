@@ -9,6 +9,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use super::addresses::Addresses;
 use super::copies::Copies;
 use super::coverage::{Coverage, Situation};
 use super::driven::Driven;
@@ -20,6 +21,7 @@ use super::liveness::Healing;
 use super::local_reads::LocalReads;
 use super::meddling::Meddling;
 use super::nemesis::Heal;
+use super::operations::Operations;
 use super::plan::{RunPlan, Stream};
 use super::stalls::{Onlooker, Stalls};
 use super::trace::{LineSink, NodeTraces, ReportSink, TextSink, Trace};
@@ -86,9 +88,21 @@ pub(super) enum SimEvent {
     Upgrade {
         host: usize,
     },
+    /// `involved`: the node whose event a fault has waited for.
     Fault {
         place: usize,
+        involved: Option<usize>,
     },
+    /// An operator asks a leader that is cut off.
+    AskStranded {
+        host: usize,
+    },
+    /// This node has noticed damage in memory, and something else goes wrong.
+    SecondFault {
+        host: usize,
+    },
+    /// Every node dials its peers.
+    Dial,
     Heal {
         heal: Heal,
         era: u64,
@@ -172,7 +186,11 @@ pub struct World<'a> {
     pub(super) former_leaders: FormerLeaders,
     pub(super) meddling: Meddling,
     pub(super) healing: Healing,
+    pub(super) operations: Operations,
     pub(super) copies: Option<Copies>,
+    pub(super) addresses: Option<Addresses>,
+    /// Places in the plan of the faults that wait for their moment.
+    pub(super) armed: Vec<usize>,
     pub(super) stalls: Stalls<'a>,
     pub(super) interventions: Interventions<'a>,
     /// What is kept for whoever drives it, if somebody does.
@@ -213,10 +231,7 @@ impl<'a> World<'a> {
         let rules = Rules::new(all.iter().copied(), plan.base_delay_us);
         let hosts: Vec<_> = all.iter().map(|id| Host::new(*id, &plan)).collect();
         let judge = Judge::with_spares(configuration, all.len(), plan.beyond_model);
-        let mut judge = judge.with_bounds(&plan.options).with_sessions(plan.session_limits);
-        for host in &hosts {
-            judge.bound(&plan.options_of(host.id));
-        }
+        let judge = judge.with_bounds(&plan.options).with_sessions(plan.session_limits);
         Self {
             now_us: 0,
             queue: BinaryHeap::new(),
@@ -235,9 +250,12 @@ impl<'a> World<'a> {
             workload: Workload::new(&plan),
             local_reads: LocalReads::new(&plan),
             former_leaders: FormerLeaders::new(&plan),
-            meddling: Meddling::new(plan.replays),
+            meddling: Meddling::new(&plan),
             healing: Healing::new(&plan),
+            operations: Operations::default(),
             copies: Copies::new(&plan),
+            addresses: Addresses::new(&plan),
+            armed: Vec::new(),
             stalls: Stalls::default(),
             interventions: Interventions::default(),
             driven: None,
@@ -335,7 +353,7 @@ impl<'a> World<'a> {
         }
         for place in 0..self.plan.faults.len() {
             let at_us = self.plan.faults[place].at_us;
-            self.after(at_us, SimEvent::Fault { place });
+            self.after(at_us, SimEvent::Fault { place, involved: None });
         }
         self.schedule_upgrades();
         self.schedule_local_read();
@@ -343,6 +361,7 @@ impl<'a> World<'a> {
         self.schedule_look();
         self.schedule_interventions();
         self.schedule_folder();
+        self.schedule_dialing();
         let mut rules = self.net.rules().clone();
         self.plan.climate.settle(&mut rules, &self.pairs(|_, _| true));
         self.net.set_rules(rules);
@@ -392,11 +411,11 @@ impl<'a> World<'a> {
         self.done = true;
     }
 
-    /// When the last message in flight arrives, and the last snapshot that fails has failed.
+    /// When the last message in flight arrives, the last slow state machine is back, and the last snapshot that fails has failed.
     pub(super) fn last_trouble_us(&self) -> u64 {
         let is_trouble = |slot: u32| match &self.slots[slot as usize] {
             Some(SimEvent::SnapshotDone { result, .. }) => *result != DiskVerdict::Done,
-            event => matches!(event, Some(SimEvent::Deliver { .. })),
+            event => matches!(event, Some(SimEvent::Deliver { .. } | SimEvent::Work { .. })),
         };
         self.queue
             .iter()
@@ -429,17 +448,7 @@ impl<'a> World<'a> {
                 self.after(wait_us, SimEvent::Tick { host, incarnation });
                 self.give(host, NodeInput::Tick)
             }
-            SimEvent::Deliver { envelope, receiver_incarnation } => {
-                let host = envelope.to.0 as usize - 1;
-                if !self.hosts[host].is_up() || !self.is_admitted(envelope.from.0 as usize - 1, host) {
-                    return Ok(());
-                }
-                self.coverage
-                    .hit_if(Situation::MessageToNewIncarnation, self.hosts[host].incarnation != receiver_incarnation);
-                self.note_arrival(host, &envelope.message);
-                self.note_received(&envelope);
-                self.give(host, NodeInput::Receive(envelope))
-            }
+            SimEvent::Deliver { envelope, receiver_incarnation } => self.deliver(envelope, receiver_incarnation),
             SimEvent::Turn { host, .. } => self.turn_of_batch(host),
             SimEvent::Synced { host, point, result, survives, .. } => self.synced(host, point, result, survives),
             SimEvent::SnapshotDone { host, request, digest, frozen, result, .. } => {
@@ -450,7 +459,13 @@ impl<'a> World<'a> {
             SimEvent::Work { host, machine, .. } => self.work(host, machine),
             SimEvent::Start { host, .. } => self.start_node(host),
             SimEvent::Upgrade { host } => self.upgrade(host),
-            SimEvent::Fault { place } => self.inject(place),
+            SimEvent::Fault { place, involved } => self.inject(place, involved),
+            SimEvent::AskStranded { host } => self.ask_stranded(host),
+            SimEvent::SecondFault { host } => self.second_fault(host),
+            SimEvent::Dial => {
+                self.dial_all();
+                Ok(())
+            }
             SimEvent::Heal { heal, era } if era == self.era => self.heal(heal),
             SimEvent::Invoke { client } => {
                 self.invoke(client);
@@ -469,7 +484,7 @@ impl<'a> World<'a> {
                 self.after(1_000_000, SimEvent::EndOfFaults);
                 Ok(())
             }
-            SimEvent::EndOfFaults if self.stalls.is_watched() || self.interventions.are_enabled() => {
+            SimEvent::EndOfFaults if self.is_observed() => {
                 self.finish();
                 Ok(())
             }
@@ -483,11 +498,28 @@ impl<'a> World<'a> {
         }
     }
 
+    fn deliver(&mut self, envelope: Envelope, receiver_incarnation: u64) -> CheckResult {
+        let (sender, host) = (envelope.from.0 as usize - 1, envelope.to.0 as usize - 1);
+        if !self.hosts[host].is_up() || !self.is_admitted(sender, host) {
+            return Ok(());
+        }
+        self.coverage.hit_if(Situation::MessageToNewIncarnation, self.hosts[host].incarnation != receiver_incarnation);
+        self.hear_settings(sender, host);
+        self.note_arrival(host, &envelope.message);
+        self.note_received(&envelope);
+        self.give(host, NodeInput::Receive(envelope))
+    }
+
+    /// Whether an onlooker must explain the run from what nodes report, or predict it.
+    pub(super) const fn is_observed(&self) -> bool {
+        self.stalls.is_watched() || self.interventions.are_enabled()
+    }
+
     /// Hands a message to the network.
     pub(super) fn send(&mut self, mut envelope: Envelope) {
         let (from, to, kind) = (envelope.from, envelope.to, envelope.message.kind());
         self.trace.note([from.0 << 32 | to.0, envelope.number, kind as u64]);
-        if !self.translate(&mut envelope) {
+        if !self.translate(&mut envelope) || !self.reaches(from, to) {
             return;
         }
         self.meddling.note(&envelope);

@@ -179,6 +179,14 @@ impl MemoryDisk {
         Self { state: Arc::new(Mutex::new(self.lock().clone())) }
     }
 
+    /// Another disk with what this one would hold if its node crashed now, like a snapshot of a volume that is in use.
+    #[must_use]
+    pub(crate) fn copy_after_crash(&self) -> Self {
+        let copy = self.copy();
+        copy.crash(|_| Survival::Kept);
+        copy
+    }
+
     /// The number of unsynced writes.
     #[must_use]
     pub fn unsynced(&self) -> usize {

@@ -1,7 +1,7 @@
 //! The disk of a simulated machine: group commit and snapshots, with the faults of the disk.
 //!
 //! Kept true: the judge learns of a sync before the node does; a failed write or sync stops the node.
-//! Not here: what survives a crash (`mod.rs`), which disks are bad (`sim/nemesis.rs`).
+//! Not here: what survives a crash (`lifecycle.rs`), which disks are bad (`sim/nemesis.rs`).
 
 use super::Host;
 use crate::check::{CheckResult, Property, broken};
@@ -16,7 +16,7 @@ use crate::sim::coverage::Situation;
 use crate::sim::world::{SimEvent, World};
 use crate::storage::faults::{DiskRequest, DiskVerdict, Survival};
 use crate::storage::faulty::bytes_of;
-use crate::storage::{Snapshots, StorageError};
+use crate::storage::{Snapshots, Storage, StorageError};
 
 impl World<'_> {
     /// Writes everything that is queued as one group, if no other is being written.
@@ -30,6 +30,13 @@ impl World<'_> {
         incarnation.stalled = disk_faults.is_stalled();
         if incarnation.stalled {
             return Ok(());
+        }
+        if std::mem::take(&mut incarnation.has_reported_loss) {
+            self.coverage.hit(Situation::LossReported);
+            incarnation.is_storing_loss = true;
+            if let Err(error) = incarnation.storage.begin_quarantine("its leader reports that the log was longer") {
+                return broken(Property::Assertion, || format!("{}: {error}", Self::id(host)));
+            }
         }
         let group = incarnation.queue.make_contiguous();
         let write = disk_faults.decide(DiskRequest::Write { bytes: bytes_of(group) });
@@ -86,6 +93,9 @@ impl World<'_> {
         if result == DiskVerdict::Done || survives == Survival::Kept {
             if let Err(error) = incarnation.storage.sync() {
                 return broken(Property::Assertion, || format!("{id}: {error}"));
+            }
+            if std::mem::take(&mut incarnation.is_storing_loss) {
+                self.judge.quarantine_stored(id);
             }
             if !self.is_replaced(host) {
                 self.judge.synced(id, point.number)?;

@@ -1,4 +1,4 @@
-//! A simulated machine: its node, its clock, its crashes and restarts.
+//! A simulated machine: its node, its clock, and the turns of its node.
 //!
 //! The node is the same [`Node`] that the tokio driver runs; this module does the driver's work in virtual time. Queued
 //! writes are written together and synced some time later (group commit). Snapshots are written, read and restored in
@@ -6,10 +6,12 @@
 //!
 //! Kept true: the judge learns of a write before the messages that depend on it; a crash may come between any two
 //! outputs.
-//! Not here: disk and snapshots (`disk.rs`), which node crashes when (`nemesis.rs`).
+//! Not here: starts and crashes (`lifecycle.rs`), disk and snapshots (`disk.rs`), which node crashes when (`nemesis.rs`).
 
 mod clock;
 mod disk;
+mod judging;
+mod lifecycle;
 mod report;
 mod situations;
 
@@ -20,24 +22,22 @@ use std::sync::Arc;
 use clock::LocalClock;
 pub use report::{ReportedNode, Running};
 
+use super::conduct::{Conduct, VotingPromise};
 use super::coverage::Situation;
 use super::plan::{RunPlan, Stream};
-use super::workload::Response;
+use super::settings::Settings;
 use super::world::{SimEvent, World};
-use crate::check::{CheckResult, Property, Violation, broken};
-use crate::machine::ReplicatedState;
-use crate::machine::kv::KvStore;
-use crate::node::driver::Trouble;
+use crate::check::{CheckResult, Property, broken};
+use crate::machine::sessions::{SessionRequest, Stamp};
 use crate::node::tracer::Tracer;
 use crate::node::{Applier, ClientOutcome, Node, NodeInput, NodeOutput};
 use crate::raft::{
-    Configuration, Epoch, EventKind, Index, NodeId, Options, Persist, Raft, Recovered, Role, Status, Term, Ticket,
+    Base, Configuration, Epoch, EventKind, Index, NodeId, Options, Persist, Role, Status, TICK_US, Term, Ticket,
     TransferError,
 };
-use crate::storage::faults::{DiskFaults, DiskRequest, Survival};
+use crate::storage::faults::{DiskFaults, DiskRequest};
 use crate::storage::memory::{MemoryDisk, MemoryStorage};
-use crate::storage::{Identity, Snapshots, Storage, StorageError};
-use crate::trace::TraceRecord;
+use crate::storage::{Snapshots, Storage};
 
 /// One incarnation of a node.
 struct Incarnation {
@@ -59,13 +59,22 @@ struct Incarnation {
     turn_asked: bool,
     paused: bool,
     tickets: BTreeMap<Ticket, u64>,
+    /// The commands of sessions that it has not answered.
+    stamps: BTreeMap<Ticket, Stamp>,
     role: Role,
     term: Term,
     commit: Index,
     /// Last index that the node knows to be durable.
     durable: Index,
-    /// The members that it knows.
+    /// The newest configuration that it has reported in an event.
     members: Configuration,
+    /// Its configuration after the last turn.
+    configuration: Configuration,
+    /// Its leader has reported lost entries. The store records the quarantine with the next write.
+    has_reported_loss: bool,
+    /// That write has begun.
+    is_storing_loss: bool,
+    conduct: Conduct,
     taking_snapshot: bool,
     installing: bool,
     /// A restored state machine is being handed over.
@@ -76,7 +85,7 @@ struct Incarnation {
 }
 
 impl Incarnation {
-    fn new(node: Node, storage: MemoryStorage, tracer: Option<Tracer>) -> Self {
+    fn new(node: Node, storage: MemoryStorage, tracer: Option<Tracer>, conduct: Conduct) -> Self {
         let Status { epoch, hard_state, configuration, .. } = node.status();
         Self {
             epoch,
@@ -92,11 +101,16 @@ impl Incarnation {
             turn_asked: false,
             paused: false,
             tickets: BTreeMap::new(),
+            stamps: BTreeMap::new(),
             role: Role::Follower,
             term: hard_state.current_term,
             commit: Index::ZERO,
             durable: Index::ZERO,
-            members: configuration,
+            members: configuration.clone(),
+            configuration,
+            has_reported_loss: false,
+            is_storing_loss: false,
+            conduct,
             taking_snapshot: false,
             installing: false,
             restoring: false,
@@ -115,6 +129,13 @@ pub(super) struct Host {
     pub(super) disk: MemoryDisk,
     pub(super) disk_faults: DiskFaults,
     pub(super) options: Options,
+    pub(super) settings: Settings,
+    /// What its previous node promised a leader.
+    promise: Option<VotingPromise>,
+    /// The last entry that its previous nodes knew to be committed.
+    committed: Option<Base>,
+    /// How long its state machine works at most before it comes back, in microseconds; zero: it takes no time.
+    pub(super) work_us: u64,
     seed: u64,
     pub(super) clock: LocalClock,
     last_ticket: u64,
@@ -130,6 +151,8 @@ pub(super) struct Host {
     pub(super) damaged: bool,
     /// Its snapshots were damaged since its last start: a log that has been made whole does not mend them.
     pub(super) has_rotten_snapshots: bool,
+    /// A write has survived a crash without a sync.
+    pub(super) has_unsynced_survivors: bool,
     /// What its store found when it was opened last.
     notes: Arc<[String]>,
 }
@@ -146,6 +169,10 @@ impl Host {
             disk: MemoryDisk::new(),
             disk_faults,
             options: plan.options_of(id),
+            settings: Settings::default(),
+            promise: None,
+            committed: None,
+            work_us: plan.apply_us,
             seed: plan.rng(Stream::Nodes).fork(id.0).next_u64(),
             clock: LocalClock::new(plan.clock_permille(id.0 as usize - 1)),
             last_ticket: 0,
@@ -155,6 +182,7 @@ impl Host {
             fence_lost: false,
             damaged: false,
             has_rotten_snapshots: false,
+            has_unsynced_survivors: false,
             notes: Arc::default(),
         }
     }
@@ -190,6 +218,26 @@ impl Host {
     /// How far it knows its log to be committed, if it runs.
     pub(super) fn commit(&self) -> Option<Index> {
         self.running.as_ref().map(|incarnation| incarnation.commit)
+    }
+
+    /// The newest configuration in its log, if it runs.
+    pub(super) fn members(&self) -> Option<&Configuration> {
+        self.running.as_ref().map(|incarnation| &incarnation.configuration)
+    }
+
+    /// Whether its node waits for a learner to catch up.
+    pub(super) fn is_promoting(&self) -> bool {
+        self.node().is_some_and(Node::is_promoting)
+    }
+
+    /// The client operation that has this ticket.
+    pub(super) fn operation_of(&self, ticket: Ticket) -> Option<u64> {
+        self.running.as_ref()?.tickets.get(&ticket).copied()
+    }
+
+    /// Replaces the disk of a node that is down by an earlier copy.
+    pub(super) fn restore_disk(&mut self, copy: MemoryDisk) {
+        (self.disk, self.committed) = (copy, None);
     }
 
     pub(super) fn role(&self) -> Option<Role> {
@@ -269,13 +317,14 @@ impl World<'_> {
         self.note_stepped(host);
         let mut outputs = self.take_outputs();
         self.run_node(host, inputs, &mut outputs)?;
+        self.judge_turn(host, led_before, &outputs).inspect_err(|_| self.record_last_answers(host, &outputs))?;
         if outputs.is_empty() {
             self.keep_outputs(outputs);
             return Ok(());
         }
-        self.judge_turn(host, led_before, &outputs)?;
         self.carry_out_all(host, &mut outputs)?;
         self.keep_outputs(outputs);
+        self.end_if_removed(host)?;
         self.start_writing(host)
     }
 
@@ -296,11 +345,17 @@ impl World<'_> {
     ) -> CheckResult {
         let (now_us, clock_us) = (self.now_us, self.hosts[host].clock.now_us(self.now_us));
         let crash_after = self.hosts[host].crash_after.map(|(outputs_left, ..)| outputs_left);
-        let is_slow = self.plan.apply_us > 0;
+        let is_slow = self.hosts[host].work_us > 0;
+        let (uptime_us, timeout_us) =
+            (self.hosts[host].clock.uptime_us(now_us), self.plan.client_timeout_ticks * TICK_US);
         let timing = &mut self.timing;
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        let (node, tracer) = (&mut incarnation.node, &mut incarnation.tracer);
+        let Incarnation { node, tracer, conduct, stamps, .. } = incarnation;
         let inputs = inputs.into_iter().inspect(|input| {
+            conduct.input(uptime_us, timeout_us, input);
+            if let NodeInput::InSession { ticket, request: SessionRequest::Submit { stamp, .. } } = input {
+                stamps.insert(*ticket, *stamp);
+            }
             if let Some(tracer) = tracer.as_mut() {
                 tracer.inputs(now_us, std::slice::from_ref(input));
             }
@@ -314,73 +369,12 @@ impl World<'_> {
             let words = words.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");
             return broken(Property::Assertion, || format!("{}: {words}", Self::id(host)));
         }
+        incarnation.has_reported_loss |= incarnation.node.take_reported_loss().is_some();
         if let Some(tracer) = incarnation.tracer.as_mut().filter(|_| !outputs.is_empty()) {
             // Outputs after the planned crash do not happen.
             let happen = crash_after.map_or(outputs.len(), |left| outputs.len().min(left as usize));
             tracer.outputs(now_us, incarnation.node.causes(), outputs.get(..happen).unwrap_or_default());
         }
-        Ok(())
-    }
-
-    /// The judge sees first the writes, then the events, then the messages of a turn.
-    fn judge_turn(&mut self, host: usize, led_before: bool, outputs: &[NodeOutput]) -> CheckResult {
-        let (id, now_us) = (Self::id(host), self.now_us);
-        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        let status = incarnation.node.status();
-        (incarnation.role, incarnation.term, incarnation.commit) =
-            (status.role, status.hard_state.current_term, status.commit);
-        incarnation.durable = status.durable;
-        if self.is_replaced(host) {
-            return Ok(());
-        }
-        self.coverage.hit_if(Situation::VersionHeldBack, status.log_version.waits_for.is_some());
-        if self.is_damaged_in_memory() {
-            let notices = |output: &NodeOutput| {
-                let NodeOutput::Event(event) = output else { return false };
-                match &event.kind {
-                    EventKind::Violated { .. } => true,
-                    // A damaged log is noticed first, and then it has to heal; or what was damaged is gone.
-                    EventKind::QuarantineLeft | EventKind::SnapshotInstalled { .. } => self.healing.is_damaged(host),
-                    _ => false,
-                }
-            };
-            if outputs.iter().any(notices) {
-                self.damage_noticed();
-            }
-            return Ok(());
-        }
-        for output in outputs {
-            if let NodeOutput::Persist(persist) = output {
-                self.judge.write_requested(id, persist)?;
-            }
-        }
-        for output in outputs {
-            match output {
-                NodeOutput::Event(event) => {
-                    self.note_event(host, event);
-                    self.note_trial(&event.kind);
-                    self.trace.line(now_us, || format!("{id}@{} {}", event.term, event.kind));
-                    self.judge.event(id, event)?;
-                }
-                NodeOutput::Applied { index, command } => self.judge.command_applied(id, *index, command)?,
-                NodeOutput::TakeSnapshot { request, digest, .. } => self.judge.snapshot_taken(id, request, *digest)?,
-                NodeOutput::Send(_)
-                | NodeOutput::Persist(_)
-                | NodeOutput::Work(_)
-                | NodeOutput::Frozen(..)
-                | NodeOutput::Restore(_)
-                | NodeOutput::ReadChunk(_)
-                | NodeOutput::Answer(..)
-                | NodeOutput::Transferred(..) => {}
-            }
-        }
-        for output in outputs {
-            if let NodeOutput::Send(envelope) = output {
-                self.judge.sent(envelope)?;
-            }
-        }
-        self.judge.status(id, &status, led_before)?;
-        self.tell_report(host, &status, outputs);
         Ok(())
     }
 
@@ -411,6 +405,9 @@ impl World<'_> {
     fn carry_out(&mut self, host: usize, output: NodeOutput) -> CheckResult {
         let incarnation_number = self.hosts[host].incarnation;
         let Some(output) = self.for_driver(host, output)? else { return Ok(()) };
+        if let NodeOutput::Answer(ticket, outcome) = &output {
+            self.check_operation_answer(host, *ticket, outcome)?;
+        }
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         match output {
             NodeOutput::Send(envelope) => self.send(envelope),
@@ -431,10 +428,10 @@ impl World<'_> {
             }
             NodeOutput::Work(machine) => {
                 self.coverage.hit(Situation::MachineWorks);
-                let wait_us = 1 + self.timing.below(self.plan.apply_us);
+                let wait_us = 1 + self.timing.below(self.hosts[host].work_us.max(1));
                 self.after(wait_us, SimEvent::Work { host, incarnation: incarnation_number, machine });
             }
-            // Nobody asks for it.
+            // The judge has checked it.
             NodeOutput::Frozen(..) => {}
             NodeOutput::Restore(meta) => {
                 incarnation.installing = true;
@@ -475,6 +472,7 @@ impl World<'_> {
 
     fn end_quarantine(&mut self, host: usize) -> CheckResult {
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
+        incarnation.has_reported_loss = false;
         match incarnation.storage.end_quarantine() {
             Ok(()) => {
                 if !self.is_replaced(host) {
@@ -484,186 +482,5 @@ impl World<'_> {
             }
             Err(error) => broken(Property::Assertion, || format!("{}: {error}", Self::id(host))),
         }
-    }
-}
-
-// Incarnations.
-impl World<'_> {
-    /// What the next incarnation of the node finds on its disk; `None`: it can never start again.
-    fn open_disk(&mut self, host: usize) -> Result<Option<(MemoryStorage, Recovered)>, Box<Violation>> {
-        self.note_start(host);
-        let id = Self::id(host);
-        let this = &mut self.hosts[host];
-        this.incarnation += 1;
-        this.crash_after = None;
-        // Tickets are new in each incarnation only. Answers to the former incarnation may have the number of one that
-        // waits now.
-        this.last_ticket = this.last_ticket.saturating_sub(4);
-        let configuration = this.options.configuration.clone();
-        let identity = Identity { cluster: u128::from(self.plan.seed), node: id, configuration };
-        let wrong = |error: &StorageError| {
-            Box::new(Violation { property: Property::Assertion, evidence: format!("{id}: {error}") })
-        };
-        match this.disk.open(&identity) {
-            Ok(mut storage) => {
-                let loaded = storage.load().map_err(|error| wrong(&error))?;
-                this.notes = loaded.notes.into();
-                Ok(Some((storage, loaded.recovered)))
-            }
-            Err(StorageError::Amnesia { .. }) => {
-                this.dead = true;
-                self.note_halted(
-                    host,
-                    "its store has lost the vote of its node, so it cannot run again",
-                    Trouble::Corrupt,
-                );
-                self.coverage.hit(Situation::FenceLost);
-                self.trace.line(self.now_us, || format!("{id} has lost its vote and cannot run again"));
-                Ok(None)
-            }
-            Err(error) => Err(wrong(&error)),
-        }
-    }
-
-    /// Starts the node with what its disk holds.
-    pub(super) fn boot(&mut self, host: usize) -> CheckResult {
-        let id = Self::id(host);
-        if self.hosts[host].dead || self.hosts[host].running.is_some() {
-            return Ok(());
-        }
-        let Some((storage, recovered)) = self.open_disk(host)? else { return Ok(()) };
-        // Nobody counts on a node whose folder was replaced, and so nobody judges it.
-        let is_judged = !self.is_replaced(host);
-        if is_judged {
-            self.judge.booted(id, &recovered)?;
-        }
-        let this = &mut self.hosts[host];
-        self.coverage.hit_if(Situation::RestartWithLog, !recovered.entries.is_empty());
-        self.coverage.hit_if(Situation::RestartWithSnapshot, recovered.snapshot.is_some());
-        self.coverage.hit_if(Situation::QuarantineEntered, recovered.quarantine.is_some());
-        (this.damaged, this.has_rotten_snapshots) = (recovered.quarantine.is_some(), false);
-        if recovered.quarantine.is_some() && recovered.configuration(&this.options.configuration).voters() == [id] {
-            // No other node could restore its log.
-            this.dead = true;
-            return Ok(());
-        }
-        let limits = self.plan.session_limits;
-        let state = match &recovered.snapshot {
-            None => ReplicatedState::with_limits(Box::new(KvStore::new()), limits),
-            Some(meta) => match disk::rebuild(&*storage.snapshots(), meta, limits) {
-                Ok(state) => {
-                    self.coverage.hit_if(Situation::SessionRestored, !state.sessions().is_empty());
-                    state
-                }
-                Err(error) => return broken(Property::Snapshots, || format!("{id}: {error}")),
-            },
-        };
-        let seed = this.seed.wrapping_add(recovered.epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let tracer = self
-            .node_traces
-            .as_ref()
-            .filter(|_| is_judged)
-            .map(|traces| Tracer::boot(traces.of(id), self.now_us, &this.options.configuration, &recovered));
-        let raft = Raft::new(this.options.clone(), recovered, seed);
-        let node = Node::new(raft, state, self.plan.client_timeout_ticks);
-        this.running = Some(Incarnation::new(node, storage, tracer));
-        self.start_clock(host);
-        if !self.healing.has_begun() {
-            self.replay_former_incarnation(host);
-        }
-        self.note_started(host);
-        // The first turn reports what was found on disk.
-        self.turn(host, std::iter::empty())
-    }
-
-    /// The clock of a node begins to tick, at any moment of a tick.
-    fn start_clock(&mut self, host: usize) {
-        let this = &mut self.hosts[host];
-        this.clock.restart(self.now_us);
-        let (incarnation, tick_us) = (this.incarnation, this.clock.tick_us());
-        let wait_us = self.timing.below(tick_us);
-        self.after(wait_us, SimEvent::Tick { host, incarnation });
-    }
-
-    /// A node stops itself; later its disk is healed and the node starts again.
-    fn halt(&mut self, host: usize, why: &str) -> CheckResult {
-        self.trace.line(self.now_us, || format!("{} halts: {why}", Self::id(host)));
-        if let Some(tracer) = self.hosts[host].running.as_mut().and_then(|incarnation| incarnation.tracer.take()) {
-            tracer.finish(self.now_us, TraceRecord::Crash { why: Some(why.to_owned()) });
-        }
-        if self.is_driven() {
-            // Its disk is as good as faults let it be.
-            self.note_halted(host, why, Trouble::OnPurpose);
-            return self.crash_for(host, true, None);
-        }
-        let down_us = 100_000 + self.timing.below(900_000);
-        self.crash_for(host, true, Some(down_us).filter(|_| !self.interventions.is_watched()))?;
-        let disk = self.plan.disk.clone();
-        self.hosts[host].disk_faults.set_rules(disk);
-        Ok(())
-    }
-
-    /// Crashes a node. With `power` the machine loses power, and unsynced writes may be lost. Starts it again after
-    /// `down_us`.
-    pub(super) fn crash_for(&mut self, host: usize, power: bool, down_us: Option<u64>) -> CheckResult {
-        let id = Self::id(host);
-        let this = &mut self.hosts[host];
-        this.crash_after = None;
-        let Some(incarnation) = this.running.take() else { return Ok(()) };
-        let unsynced = this.disk.unsynced();
-        let fates = if power { this.disk_faults.crash(unsynced) } else { vec![Survival::Kept; unsynced] };
-        this.disk.crash(|place| fates.get(place).copied().unwrap_or(Survival::Lost));
-        this.incarnation += 1;
-        let kept = fates.iter().take_while(|fate| **fate == Survival::Kept).count();
-        let torn = fates.get(kept) == Some(&Survival::Torn);
-        self.trace.note([id.0, kept as u64, unsynced as u64]);
-        self.trace.line(self.now_us, || {
-            format!(
-                "{id} {}, {kept} of {unsynced} unsynced writes survive",
-                if power { "loses power" } else { "crashes" }
-            )
-        });
-        let is_next = |other: &Host| other.leads().is_some() && other.hands_over_to == Some(id);
-        self.coverage.hit_if(Situation::NextLeaderCrashed, self.hosts.iter().any(is_next));
-        let leads = incarnation.role == Role::Leader;
-        self.leader_crashed |= leads;
-        self.coverage.hit_if(Situation::LeaderCrashed, leads);
-        self.coverage
-            .hit_if(Situation::LeaderCrashedUnsynced, leads && (unsynced > 0 || !incarnation.queue.is_empty()));
-        self.coverage.hit_if(Situation::CandidateCrashed, incarnation.role == Role::Candidate);
-        self.coverage.hit_if(
-            Situation::VoteUnsyncedAtCrash,
-            incarnation.queue.iter().any(|write| write.hard_state.is_some()) || torn,
-        );
-        self.coverage.hit_if(Situation::PowerLostWrite, power && kept < unsynced);
-        self.coverage.hit_if(Situation::PowerKeptWrite, power && kept > 0);
-        self.coverage.hit_if(Situation::PowerTornWrite, power && torn);
-        self.coverage.hit_if(Situation::CrashWhileInstalling, incarnation.installing);
-        self.coverage.hit_if(Situation::CrashWhileTaking, incarnation.taking_snapshot);
-        self.coverage.hit_if(Situation::CrashWhileJoint, incarnation.members.is_joint());
-        if !self.is_replaced(host) {
-            self.judge.crashed(id, kept, torn)?;
-        }
-        let Incarnation { tickets, inbox, tracer, .. } = incarnation;
-        if let Some(tracer) = tracer {
-            tracer.finish(self.now_us, TraceRecord::Crash { why: None });
-        }
-        drop(inbox);
-        self.forget_asked(host);
-        for operation in tickets.into_values() {
-            self.respond(operation, Response::Disconnected);
-        }
-        self.coverage.hit_if(Situation::AllDown, self.hosts.iter().all(|host| !host.is_up()));
-        if let Some(down_us) = down_us {
-            self.start_later(host, down_us);
-        }
-        self.note_planned(host, || super::HostEventKind::Crashed);
-        Ok(())
-    }
-
-    /// Starts a node so much later, if it does not run then and nobody has started it before.
-    pub(super) fn start_later(&mut self, host: usize, wait_us: u64) {
-        let incarnation = self.hosts[host].incarnation;
-        self.after(wait_us, SimEvent::Start { host, incarnation });
     }
 }

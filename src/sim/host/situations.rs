@@ -10,6 +10,7 @@ use crate::transport::faults::LinkRule;
 
 impl World<'_> {
     pub(super) fn note_event(&mut self, host: usize, event: &Event) {
+        self.note_rare_event(host, event);
         let Some(incarnation) = &self.hosts[host].running else { return };
         let mark = match &event.kind {
             EventKind::BecameLeader => {
@@ -71,6 +72,28 @@ impl World<'_> {
                 );
                 self.coverage.hit_if(Situation::PreVoteTeachesTerm, taught);
                 return;
+            }
+            _ => return,
+        };
+        self.coverage.hit(mark);
+    }
+
+    fn note_rare_event(&mut self, host: usize, event: &Event) {
+        let Some(incarnation) = &self.hosts[host].running else { return };
+        let has_passed = self.judge.committed_term(self.judge.frontier()) > Some(event.term);
+        let mark = match event.kind {
+            EventKind::BecameLeader if has_passed => Situation::LateWinner,
+            EventKind::Committed { .. } if has_passed && incarnation.role == Role::Leader => Situation::LateCommit,
+            EventKind::Truncated { .. } if has_passed => Situation::TruncatedForPastLeader,
+            EventKind::SteppedDown { why: StepDownReason::LeaderExists }
+                if self.hosts[host].disk.durable().0.current_term < event.term =>
+            {
+                Situation::VoteRequestOvertaken
+            }
+            EventKind::Compacted { first }
+                if incarnation.node.status().snapshot.0 >= first.0 + self.hosts[host].options.keep_entries =>
+            {
+                Situation::KeptForFollower
             }
             _ => return,
         };

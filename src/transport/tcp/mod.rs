@@ -7,7 +7,7 @@
 //! | `about.rs` | what a node tells of itself besides who it is |
 //! | `incarnation.rs` | which store of a peer, and which start of it, is the right one |
 //! | `exclusion.rs` | what a node does when a peer refuses its store |
-//! | `roster.rs`, `route.rs` | who the peers are, and where they are reached |
+//! | `roster.rs`, `directory.rs`, `route.rs` | who the peers are, and where they are reached |
 //! | `peer.rs` | what is kept of one peer: queue, connections that count, errors, counters |
 //! | `dialer.rs` | this node's connection to a peer, for what it sends |
 //! | `acceptor.rs` | the peers' connections to this node, for what they send |
@@ -22,6 +22,7 @@
 pub mod about;
 mod acceptor;
 mod dialer;
+mod directory;
 mod exclusion;
 pub mod handshake;
 mod incarnation;
@@ -63,6 +64,7 @@ use roster::Roster;
 
 pub use acceptor::HANDSHAKE_LIMITS;
 pub use dialer::{FRAME_BYTES_MAX, PeerFrame, Pong};
+pub(crate) use directory::Directory;
 pub use incarnation::MetStore;
 pub use peer::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
 

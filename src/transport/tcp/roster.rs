@@ -1,7 +1,7 @@
 //! Who the peers of a node are, and where they are reached.
 //!
-//! The newest configuration of the node's log says who is a member. The addresses of a member come from that
-//! configuration, `--peers`, the member's own hello, other peers, the previous run and `--join`, and are tried in that order.
+//! The newest configuration of the node's log says who is a member. Its addresses are in the [`Directory`], followed by
+//! those of `--join`.
 //!
 //! A node that is not known can be a member all the same: this node may lack the entry that added it, and its vote may be needed
 //! (thesis 4.1). And one that was removed has to be told so. Both are let in as *guests* ([`Roster::admits`]).
@@ -17,8 +17,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
 use super::about::Membership;
+use super::directory::Directory;
 use super::peer::Peer;
-use super::route::{Configured, Route};
+use super::route::Route;
 use super::{KnownPeers, TcpSpec};
 use crate::raft::{Configuration, Envelope, Index, NodeId};
 use crate::sync::lock;
@@ -30,16 +31,10 @@ use crate::transport::probes::{ClockReading, due};
 const KEPT_FOR: Duration = Duration::from_secs(30);
 /// Most peers that are in no configuration.
 const GUESTS_MAX: usize = 16;
-/// Most addresses that are kept because peers told them.
-const HEARD_MAX: usize = 64;
 
 /// The peers of one node.
 pub(super) struct Roster {
     node: NodeId,
-    /// Where members are reached at first.
-    first: BTreeMap<NodeId, String>,
-    /// Where members were reached before this start.
-    previous: BTreeMap<NodeId, String>,
     known: Arc<dyn KnownPeers>,
     present: Mutex<Present>,
 }
@@ -49,10 +44,7 @@ struct Present {
     peers: BTreeMap<NodeId, Arc<Peer>>,
     /// The peers that are in no configuration, and when they were there last.
     guests: BTreeMap<NodeId, Instant>,
-    /// Where peers say that they are reached.
-    claimed: BTreeMap<NodeId, Vec<String>>,
-    /// Where peers say that they reach others.
-    heard: BTreeMap<NodeId, String>,
+    directory: Directory,
     /// Addresses of members, until it is known whose they are.
     seeds: Vec<String>,
 }
@@ -66,20 +58,42 @@ pub(super) struct Changes {
     pub(super) settled: Vec<Arc<Peer>>,
 }
 
+impl Present {
+    /// The addresses that are known to be those of a node.
+    fn own_route(&self, id: NodeId) -> Route {
+        self.directory.route(&self.configuration, id)
+    }
+
+    /// The same, followed by the seeds that may be anyone's.
+    fn route(&self, id: NodeId) -> Route {
+        let is_assigned = |seed: &String| {
+            let mut nodes = self.configuration.members().into_iter().chain(self.peers.keys().copied());
+            nodes.any(|node| self.own_route(node).candidates(None, None).contains(seed))
+        };
+        let mut route = self.own_route(id);
+        route.fallbacks.extend(self.seeds.iter().filter(|seed| !is_assigned(seed)).cloned());
+        route
+    }
+
+    fn readdress(&self) {
+        for (id, peer) in &self.peers {
+            peer.set_route(self.route(*id));
+        }
+    }
+}
+
 impl Roster {
     pub(super) fn new(spec: &TcpSpec) -> Self {
         let present = Present {
             configuration: Configuration::unknown(),
             peers: BTreeMap::new(),
             guests: BTreeMap::new(),
-            claimed: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            directory: Directory::new(spec.peers.clone(), spec.heard.clone()),
             seeds: spec.seeds.clone(),
         };
-        let (node, first, known) = (spec.node, spec.peers.clone(), Arc::clone(&spec.known));
-        let roster = Self { node, first, previous: spec.heard.clone(), known, present: Mutex::new(present) };
+        let roster = Self { node: spec.node, known: Arc::clone(&spec.known), present: Mutex::new(present) };
         let mut present = lock(&roster.present);
-        for id in roster.first.keys().filter(|id| **id != node) {
+        for id in spec.peers.keys().filter(|id| **id != spec.node) {
             roster.enter(&mut present, *id);
         }
         drop(present);
@@ -88,30 +102,9 @@ impl Roster {
 
     fn enter(&self, present: &mut Present, id: NodeId) -> Arc<Peer> {
         let known = self.known.list().into_iter().find(|known| known.node == id);
-        let peer = Arc::new(Peer::new(id, self.route(present, id), known));
+        let peer = Arc::new(Peer::new(id, present.route(id), known));
         present.peers.insert(id, Arc::clone(&peer));
         peer
-    }
-
-    /// The addresses that are known to be those of a node.
-    fn own_route(&self, present: &Present, id: NodeId) -> Route {
-        let (in_log, in_flag) = (present.configuration.addresses().get(&id), self.first.get(&id));
-        let configured =
-            in_log.or(in_flag).map(|address| Configured { address: address.clone(), is_in_log: in_log.is_some() });
-        let claimed = present.claimed.get(&id).into_iter().flatten();
-        let fallbacks = in_flag.into_iter().chain(claimed).chain(present.heard.get(&id)).chain(self.previous.get(&id));
-        Route { configured, fallbacks: fallbacks.cloned().collect() }
-    }
-
-    /// The same, followed by the seeds that may be anyone's.
-    fn route(&self, present: &Present, id: NodeId) -> Route {
-        let is_assigned = |seed: &String| {
-            let mut nodes = present.configuration.members().into_iter().chain(present.peers.keys().copied());
-            nodes.any(|node| self.own_route(present, node).candidates(None, None).contains(seed))
-        };
-        let mut route = self.own_route(present, id);
-        route.fallbacks.extend(present.seeds.iter().filter(|seed| !is_assigned(seed)).cloned());
-        route
     }
 
     /// Takes up the newest configuration of the node's log.
@@ -127,7 +120,7 @@ impl Roster {
                     changes.settled.extend(present.peers.get(&id).cloned());
                 }
             }
-            self.readdress(present);
+            present.readdress();
         }
         let now = Instant::now();
         let knows_members = !configuration.members().is_empty();
@@ -141,16 +134,9 @@ impl Roster {
         }
         for (id, _) in present.guests.extract_if(.., |_, seen| now.duration_since(*seen) > KEPT_FOR) {
             changes.removed.extend(present.peers.remove(&id));
-            present.heard.remove(&id);
-            present.claimed.remove(&id);
+            present.directory.forget(id);
         }
         changes
-    }
-
-    fn readdress(&self, present: &Present) {
-        for (id, peer) in &present.peers {
-            peer.set_route(self.route(present, *id));
-        }
     }
 
     /// Whether `from`, which belongs to the same cluster and has the right certificate, may connect. Who is not known must say
@@ -165,7 +151,7 @@ impl Roster {
     pub(super) fn is_free(&self, id: NodeId) -> bool {
         let present = lock(&self.present);
         let is_used = present.configuration.is_voter(id) || present.configuration.has_removed(id) || id == self.node;
-        !is_used && !self.first.contains_key(&id) && self.known.list().iter().all(|known| known.node != id)
+        !is_used && !present.directory.is_listed(id) && self.known.list().iter().all(|known| known.node != id)
     }
 
     /// The peer with this id, which has proved who it is; true: it is new here.
@@ -181,27 +167,25 @@ impl Roster {
     /// A verified peer tells where it is reached.
     pub(super) fn hear_claim(&self, id: NodeId, addresses: Vec<String>) {
         let present = &mut *lock(&self.present);
-        present.claimed.insert(id, addresses);
-        self.readdress(present);
+        present.directory.hear_claim(id, addresses);
+        present.readdress();
     }
 
     /// A peer tells where it reaches others.
     pub(super) fn hear(&self, addresses: Vec<(NodeId, String)>) {
         let present = &mut *lock(&self.present);
         for (id, address) in addresses {
-            if present.heard.len() < HEARD_MAX || present.heard.contains_key(&id) {
-                present.heard.insert(id, address);
-            }
+            present.directory.hear(id, address);
         }
-        self.readdress(present);
+        present.readdress();
     }
 
     /// Node `id` has answered at `address`. If that is a seed, it is no longer tried for other nodes.
     pub(super) fn locate(&self, id: NodeId, address: &str) {
         let present = &mut *lock(&self.present);
         if let Some(place) = present.seeds.iter().position(|seed| seed == address) {
-            present.heard.insert(id, present.seeds.remove(place));
-            self.readdress(present);
+            present.directory.locate(id, present.seeds.remove(place));
+            present.readdress();
         }
     }
 
@@ -210,7 +194,7 @@ impl Roster {
         let present = lock(&self.present);
         // One that was removed has to be told that this is committed, where it is now.
         let is_known = present.configuration.is_member(self.node) || present.configuration.has_removed(self.node);
-        let told = self.own_route(&present, self.node).candidates(None, None).into_iter().next();
+        let told = present.own_route(self.node).candidates(None, None).into_iter().next();
         let address = told.unwrap_or_else(|| listens.to_owned());
         is_known.then(|| Membership { index: present.configuration.index(), address })
     }

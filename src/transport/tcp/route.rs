@@ -27,7 +27,7 @@ impl Configured {
 
 /// All addresses of one peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Route {
+pub(crate) struct Route {
     pub(super) configured: Option<Configured>,
     /// The other addresses, the most trusted first.
     pub(super) fallbacks: Vec<String>,
@@ -35,7 +35,7 @@ pub(super) struct Route {
 
 impl Route {
     /// Each address once, in the order in which to try them.
-    pub(super) fn candidates(&self, first: Option<&String>, last: Option<&String>) -> Vec<String> {
+    pub(crate) fn candidates(&self, first: Option<&String>, last: Option<&String>) -> Vec<String> {
         let configured = self.configured.as_ref().map(|configured| &configured.address);
         let mut candidates: Vec<String> = Vec::new();
         for address in first.into_iter().chain(configured).chain(&self.fallbacks).chain(last) {

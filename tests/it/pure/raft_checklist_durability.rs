@@ -315,6 +315,8 @@ fn t13_a_quarantined_node_gives_no_vote_and_does_not_stand() {
     cores.lose_from(n(2), Index(1), true);
     cores.tick(n(2), 200);
     assert_eq!(cores.status(n(2)).role, Role::Follower);
+    let sent = cores.take_where(|envelope| envelope.from == n(2));
+    assert!(sent.iter().all(|it| matches!(it.message, Message::PreVote { .. })), "it only asks whether it was removed");
     cores.hear(n(3), n(2), 2, Message::PreVote { last: LogPosition::new(9, 1) });
     assert!(!cores.granted(n(2), n(3)));
     cores.hear(n(3), n(2), 2, request_vote(LogPosition::new(9, 1)));

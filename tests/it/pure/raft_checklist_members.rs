@@ -430,6 +430,18 @@ fn a_learner_that_was_down_during_its_removal_learns_of_it() {
 }
 
 #[test]
+fn a_node_in_quarantine_that_was_down_during_its_removal_learns_of_it() {
+    let mut cores = led(3);
+    cores.crash(n(3));
+    cores.change_members(n(1), [remove(3)]);
+    cores.run(100);
+    cores.lose_from(n(3), Index(1), true);
+    assert!(cores.status(n(3)).quarantined);
+    cores.run(100);
+    assert!(cores.node(n(3)).events.iter().any(|event| matches!(event, EventKind::Removed { .. })));
+}
+
+#[test]
 fn a_leader_keeps_sending_to_a_node_whose_removal_commits_between_two_ticks() {
     let mut cores = led(3);
     cores.run(100);

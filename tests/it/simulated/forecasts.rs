@@ -13,7 +13,7 @@ use raft_tui::control::{
 use raft_tui::insight::{forecast, forecast_sentence, judge, standing};
 use raft_tui::raft::NodeId;
 use raft_tui::raft::rng::Rng;
-use raft_tui::sim::{Intervention, InterventionStage, ReportedCluster, RunPlan, World};
+use raft_tui::sim::{Intervention, InterventionStage, ReportedCluster, World};
 
 use crate::support::reported::{self, Session, from_env};
 
@@ -176,7 +176,8 @@ impl Tally {
             }
         };
         // What is written comes from the simulator, all the time.
-        let plan = RunPlan { clients: 1, think_us: 500_000, ..reported::plan(seed) };
+        let mut plan = reported::plan(seed);
+        (plan.clients, plan.think_us) = (1, 500_000);
         let ended = World::new(plan, None).with_interventions(&mut intervene).run();
         assert_eq!(ended.violation, None, "seed {seed}");
     }

@@ -29,13 +29,13 @@ fn trace(plan: RunPlan) -> Vec<TraceLine> {
     trace_of_sound(plan).unwrap_or_default()
 }
 
-/// `None`: the memory of a node was damaged on purpose, so that its state is another one.
+/// `None`: the memory of a node was damaged on purpose, or its disk was rolled back: its trace shows that.
 fn trace_of_sound(plan: RunPlan) -> Option<Vec<TraceLine>> {
     let mut lines = Vec::new();
     let mut sink = |line: &TraceLine| lines.push(line.clone());
     let ended = World::new(plan, None).with_node_traces(true, &mut sink).run();
     assert_eq!(ended.violation, None);
-    (ended.coverage.count(Situation::DamageNoticed) == 0).then_some(lines)
+    ([Situation::DamageNoticed, Situation::DiskRestored].map(|it| ended.coverage.count(it)) == [0, 0]).then_some(lines)
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn what_nodes_did_keeps_the_rules_of_raft_to_a_judge_that_knows_nothing_else() {
 #[test]
 fn what_nodes_did_under_every_fault_is_sound_to_the_judge_of_traces() {
     let (mut applied, mut caught) = (0, 0);
-    for seed in 0..40 {
+    for seed in 0..50 {
         let Some(lines) = trace_of_sound(plan(seed)) else { continue };
         let lines: Vec<_> = lines.iter().map(|line| serde_json::to_string(&line.json()).expect("it is JSON")).collect();
         let judge = |lines: &[String]| {

@@ -1,0 +1,59 @@
+//! What the simulator reads and damages inside a node. Real drivers use none of it.
+
+use super::Node;
+use crate::machine::StateMachine;
+use crate::raft::{Base, Index};
+
+/// The lengths of the collections in a node that its status does not show.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Held {
+    /// Clients that wait for an outcome.
+    pub(crate) clients: usize,
+    /// Log positions that those clients wait for.
+    pub(crate) positions: usize,
+    /// The lowest of those positions.
+    pub(crate) first_position: Option<Index>,
+    /// Messages that wait for a write.
+    pub(crate) outbox: usize,
+    pub(crate) digests: usize,
+    /// Rounds of heartbeats whose time is kept for the lease.
+    pub(crate) lease_rounds: usize,
+}
+
+impl Node {
+    pub(crate) fn held(&self) -> Held {
+        let (positions, first_position) = self.waiting.positions();
+        Held {
+            clients: self.waiting.len(),
+            positions,
+            first_position,
+            outbox: self.outbox.len(),
+            digests: self.raft.digests_kept(),
+            lease_rounds: self.raft.lease_rounds_kept(),
+        }
+    }
+
+    /// Whether it leads and waits for a learner to catch up.
+    pub(crate) const fn is_promoting(&self) -> bool {
+        self.raft.is_promoting()
+    }
+
+    /// The last entry that is both committed and durable here.
+    pub(crate) fn durable_commit(&self) -> Option<Base> {
+        self.raft.durable_commit()
+    }
+
+    /// The index that a leader has just reported as lost.
+    pub(crate) fn take_reported_loss(&mut self) -> Option<Index> {
+        self.raft.take_reported_loss()
+    }
+
+    pub(crate) fn machine_mut(&mut self) -> Option<&mut dyn StateMachine> {
+        self.machine.as_mut().map(|machine| machine.state_mut().machine_mut())
+    }
+
+    /// Damages the end of the log in memory. False if the log is empty.
+    pub(crate) fn damage_log(&mut self) -> bool {
+        self.raft.damage_log()
+    }
+}

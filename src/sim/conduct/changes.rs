@@ -1,0 +1,298 @@
+//! What operators are told about membership changes and leadership transfers (paper §6; thesis 3.10, 4.2).
+//!
+//! A leader does only what an open request asks for, exactly as asked. A refused request has no effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::leading::Leading;
+use super::{Facts, ROUNDING_TICKS, Step};
+use crate::check::{CheckResult, Property};
+use crate::node::{ClientOutcome, NodeInput, NodeOutput};
+use crate::raft::{
+    Cause, Configuration, Envelope, EventKind, Index, MemberChange, Message, NodeId, Role, Ticket, TransferError,
+};
+
+const RULE: Property = Property::Answers;
+
+/// The members as an operator sees them: a second implementation of what changes do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Roles {
+    voters: BTreeSet<NodeId>,
+    learners: BTreeSet<NodeId>,
+    addresses: BTreeMap<NodeId, String>,
+    next_id: NodeId,
+}
+
+impl Roles {
+    fn of(members: &Configuration) -> Self {
+        Self {
+            voters: members.voters().iter().copied().collect(),
+            learners: members.learners().iter().copied().collect(),
+            addresses: members.addresses().clone(),
+            next_id: members.next_id(),
+        }
+    }
+
+    /// The members after `changes`; `None` if one of them is impossible.
+    fn after(mut self, changes: &[MemberChange]) -> Option<Self> {
+        for change in changes {
+            let is_possible = match change {
+                MemberChange::Add { node, .. } => {
+                    std::mem::replace(&mut self.next_id, NodeId(node.0 + 1)) <= *node && self.learners.insert(*node)
+                }
+                MemberChange::Promote(node) => self.learners.remove(node) && self.voters.insert(*node),
+                MemberChange::Demote(node) => self.voters.remove(node) && self.learners.insert(*node),
+                MemberChange::Remove(node) => {
+                    self.addresses.remove(node);
+                    self.voters.remove(node) || self.learners.remove(node)
+                }
+                MemberChange::Move { node, .. } => self.voters.contains(node) || self.learners.contains(node),
+            };
+            if let MemberChange::Add { node, address } | MemberChange::Move { node, address } = change {
+                self.addresses.insert(*node, address.clone());
+                self.addresses.retain(|_, address| !address.is_empty());
+            }
+            is_possible.then_some(())?;
+        }
+        (!self.voters.is_empty()).then_some(self)
+    }
+}
+
+/// A request to change the members.
+struct Change {
+    changes: Vec<MemberChange>,
+    decided_on: Option<Index>,
+    /// The leader's last index and round when it arrived. A learner must have reached both before it is promoted.
+    goal: (Index, u64),
+    /// `awake_us` when it arrived.
+    asked_us: u64,
+    /// It arrived in this turn, during a transfer.
+    is_during_transfer: bool,
+    /// The entry that carries it out.
+    taken_at: Option<Index>,
+    /// It has timed out, but may still be carried out in this term.
+    is_answered: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Transfer {
+    ticket: Ticket,
+    to: NodeId,
+    began_us: u64,
+}
+
+/// The open requests of operators.
+#[derive(Default)]
+pub(super) struct Changes {
+    open: BTreeMap<Ticket, Change>,
+    /// Requests for a transfer, with the node that each names.
+    asked: BTreeMap<Ticket, Option<NodeId>>,
+    transfer: Option<Transfer>,
+}
+
+/// Whether this is how a transfer ends that was not refused.
+const fn has_started(outcome: Result<NodeId, TransferError>) -> bool {
+    matches!(outcome, Ok(_) | Err(TransferError::TookTooLong(_)))
+}
+
+fn is_refusal(outcome: &ClientOutcome) -> bool {
+    match outcome {
+        ClientOutcome::NotApplied { why } => why != ClientOutcome::REPLACED,
+        other => matches!(other, ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. }),
+    }
+}
+
+impl Changes {
+    pub(super) const fn is_transferring(&self) -> bool {
+        self.transfer.is_some()
+    }
+
+    pub(super) fn input(&mut self, facts: &Facts, leading: Option<&Leading>, input: &NodeInput) {
+        match input {
+            NodeInput::ChangeMembers { ticket, changes, decided_on } => {
+                let change = Change {
+                    changes: changes.clone(),
+                    decided_on: *decided_on,
+                    goal: leading.map_or((Index::ZERO, 0), |leading| (facts.before.last.index, leading.round())),
+                    is_during_transfer: self.transfer.is_some() && facts.inputs.count == 1,
+                    asked_us: facts.awake_us,
+                    taken_at: None,
+                    is_answered: false,
+                };
+                self.open.insert(*ticket, change);
+            }
+            NodeInput::Transfer { ticket, to } => {
+                self.asked.insert(*ticket, *to);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn check(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
+        self.check_transfers(step, leading)?;
+        let answers = step.outputs.iter().filter_map(|output| match output {
+            NodeOutput::Answer(ticket, outcome) => Some((ticket, outcome)),
+            _ => None,
+        });
+        for (ticket, outcome) in answers.clone().filter(|(_, outcome)| is_refusal(outcome)) {
+            let taken_at = self.open.remove(ticket).and_then(|change| change.taken_at);
+            step.require(RULE, taken_at.is_none(), || format!("answers {outcome:?} to a change that is in its log"))?;
+        }
+        self.check_configurations(step, leading)?;
+        for (ticket, outcome) in answers {
+            let Some(change) = self.open.get_mut(ticket) else { continue };
+            change.is_answered = true;
+            if let ClientOutcome::Applied { position, .. } = outcome {
+                step.require(RULE, change.taken_at == Some(position.index), || {
+                    format!("reports {:?} as done by entry {position}, which does something else", change.changes)
+                })?;
+            }
+        }
+        let leads = step.after.role == Role::Leader;
+        self.open.retain(|_, change| {
+            change.is_during_transfer = false;
+            !change.is_answered || (leads && change.taken_at.is_none())
+        });
+        self.open.values().try_for_each(|change| check_waiting(step, leading, change))
+    }
+
+    /// Each configuration that a leader appends must have a cause.
+    fn check_configurations(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
+        let (mut leads, mut before) = (step.before.role == Role::Leader, &step.before.configuration);
+        for event in step.events() {
+            match &event.kind {
+                EventKind::BecameLeader => leads = true,
+                EventKind::SteppedDown { .. } => leads = false,
+                // It brings its configuration without an event.
+                EventKind::SnapshotInstalled { .. } => return Ok(()),
+                EventKind::MembersChanged { configuration } => {
+                    if leads {
+                        self.check_configuration(step, leading, before, configuration)?;
+                    }
+                    before = configuration;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn check_configuration(
+        &mut self,
+        step: &Step<'_>,
+        leading: Option<&Leading>,
+        before: &Configuration,
+        next: &Configuration,
+    ) -> CheckResult {
+        let appends = |why: &str| format!("appends `{next}` after `{before}`, but {why}");
+        let (old, new) = (Roles::of(before), Roles::of(next));
+        step.require(RULE, next.log_version() >= before.log_version(), || appends("the log version falls"))?;
+        if old == new {
+            let is_needed = before.is_joint() || next.log_version() > before.log_version();
+            return step.require(RULE, is_needed, || appends("that changes nothing"));
+        }
+        step.require(RULE, next.members_since() == next.index(), || appends("it claims to have the same members"))?;
+        let asks_for_it = |change: &&mut Change| {
+            change.taken_at.is_none() && old.clone().after(&change.changes).as_ref() == Some(&new)
+        };
+        let Some(change) = self.open.values_mut().rev().find(asks_for_it) else {
+            return step.require(RULE, false, || appends("no open request asks for that"));
+        };
+        change.taken_at = Some(next.index());
+        let is_current = change.decided_on.is_none_or(|at| (before.members_since()..=before.index()).contains(&at));
+        step.require(RULE, is_current, || appends("the request was made for other members"))?;
+        let is_transferring = change.is_during_transfer && self.transfer.is_some();
+        step.require(RULE, !is_transferring, || appends("it is transferring its leadership"))?;
+        for promoted in new.voters.difference(&old.voters) {
+            let learner = leading.and_then(|leading| leading.follower(*promoted));
+            let has_caught_up = learner.is_some_and(|it| it.counted >= change.goal.0 && it.round > change.goal.1);
+            step.require(RULE, has_caught_up, || appends(&format!("{promoted} has not caught up")))?;
+        }
+        Ok(())
+    }
+
+    fn check_transfers(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
+        let earlier = self.transfer;
+        let mut targets: Vec<NodeId> = earlier.iter().map(|transfer| transfer.to).collect();
+        let mut started: Vec<Transfer> = earlier.into_iter().collect();
+        for event in step.events() {
+            let (EventKind::TransferStarted { to }, Cause::Client(ticket)) = (&event.kind, event.cause) else {
+                continue;
+            };
+            let is_named = self.asked.get(&ticket).is_some_and(|named| named.is_none_or(|named| named == *to));
+            let follower = leading.and_then(|leading| leading.follower(*to));
+            let is_fit = step.before.configuration.is_voter(*to)
+                && follower.is_none_or(|follower| !follower.is_quarantined && !follower.disputes);
+            step.require(RULE, is_named && (is_fit || step.facts.inputs.count > 1), || {
+                format!("transfers its leadership to {to}, which was not asked for or is not fit to lead")
+            })?;
+            targets.push(*to);
+            started.push(Transfer { ticket, to: *to, began_us: step.facts.awake_us });
+        }
+        for output in step.outputs {
+            if let NodeOutput::Transferred(ticket, outcome) = output {
+                let transfer = started.extract_if(.., |transfer| transfer.ticket == *ticket).next();
+                let is_open = self.asked.remove(ticket).is_some();
+                step.require(RULE, is_open && is_true(step, transfer, *outcome), || {
+                    format!("answers request {ticket} for a transfer with {outcome:?}, which is not what happened")
+                })?;
+            }
+        }
+        step.require(RULE, started.len() <= 1 && self.asked.len() == started.len(), || {
+            "has a request for a transfer that is neither answered nor the one in progress".to_owned()
+        })?;
+        self.transfer = started.pop();
+        let is_frozen = earlier.is_some() && earlier.map(|it| it.ticket) == self.transfer.map(|it| it.ticket);
+        let is_leaving = step.leads_throughout() && !step.before.configuration.is_voter(step.after.id);
+        let appends = |output: &NodeOutput| matches!(output, NodeOutput::Persist(write) if write.entries.iter().any(|entry| entry.kind.is_from_client()));
+        let must_not_append = step.leads_throughout() && (is_frozen || is_leaving);
+        step.require(Property::Protocol, !(must_not_append && step.outputs.iter().any(appends)), || {
+            "appends a command while it hands over its leadership".to_owned()
+        })?;
+        step.sent().try_for_each(|sent| check_timeout_now(step, leading, &targets, sent))
+    }
+}
+
+/// A change that is neither answered nor in the log must be a promotion of learners that reply.
+fn check_waiting(step: &Step<'_>, leading: Option<&Leading>, change: &Change) -> CheckResult {
+    if change.is_answered || change.taken_at.is_some() {
+        return Ok(());
+    }
+    let Some(leading) = leading.filter(|_| step.after.role == Role::Leader) else {
+        return step.require(RULE, false, || format!("does not lead, but has not answered {:?}", change.changes));
+    };
+    let most = step.facts.options.longest_election_timeout_ticks() + 3 * ROUNDING_TICKS;
+    let after = Roles::of(&step.after.configuration).after(&change.changes);
+    let promoted = after.iter().flat_map(|after| &after.voters).filter(|it| !step.after.configuration.is_voter(**it));
+    let silent = promoted.copied().find(|it| step.facts.ticks_since(leading.heard_us(*it).max(change.asked_us)) > most);
+    step.require(RULE, silent.is_none(), || format!("still waits to promote {silent:?}, which does not reply"))
+}
+
+/// Whether the answer to a request for a transfer says what happened. `transfer`: the one that it started.
+fn is_true(step: &Step<'_>, transfer: Option<Transfer>, outcome: Result<NodeId, TransferError>) -> bool {
+    let has_event = |wanted: EventKind| step.events().any(|event| event.kind == wanted);
+    match (transfer, outcome) {
+        (Some(_), Ok(leader)) => has_event(EventKind::BecameFollower { leader: Some(leader) }),
+        (Some(transfer), Err(TransferError::TookTooLong(to))) => {
+            let options = &step.facts.options;
+            let waited = step.facts.ticks_since(transfer.began_us) + ROUNDING_TICKS + options.heartbeat_ticks;
+            to == transfer.to && (waited >= options.election_timeout_ticks || has_event(EventKind::BecameLeader))
+        }
+        (None, Err(TransferError::NotLeader { .. })) => !step.leads_throughout(),
+        (Some(_), Err(_)) => false,
+        (None, outcome) => !has_started(outcome),
+    }
+}
+
+/// A leader tells only the target of its transfer to campaign, and only once that node has the whole log. A leader that has lost
+/// its vote chooses a voter itself.
+fn check_timeout_now(step: &Step<'_>, leading: Option<&Leading>, targets: &[NodeId], sent: &Envelope) -> CheckResult {
+    let Message::TimeoutNow { last } = sent.message else { return Ok(()) };
+    let members = &step.after.configuration;
+    let follower = leading.and_then(|leading| leading.follower(sent.to));
+    let has_all = follower.is_some_and(|it| it.is_quarantined || it.counted >= last.index);
+    let is_leaving = !members.is_voter(step.after.id) && members.is_voter(sent.to);
+    step.require(RULE, is_leaving || (targets.contains(&sent.to) && has_all), || {
+        format!("sends `{sent}`, but is not transferring its leadership to a node that has the whole log")
+    })
+}

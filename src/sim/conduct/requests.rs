@@ -1,0 +1,295 @@
+//! What clients are told, and what a node keeps for them (paper §8; thesis 6.4).
+//!
+//! Every request gets one answer, by its deadline. A read is answered only after it was confirmed. A refusal or an unknown outcome
+//! needs a reason.
+
+use std::collections::BTreeMap;
+
+use super::leading::Leading;
+use super::{Facts, Step, Turn};
+use crate::check::{CheckResult, LogBytes, Property};
+use crate::node::{ClientOutcome, NodeInput, NodeOutput};
+use crate::raft::{Envelope, Epoch, Index, Message, NodeId, TICK_US, Term, Ticket};
+
+const RULE: Property = Property::Answers;
+
+/// A follower waits at least this long for its leader to confirm a read, in microseconds.
+const FORWARDED_FOR_US: u64 = 900_000;
+
+/// How far a linearizable read is confirmed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Confirmation {
+    /// It needs replies to a round of heartbeats after this one. Zero if the node did not lead when the read arrived.
+    AfterRound(Option<Term>, u64),
+    /// It may be answered once this index is applied.
+    At(Index),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Command,
+    InSession,
+    Read(Confirmation),
+    Other,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Open {
+    kind: Kind,
+    /// By the node's clock.
+    asked_us: u64,
+    deadline_us: u64,
+    /// When it arrived, the node's state differed from its leader's.
+    is_disputed: bool,
+}
+
+/// The size of the commands that a leader holds back.
+#[derive(Clone, Copy, Debug, Default)]
+enum HeldBytes {
+    #[default]
+    NoTransfer,
+    Exactly(u64),
+    /// A turn had several inputs.
+    Unknown,
+}
+
+/// The requests that a node has not answered.
+#[derive(Default)]
+pub(super) struct Requests {
+    open: BTreeMap<Ticket, Open>,
+    /// Reads that followers have forwarded to this leader.
+    forwarded: BTreeMap<(NodeId, Epoch, Ticket), Confirmation>,
+    /// The size of the command that arrived in this turn.
+    command_bytes: Option<u64>,
+    /// The number of commands in `open`.
+    commands: usize,
+    /// The size of the commands that wait for the current transfer.
+    held: HeldBytes,
+    /// The log before this turn.
+    bytes: Option<LogBytes>,
+}
+
+impl Confirmation {
+    fn needed(leading: Option<&Leading>) -> Self {
+        Self::AfterRound(leading.map(|leading| leading.term), leading.map_or(0, Leading::round))
+    }
+
+    fn update(&mut self, step: &Step<'_>, leading: &Leading) {
+        if let Self::AfterRound(term, round) = *self
+            && leading.is_confirmed_after(step, if term == Some(leading.term) { round } else { 0 })
+        {
+            *self = Self::At(Index::ZERO);
+        }
+    }
+}
+
+impl Requests {
+    pub(super) fn input(&mut self, facts: &Facts, leading: Option<&Leading>, timeout_us: u64, input: &NodeInput) {
+        let (ticket, kind) = match input {
+            NodeInput::Submit { ticket, command } => {
+                self.note_command(command.len());
+                (ticket, Kind::Command)
+            }
+            NodeInput::InSession { ticket, request } => {
+                self.note_command(request.encode().len());
+                (ticket, Kind::InSession)
+            }
+            NodeInput::Read { ticket, by_lease, .. } => {
+                // Earlier inputs of the turn may have changed the members.
+                let has_lease =
+                    |leading: &Leading| leading.has_lease(facts, &facts.before.configuration) || facts.inputs.count > 1;
+                let needed = if *by_lease && facts.options.leases && leading.is_some_and(has_lease) {
+                    Confirmation::At(Index::ZERO)
+                } else {
+                    Confirmation::needed(leading)
+                };
+                (ticket, Kind::Read(needed))
+            }
+            NodeInput::ChangeMembers { ticket, .. }
+            | NodeInput::ReadLocal { ticket, .. }
+            | NodeInput::Freeze(ticket) => (ticket, Kind::Other),
+            _ => return,
+        };
+        let (asked_us, is_disputed) = (facts.clock_us, facts.disputed_in.is_some());
+        self.open.insert(*ticket, Open { kind, asked_us, deadline_us: asked_us + timeout_us, is_disputed });
+    }
+
+    fn note_command(&mut self, bytes: usize) {
+        self.command_bytes = Some(bytes as u64);
+        self.commands += 1;
+    }
+
+    pub(super) fn receive(&mut self, facts: &Facts, leading: Option<&Leading>, envelope: &Envelope) {
+        match envelope.message {
+            Message::ReadIndex { ticket } => {
+                self.forwarded
+                    .entry((envelope.from, envelope.epoch, ticket))
+                    .or_insert_with(|| Confirmation::needed(leading));
+            }
+            Message::ReadIndexReply { ticket, your_epoch, index } if your_epoch == facts.before.epoch => {
+                if let Some(Open { kind: Kind::Read(confirmation), .. }) = self.open.get_mut(&ticket) {
+                    *confirmation = match *confirmation {
+                        Confirmation::At(earlier) => Confirmation::At(earlier.min(index)),
+                        Confirmation::AfterRound(..) => Confirmation::At(index),
+                    };
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn check(
+        &mut self,
+        step: &Step<'_>,
+        leading: Option<&Leading>,
+        turn: &Turn<'_>,
+        is_transferring: bool,
+    ) -> CheckResult {
+        if let Some(leading) = leading.filter(|_| turn.status.is_some()) {
+            let own = self.open.values_mut().filter_map(|open| match &mut open.kind {
+                Kind::Read(confirmation) => Some(confirmation),
+                Kind::Command | Kind::InSession | Kind::Other => None,
+            });
+            own.chain(self.forwarded.values_mut()).for_each(|confirmation| confirmation.update(step, leading));
+        }
+        self.check_forwarded(step, leading)?;
+        self.check_admission(step)?;
+        for output in step.outputs {
+            match output {
+                NodeOutput::Answer(ticket, outcome) => self.check_answer(step, *ticket, outcome)?,
+                NodeOutput::TakeSnapshot { .. } => {
+                    step.require(Property::Protocol, !step.disputes_throughout(), || {
+                        "takes a snapshot of a state that differs from its leader's".to_owned()
+                    })?;
+                }
+                _ => {}
+            }
+        }
+        self.held = match self.held {
+            _ if !is_transferring => HeldBytes::NoTransfer,
+            _ if step.facts.inputs.count > 1 => HeldBytes::Unknown,
+            HeldBytes::NoTransfer => HeldBytes::Exactly(0),
+            held => held,
+        };
+        let is_placed = is_transferring || turn.held.positions >= self.commands;
+        step.require(RULE, is_placed, || "has a command that is neither answered nor in its log".to_owned())?;
+        if turn.status.is_some() {
+            self.bytes = turn.bytes;
+        }
+        self.check_memory(step, turn)
+    }
+
+    fn check_forwarded(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
+        let mut answered = Vec::new();
+        for sent in step.sent() {
+            let Message::ReadIndexReply { ticket, your_epoch, .. } = sent.message else { continue };
+            let key = (sent.to, your_epoch, ticket);
+            let is_confirmed = matches!(self.forwarded.get(&key), Some(Confirmation::At(_)));
+            step.require(Property::Confirmation, is_confirmed, || {
+                format!("sends `{sent}`, but no majority has answered a heartbeat since that read arrived")
+            })?;
+            answered.push(key);
+        }
+        // A request may have arrived twice, so its entry stays until no read is waiting.
+        if leading.is_none() || (!answered.is_empty() && step.after.pending_reads == 0) {
+            self.forwarded.clear();
+        }
+        Ok(())
+    }
+
+    /// A leader accepts a command exactly if its backlog is within the limits.
+    fn check_admission(&mut self, step: &Step<'_>) -> CheckResult {
+        let (Some(command_bytes), Some(bytes), 1) = (self.command_bytes.take(), self.bytes, step.facts.inputs.count)
+        else {
+            return Ok(());
+        };
+        let (options, before) = (&step.facts.options, step.before);
+        let is_full = bytes.last - bytes.applied >= options.uncommitted_bytes_max
+            || before.commit.min(before.durable).0.saturating_sub(before.applied.0) >= options.unapplied_entries_max;
+        let is_busy =
+            step.outputs.iter().any(|output| matches!(output, NodeOutput::Answer(_, ClientOutcome::Busy { .. })));
+        match &mut self.held {
+            HeldBytes::Unknown => return Ok(()),
+            HeldBytes::Exactly(held) => {
+                let backlog = before.uncommitted_bytes + *held;
+                *held += if is_busy { 0 } else { command_bytes };
+                return step.require(Property::Bounds, is_busy == (backlog >= options.uncommitted_bytes_max), || {
+                    format!("holds {backlog} bytes during a transfer, and is busy: {is_busy}")
+                });
+            }
+            HeldBytes::NoTransfer => {}
+        }
+        step.require(RULE, is_full || !is_busy, || "refuses a command as busy, but is not".to_owned())?;
+        let is_appended = step.after.last.index > before.last.index;
+        step.require(Property::Bounds, !(is_appended && is_full), || {
+            format!(
+                "accepts a command with a backlog of {} bytes after entry {}",
+                bytes.last - bytes.applied,
+                before.applied
+            )
+        })
+    }
+
+    fn check_answer(&mut self, step: &Step<'_>, ticket: Ticket, outcome: &ClientOutcome) -> CheckResult {
+        let answers = |why: &str| format!("answers request {ticket} with {outcome:?}, but {why}");
+        let Some(open) = self.open.remove(&ticket) else {
+            return step.require(RULE, false, || answers("has answered it before"));
+        };
+        self.commands -= usize::from(matches!(open.kind, Kind::Command | Kind::InSession));
+        let (facts, before, after) = (step.facts, step.before, step.after);
+        let is_early = facts.clock_us < open.deadline_us;
+        match (open.kind, outcome) {
+            (Kind::Read(confirmation), ClientOutcome::Value { index, .. }) => {
+                let is_confirmed = matches!(confirmation, Confirmation::At(least) if least <= *index);
+                step.require(Property::Confirmation, is_confirmed, || answers("no majority has confirmed that read"))?;
+                let is_disputed = open.is_disputed && step.disputes_throughout();
+                step.require(Property::Protocol, !is_disputed, || answers("its state differs from its leader's"))
+            }
+            (Kind::Read(_), ClientOutcome::ReadFailed { .. }) => {
+                let keeps_leader = before.leader.is_some() && before.leader == after.leader && facts.inputs.count == 1;
+                let has_room = before.pending_reads < facts.limits.reads_waiting;
+                let is_young = is_early && facts.clock_us < open.asked_us + FORWARDED_FOR_US / 2;
+                let is_needless = keeps_leader && has_room && is_young && before.hard_state == after.hard_state;
+                step.require(RULE, !is_needless, || answers("it has a leader and there is time"))
+            }
+            (Kind::Command, ClientOutcome::Unknown { .. }) => {
+                step.require(RULE, !is_early || facts.inputs.has_restored, || answers("its time is not up"))
+            }
+            (_, ClientOutcome::NotLeader { .. }) => {
+                let leads = step.leads_throughout() && after.configuration.is_voter(after.id);
+                step.require(RULE, !leads, || answers("it is the leader"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_memory(&self, step: &Step<'_>, turn: &Turn<'_>) -> CheckResult {
+        let (facts, held) = (step.facts, turn.held);
+        if let Some((ticket, open)) = self.open.first_key_value().filter(|_| facts.inputs.has_tick) {
+            step.require(RULE, facts.clock_us < open.deadline_us + TICK_US, || {
+                format!("has not answered request {ticket} by its deadline")
+            })?;
+        }
+        step.require(RULE, held.first_position.is_none_or(|index| index > step.after.applied), || {
+            format!("has applied {}, but a client still waits for an earlier entry", step.after.applied)
+        })?;
+        let (before, after) = (step.before.pending_reads, step.after.pending_reads);
+        let is_own_read = facts.inputs.count == 1 && facts.inputs.messages.is_empty();
+        step.require(
+            Property::Bounds,
+            !(is_own_read && before >= facts.limits.reads_waiting && after > before),
+            || format!("accepts a read while {before} are waiting"),
+        )?;
+        let counts = [
+            ("waiting clients", held.clients, self.open.len()),
+            ("positions of waiting commands", held.positions, self.open.len()),
+            ("messages that wait for a write", held.outbox, if facts.unsynced.is_empty() { 0 } else { usize::MAX }),
+            ("digests", held.digests, facts.limits.digests),
+            // Those of its own clients, and on a leader those that followers have forwarded.
+            ("waiting reads", step.after.pending_reads, 2 * facts.limits.reads_waiting),
+        ];
+        counts.into_iter().try_for_each(|(what, count, most)| {
+            step.require(Property::Bounds, count <= most, || format!("keeps {count} {what}, but may keep {most}"))
+        })
+    }
+}

@@ -1,0 +1,116 @@
+//! Shows each turn of a node to the judge and to the checks of its conduct.
+
+use crate::check::CheckResult;
+use crate::node::driver::Trouble;
+use crate::node::{ClientOutcome, NodeOutput};
+use crate::raft::{EventKind, Index, Status};
+use crate::sim::conduct::Turn;
+use crate::sim::coverage::Situation;
+use crate::sim::workload::Response;
+use crate::sim::world::World;
+
+impl World<'_> {
+    pub(super) fn judge_turn(&mut self, host: usize, led_before: bool, outputs: &[NodeOutput]) -> CheckResult {
+        let is_modeled = !self.is_replaced(host) && !self.is_damaged_in_memory();
+        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
+        let is_idle = outputs.is_empty() && incarnation.conduct.has_only_ticked();
+        let status = (!is_idle).then(|| incarnation.node.status());
+        if let Some(status) = status.as_ref().filter(|_| !outputs.is_empty()) {
+            (incarnation.role, incarnation.term) = (status.role, status.hard_state.current_term);
+            (incarnation.commit, incarnation.durable) = (status.commit, status.durable);
+            incarnation.configuration.clone_from(&status.configuration);
+            if is_modeled {
+                self.judge_outputs(host, led_before, status, outputs)?;
+            }
+        }
+        for output in outputs {
+            if let NodeOutput::Event(event) = output {
+                self.check_damage_event(host, &event.kind)?;
+                self.check_operation_event(host, &event.kind)?;
+                self.note_moment(host, &event.kind);
+                if matches!(event.kind, EventKind::BecameCandidate | EventKind::BecameLeader) {
+                    self.replay_earlier_terms(host);
+                }
+            }
+        }
+        let bytes = status.as_ref().filter(|_| is_modeled).and_then(|status| self.judge.log_bytes(status));
+        bytes.zip(status.as_ref()).map_or(Ok(()), |(bytes, status)| bytes.check(status))?;
+        let may_lead = is_modeled && status.as_ref().is_some_and(|status| self.judge.may_lead(status));
+        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
+        // A node that has halted on a violation drops what it was doing.
+        if matches!(incarnation.node.ended(), Some((_, Trouble::Violation))) {
+            return Ok(());
+        }
+        let (holds_lease, held) = (incarnation.node.holds_lease(), incarnation.node.held());
+        incarnation.conduct.check(&Turn { outputs, status: status.as_ref(), bytes, may_lead, holds_lease, held })
+    }
+
+    /// The run ends with this turn. Its answers go into the history, because one of them may be the violation.
+    pub(super) fn record_last_answers(&mut self, host: usize, outputs: &[NodeOutput]) {
+        for output in outputs {
+            if let NodeOutput::Answer(ticket, outcome @ ClientOutcome::Value { .. }) = output
+                && let Some(operation) = self.hosts[host].operation_of(*ticket)
+            {
+                self.history.ended(self.now_us, operation, &Response::Outcome(outcome.clone()));
+            }
+        }
+    }
+
+    /// The judge sees first the writes, then the events, then the messages of a turn.
+    fn judge_outputs(&mut self, host: usize, led_before: bool, status: &Status, outputs: &[NodeOutput]) -> CheckResult {
+        let (id, now_us) = (Self::id(host), self.now_us);
+        self.judge.set_time(now_us);
+        let applied_before = self.judge.applied_on(id);
+        self.coverage.hit_if(Situation::VersionHeldBack, status.log_version.waits_for.is_some());
+        for output in outputs {
+            if let NodeOutput::Persist(persist) = output {
+                self.judge.write_requested(id, persist)?;
+            }
+        }
+        for output in outputs {
+            match output {
+                NodeOutput::Event(event) => {
+                    self.note_event(host, event);
+                    self.note_trial(&event.kind);
+                    self.trace.line(now_us, || format!("{id}@{} {}", event.term, event.kind));
+                    self.judge.event(id, event)?;
+                }
+                NodeOutput::Applied { index, command } => self.judge.command_applied(id, *index, command)?,
+                NodeOutput::TakeSnapshot { request, digest, .. } => self.judge.snapshot_taken(id, request, *digest)?,
+                NodeOutput::Frozen(_, state) => self.judge.state_frozen(id, &state.covers, state.digest)?,
+                NodeOutput::Send(_)
+                | NodeOutput::Persist(_)
+                | NodeOutput::Work(_)
+                | NodeOutput::Restore(_)
+                | NodeOutput::ReadChunk(_)
+                | NodeOutput::Answer(..)
+                | NodeOutput::Transferred(..) => {}
+            }
+        }
+        for output in outputs {
+            if let NodeOutput::Send(envelope) = output {
+                self.judge.sent(envelope)?;
+            }
+        }
+        self.judge_session_answers(host, applied_before, outputs)?;
+        self.judge.status(id, status, led_before)?;
+        self.tell_report(host, status, outputs);
+        Ok(())
+    }
+
+    /// What a client is told about a command of its session must be true, whether or not it still listens.
+    fn judge_session_answers(&mut self, host: usize, applied_before: Index, outputs: &[NodeOutput]) -> CheckResult {
+        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
+        for output in outputs {
+            let NodeOutput::Answer(ticket, outcome) = output else { continue };
+            match (incarnation.stamps.remove(ticket), outcome) {
+                (Some(stamp), ClientOutcome::SessionExpired) => self.judge.sessions().check_expired(stamp)?,
+                (Some(stamp), ClientOutcome::NotApplied { why }) if !ClientOutcome::PASSING.contains(&&**why) => {
+                    self.judge.sessions().check_not_applied(stamp, applied_before)?;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}

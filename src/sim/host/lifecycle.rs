@@ -1,0 +1,229 @@
+//! The starts and stops of a simulated node.
+
+use super::{Host, Incarnation, disk};
+use crate::check::{CheckResult, Property, Violation, broken};
+use crate::machine::ReplicatedState;
+use crate::machine::kv::KvStore;
+use crate::node::Node;
+use crate::node::driver::Trouble;
+use crate::node::tracer::Tracer;
+use crate::raft::{Raft, Recovered, Remembered, Role};
+use crate::sim::HostEventKind;
+use crate::sim::conduct::Conduct;
+use crate::sim::coverage::Situation;
+use crate::sim::workload::Response;
+use crate::sim::world::{SimEvent, World};
+use crate::storage::faults::Survival;
+use crate::storage::memory::MemoryStorage;
+use crate::storage::{Identity, Storage, StorageError};
+use crate::trace::TraceRecord;
+
+impl World<'_> {
+    /// What the next incarnation of the node finds on its disk; `None`: it can never start again.
+    fn open_disk(&mut self, host: usize) -> Result<Option<(MemoryStorage, Recovered)>, Box<Violation>> {
+        self.note_start(host);
+        let id = Self::id(host);
+        let this = &mut self.hosts[host];
+        this.incarnation += 1;
+        this.crash_after = None;
+        // Tickets are new in each incarnation only. Answers to the former incarnation may have the number of one that
+        // waits now.
+        this.last_ticket = this.last_ticket.saturating_sub(4);
+        let configuration = this.options.configuration.clone();
+        let identity = Identity { cluster: u128::from(self.plan.seed), node: id, configuration };
+        let wrong = |error: &StorageError| {
+            Box::new(Violation { property: Property::Assertion, evidence: format!("{id}: {error}") })
+        };
+        match this.disk.open(&identity) {
+            Ok(mut storage) => {
+                let loaded = storage.load().map_err(|error| wrong(&error))?;
+                this.notes = loaded.notes.into();
+                Ok(Some((storage, loaded.recovered)))
+            }
+            Err(StorageError::Amnesia { .. }) => {
+                this.dead = true;
+                self.note_halted(
+                    host,
+                    "its store has lost the vote of its node, so it cannot run again",
+                    Trouble::Corrupt,
+                );
+                self.coverage.hit(Situation::FenceLost);
+                self.trace.line(self.now_us, || format!("{id} has lost its vote and cannot run again"));
+                Ok(None)
+            }
+            Err(error) => Err(wrong(&error)),
+        }
+    }
+
+    /// Starts the node with what its disk holds.
+    pub(in crate::sim) fn boot(&mut self, host: usize) -> CheckResult {
+        let id = Self::id(host);
+        if self.hosts[host].dead || self.hosts[host].running.is_some() {
+            return Ok(());
+        }
+        let Some((storage, recovered)) = self.open_disk(host)? else { return Ok(()) };
+        // Nobody counts on a node whose folder was replaced, and so nobody judges it.
+        let is_judged = !self.is_replaced(host);
+        let is_resumed =
+            recovered.quarantine.is_some() && !self.judge.is_quarantined(id) && self.judge.has_stored_quarantine(id);
+        self.coverage.hit_if(Situation::QuarantineResumed, is_judged && is_resumed);
+        if is_judged {
+            self.judge.booted(id, &recovered)?;
+        }
+        let this = &mut self.hosts[host];
+        self.coverage.hit_if(Situation::RestartWithLog, !recovered.entries.is_empty());
+        self.coverage.hit_if(Situation::RestartWithSnapshot, recovered.snapshot.is_some());
+        self.coverage.hit_if(Situation::QuarantineEntered, recovered.quarantine.is_some());
+        (this.damaged, this.has_rotten_snapshots) = (recovered.quarantine.is_some(), false);
+        if recovered.quarantine.is_some() && recovered.configuration(&this.options.configuration).voters() == [id] {
+            // No other node could restore its log.
+            this.dead = true;
+            self.coverage.hit_if(Situation::OnlyVoterLost, self.judge.members().voters() != [id]);
+            return Ok(());
+        }
+        let limits = self.plan.session_limits;
+        let state = match &recovered.snapshot {
+            None => ReplicatedState::with_limits(Box::new(KvStore::new()), limits),
+            Some(meta) => match disk::rebuild(&*storage.snapshots(), meta, limits) {
+                Ok(state) => {
+                    self.coverage.hit_if(Situation::SessionRestored, !state.sessions().is_empty());
+                    state
+                }
+                Err(error) => return broken(Property::Snapshots, || format!("{id}: {error}")),
+            },
+        };
+        let seed = this.seed.wrapping_add(recovered.epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let tracer = self
+            .node_traces
+            .as_ref()
+            .filter(|_| is_judged)
+            .map(|traces| Tracer::boot(traces.of(id), self.now_us, &this.options.configuration, &recovered));
+        let clock_us = this.clock.uptime_us(self.now_us);
+        let lease_ticks = this.settings.start(&this.options, clock_us);
+        let remembered = Remembered { committed: this.committed, lease_ticks, has_met_peers: false };
+        let raft = Raft::resume(this.options.clone(), recovered, remembered, seed).with_limits(self.plan.limits);
+        let node = Node::new(raft, state, self.plan.client_timeout_ticks);
+        let promise = this.promise.take().filter(|_| is_judged);
+        let conduct = Conduct::new((this.options.clone(), self.plan.limits), node.status(), clock_us, promise);
+        self.judge.bound(&this.options, self.plan.limits);
+        this.running = Some(Incarnation::new(node, storage, tracer, conduct));
+        self.read_peers(host);
+        self.start_clock(host);
+        if !self.healing.has_begun() {
+            self.replay_former_incarnation(host);
+        }
+        self.note_started(host);
+        // The first turn reports what was found on disk.
+        self.turn(host, std::iter::empty())
+    }
+
+    /// The clock of a node begins to tick, at any moment of a tick.
+    fn start_clock(&mut self, host: usize) {
+        let this = &mut self.hosts[host];
+        this.clock.restart(self.now_us);
+        let (incarnation, tick_us) = (this.incarnation, this.clock.tick_us());
+        let wait_us = self.timing.below(tick_us);
+        self.after(wait_us, SimEvent::Tick { host, incarnation });
+    }
+
+    /// A node stops itself; later its disk is healed and the node starts again.
+    pub(super) fn halt(&mut self, host: usize, why: &str) -> CheckResult {
+        self.trace.line(self.now_us, || format!("{} halts: {why}", Self::id(host)));
+        if let Some(tracer) = self.hosts[host].running.as_mut().and_then(|incarnation| incarnation.tracer.take()) {
+            tracer.finish(self.now_us, TraceRecord::Crash { why: Some(why.to_owned()) });
+        }
+        if self.is_driven() {
+            // Its disk is as good as faults let it be.
+            self.note_halted(host, why, Trouble::OnPurpose);
+            return self.crash_for(host, true, None);
+        }
+        let down_us = 100_000 + self.timing.below(900_000);
+        self.crash_for(host, true, Some(down_us).filter(|_| !self.interventions.is_watched()))?;
+        let disk = self.plan.disk.clone();
+        self.hosts[host].disk_faults.set_rules(disk);
+        Ok(())
+    }
+
+    /// Crashes a node. With `power` the machine loses power, and unsynced writes may be lost. Starts it again after
+    /// `down_us`.
+    pub(in crate::sim) fn crash_for(&mut self, host: usize, power: bool, down_us: Option<u64>) -> CheckResult {
+        let id = Self::id(host);
+        let this = &mut self.hosts[host];
+        this.crash_after = None;
+        let Some(incarnation) = this.running.take() else { return Ok(()) };
+        this.settings.stop(this.clock.uptime_us(self.now_us));
+        this.promise = incarnation.conduct.lasting_promise();
+        this.committed = incarnation.node.durable_commit().or(this.committed);
+        let unsynced = this.disk.unsynced();
+        let fates = if power { this.disk_faults.crash(unsynced) } else { vec![Survival::Kept; unsynced] };
+        this.disk.crash(|place| fates.get(place).copied().unwrap_or(Survival::Lost));
+        this.incarnation += 1;
+        let kept = fates.iter().take_while(|fate| **fate == Survival::Kept).count();
+        this.has_unsynced_survivors |= kept > 0;
+        let torn = fates.get(kept) == Some(&Survival::Torn);
+        self.trace.note([id.0, kept as u64, unsynced as u64]);
+        self.trace.line(self.now_us, || {
+            format!(
+                "{id} {}, {kept} of {unsynced} unsynced writes survive",
+                if power { "loses power" } else { "crashes" }
+            )
+        });
+        let is_next = |other: &Host| other.leads().is_some() && other.hands_over_to == Some(id);
+        self.coverage.hit_if(Situation::NextLeaderCrashed, self.hosts.iter().any(is_next));
+        let leads = incarnation.role == Role::Leader;
+        self.leader_crashed |= leads;
+        self.coverage.hit_if(Situation::LeaderCrashed, leads);
+        self.coverage
+            .hit_if(Situation::LeaderCrashedUnsynced, leads && (unsynced > 0 || !incarnation.queue.is_empty()));
+        self.coverage.hit_if(Situation::CandidateCrashed, incarnation.role == Role::Candidate);
+        self.coverage.hit_if(
+            Situation::VoteUnsyncedAtCrash,
+            incarnation.queue.iter().any(|write| write.hard_state.is_some()) || torn,
+        );
+        self.coverage.hit_if(Situation::PowerLostWrite, power && kept < unsynced);
+        self.coverage.hit_if(Situation::PowerKeptWrite, power && kept > 0);
+        self.coverage.hit_if(Situation::PowerTornWrite, power && torn);
+        self.coverage.hit_if(Situation::CrashWhileInstalling, incarnation.installing);
+        self.coverage.hit_if(Situation::CrashWhileTaking, incarnation.taking_snapshot);
+        self.coverage.hit_if(Situation::CrashWhileJoint, incarnation.members.is_joint());
+        if incarnation.is_storing_loss {
+            self.judge.quarantine_stored(id);
+        }
+        if !self.is_replaced(host) {
+            self.judge.crashed(id, kept, torn)?;
+        }
+        let Incarnation { tickets, inbox, tracer, .. } = incarnation;
+        if let Some(tracer) = tracer {
+            tracer.finish(self.now_us, TraceRecord::Crash { why: None });
+        }
+        drop(inbox);
+        self.forget_asked(host);
+        for operation in tickets.into_values() {
+            self.respond(operation, Response::Disconnected);
+        }
+        self.coverage.hit_if(Situation::AllDown, self.hosts.iter().all(|host| !host.is_up()));
+        if let Some(down_us) = down_us {
+            self.start_later(host, down_us);
+        }
+        self.note_planned(host, || HostEventKind::Crashed);
+        Ok(())
+    }
+
+    /// A node that has learned of its removal stops, as a real one does. Sometimes its supervisor starts it again.
+    pub(super) fn end_if_removed(&mut self, host: usize) -> CheckResult {
+        let is_removed = |node: &Node| matches!(node.ended(), Some((_, Trouble::Removed)));
+        if self.is_driven() || self.is_observed() || !self.hosts[host].node().is_some_and(is_removed) {
+            return Ok(());
+        }
+        let restarts = !self.healing.has_begun() && self.timing.chance(1, 4);
+        self.coverage.hit_if(Situation::RemovedNodeEnded, !restarts);
+        self.hosts[host].dead = !restarts;
+        self.crash_for(host, false, restarts.then_some(300_000))
+    }
+
+    /// Starts a node so much later, if it does not run then and nobody has started it before.
+    pub(in crate::sim) fn start_later(&mut self, host: usize, wait_us: u64) {
+        let incarnation = self.hosts[host].incarnation;
+        self.after(wait_us, SimEvent::Start { host, incarnation });
+    }
+}

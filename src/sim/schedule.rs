@@ -1,0 +1,194 @@
+//! Draws the faults of a run.
+//!
+//! Swarm testing: each seed turns each class of faults off with a chance of one half, and draws the rates of the others over several
+//! orders of magnitude. One seed in ten has no faults and one in ten has a single class, because some bugs show only when a fault is
+//! absent. A quarter of the classes wait for delicate moments.
+
+use super::fault::{Company, Damage, DiskFault, FaultKind, NodeFault, PlannedFault, Victim};
+use super::moments::Trigger;
+use super::plan::{MS, Profile, SECOND, spread};
+use crate::raft::MessageKind;
+use crate::raft::rng::Rng;
+use crate::transport::faults::LinkRule;
+
+/// Number of classes of faults.
+const CLASSES: usize = 26;
+
+pub(super) fn draw_faults(
+    rng: &mut Rng,
+    profile: Profile,
+    nodes: u64,
+    faults_us: u64,
+    beyond_model: bool,
+) -> Vec<PlannedFault> {
+    let allowed: &[usize] = match profile {
+        Profile::Quiet => &[],
+        Profile::Network => &[0, 1, 2, 3, 4, 5, 6, 7, 16, 18, 19, 22],
+        Profile::Disk => &[8, 9, 12, 13, 14, 15, 19, 21],
+        Profile::Crash => &[8, 9, 10, 11, 17, 19, 23],
+        Profile::Everything => {
+            &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25]
+        }
+    };
+    // Every class draws, whether the profile allows it or not, so that profiles do not change each other's faults.
+    let swarm = rng.below(10);
+    let single = rng.below(CLASSES as u64) as usize;
+    let mut faults = Vec::new();
+    for class in 0..CLASSES {
+        let mut stream = rng.fork(class as u64);
+        let on = match swarm {
+            0 => beyond_model && class == 15,
+            1 => class == allowed.get(single % allowed.len().max(1)).copied().unwrap_or(CLASSES),
+            _ if matches!(class, 24 | 25) => stream.chance(1, 5),
+            _ => stream.chance(1, 2) || (beyond_model && class == 15),
+        };
+        // Faults that stop a whole cluster, or a disk for good, are rarer than the others.
+        let rarity = if matches!(class, 9 | 14 | 15) { 3 } else { 1 };
+        let every_us = rarity * spread(&mut stream, 150 * MS, 8 * SECOND);
+        // A node may be back before the messages to its former incarnation have arrived.
+        let quick = (matches!(class, 8 | 9 | 15) && stream.chance(1, 3)) || (class == 24 && stream.chance(2, 3));
+        let lasts_us = if quick { spread(&mut stream, MS, 50 * MS) } else { spread(&mut stream, 20 * MS, 2 * SECOND) };
+        // A leader that is cut off needs time to be asked, and the others to elect a successor.
+        let (every_us, lasts_us) =
+            if class == 22 { (every_us + 2 * SECOND, lasts_us + SECOND / 2) } else { (every_us, lasts_us) };
+        let waits = stream.chance(1, 4);
+        if !on || !allowed.contains(&class) {
+            continue;
+        }
+        let mut at_us = stream.below(every_us) + 1;
+        while at_us < faults_us {
+            let for_us = lasts_us / 2 + stream.below(lasts_us);
+            let when = waits.then(|| Trigger::draw(&mut stream));
+            let victim = if waits && stream.chance(2, 3) { Victim::Involved } else { draw_victim(&mut stream, nodes) };
+            let kind = draw_fault(&mut stream, class, victim, nodes);
+            let (kind, cut) = with_late_cut(&mut stream, kind);
+            faults.push(PlannedFault { number: 0, at_us, for_us, kind, when });
+            if let Some((after_us, cut)) = cut.filter(|_| !waits) {
+                faults.push(PlannedFault { number: 0, at_us: at_us + after_us, for_us: for_us * 2, kind: cut, when });
+            }
+            // The order to campaign may arrive when the transfer has long failed.
+            if matches!(kind, FaultKind::Transfer { .. }) && !waits && stream.chance(1, 4) {
+                let fault = NodeFault::Hold { kind: MessageKind::TimeoutNow, inward: false };
+                let kind = FaultKind::Node { victim: Victim::Leader, fault };
+                faults.push(PlannedFault { number: 0, at_us: at_us - 1, for_us: for_us + 200 * MS, kind, when });
+            }
+            at_us += every_us / 2 + stream.below(every_us) + 1;
+        }
+    }
+    faults.sort_by_key(|fault| fault.at_us);
+    for (number, fault) in faults.iter_mut().enumerate() {
+        fault.number = number;
+    }
+    faults
+}
+
+/// Some faults are worst when the links of their victim are cut a moment later: what was on its way still arrives, and what
+/// comes then does not. A sleeper wakes up with old answers only; a leader does not hear whom it has made leader.
+fn with_late_cut(rng: &mut Rng, kind: FaultKind) -> (FaultKind, Option<(u64, FaultKind)>) {
+    let (kind, victim) = match kind {
+        FaultKind::Node { victim, fault: NodeFault::Sleep { .. } } if rng.chance(1, 2) => {
+            (FaultKind::Node { victim, fault: NodeFault::Pause }, victim)
+        }
+        FaultKind::Transfer { asked: Victim::Leader, .. } if rng.chance(1, 3) => (kind, Victim::Leader),
+        _ => return (kind, None),
+    };
+    let fault = NodeFault::Isolate { inward: true, outward: rng.chance(1, 2) };
+    (kind, Some((spread(rng, 100, 16 * MS), FaultKind::Node { victim, fault })))
+}
+
+fn draw_victim(rng: &mut Rng, nodes: u64) -> Victim {
+    match rng.below(3) {
+        0 => Victim::Leader,
+        1 => Victim::Follower(rng.below(nodes)),
+        _ => Victim::Node(rng.below(nodes)),
+    }
+}
+
+fn draw_fault(rng: &mut Rng, class: usize, victim: Victim, nodes: u64) -> FaultKind {
+    let link = |rng: &mut Rng, rule| FaultKind::Links { victim: rng.chance(1, 2).then_some(victim), rule };
+    match class {
+        0 if rng.chance(1, 2) => FaultKind::Partition { sides: rng.below(1 << nodes) },
+        0 => FaultKind::Retreat { others: rng.below((nodes.saturating_sub(1) / 2).max(1)) },
+        2 => FaultKind::CutLink { from: rng.below(nodes), to: rng.below(nodes), kind: None },
+        3 => FaultKind::CutLink { from: rng.below(nodes), to: rng.below(nodes), kind: Some(draw_kind(rng)) },
+        4 => {
+            let per_million = spread(rng, 5_000, 500_000) as u32;
+            link(rng, LinkRule::Loss { per_million })
+        }
+        5 => {
+            let per_million = spread(rng, 5_000, 500_000) as u32;
+            link(rng, LinkRule::Duplicate { per_million })
+        }
+        6 => {
+            let per_million = spread(rng, 5_000, 500_000) as u32;
+            link(rng, LinkRule::Reorder { per_million })
+        }
+        7 => {
+            let (delay_us, jitter_us) = (spread(rng, MS, 300 * MS), spread(rng, MS, 300 * MS));
+            link(rng, LinkRule::Delay { delay_us, jitter_us })
+        }
+        9 => FaultKind::CrashAll { power: rng.chance(2, 3) },
+        19 => {
+            let asked = if rng.chance(7, 8) { Victim::Leader } else { victim };
+            FaultKind::Transfer { asked, to: rng.chance(1, 2).then(|| rng.below(nodes)) }
+        }
+        20 => FaultKind::ChangeMembers { draw: rng.next_u64() },
+        22 => {
+            let company = [Company::Learners, Company::OldVoters, Company::NewVoters][rng.below(3) as usize];
+            FaultKind::Strand { company }
+        }
+        24 => FaultKind::Reconfigure {
+            victim: rng.chance(1, 3).then_some(victim),
+            timeout_ticks: [15, 15, 25, 60][rng.below(4) as usize],
+            leases: rng.chance(3, 4),
+        },
+        25 if rng.chance(1, 2) => FaultKind::Move { victim: rng.chance(2, 3).then_some(victim) },
+        25 => FaultKind::Readdress { member: rng.below(8), is_right: rng.chance(3, 4) },
+        _ => FaultKind::Node { victim, fault: draw_node_fault(rng, class) },
+    }
+}
+
+fn draw_kind(rng: &mut Rng) -> MessageKind {
+    MessageKind::ALL[rng.below(MessageKind::ALL.len() as u64) as usize]
+}
+
+fn draw_node_fault(rng: &mut Rng, class: usize) -> NodeFault {
+    match class {
+        1 => {
+            let (inward, outward) = [(true, true), (true, false), (false, true)][rng.below(3) as usize];
+            NodeFault::Isolate { inward, outward }
+        }
+        8 => {
+            let after_outputs = rng.chance(1, 2).then(|| spread(rng, 1, 64));
+            NodeFault::Crash { power: rng.chance(1, 2), after_outputs }
+        }
+        10 => NodeFault::Pause,
+        11 => NodeFault::Clock { permille: 600 + rng.below(1000) },
+        12 => NodeFault::Disk(DiskFault::Slow { latency_us: spread(rng, MS, 500 * MS) }),
+        13 => {
+            let stall_us = spread(rng, 50 * MS, 4 * SECOND);
+            NodeFault::Disk(if rng.chance(1, 2) { DiskFault::Stall } else { DiskFault::StallOnce { stall_us } })
+        }
+        14 => NodeFault::Disk(match rng.below(4) {
+            0 => DiskFault::FailSync,
+            1 => DiskFault::FailWrite,
+            2 => DiskFault::FailSnapshot,
+            _ => DiskFault::Full { space_bytes: spread(rng, 256, 64 << 10) },
+        }),
+        16 => NodeFault::Hold { kind: draw_kind(rng), inward: rng.chance(1, 2) },
+        17 => NodeFault::Sleep { deaf_us: spread(rng, 10 * MS, SECOND) },
+        18 => NodeFault::Garble,
+        21 => NodeFault::RotSnapshots,
+        23 => NodeFault::SlowMachine { work_us: spread(rng, 10 * MS, 2 * SECOND) },
+        _ => {
+            // Often only the newest entries are gone.
+            let permille = if rng.chance(1, 2) { 900 + rng.below(101) } else { rng.below(1001) };
+            NodeFault::Damage(match rng.below(8) {
+                0..=2 => Damage::Entry { permille },
+                3..=5 => Damage::Tail { permille },
+                6 => Damage::Snapshot,
+                _ => Damage::Fence,
+            })
+        }
+    }
+}
