@@ -244,6 +244,9 @@ impl World<'_> {
                     format!("{} s after healing {:?}: {why}", waited_us / 1_000_000, self.core_ids())
                 });
             }
+            (Some(why), Some((since_us, ..))) if self.now_us - since_us >= bound_us + QUIET_US => {
+                return broken(Property::Liveness, || format!("the healed cluster has stopped working: {why}"));
+            }
             // Not working yet, or a probe is in flight.
             (Some(_), _) => {}
         }
