@@ -46,9 +46,10 @@ impl Hub {
         for node in self.nodes.ids().into_iter().filter(due).collect::<Vec<_>>() {
             self.journals.asked.insert(node, None);
             let answers = self.ask_nodes(vec![(node, ControlRequest::Journal, None)], ANSWER_WITHIN);
-            self.later(answers, |hub, answers| {
+            let asked_unix_us = self.clock.unix_us();
+            self.later(answers, move |hub, answers| {
                 for (node, answer) in answers {
-                    hub.on_journal(node, answer);
+                    hub.on_journal(node, asked_unix_us, answer);
                 }
             });
         }
@@ -82,13 +83,15 @@ impl Hub {
         part.entries.iter().filter(is_new).filter_map(when).collect()
     }
 
-    fn on_journal(&mut self, node: NodeId, answer: Answered) {
+    fn on_journal(&mut self, node: NodeId, asked_unix_us: u64, answer: Answered) {
         match answer {
             Ok(ControlReply::Journal(part)) => {
                 for (at_us, what) in self.unseen(&part) {
                     self.tell_at(at_us, what);
                 }
-                self.history.journal(node, *part, self.clock.unix_us(), self.began_unix_us);
+                // The node read its clock between the request and now. A slow reply is no evidence that the clocks differ.
+                let read_unix_us = part.now_unix_us.max(asked_unix_us).min(self.clock.unix_us());
+                self.history.journal(node, *part, read_unix_us, self.began_unix_us);
             }
             Ok(ControlReply::Refused { code: RefusalCode::Unsupported, .. }) => self.history.no_journal(node),
             // It will be there again, or has too much to write now.
