@@ -196,7 +196,8 @@ situations! {
 
 impl Situation {
     /// Those that a batch may miss. `tests/it/simulated/regressions.rs` has a seed for each.
-    pub const RARE: [Self; 9] = [
+    pub const RARE: [Self; 10] = [
+        Self::SnapshotTakenWhileInstalling,
         Self::VoteRequestOvertaken,
         Self::LateWinner,
         Self::LateCommit,

@@ -158,7 +158,7 @@ impl Leading {
             let rounds = self.round() - self.expired_round + 1;
             step.require(
                 Property::Bounds,
-                step.after.peers.is_empty() || turn.held.lease_rounds as u64 <= rounds,
+                turn.status.is_none_or(|status| status.peers.is_empty()) || turn.held.lease_rounds as u64 <= rounds,
                 || format!("keeps {} rounds of heartbeats for its lease, but needs {rounds}", turn.held.lease_rounds),
             )?;
         }

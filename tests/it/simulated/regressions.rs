@@ -7,6 +7,7 @@ use raft_tui::sim::swarm::run;
 use raft_tui::sim::{Limits, Profile, Situation};
 
 const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
+    (Situation::SnapshotTakenWhileInstalling, 3_108),
     (Situation::VoteRequestOvertaken, 6),
     (Situation::LateWinner, 498),
     (Situation::LateCommit, 531),
