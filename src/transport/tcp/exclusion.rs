@@ -42,9 +42,10 @@ impl Exclusion {
             }
             self.is_on.store(!refused_by.is_empty(), Relaxed);
         }
-        match self.alarm() {
-            Some(alarm) => tracing::warn!("{alarm}"),
-            None => tracing::info!("no peer refuses this node's data directory any more"),
+        if let Some(alarm) = self.alarm() {
+            tracing::warn!("{alarm}");
+        } else {
+            tracing::info!("no peer refuses this node's data directory any more");
         }
         let _alone = self.storing.lock().await;
         let (known, refused_by) = (Arc::clone(&self.known), lock(&self.refused_by).clone());
