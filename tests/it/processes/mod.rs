@@ -11,6 +11,7 @@ mod drill;
 mod exactly_once;
 mod exports;
 mod first_steps;
+#[cfg(target_os = "linux")]
 mod flush_errors;
 mod formats;
 mod hand_over;
