@@ -47,7 +47,7 @@ pub fn replace(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     new.publish(true)
 }
 
-/// A file that is being written has its final name, then so many random characters, then this suffix.
+/// A temporary file is named after its final name, followed by this many random characters and this suffix.
 const RANDOM_BYTES: usize = 6;
 const PARTIAL: &str = ".raft-tui-partial";
 

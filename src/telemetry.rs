@@ -69,7 +69,7 @@ enum Sink {
     File(LogFile),
 }
 
-/// The default log in a data directory is rotated at this size, and so many older files are kept.
+/// The default log in a data directory is rotated at this size, and this many older files are kept.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const FILES_KEPT: u32 = 3;
 /// The name of that log.
@@ -80,7 +80,7 @@ const DEFAULT_NAME: &str = "raft-tui.log";
 struct LogFile {
     file: File,
     bytes: u64,
-    /// Its path, if this program rotates it. A file with another name is left to logrotate.
+    /// Its path, if raft-tui rotates it. A file with another name is left to logrotate.
     rotated: Option<PathBuf>,
 }
 

@@ -148,7 +148,7 @@ pub struct NodeArguments {
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
 
-    /// The log file [default: raft-tui.log in the data folder, rotated at 16 MiB]
+    /// The log file [default: raft-tui.log in the data directory, rotated at 16 MiB]
     #[arg(long, value_name = "FILE")]
     log_file: Option<PathBuf>,
 

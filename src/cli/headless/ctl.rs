@@ -247,7 +247,7 @@ fn forecast_document(view: &ClusterView, operation: &Operation) -> Option<Foreca
     insight::forecast(view, operation).map(|forecast| ForecastDocument::of(view, &forecast))
 }
 
-/// What breaks something, or changes who leads or votes, is judged by the whole cluster. All else need not wait for silent nodes.
+/// Faults and changes of the leader or voters are checked against all nodes. Other operations need not wait for silent ones.
 fn needs_whole_view(operation: &Operation) -> bool {
     policy::of(operation).armed_for() == Access::Chaos
         || matches!(operation, Operation::Members(_) | Operation::Transfer(_))

@@ -41,7 +41,7 @@ pub fn read_backup(file: &Path) -> Result<Backup, HostError> {
     Ok(Backup::open(file)?)
 }
 
-/// Makes the folder of a node that begins with this backup, unless an earlier call has made exactly that.
+/// Creates a data directory from this backup, unless an earlier call has already created the same one.
 pub fn restore(backup: &Backup, wanted: &Restoration) -> Result<(), HostError> {
     let Restoration { data_dir, id, members, cluster } = wanted;
     if !members.contains(id) {
