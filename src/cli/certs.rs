@@ -1,6 +1,6 @@
 //! `raft-tui certs`: a CA for development, and a certificate for each node.
 //!
-//! Renewal changes only the dates: keys and names stay, also those of the CA. So old and new certificates accept each
+//! Renewal keeps all keys and subjects, also those of the CA. So old and new certificates accept each
 //! other, and can be replaced in any order.
 //!
 //! Kept true: no key is overwritten, and a certificate only by its own renewal; only their owner can read keys.
@@ -23,6 +23,7 @@ use super::Exit;
 use crate::raft::NodeId;
 use crate::transport::tls::{self, DOMAIN};
 use crate::util::durable::{self, PRIVATE};
+use crate::util::input;
 
 /// How long certificates are valid, counted from the end of this year.
 const YEARS: i32 = 3;
@@ -30,7 +31,7 @@ const YEARS: i32 = 3;
 /// Mode of a certificate file: everyone may read it.
 const PUBLIC: u32 = 0o644;
 
-const THERE_ALREADY: &str = "it exists already; choose another --out, or add --renew to renew it";
+const THERE_ALREADY: &str = "it exists already; remove it to create a new one, or use --renew, or choose another --out";
 
 /// The certificates to make.
 #[derive(Clone, Debug, Args)]
@@ -39,9 +40,13 @@ pub struct CertsArguments {
     #[arg(long, short = 'o', value_name = "DIR")]
     pub out: PathBuf,
 
-    /// Number of nodes: n1, n2, …
+    /// Number of nodes. If the directory has a CA already, only the missing certificates are created
     #[arg(long, short = 'n', value_name = "1..25", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=25))]
     pub nodes: u64,
+
+    /// Add certificates for these nodes, signed by the CA in the directory: 4,5
+    #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = super::config::node_id, conflicts_with_all = ["nodes", "renew"])]
+    pub add: Vec<NodeId>,
 
     /// Renew all certificates in the folder; keys stay the same
     #[arg(long, conflicts_with = "nodes")]
@@ -59,17 +64,16 @@ pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Ex
     }
     let folder = &arguments.out;
     let nodes: Vec<_> = (1..=arguments.nodes).map(NodeId).collect();
+    if !arguments.add.is_empty() {
+        return add(folder, &arguments.add, out);
+    }
+    let missing: Vec<_> = nodes.iter().copied().filter(|node| !pem(folder, &node.to_string()).exists()).collect();
+    if key(folder, "ca").exists() && !missing.is_empty() {
+        return add(folder, &missing, out);
+    }
     let mut names = vec!["ca".to_owned()];
     names.extend(nodes.iter().map(ToString::to_string));
-    // Checked before anything is made: half a set beside half of another is useless.
-    for name in &names {
-        for file in [pem(folder, name), key(folder, name)] {
-            if file.symlink_metadata().is_ok() {
-                let why = io::Error::new(io::ErrorKind::AlreadyExists, THERE_ALREADY);
-                return Err(why).with_context(|| format!("making {}", file.display()));
-            }
-        }
-    }
+    check_absent(folder, &names)?;
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -80,12 +84,8 @@ pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Ex
     create(&key(folder, "ca"), PRIVATE, &issuer.key().serialize_pem())?;
     create(&pem(folder, "ca"), PUBLIC, &ca)?;
     for name in names.iter().filter(|name| *name != "ca") {
-        let own = KeyPair::generate()?;
-        let certificate = signed(name, &own, &issuer)?;
-        create(&key(folder, name), PRIVATE, &own.serialize_pem())?;
-        create(&pem(folder, name), PUBLIC, &certificate)?;
+        issue(folder, name, &issuer)?;
     }
-
     let of_nodes = |ending: &str| match nodes.last() {
         Some(last) if *last != NodeId(1) => format!("n1.{ending} to {last}.{ending}"),
         Some(_) | None => format!("n1.{ending}"),
@@ -98,34 +98,72 @@ pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Ex
     Ok(Exit::Fine)
 }
 
+fn check_absent(folder: &Path, names: &[String]) -> anyhow::Result<()> {
+    // Checked before anything is made: half a set beside half of another is useless.
+    for name in names {
+        for file in [pem(folder, name), key(folder, name)] {
+            if file.symlink_metadata().is_ok() {
+                let why = io::Error::new(io::ErrorKind::AlreadyExists, THERE_ALREADY);
+                return Err(why).with_context(|| format!("making {}", file.display()));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn read_key(folder: &Path, name: &str) -> anyhow::Result<KeyPair> {
+    let file = key(folder, name);
+    let text = input::read_text(&file, input::CREDENTIALS).with_context(|| format!("reading {}", file.display()))?;
+    KeyPair::from_pem(&text).with_context(|| format!("{} does not hold a key made by `raft-tui certs`", file.display()))
+}
+
+/// The CA of a directory, with a renewed certificate. It must be one that this command made.
+fn existing_authority(folder: &Path) -> anyhow::Result<(String, Issuer<'static, KeyPair>)> {
+    let (ca, issuer) = authority(read_key(folder, "ca")?)?;
+    let file = pem(folder, "ca");
+    if !tls::is_signed_by(&signed("n1", &KeyPair::generate()?, &issuer)?, &file)? {
+        let why = format!(
+            "{} was not made by `raft-tui certs` with the key beside it; use the tool that made it",
+            file.display()
+        );
+        return Err(io::Error::other(why).into());
+    }
+    Ok((ca, issuer))
+}
+
+fn add(folder: &Path, nodes: &[NodeId], out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let names: Vec<_> =
+        nodes.iter().collect::<std::collections::BTreeSet<_>>().iter().map(ToString::to_string).collect();
+    check_absent(folder, &names)?;
+    let (_, issuer) = existing_authority(folder)?;
+    for name in &names {
+        issue(folder, name, &issuer)?;
+        writeln!(out, "added {} and {}", pem(folder, name).display(), key(folder, name).display())?;
+    }
+    Ok(Exit::Fine)
+}
+
+/// Writes a new key and certificate for a node.
+fn issue(folder: &Path, name: &str, issuer: &Issuer<'_, KeyPair>) -> anyhow::Result<()> {
+    let own = KeyPair::generate()?;
+    let certificate = signed(name, &own, issuer)?;
+    create(&key(folder, name), PRIVATE, &own.serialize_pem())?;
+    create(&pem(folder, name), PUBLIC, &certificate)
+}
+
 /// Renews what is in the folder. Everything is made before anything is replaced.
 fn renew(folder: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let own_key = |name: &str| {
-        let file = key(folder, name);
-        let text = fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))?;
-        KeyPair::from_pem(&text)
-            .with_context(|| format!("{} does not hold a key made by `raft-tui certs`", file.display()))
-    };
-    let ca_file = pem(folder, "ca");
-    let believed = fs::read(&ca_file).with_context(|| format!("reading {}", ca_file.display()))?;
-    let (ca, issuer) = authority(own_key("ca")?)?;
+    let (ca, issuer) = existing_authority(folder)?;
     let mut renewed = Vec::new();
     for name in names(folder)? {
-        let certificate = signed(&name, &own_key(&name)?, &issuer)?;
-        // A certificate of another CA would be useless to those who trust this one.
-        tls::is_signed_by(&certificate, &ca_file, &believed)
-            .map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))
-            .with_context(|| {
-                let file = ca_file.display();
-                format!("{file} was not made by `raft-tui certs` with the key beside it; renew it with the tool that made it")
-            })?;
+        let certificate = signed(&name, &read_key(folder, &name)?, &issuer)?;
         renewed.push((name, certificate));
     }
     // The CA comes last: if this is interrupted, the old one still fits all certificates.
     renewed.push(("ca".to_owned(), ca));
     for (name, certificate) in &renewed {
         let file = pem(folder, name);
-        durable::replace(&file, PUBLIC, certificate.as_bytes())
+        durable::replace(&durable::link_target(&file), PUBLIC, certificate.as_bytes())
             .with_context(|| format!("replacing {}", file.display()))?;
     }
     writeln!(out, "In {}, now valid until {}, with the same keys:", folder.display(), last_year())?;
@@ -169,9 +207,7 @@ fn parameters(name: &str, dns: Vec<String>) -> anyhow::Result<CertificateParams>
 
 /// Certificates are valid until this year begins.
 fn last_year() -> i32 {
-    const SECONDS_A_YEAR: u64 = 31_556_952;
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / SECONDS_A_YEAR;
-    i32::try_from(since_1970).unwrap_or_default() + 1_970 + YEARS
+    time::UtcDateTime::now().year() + YEARS
 }
 
 /// A CA: its certificate, and the key that signs.
@@ -186,7 +222,7 @@ fn authority(key: KeyPair) -> anyhow::Result<(String, Issuer<'static, KeyPair>)>
 
 /// The certificate of a node.
 fn signed(name: &str, own: &KeyPair, issuer: &Issuer<'_, KeyPair>) -> anyhow::Result<String> {
-    let mut params = parameters(name, vec![format!("{name}.{DOMAIN}")])?;
+    let mut params = parameters(name, vec![format!("{name}.{DOMAIN}"), tls::SERVER_NAME.to_owned()])?;
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

@@ -18,20 +18,19 @@
 //! Not here: what the settings mean (`node.rs`).
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::{Path, PathBuf};
-use std::{fmt, fs};
 
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use super::errors::ConfigError;
 use crate::raft::NodeId;
+use crate::server::host::holds_node;
 use crate::transport::address::{self, Purpose};
-use crate::util::settings::mistake;
+use crate::util::input;
+use crate::util::settings::{mistake, resolve_path_unless};
 use crate::util::text::sanitize_str;
-
-/// Longest file in bytes.
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A node, as a number or a text; judged when it is used, like a flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,28 +134,52 @@ pub struct NodeFile {
 #[derive(Clone, Debug, Default)]
 pub struct Config {
     pub node: NodeFile,
+    /// Warnings about paths that were found in the working directory.
+    pub warnings: Vec<String>,
     path: PathBuf,
     text: String,
 }
 
 impl Config {
-    /// Reads a file.
+    /// Reads a file, and resolves the paths in it.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        use std::io::Read as _;
-        let failed = |source| ConfigError::Read { path: path.to_owned(), source };
-        let mut text = String::new();
-        let file = fs::File::open(path).map_err(failed)?;
-        file.take(FILE_BYTES_MAX).read_to_string(&mut text).map_err(failed)?;
-        Self::parse(path, text)
+        let mut config = Self::parse(path, text_of(path)?)?;
+        let mut node = config.node.clone();
+        let NodeFile { data_dir, token_file, tls_ca, tls_cert, tls_key, log_file, trace, .. } = &mut node;
+        let paths = [
+            ("data-dir", data_dir),
+            ("token-file", token_file),
+            ("tls-ca", tls_ca),
+            ("tls-cert", tls_cert),
+            ("tls-key", tls_key),
+            ("log-file", log_file),
+            ("trace", trace),
+        ];
+        for (key, setting) in paths {
+            let Some(written) = setting else { continue };
+            if written.as_os_str().is_empty() {
+                return Err(config.wrong(key, "the path is empty: name one, or remove the line".to_owned()));
+            }
+            // A node must keep the data and the credentials that it has been running with.
+            let is_in_use = if key == "data-dir" { holds_node(written) } else { written.is_file() };
+            let resolved = resolve_path_unless(path, written, |_| is_in_use);
+            config.warnings.extend(resolved.warning);
+            *written = resolved.path;
+        }
+        Ok(Self { node, ..config })
     }
 
     /// Reads what stands in a file; `path` is for the words of an error.
     pub fn parse(path: &Path, text: String) -> Result<Self, ConfigError> {
+        if let Some((line, key)) = setting_below_peers(&text) {
+            let why = format!("`{key}` is below [peers], where it would name a member: move it above that line");
+            return Err(ConfigError::Line { path: path.to_owned(), line, why });
+        }
         let node = toml::from_str(&text).map_err(|error: toml::de::Error| {
             let (line, why) = mistake(&text, &error, example);
             ConfigError::Line { path: path.to_owned(), line, why }
         })?;
-        Ok(Self { node, path: path.to_owned(), text })
+        Ok(Self { node, warnings: Vec::new(), path: path.to_owned(), text })
     }
 
     /// A setting from its flag, else from this file; `None` where neither has it. An error says which of them was wrong.
@@ -182,6 +205,13 @@ impl Config {
         let line = self.text.lines().position(|line| is_it(line) || line.trim() == table).map_or(1, |line| line + 1);
         ConfigError::Value { place: format!("{}:{line}: ", self.path.display()), key, why }
     }
+}
+
+/// The line and the name of a setting that was appended to the table `[peers]`.
+fn setting_below_peers(text: &str) -> Option<(usize, &str)> {
+    let below = (1..).zip(text.lines()).skip_while(|(_, line)| !line.trim_start().starts_with("[peers]"));
+    let mut keys = below.filter_map(|(number, line)| Some((number, line.split_once('=')?.0.trim())));
+    keys.find(|(_, key)| !key.is_empty() && node_id(key).is_err() && example(key).is_some())
 }
 
 /// The line of a setting in `docs/node.toml`, which has them all.
@@ -243,16 +273,15 @@ pub fn members(pairs: impl IntoIterator<Item = (String, String)>) -> Result<BTre
             return Err(format!("{id} is listed twice"));
         }
     }
+    if members.is_empty() {
+        return Err("no member is listed: write 1=host:port,2=host:port".to_owned());
+    }
     Ok(members)
 }
 
-/// The text of somebody's own file.
+/// Reads a settings, drill or scene file.
 pub(super) fn text_of(path: &Path) -> Result<String, ConfigError> {
-    use std::io::Read as _;
-    let mut text = String::new();
-    let read = fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_string(&mut text));
-    read.map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
-    Ok(text)
+    input::read_text(path, input::SETTINGS).map_err(|source| ConfigError::Read { path: path.to_owned(), source })
 }
 
 /// The parts of a list. Lists come from files and from people: with blanks, over several lines, and with a comma at the end.

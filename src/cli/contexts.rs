@@ -13,13 +13,11 @@
 //!
 //! Its path is `$RAFT_TUI_CONFIG`, or `raft-tui/contexts.toml` in `$XDG_CONFIG_HOME` or `~/.config`.
 //!
-//! Kept true: the file is replaced as a whole, and only its owner can read it; an unknown key is an error that names file
+//! Kept true: a new file is readable only by its owner; an unknown key is an error that names file
 //! and line.
 //! Not here: the subcommand (`headless/context.rs`), tokens themselves.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::{env, io};
 
@@ -28,8 +26,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::drill::hooks::{Hook, HookKind, HookMembers};
 use crate::model::Access;
-use crate::util::durable;
-use crate::util::settings::mistake;
+use crate::util::input;
+use crate::util::settings::{mistake, resolve_path};
 use crate::util::text::sanitize_str;
 use clap::ValueEnum;
 
@@ -78,6 +76,32 @@ pub struct ClusterContext {
     pub members: HookMembers,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hooks: BTreeMap<HookKind, Hook>,
+}
+
+impl ClusterContext {
+    /// The settings that name files.
+    fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let Self { token_file, tls_ca, tls_cert, tls_key, password_file, .. } = self;
+        [token_file, tls_ca, tls_cert, tls_key, password_file].into_iter().flatten()
+    }
+
+    /// A copy whose paths, as written in `file`, are usable from any directory.
+    pub(super) fn resolved(&self, file: &Path) -> Self {
+        let resolve = |written: &Path| {
+            let resolved = resolve_path(file, written);
+            resolved.warning.inspect(|warning| super::stdio::warn(warning));
+            resolved.path
+        };
+        let mut cluster = self.clone();
+        for path in cluster.paths() {
+            *path = resolve(path);
+        }
+        let programs = cluster.hooks.values_mut().flat_map(|hook| [hook.run.first_mut(), hook.undo.first_mut()]);
+        for program in programs.flatten().filter(|program| program.contains('/')) {
+            *program = resolve(Path::new(program)).display().to_string();
+        }
+        cluster
+    }
 }
 
 /// The content of the file.
@@ -182,7 +206,7 @@ impl Settings {
 
     /// Reads the file; a missing one is empty.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
-        let text = match fs::read_to_string(path) {
+        let text = match input::read_text(path, input::SETTINGS) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             Err(error) => return Err(anyhow::Error::new(error).context(format!("reading {}", path.display()))),
@@ -193,15 +217,10 @@ impl Settings {
         })?)
     }
 
-    /// Replaces the file.
+    /// Writes what has changed into the file.
     pub fn save(&self, path: &Path) -> anyhow::Result<()> {
-        let text = toml::to_string(self)?;
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(durable::parent(path))
-            .and_then(|()| durable::replace(path, durable::PRIVATE, text.as_bytes()))
-            .with_context(|| format!("writing {}", path.display()))
+        let (old, new) = (toml::to_string(&Self::load(path)?)?, toml::to_string(self)?);
+        super::toml_file::update(path, &old, &new).with_context(|| format!("writing {}", path.display()))
     }
 
     /// The context of this name.

@@ -4,35 +4,27 @@
 //! the exit code shows it.
 //! Not here: what a command does (`cores/json/`).
 
-use std::io::{self, BufRead, Read as _, Write};
+use std::io::{self, BufRead, Write};
 
 use anyhow::Context as _;
 
 use super::Exit;
 use crate::cores::json::Interpreter;
-
-/// Longest command in bytes.
-const LINE_MAX: u64 = 1 << 20;
+use crate::util::input::{self, COMMAND_LINE};
 
 /// Answers commands until the input ends, or nobody reads the answers any more.
 pub fn run(mut input: impl BufRead, mut output: impl Write) -> anyhow::Result<Exit> {
     let mut interpreter = Interpreter::default();
     let mut exit = Exit::Fine;
     let mut line = Vec::new();
-    loop {
-        line.clear();
-        let read = (&mut input).take(LINE_MAX).read_until(b'\n', &mut line).context("reading commands")?;
-        if read == 0 {
-            return Ok(exit);
+    for number in 1.. {
+        if !input::next_line(&mut input, &mut line, COMMAND_LINE).context("reading commands")? {
+            break;
         }
-        let answer = if read as u64 == LINE_MAX && !line.ends_with(b"\n") {
-            input.skip_until(b'\n').context("reading commands")?;
-            Some(interpreter.reject_line(&format!("the line is longer than {LINE_MAX} bytes")))
-        } else {
-            match str::from_utf8(&line) {
-                Ok(line) => interpreter.run_line(line),
-                Err(_) => Some(interpreter.reject_line("the line is not UTF-8")),
-            }
+        let answer = match input::check_line(number, &line, COMMAND_LINE).map(str::from_utf8) {
+            Ok(Ok(line)) => interpreter.run_line(line),
+            Ok(Err(_)) => Some(interpreter.reject_line("the line is not UTF-8")),
+            Err(error) => Some(interpreter.reject_line(&error.to_string())),
         };
         let Some(answer) = answer else { continue };
         if !answer.ok {
@@ -42,8 +34,9 @@ pub fn run(mut input: impl BufRead, mut output: impl Write) -> anyhow::Result<Ex
         text.push('\n');
         let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());
         match written {
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(exit),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(Exit::Io),
             written => written.context("writing answers")?,
         }
     }
+    Ok(exit)
 }

@@ -11,11 +11,7 @@ use crate::engine::polled::tls::ClientTls;
 use crate::model::values;
 use crate::transport::address::{self, Purpose};
 use crate::util::secrets::{self, Unusable};
-use crate::util::text::without_bom;
 use crate::util::units::exact_duration;
-
-/// The longest password file.
-const PASSWORD_BYTES_MAX: u64 = 4_096;
 
 /// How to reach a cluster of another engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
@@ -175,8 +171,8 @@ fn credentials(cluster: &ClusterContext, engine: EngineKind) -> Result<Option<Cr
             Unusable::Io(error) => TargetError::Password(format!("cannot read {}: {error}", path.display())),
             Unusable::Open(why) => TargetError::Password(format!("the password file {} {why}", path.display())),
         };
-        let bytes = secrets::read(path, PASSWORD_BYTES_MAX).map_err(unusable)?;
-        Ok(without_bom(&String::from_utf8_lossy(&bytes)).lines().next().unwrap_or_default().to_owned())
+        let bytes = secrets::read(path).map_err(unusable)?;
+        Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())
     };
     let password = cluster.password_file.as_ref().map(from_file).transpose()?.or_else(|| variable(names.password));
     let (user, inline) = match (&cluster.user, variable(names.user)) {

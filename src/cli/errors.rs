@@ -20,11 +20,16 @@ impl NotReached {
 #[error("{0}")]
 pub struct NotAllowed(pub String);
 
+/// The command line is invalid.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct UsageError(pub String);
+
 /// What is wrong with the settings.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
-    #[error("reading {path}: {source}; name another with --config")]
+    #[error("reading {path}: {source}")]
     Read {
         path: PathBuf,
         #[source]

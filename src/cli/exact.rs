@@ -52,7 +52,11 @@ pub fn run(arguments: &SimArguments) -> anyhow::Result<Exit> {
     for (place, (branch, run)) in runs.iter().enumerate() {
         let what = if place == 0 { "the same run again".to_owned() } else { format!("its branch {branch}") };
         // A closed standard error cannot be reported anywhere.
-        let _ = writeln!(io::stderr(), "{what}: raft-tui sim --screen --replay {run}");
+        let _ = writeln!(
+            io::stderr(),
+            "{what}: raft-tui sim --screen --replay {}",
+            crate::util::text::shell_word(&run.to_string())
+        );
     }
     exit
 }

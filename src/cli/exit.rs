@@ -7,7 +7,7 @@ use std::io;
 use std::process::ExitCode;
 
 use super::contexts::TargetError;
-use super::errors::{ConfigError, NotAllowed, NotReached};
+use super::errors::{ConfigError, NotAllowed, NotReached, UsageError};
 use crate::model::grammar::GrammarError;
 use crate::node::driver::Trouble;
 use crate::recording::file::RecordingError;
@@ -135,7 +135,7 @@ impl Exit {
         if cause.is::<TlsError>() {
             return Some(Self::Configuration);
         }
-        let usage = cause.is::<GrammarError>().then_some(Self::Usage);
+        let usage = (cause.is::<GrammarError>() || cause.is::<UsageError>()).then_some(Self::Usage);
         let refused = || cause.is::<NotAllowed>().then_some(Self::Refused);
         usage.or_else(refused).or_else(|| cause.is::<NotReached>().then_some(Self::NotReached))
     }
@@ -192,6 +192,7 @@ impl Exit {
 
     fn of_io(error: &io::Error) -> Self {
         match error.kind() {
+            io::ErrorKind::InvalidData => Self::CorruptData,
             io::ErrorKind::AddrInUse => Self::AddressInUse,
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::NoSpace,
             io::ErrorKind::PermissionDenied

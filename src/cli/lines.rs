@@ -218,7 +218,7 @@ impl Form {
         let lines = all().map(|(usage, meaning)| format!("{usage:width$}  {meaning}"));
         Some(match self {
             Self::Sentences | Self::AsciiSentences => {
-                lines.map(|line| format!("= {line}")).collect::<Vec<_>>().join("\n")
+                lines.map(|line| format!("= {}", self.spell(&line))).collect::<Vec<_>>().join("\n")
             }
             Self::Json => {
                 let lines = lines.collect::<Vec<_>>().join("\n");

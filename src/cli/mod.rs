@@ -6,6 +6,7 @@
 pub mod attach;
 pub mod certs;
 pub mod config;
+pub mod config_check;
 pub mod contexts;
 pub mod core;
 pub mod drill;
@@ -16,9 +17,11 @@ pub mod exact;
 pub mod exit;
 pub mod export;
 pub mod headless;
+mod hyphens;
 pub mod lines;
 pub mod local_engine;
 pub mod node;
+pub mod paths;
 pub mod plain;
 pub mod preferences;
 pub mod repeats;
@@ -27,10 +30,12 @@ pub mod run;
 pub mod scene;
 mod shutdown;
 pub mod sim;
+mod stdio;
 pub mod target;
 pub mod telemetry;
 pub mod theme;
 pub mod token;
+mod toml_file;
 pub mod trace;
 pub mod trace_check;
 
@@ -52,13 +57,15 @@ use crate::engine::native;
 use crate::engine::native::{Disks, ProcessSpec, Spec};
 use crate::model::{Pace, values};
 use crate::server::Timing;
-use crate::util::text::{is_safe, sanitize_str};
+use crate::util::text::sanitize_str;
 use errors::with_causes;
 
 pub use exit::Exit;
 use lines::Form;
+use paths::CommandPaths;
 use preferences::Preferences;
 use run::ShowArguments;
+use stdio::Printer;
 use trace::TraceFile;
 
 /// The flags that `--engine` cannot honor.
@@ -151,6 +158,9 @@ pub struct Arguments {
     /// Also record messages
     #[arg(long, requires = "trace")]
     pub trace_messages: bool,
+
+    #[arg(skip)]
+    paths: CommandPaths,
 }
 
 /// The subcommands.
@@ -193,9 +203,9 @@ pub enum Command {
     /// List, print and check the scenes of --present
     #[command(after_help = scene::EXAMPLE)]
     Scene(scene::SceneArguments),
-    /// Print and check the settings of your dashboard
-    #[command(after_help = preferences::EXAMPLE)]
-    Config(preferences::ConfigArguments),
+    /// Print the dashboard settings, or check a settings file
+    #[command(after_help = config_check::EXAMPLE)]
+    Config(config_check::ConfigArguments),
     /// Look at a recording of a dashboard
     #[command(after_help = replay::EXAMPLE)]
     Replay(replay::ReplayArguments),
@@ -237,9 +247,13 @@ impl Arguments {
         // To a monitoring system 64 means nothing, and it shows only what is on standard output.
         let is_plugin =
             line.get(1).is_some_and(|word| word == "check") && !line.iter().any(|word| word == "--sysexits");
-        let command = preferences.set_defaults(without_empty_variables(Self::command()));
-        let matches = command.try_get_matches_from(&line);
-        let read = matches.and_then(|matches| Self::from_arg_matches(&matches));
+        let mut command = preferences.set_defaults(tolerant(Self::command()));
+        let protected = hyphens::protect_values(&command, &line)
+            .map_err(|why| clap::Error::raw(ErrorKind::InvalidValue, why + "\n"));
+        let matches = protected.and_then(|line| command.try_get_matches_from_mut(line));
+        let read = matches.and_then(|matches| {
+            Ok(Self { paths: CommandPaths::of(&command, &matches), ..Self::from_arg_matches(&matches)? })
+        });
         let read = read.and_then(|arguments| match arguments.timing() {
             Ok(_) => Ok(arguments),
             Err(why) => Err(Self::command().error(ErrorKind::ValueValidation, why)),
@@ -350,11 +364,13 @@ fn first_line(text: &str) -> String {
     sanitize_str(&(first.to_owned() + &more.unwrap_or_default()))
 }
 
-/// Files of variables have lines such as `RAFT_TUI_NAME=` for what is not set.
-fn without_empty_variables(command: clap::Command) -> clap::Command {
+/// Accepts choices in any letter case, and treats an empty variable such as `RAFT_TUI_NAME=` as unset.
+fn tolerant(command: clap::Command) -> clap::Command {
     let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.to_string_lossy().trim().is_empty());
     let command = command.mut_args(|arg| if arg.get_env().is_some_and(is_empty) { arg.env(None) } else { arg });
-    command.mut_subcommands(without_empty_variables)
+    // Column names stay strings, so their case would matter later.
+    let is_choice = |arg: &clap::Arg| arg.get_action().takes_values() && arg.get_id() != "columns";
+    command.mut_args(|arg| if is_choice(&arg) { arg.ignore_case(true) } else { arg }).mut_subcommands(tolerant)
 }
 
 /// The whole program: parses the command line, runs, and prints an error to standard error.
@@ -372,36 +388,43 @@ pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
     ) {
         keep_private();
     }
-    let job = || match &arguments.command {
-        None => run(&arguments),
+    // The panic hook has printed everything.
+    let Ok(result) = std::panic::catch_unwind(AssertUnwindSafe(|| dispatch(&arguments))) else { return Exit::Broken };
+    let failed = |error: anyhow::Error| {
+        stdio::report(&with_causes(&error));
+        Exit::of(&error)
+    };
+    let exit = result.unwrap_or_else(failed);
+    match stdio::finish().context("cannot write to standard output").map_err(failed) {
+        Err(unwritten) if exit == Exit::Fine => unwritten,
+        _ => exit,
+    }
+}
+
+fn dispatch(arguments: &Arguments) -> anyhow::Result<Exit> {
+    // A node checks its paths together with those of its settings file.
+    if !matches!(arguments.command, Some(Command::Node(_))) {
+        arguments.paths.check()?;
+    }
+    let out = &mut if arguments.paths.claims_stdout() { Printer::Stderr } else { Printer::Stdout };
+    let err = &mut Printer::Stderr;
+    match &arguments.command {
+        None => run(arguments),
         Some(Command::Core) => core::run(io::stdin().lock(), io::stdout().lock()),
         Some(Command::Attach(arguments)) => attach::run(arguments),
         Some(Command::Node(arguments)) => node::run(arguments),
-        Some(Command::Drill(arguments)) => drill::main(arguments),
-        Some(Command::Certs(arguments)) => certs::run(arguments, &mut io::stdout().lock()),
-        Some(Command::Theme(arguments)) => theme::run(arguments, &mut io::stdout().lock()),
-        Some(Command::Scene(arguments)) => scene::run(arguments, &mut io::stdout().lock()),
-        Some(Command::Config(arguments)) => preferences::run(arguments, &mut io::stdout().lock()),
-        Some(Command::Replay(arguments)) => replay::run(arguments, &mut io::stdout().lock()),
-        Some(Command::Export(arguments)) => export::command::run(arguments, &mut io::stdout().lock()),
-        Some(Command::Trace(arguments)) => trace_check::run(arguments, &mut io::stdout().lock()),
-        Some(Command::Token(arguments)) => token::run(arguments, &mut io::stdout().lock()),
+        Some(Command::Drill(arguments)) => drill::run(arguments, out, err),
+        Some(Command::Certs(arguments)) => certs::run(arguments, out),
+        Some(Command::Theme(arguments)) => theme::run(arguments, out),
+        Some(Command::Scene(arguments)) => scene::run(arguments, out),
+        Some(Command::Config(arguments)) => config_check::run(arguments, out),
+        Some(Command::Replay(arguments)) => replay::run(arguments, out),
+        Some(Command::Export(arguments)) => export::command::run(arguments, out),
+        Some(Command::Trace(arguments)) => trace_check::run(arguments, out),
+        Some(Command::Token(arguments)) => token::run(arguments, out),
         Some(Command::Sim(arguments)) if arguments.screen => exact::run(arguments),
-        Some(Command::Sim(arguments)) => sim::run(arguments, &mut io::stdout(), &mut io::stderr()),
-        Some(Command::Headless(headless)) => headless.run(),
-    };
-    // The panic hook has printed everything.
-    match std::panic::catch_unwind(AssertUnwindSafe(job)) {
-        Ok(Ok(exit)) => exit,
-        Ok(Err(error)) if headless::is_broken_pipe(&error) => Exit::Fine,
-        Ok(Err(error)) => {
-            let why = with_causes(&error);
-            let why = if is_safe(&why) { why } else { sanitize_str(&why) };
-            // A closed standard error cannot be reported anywhere.
-            let _ = writeln!(io::stderr(), "raft-tui: {}", Form::for_people().spell(&why));
-            Exit::of(&error)
-        }
-        Err(_) => Exit::Broken,
+        Some(Command::Sim(arguments)) => sim::run(arguments, out, err),
+        Some(Command::Headless(headless)) => headless.run(out, err),
     }
 }
 
@@ -412,10 +435,12 @@ fn with_preferences(arguments: Arguments, line: &[OsString]) -> Result<Arguments
         return Ok(arguments);
     }
     let preferences = Preferences::here().map_err(|error| {
-        // A closed standard error cannot be reported anywhere.
-        let _ = writeln!(io::stderr(), "raft-tui: {error}");
+        stdio::report(&error.to_string());
         Exit::of(&error.into())
     })?;
+    for problem in &preferences.problems {
+        stdio::warn(&problem.to_string());
+    }
     let mut arguments = Arguments::read_with(line, &preferences)?;
     let look = match &mut arguments.command {
         Some(Command::Attach(attach)) => &mut attach.show.look,

@@ -23,7 +23,9 @@ use tracing_subscriber::filter::Targets;
 use super::Exit;
 use super::config::{self, Config, Members, Name, NodeFile, list_parts};
 use super::errors::ConfigError;
+use super::paths::{self, CommandPaths, PathRole};
 use super::shutdown::LEFTOVERS;
+use super::stdio::{self, Printer};
 use super::telemetry::{self, Telemetry};
 use super::trace::TraceFile;
 use crate::insight::report::VERSION;
@@ -31,7 +33,7 @@ use crate::machine::DefaultMachine;
 use crate::model::{Pace, values};
 use crate::raft::NodeId;
 use crate::server::Timing;
-use crate::server::host::{self, Ended, Host, HostSpec, Monitoring, TlsFiles, Trouble};
+use crate::server::host::{self, Ended, Host, HostError, HostSpec, Monitoring, TlsFiles, Trouble};
 use crate::transport::tcp::handshake::VERSIONS;
 use crate::util::signals::{self, Signals};
 use crate::util::text::{is_safe, sanitize_str};
@@ -80,6 +82,10 @@ pub struct NodeArguments {
     /// Read settings from this TOML file; flags take precedence. docs/node.toml has them all
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+
+    /// Check the settings, the files that they name and the data directory, then exit
+    #[arg(long)]
+    check: bool,
 
     /// Name of the cluster, the same for all members [default: demo]
     #[arg(long, value_name = "NAME")]
@@ -149,7 +155,7 @@ pub struct NodeArguments {
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
 
-    /// The log file [default: raft-tui.log in the data directory, rotated at 16 MiB]
+    /// The log file, or `-` for standard error [default: raft-tui.log in the data directory, rotated at 16 MiB]
     #[arg(long, value_name = "FILE")]
     log_file: Option<PathBuf>,
 
@@ -190,12 +196,52 @@ struct Settings {
     ready_file: Option<PathBuf>,
 }
 
+impl Settings {
+    fn check_paths(&self, config: Option<&Path>) -> anyhow::Result<()> {
+        let (spec, mut all) = (&self.spec, CommandPaths::default());
+        let tls = spec.tls.as_ref();
+        let named = [
+            ("--config", config, PathRole::Input),
+            ("--token-file", spec.token_file.as_deref(), PathRole::Input),
+            ("--tls-ca", tls.map(|tls| &*tls.ca), PathRole::Input),
+            ("--tls-cert", tls.map(|tls| &*tls.cert), PathRole::Input),
+            ("--tls-key", tls.map(|tls| &*tls.key), PathRole::Input),
+            ("--data-dir", Some(&spec.data_dir), PathRole::Location),
+            (
+                "--log-file",
+                Some(&*self.log_file).filter(|file| *file != host::log_file(&spec.data_dir)),
+                PathRole::Appended,
+            ),
+            ("--trace", self.trace.as_deref(), PathRole::OutputFile(paths::TRACE)),
+        ];
+        for (name, path, role) in named {
+            if let Some(path) = path {
+                all.add(name, path, role);
+            }
+        }
+        all.check()
+    }
+}
+
+/// Checks a settings file as a start would. Returns whether the first start still needs `--bootstrap`.
+pub(super) fn check_file(path: &Path) -> anyhow::Result<bool> {
+    let settings = NodeArguments { config: Some(path.to_owned()), ..NodeArguments::default() }.settings()?;
+    settings.check_paths(Some(path))?;
+    let metrics = settings.metrics.as_deref();
+    let is_new = matches!(host::check(&settings.spec, metrics), Err(HostError::NotBootstrapped { .. }));
+    host::check(&HostSpec { bootstrap: true, ..settings.spec }, metrics)?;
+    Ok(is_new)
+}
+
 impl NodeArguments {
     /// Flags take precedence over the file.
     fn settings(self) -> Result<Settings, ConfigError> {
         let config = self.config.as_deref().map(Config::read).transpose()?.unwrap_or_default();
         let file = &config.node;
         let spec = self.spec(&config)?;
+        for warning in &config.warnings {
+            stdio::warn(warning);
+        }
         let read = |text: &String| telemetry::parse_level(text).map_err(|why| why.to_string());
         let log_level = match config.either("--log-level", self.log_level.as_ref(), file.log_level.as_ref(), read)? {
             Some(level) => level,
@@ -304,7 +350,15 @@ impl NodeArguments {
         let join = config.either("--join", self.join.as_ref(), config.node.join.as_ref(), |text| {
             list_parts(text).map(config::address).collect::<Result<Vec<_>, _>>()
         })?;
-        match (join.unwrap_or_default(), self.members(config)?) {
+        let join = join.unwrap_or_default();
+        // A node that joins may leave the list empty.
+        let is_blank = self
+            .peers
+            .as_ref()
+            .map_or_else(|| config.node.peers == Some(Members(Vec::new())), |text| text.trim().is_empty());
+        let members =
+            if is_blank && (!join.is_empty() || host::has_joined(dir)) { None } else { self.members(config)? };
+        match (join, members) {
             (join, _) if !join.is_empty() => Ok((BTreeMap::new(), join)),
             (_, Some(peers)) => Ok((peers, Vec::new())),
             (_, None) if host::has_joined(dir) => Ok((BTreeMap::new(), Vec::new())),
@@ -369,6 +423,16 @@ pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
         }
         Err(error) => return Err(error.into()),
     };
+    settings.check_paths(arguments.config.as_deref())?;
+    if arguments.check {
+        host::check(&settings.spec, settings.metrics.as_deref())?;
+        writeln!(Printer::Stdout, "the settings of {} are valid", settings.spec.id)?;
+        return Ok(Exit::Fine);
+    }
+    serve(settings, arguments.die_with_parent)
+}
+
+fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
     let Settings { mut spec, metrics, log_file, log_level, trace, trace_messages, ready_file } = settings;
     let telemetry = Telemetry::start(&log_level)?;
     let trace = trace.as_deref().map(|file| TraceFile::open(file, trace_messages)).transpose()?;
@@ -377,7 +441,7 @@ pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
     let exit = runtime.block_on(async {
         let reopening = |kind| signal(kind).context("listening to signals");
         let reopening = [reopening(SignalKind::hangup())?, reopening(SignalKind::user_defined1())?];
-        let mut urged = urged_to_end(arguments.die_with_parent)?;
+        let mut urged = urged_to_end(die_with_parent)?;
         let mut again = urged.clone();
         let mut end = std::pin::pin!(async move {
             let _ = urged.wait_for(|urged| *urged >= Urged::Once).await;
@@ -538,7 +602,7 @@ fn end_after_panics() {
 fn say(line: &str) {
     let line = if is_safe(line) { line.to_owned() } else { sanitize_str(line) };
     // Nobody is left to tell when standard error is closed.
-    let _ = writeln!(io::stderr(), "{line}");
+    let _ = writeln!(io::stderr(), "{}", super::lines::Form::for_people().spell(&line));
 }
 
 /// Written beside and renamed: whoever sees the file sees all of it.

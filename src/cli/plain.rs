@@ -24,14 +24,13 @@ use crate::model::impact::{self, Impact};
 use crate::model::{ClusterEventKind, Hosting, Observation, Operation, OperationId, Request};
 use crate::raft::EventKind;
 use crate::session::Session;
-use crate::util::text::without_bom;
+use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line};
+use crate::util::text::shell_word;
 
 /// Lines that may wait for the writer.
 const LINES_WAITING: usize = 4_096;
 /// Of these, how many only answers may take.
 const KEPT_FOR_ANSWERS: usize = 16;
-/// Longest command in bytes: the largest value with every byte escaped, and room for its key.
-const LINE_MAX: u64 = 1 << 20;
 /// How long the cluster may take to stop, and then the writer to write, when the input has ended.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The same after a signal, when all of it must be over within a second: the cluster first …
@@ -173,7 +172,11 @@ impl Plain {
             return None;
         }
         let Impact { line, count, wants, .. } = impact::of(&view, operation).filter(|impact| !impact.is_mild())?;
-        Some(format!("{count}; if that is meant, use `raft-tui ctl '{line}' --confirm {wants}`"))
+        Some(format!(
+            "{count}; if that is meant, use `raft-tui ctl {} --confirm {}`",
+            shell_word(&line),
+            shell_word(&wants)
+        ))
     }
 
     fn refuse(&mut self, asked: &InputLine, why: &str) {
@@ -261,6 +264,8 @@ impl Plain {
             _ if broken => Exit::Broken,
             Ok(Ok(Err(error))) if !broken_pipe(&error) => Exit::Io,
             _ if failed => Exit::Failed,
+            // The rest of the input was not run.
+            _ if ending == Ending::OutputClosed => Exit::Io,
             _ => Exit::Fine,
         }
     }
@@ -309,42 +314,39 @@ pub(super) async fn read_lines(
     for line in 1.. {
         bytes.clear();
         let asked = |text: &str| InputLine { line, text: text.to_owned() };
-        let read = match (&mut input).take(LINE_MAX).read_until(b'\n', &mut bytes).await {
+        let read = match (&mut input).take(COMMAND_LINE.bytes + 1).read_until(b'\n', &mut bytes).await {
             Ok(0) => return,
-            Ok(_) if bytes.len() as u64 == LINE_MAX && !bytes.ends_with(b"\n") => {
-                if skip_line(&mut input).await.is_err() {
-                    return;
-                }
-                Read::Wrong(asked("…"), format!("the line is longer than {LINE_MAX} bytes"))
-            }
-            Ok(_) => match str::from_utf8(bytes.trim_ascii_end()) {
-                Ok(text) => Read::Line(asked(if line == 1 { without_bom(text) } else { text })),
-                Err(_) => Read::Wrong(
+            Ok(_) => match check_line(line, &bytes, COMMAND_LINE).map(str::from_utf8) {
+                Ok(Ok(text)) => Read::Line(asked(text)),
+                Ok(Err(_)) => Read::Wrong(
                     asked(&String::from_utf8_lossy(&bytes)),
                     format!("the line is not UTF-8; {other_bytes}"),
                 ),
+                Err(error) => Read::Wrong(asked("..."), error.to_string()),
             },
             Err(error) => {
-                let _ = commands.send(Read::Wrong(asked("…"), format!("reading commands failed: {error}"))).await;
+                let _ = commands.send(Read::Wrong(asked("..."), format!("reading commands failed: {error}"))).await;
                 return;
             }
         };
-        if commands.send(read).await.is_err() {
+        let is_overlong = bytes.len() as u64 > COMMAND_LINE.bytes && !bytes.ends_with(b"\n");
+        if commands.send(read).await.is_err() || is_overlong && !skip_line((&mut input).take(SKIP_BYTES_MAX)).await {
             return;
         }
     }
 }
 
-async fn skip_line(input: &mut (impl AsyncBufRead + Unpin)) -> io::Result<()> {
-    loop {
-        let buffer = input.fill_buf().await?;
+/// Returns whether the end of the line was found.
+async fn skip_line(mut input: impl AsyncBufRead + Unpin) -> bool {
+    while let Ok(buffer @ [_, ..]) = input.fill_buf().await {
         let end = buffer.iter().position(|byte| *byte == b'\n');
         let used = end.map_or(buffer.len(), |end| end + 1);
         input.consume(used);
-        if end.is_some() || used == 0 {
-            return Ok(());
+        if end.is_some() {
+            return true;
         }
     }
+    false
 }
 
 async fn write_lines(mut output: impl AsyncWrite + Unpin, mut lines: mpsc::Receiver<String>) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! `config.toml`: what a person prefers for every dashboard, and `raft-tui config`, which checks it.
+//! `config.toml`: what a person prefers for every dashboard.
 //!
 //! Settings have the names of the flags, which take precedence. `[keys]` gives actions other keys; the same lines can
 //! stand in `keys.toml` beside it instead.
@@ -6,17 +6,17 @@
 //! Kept true: a name or a value that is not known is refused with its line; commands for scripts never read this file.
 //! Not here: flags (`mod.rs`, `run.rs`), the settings of nodes (`config.rs`), contexts (`contexts.rs`).
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, CommandFactory as _, Subcommand};
+use clap::CommandFactory as _;
 use toml::{Table, Value};
 
+use super::Arguments;
 use super::config::text_of;
 use super::errors::ConfigError;
-use super::{Arguments, Exit};
 use crate::tui::action::TABLE;
 use crate::tui::keymap::Keymap;
+use crate::tui::{self, TuiOptions};
 use crate::util::text::{nearest, sanitize_str};
 
 /// Flags that can stand in the file, with an example of each.
@@ -33,45 +33,21 @@ const FLAGS: [(&str, &str); 10] = [
     ("pace", "\"1/10\""),
 ];
 
-/// Shown at the end of the help.
-pub const EXAMPLE: &str = "Examples:
-  raft-tui config show > ~/.config/raft-tui/config.toml
-  raft-tui config check
-
-Flags take precedence over the file. Exit codes: 0 fine; 65 the file has a mistake; 74 it cannot be read.";
-
-/// What to do with the file.
-#[derive(Clone, Debug, Args)]
-pub struct ConfigArguments {
-    #[command(subcommand)]
-    action: ConfigAction,
-}
-
-#[derive(Clone, Debug, Subcommand)]
-enum ConfigAction {
-    /// Print a file with all settings, to start your own
-    Show,
-    /// Check the files, and say where they are
-    Check {
-        /// Another file [default: config.toml and keys.toml in $XDG_CONFIG_HOME/raft-tui or ~/.config/raft-tui]
-        #[arg(value_name = "FILE")]
-        file: Option<PathBuf>,
-    },
-}
-
 /// What a person prefers.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct Preferences {
     /// Flags and their values, as on the command line.
     flags: Vec<(&'static str, String)>,
     pub keymap: Keymap,
+    /// Settings that cannot work. `config check` refuses them; the dashboard warns, because earlier releases accepted them.
+    pub problems: Vec<ConfigError>,
 }
 
 /// The file that holds nothing but keys.
 const KEYS_FILE: &str = "keys.toml";
 
 /// Where the files are, whether they exist or not.
-fn usual_files() -> Vec<PathBuf> {
+pub(super) fn usual_files() -> Vec<PathBuf> {
     let folder = crate::util::settings::config_folder(|name| std::env::var(name).ok());
     folder.iter().flat_map(|folder| [folder.join("config.toml"), folder.join(KEYS_FILE)]).collect()
 }
@@ -81,8 +57,9 @@ impl Preferences {
     pub fn here() -> Result<Self, ConfigError> {
         let mut all = Self::default();
         for path in usual_files().into_iter().filter(|path| path.is_file()) {
-            let Self { flags, keymap } = Self::parse(&path, &text_of(&path)?)?;
+            let Self { flags, keymap, problems } = Self::parse(&path, &text_of(&path)?)?;
             all.flags.extend(flags);
+            all.problems.extend(problems);
             if all.keymap == Keymap::default() {
                 all.keymap = keymap;
             } else if keymap != Keymap::default() {
@@ -120,6 +97,9 @@ impl Preferences {
                     )
                 })?;
                 found.keymap = Keymap::with(&keys).map_err(|(action, why)| wrong(&action, why))?;
+                let changed: Vec<_> = keys.iter().map(|(action, _)| *action).collect();
+                let problem = |action: &&str| Some(wrong(action, found.keymap.problem(action, &changed)?));
+                found.problems.extend(changed.iter().filter_map(problem));
                 continue;
             }
             let Some((flag, example)) = FLAGS.iter().find(|(flag, _)| flag == name) else {
@@ -131,6 +111,13 @@ impl Preferences {
             let value = match value {
                 Value::Boolean(false) if *example == "true" => continue,
                 Value::Boolean(true) if *example == "true" => None,
+                Value::String(text) if *flag == "theme" => {
+                    let (theme, warning) = tui::theme::named_in(path, text);
+                    warning.inspect(|warning| super::stdio::warn(warning));
+                    let loaded = tui::check(&TuiOptions { theme: theme.clone(), ..TuiOptions::default() });
+                    found.problems.extend(loaded.err().map(|error| wrong(name, error.to_string())));
+                    Some(theme)
+                }
                 Value::String(text) if *example != "true" => Some(text.clone()),
                 Value::Array(_)
                     if example.starts_with('[')
@@ -142,7 +129,7 @@ impl Preferences {
                 _ => return Err(wrong(name, format!("`{flag}` has the wrong type: write {flag} = {example}"))),
             };
             let line = [Some("raft-tui".to_owned()), Some(format!("--{flag}")), value.clone()];
-            if Arguments::command().try_get_matches_from(line.into_iter().flatten()).is_err() {
+            if super::tolerant(Arguments::command()).try_get_matches_from(line.into_iter().flatten()).is_err() {
                 let value = sanitize_str(&value.unwrap_or_default());
                 return Err(wrong(name, format!("`{value}` is not valid for {flag}: write {flag} = {example}")));
             }
@@ -180,7 +167,7 @@ fn texts(value: &Value) -> Option<Vec<String>> {
 }
 
 /// A file with all settings, none of them in force.
-fn example() -> String {
+pub(super) fn example() -> String {
     let mut out = String::from("# Settings of the dashboard. Flags take precedence.\n");
     for (flag, example) in FLAGS {
         out += &["# ", flag, " = ", example, "\n"].concat();
@@ -192,26 +179,4 @@ fn example() -> String {
         out += &["# ", row.name, " = [", &keys.join(", "), "]\n"].concat();
     }
     out
-}
-
-/// Carries it out.
-pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    match &arguments.action {
-        ConfigAction::Show => write!(out, "{}", example())?,
-        ConfigAction::Check { file: Some(path) } => {
-            Preferences::parse(path, &text_of(path)?)?;
-            writeln!(out, "{} is fine", path.display())?;
-        }
-        ConfigAction::Check { file: None } => {
-            Preferences::here()?;
-            let files = usual_files();
-            if files.is_empty() {
-                writeln!(out, "there are no settings: HOME is not set")?;
-            }
-            for path in files {
-                writeln!(out, "{} {}", path.display(), if path.is_file() { "is fine" } else { "does not exist" })?;
-            }
-        }
-    }
-    Ok(Exit::Fine)
 }

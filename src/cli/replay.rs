@@ -5,18 +5,18 @@
 
 use std::io::{self, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
 
+use super::headless::OutputArguments;
 use super::headless::status::write_status;
-use super::headless::{OutputArguments, time};
 use super::lines::Form;
 use super::run::LookArguments;
 use super::{Exit, trace_check};
 use crate::check::traces::TraceJudge;
 use crate::model::grammar::Grammar;
+use crate::model::values::{self, ValueError};
 use crate::recording::Recording;
 use crate::recording::traces::Traces;
 use crate::tui::replay::Replay;
@@ -50,9 +50,9 @@ pub struct ReplayArguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "plain"])]
     pub save: Option<PathBuf>,
 
-    /// Print the state of the cluster so long after the beginning, and end
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub at: Option<Duration>,
+    /// Print the state of the cluster at this time since the start (90s) or event timestamp (00:01.230), and exit
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    pub at: Option<Seek>,
 
     /// Print what happened, one event per line [default without a terminal]
     #[arg(long, conflicts_with = "at")]
@@ -100,7 +100,7 @@ fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
             Ok(None)
         })?;
         if let Some(wrong) = wrong {
-            return Err(NoTrace(wrong).into());
+            return Err(trace_check::not_a_trace(wrong).into());
         }
     }
     if let Some(Err(violation)) = judge.map(TraceJudge::finish) {
@@ -113,10 +113,24 @@ fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
     Ok(traces.recording())
 }
 
-/// A file that is no trace.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct NoTrace(String);
+/// A moment of a recording: a time since its start, or a timestamp as events show it (`00:01.230`).
+/// Those differ when the cluster's clock was slowed down or stopped.
+pub(super) fn moment(text: &str) -> Result<Seek, ValueError> {
+    let us = values::duration(text)?;
+    Ok(if text.contains(':') && text.contains('.') { Seek::At(us) } else { Seek::By((us / 1_000).cast_signed()) })
+}
+
+/// Goes from the start of a recording to a [`moment`], and warns if the recording ends before it.
+pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
+    let (length_ms, last_us) = (replay.position().last_ms - replay.position().first_ms, replay.position().last_us);
+    if matches!(at, Seek::By(ms) if ms.unsigned_abs() > length_ms) || matches!(at, Seek::At(us) if us > last_us) {
+        super::stdio::warn(&format!(
+            "the recording lasts only {}; showing its end",
+            crate::util::units::duration(length_ms * 1_000)
+        ));
+    }
+    replay.seek(at);
+}
 
 /// Shows it.
 pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
@@ -130,7 +144,7 @@ pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<E
     }
     if let Some(at) = arguments.at {
         let mut replay = Replay::of_file(recording, Grammar::default());
-        replay.seek(Seek::By(i64::try_from(at.as_millis()).unwrap_or(i64::MAX)));
+        seek_to(&mut replay, at);
         let view = replay.view();
         write_status(&view, arguments.output.output, out)?;
         return Ok(Exit::Fine);
@@ -138,7 +152,8 @@ pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<E
     if arguments.plain || !io::stdout().is_terminal() {
         let form = Form::for_people();
         for line in &Replay::of_file(recording, Grammar::default()).events().lines {
-            writeln!(out, "{} {}", clock(line.at_us), form.spell(&line.text))?;
+            let times = if line.times > 1 { format!(" ({} such events)", line.times) } else { String::new() };
+            writeln!(out, "{} {}{times}", clock(line.at_us), form.spell(&line.text))?;
         }
         return Ok(Exit::Fine);
     }

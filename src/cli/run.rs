@@ -3,7 +3,7 @@
 //! Kept true: what a session leaves behind does not keep the program; the log tells where a session that failed did.
 //! Not here: which cluster it is (`mod.rs`, `attach.rs`), the window (`tui/`), sentences (`plain.rs`).
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
@@ -13,9 +13,10 @@ use clap::{Args, ValueEnum};
 use tracing_subscriber::filter::Targets;
 
 use super::drill::keep_report;
+use super::errors::UsageError;
 use super::shutdown::{LEFTOVERS, end_signal};
 use super::telemetry::{self, Telemetry};
-use super::{Exit, lines, plain};
+use super::{Exit, lines, plain, stdio};
 use crate::drill::scene::Scene;
 use crate::session::{Guard, Session};
 use crate::tui::keymap::Keymap;
@@ -126,7 +127,7 @@ pub struct ShowArguments {
     #[arg(skip)]
     pub attachment: tui::attachment::Attachment,
 
-    /// The log file [default: raft-tui.log in the data folder; without one, a temporary file, removed after a clean
+    /// The log file, or `-` for standard error [default: raft-tui.log in the data folder; without one, a temporary file, removed after a clean
     /// exit]
     #[arg(long, value_name = "FILE")]
     pub log_file: Option<PathBuf>,
@@ -183,6 +184,29 @@ impl ShowArguments {
         }
     }
 
+    /// The dashboard's options, or `None` if lines are printed instead. Refuses flags that would be ignored.
+    fn dashboard(&self) -> anyhow::Result<Option<TuiOptions>> {
+        let term = std::env::var("TERM").ok();
+        if !self.plain && !self.json && io::stdout().is_terminal() {
+            if tui::can_draw(term.as_deref()) {
+                let logs_to_screen =
+                    self.log_file.as_deref().is_some_and(telemetry::is_stderr) && io::stderr().is_terminal();
+                anyhow::ensure!(!logs_to_screen, UsageError("the log would overwrite the dashboard: redirect standard error, or name a file with --log-file".into()));
+                tui::check(&self.screen())?;
+                return Ok(Some(self.screen()));
+            }
+            let term = sanitize_str(term.as_deref().unwrap_or_default());
+            stdio::report(&format!("a terminal with TERM={term} cannot show the dashboard: type commands, or `help`"));
+        }
+        let needs_dashboard = [("--record", self.record.is_some()), ("--present", !self.scenes.is_empty())];
+        match needs_dashboard.into_iter().find(|(_, is_given)| *is_given) {
+            Some((flag, _)) => {
+                Err(UsageError(format!("{flag} needs the dashboard: run it in a terminal, or omit {flag}")).into())
+            }
+            None => Ok(None),
+        }
+    }
+
     /// Starts a session, of a cluster in `data_dir` if there is one, and serves it until it ends; `finish` is asked what went wrong besides.
     pub fn run(
         &self,
@@ -191,26 +215,12 @@ impl ShowArguments {
         finish: impl FnOnce() -> Option<anyhow::Result<()>>,
     ) -> anyhow::Result<Exit> {
         let log_file = self.log_file.clone().unwrap_or_else(|| telemetry::default_file(data_dir));
+        let screen = self.dashboard()?;
         let telemetry = Telemetry::start(&self.log_level)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
         let exit = runtime.block_on(async {
             let end = end_signal().context("listening to signals")?;
             let mut end = pin!(end);
-            let term = std::env::var("TERM").ok();
-            let mut is_plain = self.plain || self.json || !io::stdout().is_terminal();
-            if !is_plain && !tui::can_draw(term.as_deref()) {
-                is_plain = true;
-                let term = sanitize_str(term.as_deref().unwrap_or_default());
-                // A closed standard error cannot be reported anywhere.
-                let _ = writeln!(
-                    io::stderr(),
-                    "a terminal with TERM={term} cannot show the dashboard: type commands, or `help`"
-                );
-            }
-            let screen = (!is_plain).then(|| self.screen());
-            if let Some(options) = &screen {
-                tui::check(options)?;
-            }
             let (session, guard) = tokio::select! {
                 started = start => started?,
                 () = &mut end => return Ok(Exit::Failed),
@@ -226,8 +236,7 @@ impl ShowArguments {
                 return show(options, session, guard).await;
             }
             let form = if self.json { lines::Form::Json } else { lines::Form::for_people() };
-            let input = tokio::io::BufReader::new(tokio::io::stdin());
-            let went = plain::run_plain(session, input, tokio::io::stdout(), form, end).await;
+            let went = print_lines(session, form, end).await;
             // The cluster has been told to end, and was waited for as long as this way of ending allows.
             let trouble = tokio::time::timeout(LEFTOVERS, guard.ended()).await.ok().flatten();
             anyhow::Ok(match trouble {
@@ -243,6 +252,20 @@ impl ShowArguments {
         telemetry.close(matches!(exit, Ok(Exit::Fine)));
         exit
     }
+}
+
+/// Runs the commands on standard input. If the reader leaves before they end, that is a failure.
+async fn print_lines(session: Session, form: lines::Form, end: impl Future<Output = ()>) -> Exit {
+    let mut is_abandoned = false;
+    let end = async {
+        tokio::select! {
+            () = end => {}
+            () = stdio::reader_gone() => is_abandoned = true,
+        }
+    };
+    let input = tokio::io::BufReader::new(tokio::io::stdin());
+    let exit = plain::run_plain(session, input, tokio::io::stdout(), form, end).await;
+    if is_abandoned && exit == Exit::Fine { Exit::Io } else { exit }
 }
 
 /// Opens the console, and stops the cluster when it is closed.

@@ -11,7 +11,7 @@ use clap::{Args, Subcommand};
 
 use super::Exit;
 use super::config::text_of;
-use super::drill::{SNAPSHOT_ENTRIES, in_virtual_time, with_line};
+use super::drill::{SNAPSHOT_ENTRIES, in_virtual_time, is_file, with_line};
 use super::errors::ConfigError;
 use crate::drill::scene::rehearsal::rehearse;
 use crate::drill::scene::{Scene, catalog, file};
@@ -32,7 +32,7 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui scene show partition > mine.toml
   raft-tui scene check mine.toml && raft-tui --present mine.toml
 
-Exit codes: 0 all scenes work; 1 one gets stuck; 64 there is no such scene; 65 a file has a mistake.";
+Exit codes: 0 all scenes work; 1 one gets stuck; 64 there is no such scene; 78 a file has a mistake.";
 
 /// Empties a terminal, and goes to its first cell.
 const CLEAR: &str = "\x1b[2J\x1b[H";
@@ -111,7 +111,7 @@ pub fn find(wanted: &[String]) -> anyhow::Result<Vec<Scene>> {
                 }
             }
             found.push(scene);
-        } else if path.exists() || path.extension().is_some() {
+        } else if is_file(path) {
             found.push(parse(path, &text_of(path)?)?);
         } else {
             let names: Vec<_> = catalog::SCENES.iter().map(|(name, _)| *name).collect();
@@ -131,12 +131,15 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             for (name, text) in catalog::SCENES {
                 let scene = parse(Path::new(name), text)?;
                 let paper = scene.paper.map(|paper| format!(" ({paper})")).unwrap_or_default();
-                writeln!(out, "{name:<14}{}{paper}", scene.title)?;
+                writeln!(out, "{name:<14}{}{}", scene.title, super::lines::Form::for_people().spell(&paper))?;
             }
         }
         SceneAction::Show { name } => match catalog::text(name) {
             Some(text) => write!(out, "{text}")?,
-            None => drop(find(std::slice::from_ref(name))?),
+            None => {
+                find(std::slice::from_ref(name))?;
+                write!(out, "{}", text_of(Path::new(name))?)?;
+            }
         },
         SceneAction::Notes { file } => follow(file, out)?,
         SceneAction::Animate { scenes, seed } => {
@@ -169,17 +172,19 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
 /// Prints a file whenever it changes, on a terminal in place of what was there; ends with the program, or when the file is gone.
 fn follow(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut shown = None;
-    loop {
+    while !super::stdio::is_reader_gone() {
         let text = text_of(file)?;
         // It is written in one piece; in between it is empty.
         if !text.is_empty() && shown.as_ref() != Some(&text) {
             let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
-            writeln!(out, "{clear}{text}")?;
+            let lines: Vec<_> = text.lines().map(crate::util::text::safe).collect();
+            writeln!(out, "{clear}{}\n", lines.join("\n"))?;
             out.flush()?;
             shown = Some(text);
         }
         std::thread::sleep(LOOK_EVERY);
     }
+    Ok(())
 }
 
 /// Plays all of them on one simulated cluster; an error in the result says where they got stuck.

@@ -248,7 +248,7 @@ struct Lines {
 impl Lines {
     fn create(what: &'static str, path: &Path) -> anyhow::Result<Self> {
         let name = path.display().to_string();
-        let file = File::create(path).with_context(|| format!("opening the {what} {name}"))?;
+        let file = crate::util::output::create(path).with_context(|| format!("opening the {what} {name}"))?;
         Ok(Self { what, name, file: BufWriter::new(file), written: Ok(()) })
     }
 

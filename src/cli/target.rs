@@ -164,7 +164,7 @@ impl ConnectArgs {
             let path = Settings::path()?;
             let settings = Settings::load(&path)?;
             let name = name.or(settings.current.as_ref()).ok_or(TargetError::NoEndpoints)?;
-            found = ClusterTarget { cluster: settings.get(name, &path)?.clone(), context: Some(name.clone()) };
+            found = ClusterTarget { cluster: settings.get(name, &path)?.resolved(&path), context: Some(name.clone()) };
         }
         found.cluster.endpoints = listed(found.cluster.endpoints.iter().map(String::as_str));
         let ClusterContext { endpoints: to, token_file, access, name, .. } = &mut found.cluster;

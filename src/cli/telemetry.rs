@@ -9,6 +9,7 @@
 use std::fmt::{self, Write as _};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
+use std::os::fd::AsFd as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -166,7 +167,12 @@ impl Telemetry {
             options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
             sweep(&durable::temporary());
         }
-        let opened = options.open(file);
+        // Under systemd, standard error is a socket, which cannot be opened by its name.
+        let opened = if is_stderr(file) {
+            io::stderr().as_fd().try_clone_to_owned().map(File::from)
+        } else {
+            options.open(file)
+        };
         let mut opened = opened.map_err(failed)?;
         let mut sink = self.sink.lock();
         if let Sink::Waiting(waiting) = &*sink {
@@ -192,6 +198,11 @@ impl Telemetry {
     pub fn dropped_lines(&self) -> usize {
         self.errors.dropped_lines()
     }
+}
+
+/// Whether a log file stands for standard error.
+pub(super) fn is_stderr(file: &Path) -> bool {
+    crate::util::input::is_stdio(file) || file == Path::new("/dev/stderr")
 }
 
 /// What `--log-level` lets through: `info`, or `warn,raft_tui::node=debug`.
@@ -296,7 +307,7 @@ fn safe(text: &str) -> String {
     text.split('\n')
         .map(|line| if is_safe(line) { line.to_owned() } else { sanitize_str(line) })
         .collect::<Vec<_>>()
-        .join(" ⏎ ")
+        .join(" | ")
 }
 
 #[derive(Default)]

@@ -39,7 +39,7 @@ pub struct TokenArguments {
 /// Makes the token.
 pub fn run(arguments: &TokenArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let holder = Holder { access: arguments.access.into(), name: arguments.name.clone(), token: Token::random() };
-    match &arguments.file {
+    match arguments.file.as_ref().filter(|file| !crate::util::output::is_stdout(file)) {
         None => writeln!(out, "{}", holder.line())?,
         Some(file) => {
             Tokens::append(file, &holder)?;

@@ -4,8 +4,8 @@
 //! Not here: the rules (`check/traces.rs`), writing traces (`trace.rs`).
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader, Write};
+use std::fs;
+use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -13,7 +13,8 @@ use clap::{Args, Subcommand};
 
 use super::Exit;
 use crate::check::traces::TraceJudge;
-use crate::util::text::{sanitize_str, without_bom};
+use crate::util::input::{self, TRACE_LINE};
+use crate::util::text::sanitize_str;
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Example:
@@ -69,21 +70,29 @@ pub(super) fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
+pub(super) fn not_a_trace(why: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
 /// Hands each line of a file on, with its number and whether it is complete, until `take` gives something.
 pub(super) fn each_line<T>(
     path: &Path,
     mut take: impl FnMut(u64, &str, bool) -> anyhow::Result<Option<T>>,
 ) -> anyhow::Result<Option<T>> {
     let reading = || format!("reading {}", path.display());
-    let mut file = BufReader::new(File::open(path).with_context(reading)?);
+    let mut file = BufReader::new(input::open(path).with_context(reading)?);
     let mut bytes = Vec::new();
     for number in 1_u64.. {
-        bytes.clear();
-        if file.read_until(b'\n', &mut bytes).with_context(reading)? == 0 {
+        if !input::next_line(&mut file, &mut bytes, TRACE_LINE).with_context(reading)? {
             break;
         }
         let is_complete = bytes.last() == Some(&b'\n');
-        let taken = take(number, without_bom(&String::from_utf8_lossy(&bytes)).trim_end(), is_complete)?;
+        let line = input::check_line(number, &bytes, TRACE_LINE)
+            .map_err(|error| not_a_trace(format!("{}:{number}: {error}", path.display())))?;
+        if line.is_empty() {
+            continue;
+        }
+        let taken = take(number, &String::from_utf8_lossy(line), is_complete)?;
         if taken.is_some() {
             return Ok(taken);
         }

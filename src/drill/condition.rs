@@ -366,6 +366,16 @@ fn operand(text: &str, row: &FigureRow) -> Result<Operand, ConditionError> {
     }
 }
 
+/// A condition in lower case with single spaces. The name of a probe keeps its case.
+fn normalized(text: &str) -> String {
+    let mut words: Vec<String> = Vec::new();
+    for word in text.split_whitespace() {
+        let is_name = words.last().is_some_and(|previous| previous == "probe");
+        words.push(if is_name { word.to_owned() } else { word.to_ascii_lowercase() });
+    }
+    words.join(" ")
+}
+
 /// Takes the end of the text that says when.
 fn timing(text: &str) -> Result<(&str, HoldTime), ConditionError> {
     if let Some(rest) = text.strip_suffix(" always") {
@@ -408,6 +418,7 @@ impl std::str::FromStr for FigureOf {
     type Err = ConditionError;
 
     fn from_str(text: &str) -> Result<Self, ConditionError> {
+        let text = &normalized(text);
         let row = figure_row(text.split_whitespace().next().unwrap_or_default())?;
         figure_of(text, row)
     }
@@ -449,7 +460,8 @@ impl std::str::FromStr for DrillCondition {
     type Err = ConditionError;
 
     fn from_str(text: &str) -> Result<Self, ConditionError> {
-        let (rest, timing) = timing(text.trim())?;
+        let normal = normalized(text);
+        let (rest, timing) = timing(&normal)?;
         let at = rest.find(['=', '!', '<', '>']);
         let (left, right) = at.map_or((rest, ""), |at| rest.split_at(at));
         let found = COMPARISONS.iter().find_map(|(sign, comparison)| Some((right.strip_prefix(sign)?, *comparison)));

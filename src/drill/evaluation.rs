@@ -37,6 +37,15 @@ impl DrillCondition {
         of_fault || since
     }
 
+    /// The highest value that its metric can have in a cluster of this size, if there is one.
+    fn maximum(&self, nodes: u64) -> Option<u64> {
+        match (self.figure, self.figure.unit()) {
+            (Figure::Leaders, _) => Some(1),
+            (_, FigureUnit::Nodes) => Some(nodes),
+            _ => None,
+        }
+    }
+
     /// Why it can never hold in this cluster.
     pub fn check(&self, view: &ClusterView) -> Result<(), ConditionError> {
         let has = |whom: Option<Whom>| match whom {
@@ -48,11 +57,7 @@ impl DrillCondition {
         };
         has(self.whom)?;
         has(if let Operand::Node(whom) = self.operand { Some(whom) } else { None })?;
-        let most = match (self.figure, self.figure.unit()) {
-            (Figure::Leaders, _) => 1,
-            (_, FigureUnit::Nodes) => view.nodes.len() as u64,
-            _ => return Ok(()),
-        };
+        let Some(most) = self.maximum(view.nodes.len() as u64) else { return Ok(()) };
         let number = match self.operand {
             Operand::Number(number) => number,
             Operand::All => view.nodes.len() as u64,
@@ -78,5 +83,38 @@ impl DrillCondition {
             Operand::Node(whom) => Value::Number(look.node(whom)?.0),
         };
         Some((self.comparison.holds(value.cmp(&with)), value))
+    }
+}
+
+impl super::Drill {
+    /// Every condition of the drill.
+    pub(super) fn conditions(&self) -> impl Iterator<Item = &DrillCondition> {
+        let of_steps = self.steps.iter().flat_map(|step| {
+            let start = if let super::file::Start::When(condition) = &step.start { Some(condition) } else { None };
+            start.into_iter().chain(&step.expect).chain(&step.after)
+        });
+        self.steady_state.iter().chain(&self.abort_if).chain(of_steps)
+    }
+
+    /// Why the drill cannot hold on any cluster, and the text in its file that this is about.
+    #[must_use]
+    pub fn impossibility(&self) -> Option<(String, String)> {
+        if self.steps.iter().map(|step| step.ttl_us).sum::<u64>() > self.time_box_us {
+            return Some((
+                "the `ttl` of the steps add up to more than `time_box`: raise it, or shorten them".into(),
+                "time_box".into(),
+            ));
+        }
+        let is_impossible = |condition: &&DrillCondition| {
+            let (Operand::Number(number), Some(most)) =
+                (condition.operand, condition.maximum(crate::session::NODES_MAX))
+            else {
+                return false;
+            };
+            !(0..=most).any(|value| condition.comparison.holds(value.cmp(&number)))
+        };
+        self.conditions()
+            .find(is_impossible)
+            .map(|it| (format!("`{it}` can never be true, in a cluster of any size"), it.to_string()))
     }
 }

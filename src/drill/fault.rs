@@ -25,7 +25,8 @@ pub enum StepFault {
 impl StepFault {
     /// Reads one, with nodes in it.
     pub fn parse(text: &str, grammar: Grammar) -> Result<Self, String> {
-        let Some(times) = text.trim().strip_prefix(OVERLOAD) else {
+        let lower = text.to_ascii_lowercase();
+        let Some(times) = lower.trim().strip_prefix(OVERLOAD) else {
             return grammar.parse(text).map(Self::Operation).map_err(|error| error.sentence);
         };
         let times = times.trim().trim_end_matches('x').parse().ok().filter(|times| (2..=TIMES_MAX).contains(times));

@@ -26,7 +26,7 @@ use crate::util::units::exact_duration;
 /// How long a fault lasts if nothing else is said, in microseconds.
 const TTL_US: u64 = 5_000_000;
 /// The longest that one may last: nodes keep one for ten minutes at most.
-pub(super) const TTL_US_MAX: u64 = 9 * 60 * 1_000_000;
+pub const TTL_US_MAX: u64 = 9 * 60 * 1_000_000;
 /// The shortest: less cannot be proved.
 const TTL_US_MIN: u64 = 500_000;
 /// How long the baseline is measured if nothing else is said.
@@ -36,7 +36,7 @@ const ALERT_US: u64 = 30_000_000;
 /// How long a drill may take if nothing else is said.
 const TIME_BOX_US: u64 = 5 * 60 * 1_000_000;
 /// The longest that it may take: for so long an attached session is armed.
-pub(super) const TIME_BOX_US_MAX: u64 = 14 * 60 * 1_000_000;
+pub const TIME_BOX_US_MAX: u64 = 14 * 60 * 1_000_000;
 /// The default pause between two runs of a probe, its default timeout, and the least for both.
 const PROBE_EVERY_US: u64 = 500_000;
 const PROBE_TIMEOUT_US: u64 = 2_000_000;
@@ -45,8 +45,8 @@ const PROBE_US_MIN: u64 = 10_000;
 const CLIENTS: u64 = 4;
 const RATE: u32 = 100;
 /// The most of each: a drill is no benchmark, and its history must be judged.
-const CLIENTS_MAX: u64 = 64;
-const RATE_MAX: u32 = 2_000;
+pub const CLIENTS_MAX: u64 = 64;
+pub const RATE_MAX: u32 = 2_000;
 /// What must hold before and after, if nothing else is said.
 const STEADY: [&str; 3] = ["leaders == 1", "in_sync == all", "writes_ok == 100%"];
 
@@ -219,7 +219,7 @@ struct DrillTable {
     name: Text,
     hypothesis: String,
     why: Option<String>,
-    nodes: Option<Text>,
+    nodes: Option<Spanned<toml::Value>>,
     cluster: Option<String>,
     owner: Option<String>,
     seed: Option<u64>,
@@ -304,7 +304,15 @@ fn time(text: Option<&Text>, usual_us: u64, least_us: u64, most_us: u64) -> Read
     if (least_us..=most_us).contains(&us) {
         return Ok(us);
     }
-    wrong(at, format!("it takes a time from {} to {}", exact_duration(least_us), exact_duration(most_us)))
+    wrong(
+        at,
+        format!(
+            "`{}` is out of range: write a time from {} to {}",
+            sanitize_str(text.get_ref()),
+            exact_duration(least_us),
+            exact_duration(most_us)
+        ),
+    )
 }
 
 fn number<T: Copy + PartialOrd + From<u8> + fmt::Display>(given: Option<&Spanned<T>>, usual: T, most: T) -> Read<T> {
@@ -337,14 +345,17 @@ fn outside_steps(texts: &[Text]) -> Read<Vec<DrillCondition>> {
     texts.iter().map(one).collect()
 }
 
-/// `>=3`, or `3`, which means the same: more nodes do no harm.
-fn nodes(text: Option<&Text>) -> Read<u64> {
-    let Some(text) = text else { return Ok(3) };
-    let number = text.get_ref().trim().trim_start_matches(">=").trim().parse().ok();
-    number.filter(|nodes| (1..=25).contains(nodes)).map_or_else(
-        || wrong(text.span().start, format!("`{}` is no number of nodes: write \">=3\"", sanitize_str(text.get_ref()))),
-        Ok,
-    )
+/// `">=3"`, or `3`, which means the same: more nodes do no harm.
+fn nodes(value: Option<&Spanned<toml::Value>>) -> Read<u64> {
+    let Some(value) = value else { return Ok(3) };
+    let text = value.get_ref().as_str().map_or_else(|| value.get_ref().to_string(), str::to_owned);
+    match text.trim().trim_start_matches(">=").trim().parse() {
+        Ok(nodes @ 1..=25) => Ok(nodes),
+        _ => wrong(
+            value.span().start,
+            format!("`{}` is no number of nodes from 1 to 25: write \">=3\"", sanitize_str(&text)),
+        ),
+    }
 }
 
 fn never(texts: &[Text]) -> Read<Vec<String>> {
@@ -547,7 +558,10 @@ pub fn parse(text: &str) -> Result<Drill, DrillFileError> {
     let (place, table) = (file.drill.span().start, file.drill.into_inner());
     let name = table.name.get_ref().trim().to_owned();
     if name.is_empty() || name != sanitize_str(&name) {
-        return wrong(table.name.span().start, "a drill needs a name that can be shown");
+        return wrong(
+            table.name.span().start,
+            format!("a drill needs a name that can be shown, not `{}`", sanitize_str(table.name.get_ref())),
+        );
     }
     let max_faults = number(table.max_faults.as_ref(), 1, 25)?;
     let steps: Vec<_> =

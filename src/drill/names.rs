@@ -35,10 +35,15 @@ pub fn new_node(members: &[NodeId]) -> NodeId {
 /// Puts nodes where the text names roles. `roles` has the leader first, `new` would be added.
 pub fn fill(text: &str, roles: &[NodeId], new: NodeId) -> Result<String, NobodyThere> {
     // Here `leader` is a keyword: the operation waits until there is one.
-    if text.split_whitespace().take(2).eq(["wait", "leader"]) {
+    let lower = text.to_ascii_lowercase();
+    let mut words = lower.split_whitespace();
+    let verb = words.next();
+    if (verb, words.next()) == (Some("wait"), Some("leader")) {
         return Ok(text.to_owned());
     }
     replace_words(text, |word| {
+        // Keys and values are case-sensitive.
+        let word = if matches!(verb, Some("submit" | "read")) { word } else { &word.to_ascii_lowercase() };
         if word == "new" {
             return Ok(Some(new));
         }

@@ -79,6 +79,13 @@ pub struct AttachSpec {
 }
 
 impl AttachSpec {
+    /// Looks up the host names, and waits for the first answer. The other lookups continue.
+    pub async fn look_up(&self) {
+        if !self.addresses.is_empty() {
+            futures_util::future::select_all(self.addresses.iter().map(|address| self.net.look_up(address))).await;
+        }
+    }
+
     /// As an operator at most, without a token.
     #[must_use]
     pub fn new(net: Arc<dyn Net>, addresses: Vec<String>) -> Self {
@@ -130,6 +137,7 @@ impl AttachSpec {
 /// Attaches; fails at once where all addresses refuse this console, after a second where nobody is there, and when none
 /// answers within five seconds. Must be called within a tokio runtime.
 pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> {
+    spec.look_up().await;
     let (dial, hub) = spec.split();
     let advice = if spec.engine.is_some() {
         "Check that a member runs there, and that this is its client address. List several members, in case one is down"

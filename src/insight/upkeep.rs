@@ -12,8 +12,9 @@ use crate::util::units::{age, duration, percent, size};
 /// From when on a figure is worth a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UpkeepLimits {
-    /// Fewest days for which all certificates are still valid.
-    pub certificate_days: i64,
+    /// Fewest days for which all certificates are still valid. `None` follows the node's own
+    /// alarm, which scales with the lifetime of the certificate.
+    pub certificate_days: Option<i64>,
     /// Longest p99 of writes to a disk with their sync, in microseconds.
     pub sync_us: u64,
     /// Least free space on a node's disk.
@@ -24,7 +25,7 @@ pub struct UpkeepLimits {
 
 impl Default for UpkeepLimits {
     fn default() -> Self {
-        Self { certificate_days: 30, sync_us: 500_000, free_bytes: 1 << 30, clock_us: 500_000 }
+        Self { certificate_days: None, sync_us: 500_000, free_bytes: 1 << 30, clock_us: 500_000 }
     }
 }
 
@@ -34,6 +35,8 @@ pub struct Upkeep {
     pub node: NodeId,
     /// Days until the first of its certificates ends.
     pub certificate_days: Option<i64>,
+    /// Whether the node reports that a certificate is due for renewal.
+    pub is_renewal_due: bool,
     /// The p99 of its syncs, in microseconds.
     pub sync_us: Option<u64>,
     pub disk: Option<DiskSpace>,
@@ -62,6 +65,10 @@ pub fn upkeep(view: &ClusterView) -> Vec<Upkeep> {
     let one = |node: &&NodeView| Upkeep {
         node: node.id,
         certificate_days: node.surroundings.certificate_days,
+        is_renewal_due: view
+            .alarms
+            .iter()
+            .any(|alarm| alarm.node == node.id && alarm.kind == crate::model::AlarmKind::CertificateExpiry),
         sync_us: node.vitals.sync.p99_us,
         database: node.vitals.database,
         disk: node.surroundings.disk,
@@ -76,7 +83,9 @@ impl Upkeep {
     #[must_use]
     pub fn beyond(&self, limits: &UpkeepLimits) -> Vec<String> {
         let node = self.node;
-        let certificate = self.certificate_days.filter(|days| *days < limits.certificate_days).map(|days| match days {
+        let is_due =
+            |days: &i64| limits.certificate_days.map_or(self.is_renewal_due || *days < 0, |least| *days < least);
+        let certificate = self.certificate_days.filter(is_due).map(|days| match days {
             ..0 => format!("a certificate of {node} has expired"),
             0 => format!("a certificate of {node} expires today"),
             1 => format!("a certificate of {node} expires in 1 day"),

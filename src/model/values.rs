@@ -57,15 +57,49 @@ fn decimal(text: &str, places: u32) -> Option<u64> {
     scaled.checked_add(number(fraction)?.checked_mul(10_u64.pow(missing))?)
 }
 
-/// `80ms`, `1.5s`, `2m`, `250us`: a length of time in microseconds, up to [`DURATION_MAX_US`].
+/// Splits `1.5 GiB rest` into its leading number, the unit after it, and the rest.
+fn number_and_unit(text: &str) -> (&str, &str, &str) {
+    let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let rest = rest.trim_start();
+    let (unit, rest) = rest.split_at(rest.find(|c: char| !c.is_alphabetic()).unwrap_or(rest.len()));
+    (number, unit, rest.trim_start())
+}
+
+/// `1m30s` in microseconds. Each unit must be smaller than the one before it.
+fn sum_of_times(mut text: &str) -> Option<u64> {
+    let (mut sum, mut previous) = (0_u64, (u32::MAX, 0));
+    loop {
+        let (number, unit, rest) = number_and_unit(text);
+        let (places, factor) = match unit {
+            "us" | "µs" | "μs" => (0, 1),
+            "ms" => (3, 1),
+            "s" | "sec" => (6, 1),
+            "m" | "min" => (6, 60),
+            "h" => (6, 60 * 60),
+            _ => return None,
+        };
+        if (places, factor) >= previous {
+            return None;
+        }
+        sum = sum.checked_add(decimal(number, places)?.checked_mul(factor)?)?;
+        if rest.is_empty() {
+            return Some(sum);
+        }
+        (text, previous) = (rest, (places, factor));
+    }
+}
+
+/// `09:58` or `00:01.230`, as events and countdowns show it, in microseconds.
+fn clock_time(text: &str) -> Option<u64> {
+    let (minutes, seconds) = text.split_once(':')?;
+    let seconds_us = decimal(seconds, 6).filter(|us| *us < 60_000_000)?;
+    decimal(minutes, 0)?.checked_mul(60_000_000)?.checked_add(seconds_us)
+}
+
+/// `80ms`, `1.5s`, `3m05s`, `01:30`: a length of time in microseconds, up to [`DURATION_MAX_US`].
 pub fn duration(word: &str) -> Result<u64, ValueError> {
-    let lower = word.to_lowercase();
-    // `ms` comes before `s`, which it ends in. Nothing is finer than a microsecond.
-    let units =
-        [("us", 0, 1), ("µs", 0, 1), ("ms", 3, 1), ("s", 6, 1), ("m", 6, 60), ("min", 6, 60), ("h", 6, 60 * 60)];
-    let read =
-        |(unit, places, times): &(&str, u32, u64)| decimal(lower.strip_suffix(unit)?, *places)?.checked_mul(*times);
-    match units.iter().find_map(read) {
+    let lower = word.trim().to_lowercase();
+    match sum_of_times(&lower).or_else(|| clock_time(&lower)) {
         Some(us) if us <= DURATION_MAX_US => Ok(us),
         Some(_) => Err(wrong(word, "too long: at most 24h")),
         None if decimal(&lower, 6).is_some() => {
@@ -77,7 +111,10 @@ pub fn duration(word: &str) -> Result<u64, ValueError> {
 
 /// `200/s`: a rate per second, 1 to [`RATE_MAX`].
 pub fn rate(word: &str) -> Result<u32, ValueError> {
-    let number = word.strip_suffix("/s").or_else(|| word.strip_suffix("/S")).and_then(|number| decimal(number, 0));
+    let number = word.strip_suffix("/s").or_else(|| word.strip_suffix("/S")).map(str::trim);
+    let number = number.and_then(|number| {
+        number.strip_suffix('k').map_or_else(|| decimal(number, 0), |thousands| decimal(thousands, 3))
+    });
     match number {
         Some(0) => Err(wrong(word, "not a rate: write 1/s or more")),
         Some(number) => match u32::try_from(number) {
@@ -92,16 +129,22 @@ pub fn rate(word: &str) -> Result<u32, ValueError> {
 const SIZES: [(&str, u64); 5] =
     [("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("kB", 1_000), ("B", 1)];
 
-/// `200MB`, `1GB`: a whole number of bytes.
+const BINARY_SIZES: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+
+/// `200MB`, `57.4 GiB`: a number of bytes, rounded down.
 pub fn size(word: &str) -> Result<u64, ValueError> {
-    let read = |(unit, bytes): &(&str, u64)| word.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(*bytes);
-    let of_unit = SIZES.iter().find_map(read);
-    of_unit.ok_or_else(|| wrong(word, "not a size: write a whole number of bytes, as in 200MB, with kB, MB, GB or TB"))
+    let read = || {
+        let (number, unit, "") = number_and_unit(word.trim()) else { return None };
+        let (_, bytes) = SIZES.iter().chain(&BINARY_SIZES).find(|(name, _)| name.eq_ignore_ascii_case(unit))?;
+        let places = if number.contains('.') && *bytes > 1 { 6 } else { 0 };
+        u64::try_from(u128::from(decimal(number, places)?) * u128::from(*bytes) / 10_u128.pow(places)).ok()
+    };
+    read().ok_or_else(|| wrong(word, "not a size: write a number and a unit, as in 200MB or 1.5GiB"))
 }
 
 /// `100kB/s`: bytes a second.
 pub fn bandwidth(word: &str) -> Result<u64, ValueError> {
-    let read = word.strip_suffix("/s").and_then(|bytes| size(bytes).ok());
+    let read = word.to_ascii_lowercase().strip_suffix("/s").and_then(|bytes| size(bytes).ok());
     read.ok_or_else(|| wrong(word, "not a bandwidth: write whole bytes a second, as in 100kB/s, with B, kB, MB or GB"))
 }
 
@@ -115,7 +158,7 @@ pub fn print_size(bytes: u64) -> String {
 
 /// `20%`, `0.5%`: a percentage as parts per million, 0 to 1,000,000.
 pub fn percent(word: &str) -> Result<u32, ValueError> {
-    let read = word.strip_suffix('%').and_then(|number| decimal(number, 4));
+    let read = word.strip_suffix('%').and_then(|number| decimal(number.trim(), 4));
     match read.map(u32::try_from) {
         Some(Ok(ppm)) if ppm <= 1_000_000 => Ok(ppm),
         Some(_) => Err(wrong(word, "too much: at most 100%")),
@@ -196,7 +239,7 @@ pub fn link(word: &str) -> Result<(NodeId, NodeId), ValueError> {
 
 /// Adds the nodes of `part`, which is part of `word`, to `all`.
 fn list(word: &str, part: &str, all: &mut Vec<NodeId>) -> Result<(), ValueError> {
-    for item in part.split(',') {
+    for item in part.split(',').map(str::trim) {
         if item.is_empty() {
             return Err(wrong(word, "missing a node: write 1,2 or 1,2/3,4,5"));
         }

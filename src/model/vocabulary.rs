@@ -142,6 +142,7 @@ pub(super) const VERBS: &[(&str, &str)] = &[
 /// First words that other programs use, and an example of the same here.
 pub(super) const ELSEWHERE: &[(&str, &str)] = &[
     ("put", SUBMIT),
+    ("sleep", "wait converged"),
     ("write", SUBMIT),
     ("get", READ),
     ("kill", "crash n2"),

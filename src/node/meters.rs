@@ -285,6 +285,7 @@ impl Meters {
 
     /// All that was measured; rates and ages are those at `now_us`, in cluster time, when the core's status was this.
     pub(crate) fn metrics(&mut self, now_us: u64, status: &Status) -> Metrics {
+        self.round_trip.retain(|peer, _| status.configuration.is_member(*peer));
         let seen = leader_seen(status).map(|ticks| now_us.saturating_sub(ticks.saturating_mul(TICK_US)));
         let led_at_us = seen.max(self.led_at_us).unwrap_or(now_us);
         self.led_at_us = Some(led_at_us);

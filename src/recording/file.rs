@@ -5,20 +5,17 @@
 //!
 //! Kept true: after damage reading goes on at the next mark.
 
-use std::io::{self, Write};
+use std::io::{self, Read as _, Write};
 use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Block, Recording, format1};
-use crate::util::durable;
 use crate::util::text::sanitize_str;
+use crate::util::{durable, input, output};
 
 /// Rises when a record is written differently: `tests/golden/recording.rtd` tells.
 pub const FORMAT: u16 = 2;
-
-/// The largest file that is read.
-const FILE_BYTES_MAX: u64 = 1 << 30;
 
 const BEGINNING: &[u8] = b"raft-tui recording\n";
 
@@ -80,7 +77,10 @@ impl Recording {
     /// Writes a file that only its owner may read, in place of what has that name.
     pub fn save(&self, path: &Path) -> Result<(), RecordingError> {
         let write = || {
-            let mut file = durable::NewFile::new(path, durable::PRIVATE)?;
+            if output::is_stream(path) {
+                return self.write_to(&mut output::create(path)?);
+            }
+            let mut file = durable::NewFile::new(&durable::link_target(path), durable::PRIVATE)?;
             self.write_to(&mut file)?;
             file.publish(true)
         };
@@ -90,10 +90,12 @@ impl Recording {
     /// Reads a file.
     pub fn open(path: &Path) -> Result<ReadRecording, RecordingError> {
         let io = |source| RecordingError::Io { path: path.to_owned(), source };
-        if std::fs::metadata(path).map_err(io)?.len() > FILE_BYTES_MAX {
-            return Err(io(io::Error::new(io::ErrorKind::FileTooLarge, "larger than any recording")));
+        let (file, mut start) = (input::open(path).map_err(io)?, Vec::new());
+        (&file).take(BEGINNING.len() as u64).read_to_end(&mut start).map_err(io)?;
+        if start != BEGINNING {
+            return Err(RecordingError::NoRecording { path: path.to_owned() });
         }
-        Self::read(path, &std::fs::read(path).map_err(io)?)
+        Self::read(path, &input::read_rest(&file, input::RECORDING, start).map_err(io)?)
     }
 
     /// Reads the content of the file at `path`.

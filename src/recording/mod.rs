@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{ClusterEvent, ClusterView, LogEntry};
 use crate::raft::NodeId;
-use crate::util::codec;
 use crate::util::text::sanitize_str;
+use crate::util::{codec, units};
 
 /// A block is closed with the first view after so many bytes, before they are packed.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -133,6 +133,7 @@ impl Block {
 #[derive(Clone, Debug)]
 pub struct SessionRecorder {
     most_bytes: usize,
+    is_truncated: bool,
     blocks: VecDeque<Block>,
     /// The block that is being filled: records, each behind its length.
     open: Vec<u8>,
@@ -145,7 +146,15 @@ impl SessionRecorder {
     /// One that keeps about so many bytes.
     #[must_use]
     pub const fn new(most_bytes: usize) -> Self {
-        Self { most_bytes, blocks: VecDeque::new(), open: Vec::new(), first_ms: 0, last_ms: 0, last_us: 0 }
+        Self {
+            most_bytes,
+            is_truncated: false,
+            blocks: VecDeque::new(),
+            open: Vec::new(),
+            first_ms: 0,
+            last_ms: 0,
+            last_us: 0,
+        }
     }
 
     /// Takes a record. Times may not fall.
@@ -195,8 +204,17 @@ impl SessionRecorder {
         self.open.clear();
         let mut kept: usize = self.blocks.iter().map(|block| block.packed.len()).sum();
         while kept > self.most_bytes && self.blocks.len() > 1 {
+            self.is_truncated = true;
             kept -= self.blocks.pop_front().map_or(0, |block| block.packed.len());
         }
+    }
+
+    /// A message for the user if the oldest records were dropped.
+    #[must_use]
+    pub fn truncation_note(&self) -> Option<String> {
+        let first_ms = self.blocks.front().filter(|_| self.is_truncated)?.first_ms;
+        let (limit, lost) = (units::exact_size(self.most_bytes as u64), units::seconds(first_ms * 1_000));
+        Some(format!("the recording reached its limit of {limit}, so its first {lost} are missing"))
     }
 
     /// All that is kept now.

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{KEPT_BYTES, Record, Recording, SessionRecorder};
+use super::{Record, Recording, SessionRecorder};
 use crate::check::trace::line::{ReadFrom, ReadLine, ReadMessage};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterView, LogFacts, Metrics, NodeView, OwnReport, Pace, RunState, SentMessage,
@@ -49,7 +49,9 @@ struct Traced {
 impl Traces {
     /// Takes a line. An error says why it is none.
     pub fn line(&mut self, text: &str) -> Result<(), String> {
-        let line: ReadLine = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let line: ReadLine = serde_json::from_str(text).map_err(|error| {
+if error.is_data() { String::from("a field is missing or has the wrong type; a line looks like {\"ev\":\"boot\",\"node\":\"n1\",\"at_us\":0}") } else { crate::util::codec::no_object(&error) }
+})?;
         if line.node.parse::<NodeId>().is_err() {
             return Err("a node is written n1, counting from 1".to_owned());
         }
@@ -109,7 +111,7 @@ impl Cluster {
         let members = if ids.is_empty() { Configuration::first(1) } else { Configuration::new(ids.iter().copied()) };
         let node = |id: NodeId| Traced { status: blank(id, &members), run_state: RunState::Starting, sent: Vec::new() };
         let nodes = ids.iter().map(|id| (*id, node(*id))).collect();
-        let (leaders, recorder) = (BTreeMap::new(), SessionRecorder::new(KEPT_BYTES));
+        let (leaders, recorder) = (BTreeMap::new(), SessionRecorder::new(usize::MAX));
         Self { nodes, leaders, arrivals, recorder, slower, now_us: 0, viewed_us: None, number: 0, changed: false }
     }
 

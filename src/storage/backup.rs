@@ -25,7 +25,7 @@ use crate::raft::{Digest, NodeId, SnapshotMeta};
 use crate::util::codec;
 use crate::util::durable::{NewFile, PRIVATE};
 
-const MAGIC: [u8; 8] = *b"RAFTBAK1";
+pub const MAGIC: [u8; 8] = *b"RAFTBAK1";
 /// The format that is written, and the newest that is read.
 const FORMAT: u32 = 1;
 const HEAD_BYTES: u64 = 8 + 4 + 4;

@@ -130,7 +130,8 @@ impl Folder {
         let space = rustix::fs::statvfs(&self.path).map_err(io::Error::from);
         let space = space.doing("checking the data directory", &self.path)?;
         let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
-        if free_bytes < needed_bytes {
+        // Some file systems, such as ramfs, report no size at all.
+        if space.f_blocks > 0 && free_bytes < needed_bytes {
             return Err(StorageError::NoSpace { path: self.path.clone(), free_bytes, needed_bytes });
         }
         Ok(())

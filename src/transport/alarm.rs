@@ -36,6 +36,8 @@ pub enum AlarmKind {
     Corrupt,
     /// Messages from a peer often arrive late, as they do when packets are lost.
     LateMessages,
+    /// A certificate is near the end of its lifetime, or past it.
+    CertificateExpiry,
 }
 
 impl AlarmKind {
@@ -46,7 +48,7 @@ impl AlarmKind {
             Self::Other => "other",
             Self::DataDirectory => "data-directory",
             Self::Tls => "tls",
-            Self::Certificate => "certificate",
+            Self::Certificate | Self::CertificateExpiry => "certificate",
             Self::Identity => "identity",
             Self::Address => "address",
             Self::Settings => "settings",

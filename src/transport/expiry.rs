@@ -7,25 +7,23 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, Error, RootCertStore};
-
 use crate::util::text::utc;
 
-/// Days before the end from which there is a warning.
+/// Warnings start in the last quarter of a lifetime, but at most this many days before its end.
 pub const WARNED_DAYS: u64 = 30;
 
 const DAY_SECONDS: u64 = 86_400;
 
 /// The last second in which a certificate is valid, counted from 1970. Displayed as a date, in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ends(u64);
+pub struct Ends {
+    last_second: u64,
+    lifetime_seconds: u64,
+}
 
 impl fmt::Display for Ends {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = utc(Duration::from_secs(self.0));
+        let time = utc(Duration::from_secs(self.last_second));
         f.write_str(time.split('T').next().unwrap_or_default())
     }
 }
@@ -34,34 +32,31 @@ impl Ends {
     /// Reads it from a certificate in DER format.
     #[must_use]
     pub fn of(certificate: &[u8]) -> Option<Self> {
-        let certificate = CertificateDer::from(certificate);
-        let certificate = ParsedCertificate::try_from(&certificate).ok()?;
-        // rustls names the last second only to say that it is over, so it is asked about the end of time. It looks at
-        // dates before it looks at who signed.
-        let end_of_time = UnixTime::since_unix_epoch(Duration::MAX);
-        let verdict =
-            verify_server_cert_signed_by_trust_anchor(&certificate, &RootCertStore::empty(), &[], end_of_time, &[]);
-        match verdict {
-            Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
-                Some(Self(not_after.as_secs()))
-            }
-            _ => None,
-        }
+        let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+        let (start, end) =
+            (certificate.validity().not_before.timestamp(), certificate.validity().not_after.timestamp());
+        Some(Self { last_second: end.try_into().ok()?, lifetime_seconds: end.abs_diff(start) })
     }
 
     /// Seconds since 1970.
     #[must_use]
     pub const fn seconds(self) -> u64 {
-        self.0
+        self.last_second
+    }
+
+    /// When warnings start, in seconds since 1970.
+    #[must_use]
+    pub fn renew_at(self) -> u64 {
+        self.last_second.saturating_sub((self.lifetime_seconds / 4).min(WARNED_DAYS * DAY_SECONDS))
     }
 
     /// Whole days from then until it ends; negative once it has.
     #[must_use]
     pub const fn days_left(self, now_seconds: u64) -> i64 {
-        self.0.cast_signed().saturating_sub(now_seconds.cast_signed()).div_euclid(DAY_SECONDS.cast_signed())
+        self.last_second.cast_signed().saturating_sub(now_seconds.cast_signed()).div_euclid(DAY_SECONDS.cast_signed())
     }
 
-    /// The warning about the certificate in `file`, in its last [`WARNED_DAYS`] and afterwards; `remedy` is what to do.
+    /// The warning about the certificate in `file`, after [`Self::renew_at`]; `remedy` is what to do.
     #[must_use]
     pub fn warning(self, file: &Path, now_seconds: u64, remedy: &str) -> Option<String> {
         let file = file.display();
@@ -71,7 +66,7 @@ impl Ends {
         }
         let left = (self.seconds() - now_seconds) / DAY_SECONDS;
         let soon = || format!("the certificate in {file} ends on {self} ({} left); {remedy}", days(left));
-        (left < WARNED_DAYS).then(soon)
+        (now_seconds > self.renew_at()).then(soon)
     }
 }
 

@@ -19,6 +19,7 @@
 pub mod address;
 pub mod admission;
 pub mod alarm;
+mod certificate;
 pub mod clock;
 pub mod cluster_id;
 mod delay_line;
@@ -30,6 +31,7 @@ pub mod mesh;
 pub mod net;
 pub mod probes;
 pub mod renewal;
+pub mod resolve;
 pub mod sent;
 pub mod tcp;
 pub mod timer;

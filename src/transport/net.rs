@@ -7,10 +7,18 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use futures_util::StreamExt as _;
 pub use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+
+use super::resolve::resolve;
+
+/// How long one address of a host is tried alone before the next is tried too (RFC 8305).
+const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
 /// A byte stream in both directions.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -24,6 +32,12 @@ pub type Wire = Box<dyn Stream>;
 pub trait Net: Send + Sync + 'static {
     /// Connects to `host:port`.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>>;
+
+    /// Looks up the host of `host:port`, so that a slow resolver does not count against the timeout of
+    /// a following [`Self::dial`]. That call reports a failed lookup.
+    fn look_up<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
 
     /// Listens on `host:port`; port 0 takes any free one.
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
@@ -43,8 +57,12 @@ pub trait Listener: Send {
 pub struct Tcp;
 
 impl Net for Tcp {
+    fn look_up<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move { drop(resolve(address).await) })
+    }
+
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>> {
-        Box::pin(async move { Ok(Box::new(without_delay(TcpStream::connect(address).await?)?) as Wire) })
+        Box::pin(async move { Ok(Box::new(without_delay(connect_any(resolve(address).await?).await?)?) as Wire) })
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
@@ -53,6 +71,23 @@ impl Net for Tcp {
             let address = listener.local_addr()?;
             Ok(Box::new(Bound { listener, address }) as Box<dyn Listener>)
         })
+    }
+}
+
+/// Connects to the first address that accepts. One that drops packets only delays the next.
+pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let (mut waiting, mut attempts) = (addresses.into_iter(), FuturesUnordered::new());
+    let mut last_error = io::ErrorKind::AddrNotAvailable.into();
+    loop {
+        attempts.extend(waiting.next().map(TcpStream::connect));
+        tokio::select! {
+            attempt = attempts.next() => match attempt {
+                Some(Ok(stream)) => return Ok(stream),
+                Some(Err(error)) => last_error = error,
+                None => return Err(last_error),
+            },
+            () = tokio::time::sleep(ATTEMPT_DELAY), if waiting.len() > 0 => {}
+        }
     }
 }
 

@@ -12,6 +12,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::alarm::AlarmKind;
+use super::expiry::Ends;
 use super::tls::Tls;
 use crate::raft::NodeId;
 use crate::util::sync::lock;
@@ -68,9 +70,16 @@ impl Renewal {
 
     /// What is wrong now or will be soon: a sentence each, with what to do.
     #[must_use]
-    pub fn alarms(&self) -> Vec<String> {
+    pub fn alarms(&self) -> Vec<(AlarmKind, String)> {
         let alarms = lock(&self.alarms);
-        alarms.unusable.iter().chain(&alarms.expiring).cloned().collect()
+        let unusable = alarms.unusable.iter().map(|text| (AlarmKind::Certificate, text.clone()));
+        unusable.chain(alarms.expiring.iter().map(|text| (AlarmKind::CertificateExpiry, text.clone()))).collect()
+    }
+
+    /// When the first of the certificates in use expires.
+    #[must_use]
+    pub fn first_end(&self) -> Option<Ends> {
+        self.tls.first_end()
     }
 
     /// Days until the first of the certificates in use ends, negative afterwards.

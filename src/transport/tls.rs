@@ -12,7 +12,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
-use std::{fmt, fs, io};
+use std::{fmt, io};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -27,21 +27,20 @@ use rustls::{
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::certificate;
 use super::expiry::Ends;
 use super::net::Wire;
 use crate::raft::NodeId;
+use crate::util::input;
 use crate::util::secrets::{self, Unusable};
 use crate::util::sync::lock;
-use crate::util::text::BOM;
 
 /// The DNS name in the certificate of node 3 is `n3` followed by a dot and this.
 pub const DOMAIN: &str = "raft-tui";
 
-/// The server name that rustls wants for a connection; it is neither sent nor checked.
-const SERVER_NAME: &str = "node.raft-tui";
-
-/// Longest file of a key.
-const KEY_BYTES_MAX: u64 = 1 << 20;
+/// The name that all certificates of `raft-tui certs` share, so that one Prometheus job can scrape
+/// every node. Nodes and consoles neither send nor check it.
+pub const SERVER_NAME: &str = "node.raft-tui";
 
 /// Why certificates and keys cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -81,7 +80,7 @@ pub enum TlsError {
         why: String,
     },
     /// Other nodes would not trust the certificate.
-    #[error("{cert} is not valid with {ca}: {why}; it must be signed by a CA in that file")]
+    #[error("{cert} is not valid with {ca}: {why}")]
     Unsigned {
         /// The file of the certificate.
         cert: PathBuf,
@@ -90,9 +89,15 @@ pub enum TlsError {
         /// The error of rustls.
         why: String,
     },
+    /// No node can use the certificate.
+    #[error("{cert} {why}")]
+    Defective { cert: PathBuf, why: &'static str },
     /// The certificate belongs to another node.
-    #[error("{cert} is not the certificate of {node}: give each node its own certificate")]
+    #[error(
+        "{cert} is not the certificate of {node}: it needs the subjectAltName DNS:{node}.{DOMAIN}, and has the DNS names: {names}"
+    )]
     Another {
+        names: String,
         /// The file of the certificate.
         cert: PathBuf,
         /// The node that uses the file.
@@ -159,12 +164,18 @@ impl Distrust {
                 CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                     "is not signed by a CA trusted here: check --tls-ca here, and the certificate there"
                 }
+                CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+                    "lacks a key usage: issue it with extendedKeyUsage = serverAuth, clientAuth"
+                }
                 _ => "is not valid: make a new one for that node",
             })),
             rustls::Error::AlertReceived(alert) => match alert {
                 AlertDescription::CertificateExpired => Some(Self::OfOurs("it has expired: renew it")),
                 AlertDescription::UnknownCA | AlertDescription::DecryptError => {
                     Some(Self::OfOurs("it is not signed by a CA trusted there: check --tls-ca there"))
+                }
+                AlertDescription::UnsupportedCertificate => {
+                    Some(Self::OfOurs("it lacks a key usage: issue it with extendedKeyUsage = serverAuth, clientAuth"))
                 }
                 AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => {
                     Some(Self::OfOurs("it is not accepted there: give this node its own certificate"))
@@ -252,6 +263,14 @@ impl Tls {
     pub fn check(&self, node: NodeId) -> Result<(), TlsError> {
         match (&self.files, &self.material().own) {
             (Files::Node(files), Some(own)) => own.check(files, node, true),
+            _ => Ok(()),
+        }
+    }
+
+    /// Like [`Self::check`], but the certificate must be valid now.
+    pub fn check_now(&self, node: NodeId) -> Result<(), TlsError> {
+        match (&self.files, &self.material().own) {
+            (Files::Node(files), Some(own)) => own.check(files, node, false),
             _ => Ok(()),
         }
     }
@@ -350,21 +369,51 @@ impl Own {
             ca: files.ca.clone(),
             why: why.to_string(),
         };
-        let (first, between) = self.chain.split_first().ok_or_else(|| unsigned(&"it has no certificate"))?;
-        let all = crypto::ring::default_provider().signature_verification_algorithms.all;
-        let judged = ParsedCertificate::try_from(first).and_then(|first| {
-            verify_server_cert_signed_by_trust_anchor(&first, &self.roots, between, UnixTime::now(), all)
-        });
-        match judged {
-            Err(error) if !(at_some_time && is_of_its_time(&error)) => return Err(unsigned(&error)),
+        let first = self.chain.first().ok_or_else(|| unsigned(&"it has no certificate"))?;
+        match verify(&self.chain, &self.roots) {
+            Err(error) if !(at_some_time && is_of_its_time(&error)) => return Err(unsigned(&explain(&error))),
             Ok(()) | Err(_) => {}
         }
         if (PeerName { certificate: first.clone() }).is(node) {
             Ok(())
         } else {
-            Err(TlsError::Another { cert: files.cert.clone(), node })
+            Err(TlsError::Another { cert: files.cert.clone(), node, names: certificate::dns_names(first) })
         }
     }
+}
+
+/// Verifies a chain as peers do: a node is a server to some and a client to others.
+fn verify(chain: &[CertificateDer<'_>], roots: &Arc<RootCertStore>) -> Result<(), rustls::Error> {
+    let (first, between) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
+    let (provider, now) = (Arc::new(crypto::ring::default_provider()), UnixTime::now());
+    let algorithms = provider.signature_verification_algorithms.all;
+    verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(first)?, roots, between, now, algorithms)?;
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), provider).build();
+    verifier
+        .map_err(|error| rustls::Error::General(error.to_string()))?
+        .verify_client_cert(first, between, now)
+        .map(drop)
+}
+
+/// The cause of a failed [`verify`], and its remedy.
+fn explain(error: &rustls::Error) -> String {
+    use CertificateError as Why;
+    let rustls::Error::InvalidCertificate(why) = error else { return error.to_string() };
+    String::from(match why {
+        Why::Expired | Why::ExpiredContext { .. } => "it has expired; renew it",
+        Why::NotValidYet | Why::NotValidYetContext { .. } => "it is not valid yet; check this machine's clock",
+        Why::UnknownIssuer | Why::BadSignature => {
+            "it must be signed by a CA in that file, and be followed by its intermediate certificates"
+        }
+        Why::InvalidPurpose | Why::InvalidPurposeContext { .. } => {
+            "an intermediate CA does not allow both serverAuth and clientAuth"
+        }
+        Why::UnsupportedSignatureAlgorithmContext { .. }
+        | Why::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            "its signature algorithm is not supported; sign with SHA-256 or SHA-384, and an RSA, P-256, P-384 or Ed25519 key"
+        }
+        _ => return error.to_string(),
+    })
 }
 
 /// Whether a certificate is only too old, or too new.
@@ -400,6 +449,9 @@ impl Contents {
         let trusted = certificates(&files.ca, &self.ca)?;
         let roots = Arc::new(roots(&files.ca, &trusted)?);
         let chain = certificates(&files.cert, &self.cert)?;
+        if let Some(why) = chain.first().and_then(|first| certificate::defect(first)) {
+            return Err(TlsError::Defective { cert: files.cert.clone(), why });
+        }
         let own_key = key(&files.key, &self.key)?;
         let unfit = |why: &dyn fmt::Display| TlsError::Unfit {
             cert: files.cert.clone(),
@@ -427,9 +479,12 @@ impl Contents {
             .map_err(|error| unfit(&error))?;
         let acceptors = Acceptors { peers: acceptor(must)?, consoles: acceptor(may)? };
         let ends = |certificate: &CertificateDer<'_>| Ends::of(certificate);
+        let has_signed = |ca: &&CertificateDer<'static>| {
+            self::roots(&files.ca, std::slice::from_ref(*ca)).is_ok_and(|only| verify(&chain, &Arc::new(only)).is_ok())
+        };
         let own = Own {
-            // While one CA replaces another both are in the file: the later date counts.
-            ca_ends: trusted.iter().filter_map(ends).max(),
+            // A renewed CA may be in the file twice. Other CAs in the file do not keep this certificate valid.
+            ca_ends: trusted.iter().filter(has_signed).filter_map(ends).max(),
             cert_ends: chain.iter().filter_map(ends).min(),
             roots,
             chain,
@@ -439,21 +494,9 @@ impl Contents {
     }
 }
 
-/// Checks that the CA whose file `ca` has these bytes signed `certificate`, and that this has not expired.
-pub fn is_signed_by(certificate: &str, ca: &Path, believed: &[u8]) -> Result<(), String> {
-    let judged = || {
-        let roots = roots(ca, &certificates(ca, &without_bom(believed.to_owned()))?)?;
-        let chain = certificates(ca, certificate.as_bytes())?;
-        Ok::<_, TlsError>((roots, chain))
-    };
-    let (roots, chain) = judged().map_err(|error| error.to_string())?;
-    let (first, between) = chain.split_first().ok_or("it has no certificate")?;
-    let provider = Arc::new(crypto::ring::default_provider());
-    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
-        .build()
-        .map_err(|error| error.to_string())?
-        .verify_client_cert(first, between, UnixTime::now())
-        .map_or_else(|error| Err(error.to_string()), |_| Ok(()))
+/// Whether a CA in the file `ca` signed this PEM certificate, and it is valid now.
+pub fn is_signed_by(certificate: &str, ca: &Path) -> Result<bool, TlsError> {
+    Ok(verify(&certificates(ca, certificate.as_bytes())?, &Arc::new(read_roots(ca)?)).is_ok())
 }
 
 /// Reads a file of certificates.
@@ -472,7 +515,7 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 }
 
 fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
-    secrets::read(path, KEY_BYTES_MAX).map(without_bom).map_err(|error| match error {
+    secrets::read(path).map_err(|error| match error {
         Unusable::Io(source) => TlsError::Read { path: path.to_owned(), source },
         Unusable::Open(why) => TlsError::Open { path: path.to_owned(), why },
     })
@@ -484,25 +527,31 @@ fn key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
         wanted: KEY,
         why: if String::from_utf8_lossy(pem).contains("ENCRYPTED") {
             "the key is encrypted, so decrypt it with `openssl pkey` first".to_owned()
+        } else if matches!(error, rustls::pki_types::pem::Error::NoItemsFound) {
+            missing_pem(pem).to_owned()
         } else {
             error.to_string()
         },
     })
 }
 
+/// What a file holds instead of the expected PEM section.
+fn missing_pem(bytes: &[u8]) -> &'static str {
+    let text = String::from_utf8_lossy(bytes);
+    match bytes {
+        [0x30, 0x81..=0x83, ..] => "it is in a binary format such as DER or PKCS#12, so convert it with openssl",
+        _ if text.contains("CERTIFICATE REQUEST-") => "it holds a signing request, which a CA must sign first",
+        _ if text.contains("BEGIN CERTIFICATE-") => "it holds a certificate",
+        _ if text.contains("PRIVATE KEY-") => "it holds a private key",
+        _ => "it has none",
+    }
+}
+
 const CERTIFICATE: &str = "certificate";
 const KEY: &str = "private key";
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    fs::read(path).map(without_bom).map_err(|source| TlsError::Read { path: path.to_owned(), source })
-}
-
-/// Some editors begin a file with a byte order mark.
-fn without_bom(mut bytes: Vec<u8>) -> Vec<u8> {
-    if bytes.starts_with(BOM) {
-        bytes.drain(..BOM.len());
-    }
-    bytes
+    input::read(path, input::CREDENTIALS).map_err(|source| TlsError::Read { path: path.to_owned(), source })
 }
 
 fn no_certificate(path: &Path, why: &dyn fmt::Display) -> TlsError {
@@ -512,7 +561,7 @@ fn no_certificate(path: &Path, why: &dyn fmt::Display) -> TlsError {
 fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let found = found.map_err(|error| no_certificate(path, &error))?;
-    if found.is_empty() { Err(no_certificate(path, &"it has none")) } else { Ok(found) }
+    if found.is_empty() { Err(no_certificate(path, &missing_pem(pem))) } else { Ok(found) }
 }
 
 fn roots(path: &Path, certificates: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {

@@ -216,6 +216,7 @@ impl Canvas {
     /// What a terminal is sent while the replay plays from where it is to its end: when, in milliseconds, and what.
     pub fn play(&mut self, replay: &mut Replay, every_ms: u64) -> Vec<(u64, String)> {
         let first_ms = replay.position().at_ms;
+        super::terminal::force_colors();
         let mut shown = Buffer::empty(self.area);
         let mut frames = vec![(0, "\x1b[?25l\x1b[2J".to_owned())];
         loop {

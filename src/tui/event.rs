@@ -111,6 +111,26 @@ impl Key {
         Self { code, ctrl: false, alt: false }
     }
 
+    /// Whether it inserts a character where text is typed.
+    #[must_use]
+    pub const fn is_text(self) -> bool {
+        matches!(self, Self { code: Code::Char(_), ctrl: false, alt: false })
+    }
+
+    /// Whether an ordinary terminal sends it differently from every other key.
+    #[must_use]
+    pub fn can_arrive(self) -> bool {
+        match self.code {
+            Code::Char(c) if self.ctrl => matches!(c, 'a'..='z' | ' ' | '4'..='7') && !matches!(c, 'i' | 'm'),
+            // After an escape, these start a control sequence.
+            Code::Char(c) => !(c.is_control() || self.alt && "[]OPX^_".contains(c)),
+            Code::Enter | Code::Backspace => !self.ctrl,
+            Code::Esc | Code::Tab | Code::BackTab => !self.ctrl && !self.alt,
+            Code::F(number) => (1..=12).contains(&number),
+            _ => true,
+        }
+    }
+
     /// The key that writes `c`.
     #[must_use]
     pub const fn char(c: char) -> Self {
@@ -165,19 +185,24 @@ impl FromStr for Key {
     type Err = NotAKey;
 
     fn from_str(text: &str) -> Result<Self, NotAKey> {
-        if let Some(rest) = text.strip_prefix("ctrl-") {
-            return Ok(Self { ctrl: true, ..rest.parse()? });
+        match text.split_once(['-', '+']).map(|(modifier, rest)| (modifier.to_ascii_lowercase(), rest)) {
+            // Terminals do not distinguish Ctrl-K from Ctrl-k.
+            Some((modifier, rest)) if modifier == "ctrl" => {
+                return Ok(Self { ctrl: true, ..rest.to_ascii_lowercase().parse()? });
+            }
+            Some((modifier, rest)) if modifier == "alt" => return Ok(Self { alt: true, ..rest.parse()? }),
+            _ => {}
         }
-        if let Some(rest) = text.strip_prefix("alt-") {
-            return Ok(Self { alt: true, ..rest.parse()? });
-        }
-        if let Some((_, code)) = NAMED.iter().find(|(name, _)| *name == text) {
+        let lower = text.to_ascii_lowercase().replace('+', "-");
+        let aliases =
+            [("escape", Code::Esc), ("return", Code::Enter), ("pageup", Code::PageUp), ("pagedown", Code::PageDown)];
+        if let Some((_, code)) = NAMED.iter().chain(&aliases).find(|(name, _)| *name == lower) {
             return Ok(Self::plain(*code));
         }
         let mut chars = text.chars();
         match (chars.next(), chars.next()) {
             (Some(c), None) => Ok(Self::char(c)),
-            (Some('f'), Some(_)) => match text.trim_start_matches('f').parse() {
+            (Some('f' | 'F'), Some(_)) => match lower.trim_start_matches('f').parse() {
                 Ok(number) => Ok(Self::plain(Code::F(number))),
                 Err(_) => Err(NotAKey(text.to_owned())),
             },

@@ -98,6 +98,8 @@ pub struct Events {
     pub at: Option<EventsAt>,
     /// What nodes' journals said that is among the lines.
     pub before: Arc<Before>,
+    /// No line is dropped. A replay sets this, because its recording is bounded already.
+    pub keeps_all: bool,
 }
 
 /// Two branches of a simulation, from the moment at which they differ.
@@ -156,7 +158,7 @@ impl Events {
         }
         self.lines.push_back(EventLine { serial: self.next_serial, ..line });
         self.next_serial += 1;
-        if self.lines.len() > EVENTS_KEPT {
+        if self.lines.len() > EVENTS_KEPT && !self.keeps_all {
             // A long load must not push the milestones out.
             let oldest = self.lines.iter().take(EVENTS_KEPT / 2).position(|line| line.milestone.is_none());
             self.lines.remove(oldest.unwrap_or(0));

@@ -46,6 +46,8 @@ enum Within {
     Csi(Vec<u8>),
     /// `ESC O`.
     Ss3,
+    /// Two escapes: Esc twice, or Alt with a key that is a sequence, as iTerm2 and rxvt send it.
+    TwoEscapes,
     /// `ESC [ M`: so many bytes of an old mouse report follow.
     Mouse(u8),
     /// OSC, DCS and their like, up to BEL or `ESC \`, and how it began.
@@ -89,7 +91,7 @@ impl TerminalInput {
     pub fn due_ms(&self) -> Option<u64> {
         match self.within {
             Within::Nothing => None,
-            Within::Escape => Some(self.last_ms + ESCAPE_MS),
+            Within::Escape | Within::TwoEscapes => Some(self.last_ms + ESCAPE_MS),
             _ if self.maybe.is_some() => Some(self.last_ms + ESCAPE_MS),
             Within::Paste(_) => Some(self.last_ms + PASTE_SILENCE_MS),
             _ => Some((self.last_ms + SILENCE_MS).min(self.begun_ms + SEQUENCE_MS)),
@@ -104,6 +106,10 @@ impl TerminalInput {
         let within = std::mem::take(&mut self.within);
         match (self.maybe.take(), within) {
             (Some(byte), _) => events.push(key(Code::Char(char::from(byte)))),
+            (None, Within::TwoEscapes) => {
+                self.escaped_ms = Some(now_ms);
+                events.extend([key(Code::Esc), key(Code::Esc)]);
+            }
             (None, Within::Escape) => {
                 self.escaped_ms = Some(now_ms);
                 events.push(key(Code::Esc));
@@ -137,22 +143,11 @@ impl TerminalInput {
                     }
                 }
             }
-            Within::Escape => match byte {
-                ESC => {
-                    events.push(key(Code::Esc));
-                    self.begin(Within::Escape, now_ms);
-                }
-                _ if self.introduce(byte, now_ms) => {}
-                _ => {
-                    // A character with Alt.
-                    let before = events.len();
-                    self.first(byte, now_ms, events);
-                    if let Some(UiEvent::Key(key)) = events.get_mut(before) {
-                        key.alt = true;
-                    }
-                }
-            },
+            Within::Escape => self.after_escape(byte, now_ms, events),
+            Within::TwoEscapes => self.after_two_escapes(byte, now_ms, events),
             Within::Csi(bytes) => self.csi(bytes, byte, now_ms, events),
+            // Konsole and old GNOME terminals put modifiers here: `ESC O 2 P`.
+            Within::Ss3 if byte.is_ascii_digit() || byte == b';' => self.within = Within::Ss3,
             Within::Ss3 => events.extend(match byte {
                 b'P'..=b'S' => Some(key(Code::F(1 + byte - b'P'))),
                 b'M' => Some(key(Code::Enter)),
@@ -186,6 +181,30 @@ impl TerminalInput {
                 }
             }
         }
+    }
+
+    fn after_escape(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+        match byte {
+            ESC => self.begin(Within::TwoEscapes, now_ms),
+            // The Linux console.
+            b'\t' => events.push(key(Code::BackTab)),
+            _ if self.introduce(byte, now_ms) => {}
+            _ => {
+                // A character with Alt.
+                let before = events.len();
+                self.first(byte, now_ms, events);
+                if let Some(UiEvent::Key(key)) = events.get_mut(before) {
+                    key.alt = true;
+                }
+            }
+        }
+    }
+
+    fn after_two_escapes(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+        if !matches!(byte, b'[' | b'O') {
+            events.push(key(Code::Esc));
+        }
+        self.after_escape(byte, now_ms, events);
     }
 
     /// A byte outside of any sequence.
@@ -242,6 +261,8 @@ impl TerminalInput {
         match byte {
             ESC => self.begin(Within::Escape, now_ms),
             0x18 | 0x1a => {}
+            // rxvt ends shifted keys with `$`. In a report, `$` follows two numbers and is not the end.
+            b'$' if bytes[..bytes.len() - 1].iter().all(u8::is_ascii_digit) => {}
             // The function keys of the Linux console: `ESC [ [ A`.
             b'[' if bytes.len() == 1 => self.within = Within::Csi(bytes),
             b'A'..=b'E' if bytes == [b'[', byte] => events.push(key(Code::F(1 + byte - b'A'))),

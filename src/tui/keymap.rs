@@ -87,6 +87,34 @@ impl Keymap {
         Ok(map)
     }
 
+    /// The first problem that the user's keys for this action cause, given all the actions that were `changed`.
+    #[must_use]
+    pub fn problem(&self, action: &str, changed: &[&str]) -> Option<String> {
+        let (row, bindings) = self.rows().find(|(row, _)| row.name == action)?;
+        let continues = |long: &str, short: &str| long.strip_prefix(short).is_some_and(|rest| rest.starts_with(' '));
+        bindings.iter().filter(|binding| !row.keys.contains(&binding.as_ref())).find_map(|binding| {
+            let keys: Vec<Key> = binding.split(' ').filter_map(|key| key.parse().ok()).collect();
+            if let Some(key) = keys.iter().find(|key| !key.can_arrive()) {
+                return Some(format!("terminals cannot send `{key}` as a key of its own: choose another"));
+            }
+            if keys.first()?.is_text() && matches!(row.context, Context::Everywhere | Context::Prompt | Context::Form) {
+                return Some(format!(
+                    "{action} also works while you type, where `{binding}` is text: use a key with ctrl or alt"
+                ));
+            }
+            self.rows().filter(|(other, _)| clash(row, other)).find_map(|(other, theirs)| {
+                let name = other.name;
+                if theirs.is_empty() && other.keys.contains(&binding.as_ref()) && !changed.contains(&name) {
+                    return Some(format!(
+                        "`{binding}` leaves {name} without a key: give it another, or write {name} = []"
+                    ));
+                }
+                let overlap = theirs.iter().find(|their| continues(their, binding) || continues(binding, their))?;
+                Some(format!("`{binding}` starts like `{overlap}` of {name}, so one of them never works: change one"))
+            })
+        })
+    }
+
     fn rows(&self) -> impl Iterator<Item = (&'static Row, &[Cow<'static, str>])> {
         TABLE.iter().zip(self.0.iter().map(Vec::as_slice))
     }
@@ -119,7 +147,9 @@ impl Keymap {
     #[must_use]
     pub fn look_up(&self, context: Context, key: Key) -> KeyMatch {
         let wanted = key.to_string();
-        let here = || self.rows().filter(|(row, _)| row.context == context || row.context == Context::Everywhere);
+        let is_typed = key.is_text() && matches!(context, Context::Prompt | Context::Form);
+        let here =
+            || self.rows().filter(|(row, _)| row.context == context || row.context == Context::Everywhere && !is_typed);
         if let Some((row, _)) = here().find(|(_, keys)| keys.iter().any(|keys| *keys == wanted)) {
             return KeyMatch::Action(row.action);
         }

@@ -223,6 +223,10 @@ pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, Tu
     let ended = window.serve(&mut signals).await;
     if let Some(file) = window.options.record.take() {
         window.recorder.recording().save(&file)?;
+        let note = window.recorder.truncation_note();
+        // This restores the terminal.
+        drop(window);
+        let _ = note.map(|note| io::Write::write_all(&mut io::stderr(), format!("{note}\n").as_bytes()));
     }
     Ok(ended)
 }
@@ -394,6 +398,10 @@ impl Window {
         };
         self.screen.copy(&text).map_err(|_| ExitReason::TerminalClosed)?;
         let told = match text.lines().count() {
+            // The terminal does not confirm a copy, and tmux drops it by default.
+            _ if std::env::var_os("TMUX").is_some() => {
+                "sent to tmux, which copies only with `set -g set-clipboard on`".to_owned()
+            }
             0 | 1 => format!("copied: {text}"),
             lines => format!("copied: {lines} lines"),
         };
@@ -418,6 +426,9 @@ impl Window {
     fn save_recording(&mut self) {
         let file = file_of_now("rtd");
         let (tone, text) = match self.recorder.recording().save(&file) {
+            Ok(()) if let Some(note) = self.recorder.truncation_note() => {
+                (Tone::Warn, format!("saved {}; {note}", file.display()))
+            }
             Ok(()) => (Tone::Info, format!("saved: raft-tui replay {}", file.display())),
             Err(error) => (Tone::Bad, clean::clean(&error.to_string())),
         };
@@ -663,7 +674,9 @@ impl Window {
 fn file_of_now(end: &str) -> PathBuf {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now: String = crate::util::text::utc(since_1970).chars().take(19).filter(char::is_ascii_alphanumeric).collect();
-    PathBuf::from(format!("raft-tui-{now}Z.{end}"))
+    let first = PathBuf::from(format!("raft-tui-{now}Z.{end}"));
+    let later = (2..1_000).map(|number| PathBuf::from(format!("raft-tui-{now}Z-{number}.{end}")));
+    std::iter::once(first.clone()).chain(later).find(|file| !file.exists()).unwrap_or(first)
 }
 
 fn is_over_ssh() -> bool {

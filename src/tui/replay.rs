@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::elements::Tone;
 use super::entry_history::ToldEntries;
 use super::event::UiEvent;
-use super::event_log::{EventLine, Events};
+use super::event_log::{EVENTS_KEPT, EventLine, Events};
 use super::flights::Flights;
 use super::seek::{Position, SPEEDS, Seek};
 use super::state::State;
@@ -76,6 +76,7 @@ impl Replay {
     pub fn of_file(recording: Recording, grammar: Grammar) -> Self {
         let mut state = State::new(Arc::default(), CAPABILITIES);
         state.grammar = grammar;
+        state.events.keeps_all = true;
         let (mut history, mut layouts) = (History::default(), Vec::new());
         for recorded in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
             if let Record::Layout(layout) = recorded.record {
@@ -287,10 +288,15 @@ impl Replay {
     pub fn show(&self, state: &mut State) {
         let view = self.view();
         let is_over = |line: &&EventLine| happened_us(line) <= view.now_us.cast_signed();
-        let lines = self.events.lines.iter().filter(is_over).cloned().collect::<std::collections::VecDeque<_>>();
+        let past = || self.events.lines.iter().filter(is_over);
+        // As on the live dashboard, old milestones outlast old routine.
+        let dropped = past().count().saturating_sub(EVENTS_KEPT);
+        let kept = past().enumerate().filter(|(place, line)| *place >= dropped || line.milestone.is_some());
+        let lines: std::collections::VecDeque<_> = kept.map(|(_, line)| line.clone()).collect();
         let newest = lines.back().map_or(0, |line| line.serial);
         let at = state.events.at.filter(|at| at.selected <= newest && at.top <= newest);
-        state.events = Events { lines, next_serial: newest + 1, at, before: Arc::clone(&self.events.before) };
+        state.events =
+            Events { lines, next_serial: newest + 1, at, before: Arc::clone(&self.events.before), keeps_all: false };
         state.told = self.told.until(view.now_us);
         state.flights = Flights::at(&view);
         state.view_at_ms = state.now_ms;

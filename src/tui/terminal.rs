@@ -60,7 +60,7 @@ impl Screen {
     pub fn take() -> io::Result<Self> {
         enter()?;
         // How many colours there are was decided with the theme.
-        force_color_output(true);
+        force_colors();
         let made = Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout())));
         let terminal = made.inspect_err(|_| restore())?;
         let mut out = io::stdout();
@@ -141,7 +141,8 @@ impl Screen {
         self.keys = None;
         let has_mouse = MOUSE.load(Ordering::SeqCst);
         restore();
-        let stopped = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::TSTP);
+        // As the terminal would: a shell waits until every process of the job has stopped.
+        let stopped = rustix::process::kill_current_process_group(rustix::process::Signal::TSTP);
         // Here again: the shell has sent SIGCONT.
         enter()?;
         self.use_mouse(has_mouse)?;
@@ -271,4 +272,9 @@ pub fn restore() {
         let _ = out.flush();
         let _ = disable_raw_mode();
     }
+}
+
+/// Makes the backend write colors even if `NO_COLOR` is set. The theme decides which there are.
+pub(super) fn force_colors() {
+    force_color_output(true);
 }

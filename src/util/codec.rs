@@ -7,6 +7,8 @@
 //! Kept true: decoding never allocates more than its limit and never panics on any input.
 //! Not here: checksums and frames (`storage/`, `transport/`).
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bincode::Options;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
@@ -75,7 +77,10 @@ pub fn hash_of_parts(parts: &[&[u8]]) -> u128 {
 
 /// Decodes a value from all of `bytes`.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> {
-    options().deserialize(bytes).map_err(|source| CodecError::Decode { bytes: bytes.len(), source })
+    // bincode ignores its limit when it reads from a slice.
+    let is_too_long = bytes.len() as u64 > LIMIT_BYTES;
+    let decoded = if is_too_long { Err(bincode::ErrorKind::SizeLimit.into()) } else { options().deserialize(bytes) };
+    decoded.map_err(|source| CodecError::Decode { bytes: bytes.len(), source })
 }
 
 /// Largest integer up to which a double holds every one. In JSON, larger ones are written as text.
@@ -91,50 +96,14 @@ pub fn no_object(error: &serde_json::Error) -> String {
     }
 }
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
 /// Encodes bytes as base64 with padding (RFC 4648, section 4).
 #[must_use]
 pub fn base64(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for three in bytes.chunks(3) {
-        let at = |place: usize| u32::from(three.get(place).copied().unwrap_or(0));
-        let bits = at(0) << 16 | at(1) << 8 | at(2);
-        for place in 0..4 {
-            let digit = (bits >> (18 - 6 * place)) & 63;
-            text.push(if place <= three.len() { char::from(ALPHABET[digit as usize]) } else { '=' });
-        }
-    }
-    text
+    STANDARD.encode(bytes)
 }
 
 /// Decodes base64 with padding; `None` for anything else.
 #[must_use]
 pub fn from_base64(text: &str) -> Option<Vec<u8>> {
-    let text = text.as_bytes();
-    if !text.len().is_multiple_of(4) {
-        return None;
-    }
-    let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
-    for (place, four) in text.chunks(4).enumerate() {
-        let is_last = (place + 1) * 4 == text.len();
-        let padding = four.iter().rev().take_while(|byte| **byte == b'=').count();
-        if padding > 2 || (padding > 0 && !is_last) {
-            return None;
-        }
-        let mut bits = 0_u32;
-        for digit in &four[..4 - padding] {
-            let value = ALPHABET.iter().position(|known| known == digit)?;
-            bits = bits << 6 | value as u32;
-        }
-        bits <<= 6 * padding;
-        let three = [(bits >> 16) as u8, (bits >> 8) as u8, bits as u8];
-        let (kept, cut) = three.split_at(3 - padding);
-        // Digits with bits that stand for nothing would be a second way to write the same bytes.
-        if cut.iter().any(|byte| *byte != 0) {
-            return None;
-        }
-        bytes.extend_from_slice(kept);
-    }
-    Some(bytes)
+    STANDARD.decode(text).ok()
 }

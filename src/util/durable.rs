@@ -66,7 +66,11 @@ impl NewFile {
             .rand_bytes(RANDOM_BYTES)
             .suffix(PARTIAL)
             .permissions(Permissions::from_mode(mode))
-            .tempfile_in(parent(path))?;
+            .tempfile_in(parent(path))
+            // The original message names the temporary file, which means nothing to the user.
+            .map_err(|error| {
+                io::Error::new(error.kind(), error.to_string().split(" at path ").next().unwrap_or_default())
+            })?;
         // The lock shows that its writer is alive. Not every file system has locks.
         let _ = file.as_file().try_lock();
         Ok(Self { file, path: path.to_owned() })
@@ -136,6 +140,23 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
     let missing: Vec<_> = path.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
     DirBuilder::new().recursive(true).mode(0o700).create(path)?;
     missing.into_iter().try_for_each(|created| sync_dir(parent(created)))
+}
+
+/// Checks that files can be written in a directory, once it and its missing parents are created.
+pub fn check_directory(path: &Path) -> io::Result<()> {
+    let existing = path.ancestors().find(|path| path.exists()).unwrap_or_else(|| Path::new("."));
+    if !existing.is_dir() {
+        return Err(io::Error::new(io::ErrorKind::NotADirectory, format!("{} is not a directory", existing.display())));
+    }
+    Ok(rustix::fs::access(existing, rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK)?)
+}
+
+/// Follows symbolic links to the file that a write would change, which need not exist.
+#[must_use]
+pub fn link_target(path: &Path) -> PathBuf {
+    let follow = |path: &PathBuf| Some(parent(path).join(fs::read_link(path).ok()?));
+    // The bound ends a loop of links.
+    std::iter::successors(Some(path.to_owned()), follow).take(40).last().unwrap_or_default()
 }
 
 /// Whether a file system, a file manager or an archiver puts this name into directories, whoever owns them.

@@ -2,8 +2,10 @@
 
 pub mod codec;
 pub mod durable;
+pub mod input;
 pub mod labels;
 pub mod mutants;
+pub mod output;
 pub mod process_group;
 pub(crate) mod queue_map;
 pub mod random;

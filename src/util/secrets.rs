@@ -1,18 +1,21 @@
 //! Files that hold secrets: tokens and private keys. They are used only where nobody else could read or change them.
 //!
-//! A file belongs to its user or to root and has mode 0600 or less. Its group may read it too if nobody may write it (0440):
-//! that is how Kubernetes mounts secrets. Symbolic links are followed, and the file behind them is judged; a pipe of one's
+//! A file belongs to its user or to root and has mode 0600 or less. Its group may read it too if nobody but root may
+//! write it: Kubernetes mounts secrets with 0440, and Debian keeps keys as `root:ssl-cert` with 0640.
+//! Symbolic links are followed, and the file behind them is judged; a pipe of one's
 //! own, as shells make for `<(…)`, is as good as a file.
 //!
 //! Kept true: what is judged is what is read, whatever is renamed meanwhile; a pipe in which nobody writes stops nobody.
 //! Not here: what is in the files (`server/control/tokens.rs`, `transport/tls.rs`).
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read as _};
+use std::io;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use rustix::fs::OFlags;
+
+use super::input;
 
 /// Why a file is not used.
 #[derive(Debug)]
@@ -23,7 +26,7 @@ pub enum Unusable {
     Open(&'static str),
 }
 
-const OPEN: &str = "can be read or written by others: chmod 600 it (or 440, for a group that may only read it), and make a \
+const OPEN: &str = "can be read or written by others: chmod 600 it (or 440, for a group that may only read it; in Kubernetes, set `defaultMode: 0440`), and make a \
                     new one if others may have read it";
 
 impl From<io::Error> for Unusable {
@@ -43,7 +46,8 @@ pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, Unusable> {
     if ![0, rustix::process::geteuid().as_raw()].contains(&meta.uid()) {
         return Err(Unusable::Open("belongs to another user: chown it, or run this as that user"));
     }
-    if meta.is_file() && meta.mode() & 0o077 != 0 && meta.mode() & 0o337 != 0 {
+    let forbidden_with_group = if meta.uid() == 0 { 0o137 } else { 0o337 };
+    if meta.is_file() && meta.mode() & 0o077 != 0 && meta.mode() & forbidden_with_group != 0 {
         return Err(Unusable::Open(OPEN));
     }
     // From here on a pipe is read to its end.
@@ -52,9 +56,10 @@ pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, Unusable> {
     Ok(file)
 }
 
-/// Reads a file of secrets, of at most so many bytes.
-pub fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Unusable> {
-    let mut bytes = Vec::new();
-    open(path, OpenOptions::new().read(true))?.take(bytes_max).read_to_end(&mut bytes)?;
-    Ok(bytes)
+/// Reads a file of secrets, or standard input.
+pub fn read(path: &Path) -> Result<Vec<u8>, Unusable> {
+    input::remembering_pipes(path, || {
+        let file = if input::is_stdio(path) { input::open(path)? } else { open(path, OpenOptions::new().read(true))? };
+        Ok(input::normalize(input::read_rest(&file, input::CREDENTIALS, Vec::new())?))
+    })
 }

@@ -191,34 +191,15 @@ pub fn clip(text: &str, cells: usize) -> String {
 /// The candidate that was probably meant by `word`: with one or two typos, or only its beginning. Case is ignored.
 #[must_use]
 pub fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
-    let word: Vec<char> = word.chars().take(64).flat_map(char::to_lowercase).collect();
+    let word: String = word.chars().take(64).flat_map(char::to_lowercase).collect();
     let close = |candidate: &&&'a str| {
-        let other: Vec<char> = candidate.chars().flat_map(char::to_lowercase).collect();
+        let other = candidate.to_lowercase();
         let begun = word.len() >= 2 && other.starts_with(&word);
-        let distance = edit_distance(&word, &other);
+        let distance = strsim::osa_distance(&word, &other);
         (begun || distance <= word.len().max(other.len()).div_ceil(3).min(2)).then_some(distance)
     };
     let scored = candidates.iter().filter_map(|c| close(&c).map(|distance| (distance, *c)));
     scored.min_by_key(|(distance, _)| *distance).map(|(_, candidate)| candidate)
-}
-
-/// The number of insertions, deletions, replacements and swaps of neighbours between two words.
-fn edit_distance(a: &[char], b: &[char]) -> usize {
-    let mut rows = vec![(0..=b.len()).collect::<Vec<_>>()];
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let above = &rows[i - 1];
-            let replaced = above[j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut best = replaced.min(above[j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(rows[i - 2][j - 2] + 1);
-            }
-            row.push(best);
-        }
-        rows.push(row);
-    }
-    rows[a.len()][b.len()]
 }
 
 /// How [`escape_prefix`] writes what cannot be shown.
@@ -301,16 +282,8 @@ pub fn cut_mark(bytes: usize) -> String {
 /// A time since 1970, in UTC as RFC 3339 writes it: `2026-11-22T16:00:00.123Z`.
 #[must_use]
 pub fn utc(since: Duration) -> String {
-    let (days, seconds) = (since.as_secs() / 86_400, since.as_secs() % 86_400);
-    // Days since 1970-03-01 of the era of 400 years that began on 0000-03-01, so that leap days come last.
-    let days = days + 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let (day, month) = (day - (153 * month + 2) / 5 + 1, if month < 10 { month + 3 } else { month - 9 });
-    let year = era * 400 + year + u64::from(month <= 2);
-    let (hour, minute, second) = (seconds / 3_600, seconds / 60 % 60, seconds % 60);
+    let at = time::UtcDateTime::UNIX_EPOCH.saturating_add(since.try_into().unwrap_or(time::Duration::MAX));
+    let (year, month, day, (hour, minute, second)) = (at.year(), u8::from(at.month()), at.day(), at.as_hms());
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", since.subsec_millis())
 }
 
@@ -376,4 +349,11 @@ fn is_visible(c: char) -> bool {
 pub fn shell_word(word: &str) -> String {
     let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_.,:/".contains(c));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+/// A path as one word of a shell command. A leading `-` is protected so that it is not read as a flag.
+#[must_use]
+pub fn shell_path(path: impl AsRef<std::ffi::OsStr>) -> String {
+    let path = path.as_ref().to_string_lossy();
+    if path.len() > 1 && path.starts_with('-') { shell_word(&format!("./{path}")) } else { shell_word(&path) }
 }

@@ -80,6 +80,14 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
+/// A number of bytes in the largest unit that divides it: `64 KiB`, `1500 B`.
+#[must_use]
+pub fn exact_size(bytes: u64) -> String {
+    let divides = |(_, shift): &(&str, u32)| bytes > 0 && bytes.trailing_zeros() >= *shift;
+    let (unit, shift) = [("GiB", 30), ("MiB", 20), ("KiB", 10)].into_iter().find(divides).unwrap_or(("B", 0));
+    format!("{} {unit}", bytes >> shift)
+}
+
 /// How many a second, in at most four columns: `0`, `9.8`, `120`, `1.2k`.
 #[must_use]
 pub fn rate(per_second: f32) -> String {

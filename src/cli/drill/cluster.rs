@@ -88,9 +88,7 @@ pub(super) async fn open(
         let spec =
             ProcessSpec { program, cluster: spec, keep: false, log_level: None, trace: None, trace_messages: false };
         let (session, guard, attach) = native::start_processes(spec).await?;
-        if let Some((endpoints, token)) = attach.trim_start_matches("raft-tui attach ").split_once(" --token-file ") {
-            (cluster.endpoints, cluster.token_file) = (vec![endpoints.to_owned()], Some(token.into()));
-        }
+        (cluster.endpoints, cluster.token_file) = (attach.addresses, Some(attach.token_file));
         (session, guard)
     } else if arguments.simulated {
         native::start_simulated(&simulated(spec))?

@@ -18,20 +18,23 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use tokio::sync::{broadcast, watch};
 
-use super::Exit;
 use super::config::text_of;
+use super::contexts::ClusterContext;
 use super::elections::{self, ElectionsArguments};
 use super::errors::ConfigError;
 use super::headless::{self, End, Endpoints, Output, OutputArguments};
 use super::local_engine::LocalEngineArguments;
+use super::{Exit, engine_args, stdio};
 use crate::drill::report::text;
 use crate::drill::{Drill, DrillFileError, DrillReport, DrillSettings, DrillVerdict, SuiteReport, catalog, file};
 use crate::model::grammar::GrammarError;
 use crate::node::driver::Trouble;
 use crate::recording::{KEPT_BYTES, SessionRecorder};
+use crate::util::input;
 use crate::util::settings::mistake;
 use crate::util::sync::lock;
-use crate::util::text::{nearest, sanitize_str};
+use crate::util::text::{nearest, sanitize_str, shell_path, shell_word};
+use crate::util::units::exact_duration;
 pub use cluster::{simulated, spec};
 pub use reports::keep_report;
 use reports::write_files;
@@ -180,28 +183,38 @@ impl RunArguments {
 
     /// The command that runs these drills again, in the same place; for one drill with its seed.
     fn again(&self, drills: &[DrillReport]) -> String {
-        let mut words = vec![format!("raft-tui drill run {}", self.what)];
-        let flags = [
-            (self.processes, "--processes"),
-            (self.simulated, "--simulated"),
-            (self.local.engine.is_some(), "--engine etcd"),
-            (self.yes, "--yes"),
-        ];
-        words.extend(flags.iter().filter(|(given, _)| *given).map(|(_, flag)| (*flag).to_owned()));
-        words.extend(self.local.program.iter().map(|file| format!("--program {}", file.display())));
-        if self.is_elsewhere() {
-            let connect = &self.endpoints.connect;
-            let endpoints = self.endpoints.endpoints.join(",");
-            words.extend((!endpoints.is_empty()).then(|| format!("--endpoints {endpoints}")));
-            words.extend(connect.context.iter().map(|context| format!("--context {context}")));
-            words.extend(connect.token_file.iter().map(|file| format!("--token-file {}", file.display())));
-        } else if self.nodes != NODES {
-            words.push(format!("--nodes {}", self.nodes));
-        }
+        let (connect, mut given) = (&self.endpoints.connect, ClusterContext::default());
+        connect.engine.apply(connect.tls_ca.as_ref(), &mut given);
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let only = if let [only] = drills { Some(only.seed) } else { None };
-        words.extend(self.seed.or(only).map(|seed| format!("--seed {seed}")));
+        let switches = [("--processes", self.processes), ("--simulated", self.simulated), ("--yes", self.yes)];
+        let valued = [
+            ("--engine", self.local.engine.as_ref().and_then(choice_name)),
+            ("--program", path(&self.local.program)),
+            ("--endpoints", Some(self.endpoints.endpoints.join(",")).filter(|list| !list.is_empty())),
+            ("--context", connect.context.clone()),
+            ("--preset", connect.engine.preset.as_ref().and_then(choice_name)),
+            ("--token-file", path(&connect.token_file)),
+            ("--tls-ca", path(&connect.tls_ca)),
+            ("--access", connect.access.as_ref().and_then(choice_name)),
+            ("--arm", (self.arm != DEFAULT_REASON).then(|| self.arm.clone())),
+            ("--timeout", self.endpoints.timeout.map(|timeout| exact_duration(timeout.as_micros() as u64))),
+            ("--nodes", (self.nodes != NODES).then(|| self.nodes.to_string())),
+            ("--repeat", (self.repeat > 1).then(|| self.repeat.to_string())),
+            ("--seed", self.seed.or(only).map(|seed| seed.to_string())),
+        ];
+        let mut words = vec![format!("raft-tui drill run {}", shell_path(&self.what))];
+        words.extend(switches.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| flag.to_owned()));
+        for (flag, value) in valued.into_iter().filter(|(_, value)| value.is_some()).chain(engine_args::flags(&given)) {
+            words.push(flag.to_owned());
+            words.extend(value.as_deref().map(shell_word));
+        }
         words.join(" ")
     }
+}
+
+fn choice_name(choice: &impl clap::ValueEnum) -> Option<String> {
+    Some(choice.to_possible_value()?.get_name().to_owned())
 }
 
 impl From<DrillVerdict> for Exit {
@@ -254,8 +267,8 @@ fn read(path: &Path) -> anyhow::Result<Drill> {
 }
 
 /// Whether somebody means a file, and no name.
-fn is_file(what: &Path) -> bool {
-    what.exists() || what.extension().is_some()
+pub(super) fn is_file(what: &Path) -> bool {
+    input::is_stdio(what) || what.exists() || what.extension().is_some()
 }
 
 /// A drill, a suite or a file.
@@ -320,6 +333,11 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
         DrillCommand::Check { files } => {
             for path in files {
                 let drill = read(path)?;
+                if let Some((why, about)) = drill.impossibility() {
+                    let text = text_of_file(path)?;
+                    let at = text.find(&about).unwrap_or(0);
+                    return Err(with_line(path, &text, DrillFileError::Value { at, why }, &[]).into());
+                }
                 let steps = crate::util::units::counted(drill.steps.len(), "step", "steps");
                 writeln!(out, "{}: {}, {steps}", path.display(), drill.name)?;
             }
@@ -336,6 +354,7 @@ fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write +
     if let Some(folder) = &arguments.report {
         // Before anything moves.
         reports::create_directory(folder).with_context(|| format!("making {}", folder.display()))?;
+        reports::check_files(folder)?;
     }
     writeln!(err, "{}", cluster::describe(arguments)?)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
@@ -485,8 +504,12 @@ async fn run_one(
         let plain: String = drill.name.chars().map(|one| if one.is_ascii_alphanumeric() { one } else { '-' }).collect();
         let file = if run == 0 { format!("{plain}.rtd") } else { format!("{plain}.{}.rtd", run + 1) };
         let recording = lock(&recorder).recording();
-        recording.save(&folder.join(&file))?;
-        report.recording = Some(file);
+        report.notes.extend(lock(&recorder).truncation_note());
+        // The verdict is worth more than its recording.
+        match reports::save_recording(&recording, &folder.join(&file)) {
+            Ok(()) => report.recording = Some(file),
+            Err(error) => stdio::warn(&super::errors::with_causes(&error)),
+        }
     }
     Ok(report)
 }
@@ -503,9 +526,4 @@ fn typed() -> Option<broadcast::Sender<String>> {
         lines
     };
     io::stdin().is_terminal().then(|| LINES.get_or_init(read).clone())
-}
-
-/// Runs it over the program's own outputs.
-pub fn main(arguments: &DrillArguments) -> anyhow::Result<Exit> {
-    run(arguments, &mut io::stdout().lock(), &mut io::stderr())
 }

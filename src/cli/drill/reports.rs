@@ -8,8 +8,10 @@ use anyhow::Context as _;
 use rustix::fs::{Mode, RawMode, chmod};
 
 use crate::cli::USER_UMASK;
+use crate::cli::paths::{self, Signature};
 use crate::drill::SuiteReport;
 use crate::drill::report::{html, junit, markdown};
+use crate::recording::Recording;
 use crate::util::durable;
 
 fn follow_umask(path: &Path, mode: RawMode) -> io::Result<()> {
@@ -30,6 +32,26 @@ pub fn keep_report(suite: &SuiteReport) -> Result<PathBuf, String> {
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder);
     let written = made.context("making the folder").and_then(|()| write_files(&folder, suite));
     written.map(|()| folder).map_err(|error| format!("the report could not be written: {error:#}"))
+}
+
+/// Refuses a directory in which the report would replace another program's file.
+pub(super) fn check_files(directory: &Path) -> anyhow::Result<()> {
+    let signatures: [(&str, Signature); 4] = [
+        ("drill.html", &["<!doctype html>\n<html lang=\"en\">\n<head>\n"]),
+        ("drill.md", &["# Drills: "]),
+        ("drill.json", &["\"verdict\""]),
+        ("junit.xml", &["classname=\"drill"]),
+    ];
+    signatures.into_iter().try_for_each(|(name, signature)| check(&directory.join(name), signature))
+}
+
+fn check(path: &Path, signature: Signature) -> anyhow::Result<()> {
+    paths::check_file(path, signature).with_context(|| format!("cannot write {}", path.display()))
+}
+
+pub(super) fn save_recording(recording: &Recording, path: &Path) -> anyhow::Result<()> {
+    check(path, paths::RECORDING)?;
+    Ok(recording.save(path)?)
 }
 
 /// Replaces each file as a whole, so that a kill leaves the previous version.

@@ -5,7 +5,6 @@
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{ArgGroup, Args};
@@ -14,13 +13,15 @@ use serde_json::json;
 use super::story::Story;
 use super::{html, markdown, script};
 use crate::cli::Exit;
-use crate::cli::headless::time;
+use crate::cli::replay::{moment, seek_to};
+use crate::cli::stdio::{self, Printer};
 use crate::model::grammar::Grammar;
 use crate::tui::TuiOptions;
 use crate::tui::capture::{Canvas, svg};
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::tui::theme::Depth;
+use crate::util::output;
 use crate::util::units::size;
 
 /// Shown at the end of the help.
@@ -63,8 +64,8 @@ pub struct ExportArguments {
     pub script: Option<PathBuf>,
 
     /// The moment of --svg, since the beginning [default: the end]
-    #[arg(long, value_name = "TIME", value_parser = time, requires = "svg")]
-    pub at: Option<Duration>,
+    #[arg(long, value_name = "TIME", value_parser = moment, requires = "svg")]
+    pub at: Option<Seek>,
 
     /// Columns and rows of the dashboard in --svg and --cast
     #[arg(long, value_name = "COLUMNSxROWS", default_value = "120x40", value_parser = columns_and_rows)]
@@ -76,12 +77,16 @@ pub struct ExportArguments {
 }
 
 fn columns_and_rows(text: &str) -> Result<(u16, u16), String> {
-    let sides = text.split_once('x').and_then(|(columns, rows)| Some((columns.parse().ok()?, rows.parse().ok()?)));
+    let sides =
+        text.split_once(['x', 'X', '×']).and_then(|(columns, rows)| Some((columns.parse().ok()?, rows.parse().ok()?)));
     let fits = |(columns, rows): &(u16, u16)| (40..=500).contains(columns) && (10..=200).contains(rows);
     sides.filter(fits).ok_or_else(|| "write it as 120x40, from 40x10 to 500x200".to_owned())
 }
 
 fn write(file: &Path, text: &str, out: &mut dyn Write) -> anyhow::Result<()> {
+    if output::is_stdout(file) {
+        return Ok(Printer::Stdout.write_all(text.as_bytes())?);
+    }
     std::fs::write(file, text).with_context(|| format!("writing {}", file.display()))?;
     writeln!(out, "{}: {}", file.display(), size(text.len() as u64))?;
     Ok(())
@@ -105,15 +110,18 @@ pub fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<E
     let look = TuiOptions { theme: arguments.theme.clone(), depth: Some(Depth::True), ..TuiOptions::default() };
     let mut canvas = Canvas::new(&look, arguments.size)?;
     if let Some(file) = &arguments.html {
-        write(file, &html::page(&Story::of(recording.clone(), grammar))?, out)?;
+        let story = Story::of(recording.clone(), grammar);
+        for omission in &story.omissions {
+            stdio::warn(&format!("the HTML page shows only {omission}; `raft-tui replay` shows all"));
+        }
+        write(file, &html::page(&story)?, out)?;
     }
     if let Some(file) = &arguments.md {
         write(file, &markdown::page(recording.clone(), grammar), out)?;
     }
     if let Some(file) = &arguments.svg {
         let mut replay = replay();
-        let at = arguments.at.map_or(Seek::Last, |at| Seek::By(i64::try_from(at.as_millis()).unwrap_or(i64::MAX)));
-        replay.seek(at);
+        seek_to(&mut replay, arguments.at.unwrap_or(Seek::Last));
         write(file, &svg(&canvas.draw(&replay)), out)?;
     }
     if let Some(file) = &arguments.cast {

@@ -8,8 +8,8 @@
 
 use std::fmt::Write as _;
 
-use crate::model::ClusterView;
 use crate::model::grammar::Grammar;
+use crate::model::{ClusterView, Operation, Target};
 use crate::recording::Recording;
 use crate::tui::elements::Tone;
 use crate::tui::replay::Replay;
@@ -24,10 +24,28 @@ fn asked(answer: &str, grammar: Grammar) -> Option<&str> {
 
 /// The same for whichever node leads, if it was about the leader.
 fn for_leader(line: &str, view: &ClusterView, grammar: Grammar) -> String {
-    let Some(leader) = view.leader().map(|leader| leader.id.to_string()) else { return line.to_owned() };
-    let words: Vec<_> = line.split(' ').map(|word| if word == leader { "leader" } else { word }).collect();
-    let general = words.join(" ");
-    if grammar.parse(&general).is_ok() { general } else { line.to_owned() }
+    let Ok(mut operation) = grammar.parse(line) else { return line.to_owned() };
+    match &mut operation {
+        Operation::Crash(node)
+        | Operation::Pause(node)
+        | Operation::Isolate(node)
+        | Operation::FillDisk(node)
+        | Operation::FailDisk(node)
+        | Operation::SlowDisk { node, .. }
+        | Operation::SkewClock { node, .. }
+            if view.leader().is_some_and(|leader| *node == Target::Node(leader.id)) =>
+        {
+            *node = Target::Leader
+        }
+        // The node that was hit as the leader has another id in the next run.
+        Operation::Restart(node) | Operation::Unpause(node)
+            if view.nodes.iter().filter(|node| !node.is_running()).count() == 1 =>
+        {
+            *node = Target::All
+        }
+        _ => return line.to_owned(),
+    }
+    grammar.print(&operation)
 }
 
 /// The script.

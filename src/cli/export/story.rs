@@ -20,10 +20,12 @@ use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 
 /// The most moments of a story: ten minutes of a busy cluster. Of longer recordings it has every second one, or fewer.
-const MOMENTS_MAX: usize = 6_000;
+pub const MOMENTS_MAX: usize = 6_000;
 
 /// The most messages. Beyond that, heartbeats and their answers are left out, then the oldest.
-const MESSAGES_MAX: usize = 10_000;
+pub const MESSAGES_MAX: usize = 10_000;
+/// The most events. Beyond that, the oldest are left out unless they are milestones.
+pub const EVENTS_MAX: usize = 20_000;
 
 /// The number of newest entries that the page shows of each log.
 const ENTRIES: u64 = 8;
@@ -75,6 +77,9 @@ type Sent = (u64, Option<u64>, String, String, &'static str, usize);
 pub struct Story {
     version: u32,
     pub name: String,
+    /// What the page has less of than the recording, as in "10000 of 12000 messages".
+    #[serde(skip)]
+    pub omissions: Vec<String>,
     lasts_ms: u64,
     /// The moment at which the page opens.
     opens_ms: u64,
@@ -168,8 +173,7 @@ fn moments(recording: &Recording) -> Vec<u64> {
     let mut moments: Vec<u64> =
         records.filter(|one| matches!(one.record, Record::View(_))).map(|one| one.at_ms).collect();
     moments.dedup();
-    let every = moments.len().div_ceil(MOMENTS_MAX).max(1);
-    moments.into_iter().step_by(every).collect()
+    moments
 }
 
 /// When, from, to, and of what kind; and when it arrives, and what it says.
@@ -187,6 +191,12 @@ fn messages(sent: SentMessages, words: &mut Words) -> Vec<Sent> {
     let too_many = all.len().saturating_sub(MESSAGES_MAX);
     all.drain(..too_many);
     all
+}
+
+/// Describes how many of the moments, events and messages are shown, where those are not all.
+fn omissions(counts: [(usize, usize); 3]) -> Vec<String> {
+    let named = counts.into_iter().zip(["moments", "events", "messages"]).filter(|((shown, all), _)| shown < all);
+    named.map(|((shown, all), what)| format!("{shown} of {all} {what}")).collect()
 }
 
 const fn tone(tone: Tone) -> &'static str {
@@ -210,7 +220,7 @@ impl Story {
         let (mut words, mut clock, mut cluster) = (Words::default(), Vec::new(), Vec::new());
         let mut nodes: BTreeMap<NodeId, Vec<(u64, Option<NodeMoment>)>> = BTreeMap::new();
         let mut sent = SentMessages::new();
-        for at_ms in moments {
+        for &at_ms in moments.iter().step_by(moments.len().div_ceil(MOMENTS_MAX).max(1)) {
             replay.seek(Seek::By(at_ms.cast_signed() - replay.position().at_ms.cast_signed()));
             let (view, at_ms) = (replay.view(), at_ms - first_ms);
             clock.push((at_ms, view.now_us));
@@ -236,20 +246,27 @@ impl Story {
             tone: tone(line.tone),
             routine: line.milestone.is_none(),
         });
-        let mut events: Vec<_> = happened.collect();
+        let (all_events, all_messages) = (happened.clone().count(), sent.len());
+        let kept = happened.enumerate().filter(|(place, event)| !event.routine || place + EVENTS_MAX >= all_events);
+        let (mut events, messages): (Vec<_>, _) = (kept.map(|(_, event)| event).collect(), messages(sent, &mut words));
         events.sort_by_key(|event| event.us);
         let past = &last.past;
         let (leaders, faults) = (past.leaders.iter(), past.faults.iter());
         let began_us = clock.first().map_or(0, |(_, us)| *us);
         Self {
             version: 1,
+            omissions: omissions([
+                (clock.len(), moments.len()),
+                (events.len(), all_events),
+                (messages.len(), all_messages),
+            ]),
             opens_ms,
             outages: past.interruptions.iter().map(|one| (one.began_us, one.ended_us)).collect(),
             name: last.name.clone(),
             lasts_ms: replay.position().last_ms - first_ms,
             unix_ms: last.unix_us_at(began_us).map(|us| us / 1_000),
             events,
-            messages: messages(sent, &mut words),
+            messages,
             leaders: leaders.map(|one| (one.since_us, one.leader.to_string(), one.term.0)).collect(),
             faults: faults.map(|one| (one.began_us, one.ended_us, one.text.clone())).collect(),
             writes: past.moments.iter().filter_map(|one| Some((one.at_us, one.per_second?))).collect(),

@@ -4,7 +4,7 @@
 //! | --- | --- | --- | --- |
 //! | 0 | 0 | `OK` | all nodes are there and follow |
 //! | 1 | 3 | `WARNING` | writes are slow, a node is missing, behind, silent, in quarantine or without its leader, there is an alarm or a stale leader, a link is broken, members run different versions, or a figure is beyond its limit |
-//! | 2 | 4 | `CRITICAL` | writes are stalled, or a rule of Raft was broken |
+//! | 2 | 4 | `CRITICAL` | writes are stalled, a rule of Raft was broken, or a critical threshold is exceeded |
 //! | 3 | 5 | `UNKNOWN` | no node reports; without `--sysexits` also a wrong command line or a refused token |
 //!
 //! Kept true: always exactly one line, or one document; the worst finding decides, all of them are told; the exit code
@@ -24,7 +24,7 @@ use super::{Endpoints, Output, OutputArguments, time};
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Presence, Reason, Upkeep, UpkeepLimits, Verdict};
 use crate::model::narrate::{safe, who_leads};
-use crate::model::{Alarm, AlarmKind, ClusterView, NodeView, RunState, SafetyVerdict};
+use crate::model::{Alarm, AlarmKind, ClusterView, NodeView, RunState, SafetyVerdict, values};
 use crate::session::Session;
 use crate::session::handle::{SessionHandle, is_reached};
 use crate::util::units::{age, known};
@@ -35,7 +35,8 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui check --expect 5 -o json | jq -r .state
 
 Exit codes are those of monitoring plugins: 0 OK; 1 WARNING; 2 CRITICAL: writes
-are stalled, or a rule of Raft was broken; 3 UNKNOWN: no node reports, or the
+are stalled, a rule of Raft was broken, or a critical threshold is exceeded;
+3 UNKNOWN: no node reports, or the
 command line is wrong. With --sysexits they are 0, 3, 4 and 5, and 64 or 77 for
 a wrong command line or token.";
 
@@ -55,15 +56,23 @@ pub struct CheckArguments {
     #[arg(long, value_name = "NODES", value_parser = clap::value_parser!(u64).range(1..))]
     pub expect: u64,
 
-    /// Largest acceptable lag of a node, in entries
+    /// Report WARNING when a node lags by more entries
+    #[arg(long, value_name = "ENTRIES")]
+    pub lag_warning: Option<u64>,
+
+    /// Report CRITICAL when a node lags by more entries
     #[arg(long, value_name = "ENTRIES")]
     pub lag_critical: Option<u64>,
 
-    /// Longest time for which a node may stay silent, towards its leader or this console
+    /// Report WARNING when the leader or this command has not heard from a node for longer
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub seen_warning: Option<Duration>,
+
+    /// Report CRITICAL when the leader or this command has not heard from a node for longer
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub seen_critical: Option<Duration>,
 
-    /// Warn when a certificate is valid for fewer days [default: 30]
+    /// Warn when a certificate is valid for fewer days [default: a quarter of its lifetime, at most 30]
     #[arg(long, value_name = "DAYS")]
     pub certificate_warning: Option<u16>,
 
@@ -71,9 +80,9 @@ pub struct CheckArguments {
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub sync_warning: Option<Duration>,
 
-    /// Warn when a node's disk has less free space, in MiB [default: 1024]
-    #[arg(long, value_name = "MIB")]
-    pub disk_warning: Option<u32>,
+    /// Warn when a node's disk has less free space, in MiB or with a unit [default: 1GiB]
+    #[arg(long, value_name = "MIB", value_parser = free_space)]
+    pub disk_warning: Option<u64>,
 
     /// Warn when a node's clock is further from the others [default: 500ms]
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -89,14 +98,19 @@ pub struct CheckArguments {
     pub output: OutputArguments,
 }
 
+/// A size in bytes. A bare number counts MiB.
+fn free_space(text: &str) -> Result<u64, values::ValueError> {
+    text.parse::<u32>().map(|mib| u64::from(mib) << 20).or_else(|_| values::size(text))
+}
+
 impl CheckArguments {
     fn limits(&self) -> UpkeepLimits {
         let usual = UpkeepLimits::default();
         let us = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         UpkeepLimits {
-            certificate_days: self.certificate_warning.map_or(usual.certificate_days, i64::from),
+            certificate_days: self.certificate_warning.map(i64::from),
             sync_us: self.sync_warning.map_or(usual.sync_us, us),
-            free_bytes: self.disk_warning.map_or(usual.free_bytes, |mib| u64::from(mib) << 20),
+            free_bytes: self.disk_warning.unwrap_or(usual.free_bytes),
             clock_us: self.clock_warning.map_or(usual.clock_us, us),
         }
     }
@@ -292,8 +306,8 @@ impl Worst {
     /// As monitoring systems read them: a bound that ends in `:` is the least, any other the most.
     fn figures(&self, limits: &UpkeepLimits) -> Vec<String> {
         let seconds = |us: u64| us as f64 / 1e6;
-        let certificate =
-            self.certificate_days.map(|days| format!("certificate_days={days};{}:", limits.certificate_days));
+        let least = limits.certificate_days.map(|days| format!("{days}:")).unwrap_or_default();
+        let certificate = self.certificate_days.map(|days| format!("certificate_days={days};{least}"));
         let sync = self.sync_us.map(|us| format!("sync={:.4}s;{}", seconds(us), seconds(limits.sync_us)));
         let disk = self.free_bytes.map(|free| format!("disk_free={free}B;{}:", limits.free_bytes));
         let clock = self.clock_us.map(|us| format!("clock={:.3}s;{}", seconds(us), seconds(limits.clock_us)));
@@ -342,8 +356,10 @@ impl Findings {
         found.warnings.extend(upkeep.iter().flat_map(|one| one.beyond(&limits)));
         found.worst = Worst::of(&upkeep);
         found.warnings.extend(Some(insight::broken_links(view)).filter(|broken| !broken.is_empty()));
-        // The verdict and the run states already cover these alarms.
-        let is_new = |alarm: &&Alarm| !alarm.kind.stops_writes() && !matches!(alarm.kind, AlarmKind::Halted { .. });
+        // The verdict, the run states and the limits already cover these alarms.
+        let is_new = |alarm: &&Alarm| {
+            !alarm.kind.stops_writes() && !matches!(alarm.kind, AlarmKind::Halted { .. } | AlarmKind::CertificateExpiry)
+        };
         let alarms = view
             .distinct_alarms()
             .into_iter()
@@ -355,6 +371,15 @@ impl Findings {
     }
 
     fn add_node(&mut self, view: &ClusterView, node: &NodeView, arguments: &CheckArguments, is_explained: bool) {
+        let limits = [arguments.seen_warning, arguments.seen_critical];
+        if let Some(silent) = silent_us(view, node).filter(|_| node.is_running() || limits != [None; 2]) {
+            self.seen_us = self.seen_us.max(Some(silent));
+            self.add_excess(
+                Duration::from_micros(silent),
+                limits,
+                format!("{} was last seen {} ago", node.id, age(silent)),
+            );
+        }
         if !node.is_running() {
             let how = match (&node.run_state, node.reach.as_ref().and_then(|reach| reach.failure)) {
                 (RunState::Halted { why }, _) => format!(" ({})", safe(why)),
@@ -366,8 +391,12 @@ impl Findings {
         }
         let lag = view.lag(node);
         self.lag = self.lag.zip(lag).map(|(longest, lag)| longest.max(lag));
-        match (lag, arguments.lag_critical) {
-            (Some(lag), Some(most)) if lag > most => self.warnings.push(format!("{} lags {lag} entries", node.id)),
+        match (lag, arguments.lag_critical.or(arguments.lag_warning)) {
+            (Some(lag), _) => self.add_excess(
+                lag,
+                [arguments.lag_warning, arguments.lag_critical],
+                format!("{} lags {lag} entries", node.id),
+            ),
             (None, Some(_)) if view.leader().is_some() => {
                 self.warnings.push(format!("the lag of {} is unknown", node.id));
             }
@@ -376,15 +405,17 @@ impl Findings {
         if !is_explained {
             self.add_following(view, node);
         }
-        let silent = silent_us(view, node);
-        self.seen_us = self.seen_us.max(silent);
-        if let Some((silent, most)) = silent.zip(arguments.seen_critical)
-            && u128::from(silent) > most.as_micros()
-        {
-            self.warnings.push(format!("{} was last seen {} ago", node.id, age(silent)));
-        }
         if node.is_quarantined() {
             self.warnings.push(format!("{} is in quarantine", node.id));
+        }
+    }
+
+    /// Adds a finding at the level of the highest threshold that `value` exceeds.
+    fn add_excess<T: Copy + Ord>(&mut self, value: T, [warning, critical]: [Option<T>; 2], finding: String) {
+        if critical.is_some_and(|most| value > most) {
+            self.critical.push(finding);
+        } else if warning.is_some_and(|most| value > most) {
+            self.warnings.push(finding);
         }
     }
 
@@ -407,17 +438,21 @@ impl Findings {
 
     /// The figures behind the bar, as monitoring systems read them.
     fn figures(&self, view: &ClusterView, arguments: &CheckArguments) -> String {
-        let bound = arguments.lag_critical.map(|most| most.to_string()).unwrap_or_default();
+        let bounds = [arguments.lag_warning, arguments.lag_critical]
+            .map(|most| most.map(|most| most.to_string()).unwrap_or_default())
+            .join(";");
         // U is how plugins write what they do not know.
         let unknown = || "U".to_owned();
         let up = insight::up(view);
         let mut figures = vec![
-            format!("lag={};;{bound}", self.lag.map_or_else(unknown, |lag| lag.to_string())),
+            format!("lag={};{bounds}", self.lag.map_or_else(unknown, |lag| lag.to_string())),
             format!("nodes={};;;0;{}", up.map_or_else(unknown, |up| up.to_string()), arguments.expect),
         ];
         if let Some(seen) = self.seen_us {
-            let bound = arguments.seen_critical.map(|most| most.as_secs_f64().to_string()).unwrap_or_default();
-            figures.push(format!("seen={:.3}s;;{bound}", seen as f64 / 1e6));
+            let bounds = [arguments.seen_warning, arguments.seen_critical]
+                .map(|most| most.map(|most| most.as_secs_f64().to_string()).unwrap_or_default())
+                .join(";");
+            figures.push(format!("seen={:.3}s;{bounds}", seen as f64 / 1e6));
         }
         figures.extend(view.leader().and_then(|leader| leader.term).map(|term| format!("term={term}")));
         figures.extend(self.worst.figures(&arguments.limits()));

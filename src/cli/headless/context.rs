@@ -6,11 +6,12 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
-use super::super::Exit;
 use super::super::engine_args::{self, EngineArgs};
 use super::super::target::{self, listed};
+use super::super::{Exit, toml_file};
 use crate::cli::contexts::{AccessArg, ClusterContext, EtcdPreset, Settings, TargetError, check_name};
 use crate::cli::target::check_cluster;
 use crate::model::Access;
@@ -82,6 +83,9 @@ pub enum ContextCommand {
 
 /// Runs the subcommand on the file at `path`.
 pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let is_edit = !matches!(arguments.what, ContextCommand::List | ContextCommand::Show { .. });
+    let _lock =
+        is_edit.then(|| toml_file::lock(path)).transpose().with_context(|| format!("writing {}", path.display()))?;
     let mut settings = Settings::load(path)?;
     match &arguments.what {
         ContextCommand::List => {
@@ -97,7 +101,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
                 writeln!(out, "no context is current; see `raft-tui context list`")?;
                 return Ok(Exit::Failed);
             };
-            show(name, settings.get(name, path)?, out)?;
+            show(name, &settings.get(name, path)?.resolved(path), out)?;
         }
         ContextCommand::Use { name } => {
             settings.get(name, path)?;
@@ -118,14 +122,16 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
             if cluster.endpoints.is_empty() {
                 return Err(TargetError::NoEndpoints.into());
             }
-            cluster.token_file = token_file.clone().or(cluster.token_file);
-            engine.apply(tls_ca.as_ref(), &mut cluster);
-            check_cluster(&cluster)?;
-            // Relative paths would depend on the directory of the next command.
-            let ClusterContext { token_file, tls_ca, tls_cert, tls_key, password_file, .. } = &mut cluster;
-            for path in [token_file, tls_ca, tls_cert, tls_key, password_file].into_iter().flatten() {
+            let (mut token_file, mut tls_ca, mut engine) = (token_file.clone(), tls_ca.clone(), engine.clone());
+            // On the command line a path starts at the working directory, and in the file at the file.
+            let given =
+                [&mut token_file, &mut tls_ca, &mut engine.tls_cert, &mut engine.tls_key, &mut engine.password_file];
+            for path in given.into_iter().flatten().filter(|path| !path.starts_with("~")) {
                 *path = std::path::absolute(&path)?;
             }
+            cluster.token_file = token_file.or(cluster.token_file);
+            engine.apply(tls_ca.as_ref(), &mut cluster);
+            check_cluster(&cluster)?;
             cluster.access = access.or(cluster.access);
             cluster.name = console.clone().or(cluster.name);
             cluster.production = production.unwrap_or(cluster.production);

@@ -4,8 +4,7 @@
 //! been confirmed; a script ends at the first operation that fails.
 //! Not here: what operations do (`session/`), how answers are printed (`cli/lines.rs`).
 
-use std::fs;
-use std::io::{BufRead, Read as _, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use clap::Args;
 use super::super::Exit;
 use super::super::lines::{Form, InputLine};
 use super::{End, Endpoints, Output, OutputArguments, not_armed, time};
-use crate::cli::errors::NotAllowed;
+use crate::cli::errors::{NotAllowed, UsageError};
 use crate::insight;
 use crate::insight::report::forecast::ForecastDocument;
 use crate::machine::{self, CommandSet, PlainText};
@@ -25,7 +24,8 @@ use crate::model::{Access, Answer, ClusterView, Hosting, MemberPlan, Operation, 
 use crate::server::control::leases::TTL_MS_MAX;
 use crate::session::handle::{self, SessionHandle};
 use crate::session::{FaultsLast, Session};
-use crate::util::text::{sanitize_str, without_bom};
+use crate::util::input;
+use crate::util::text::sanitize_str;
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
@@ -39,8 +39,8 @@ On etcd: transfer, member add|promote|remove|replace, defrag, reclaim.
 Faults end with this command; --hold keeps it running.
 Exit codes: 0 done; 1 an operation failed; 64 unknown operation; 77 not allowed.";
 
-/// Longest script in bytes.
-const SCRIPT_MAX: u64 = 1 << 20;
+/// The most lines of a script, all of which are parsed before the first one runs.
+pub const SCRIPT_LINES_MAX: usize = 1_000_000;
 
 /// The operations, and how to carry them out.
 #[derive(Clone, Debug, Default, Args)]
@@ -112,29 +112,26 @@ impl Default for Script {
 }
 
 fn read_text(file: &Path) -> anyhow::Result<String> {
-    let bytes = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
-    String::from_utf8(bytes).map_err(|_| {
-        GrammarError { sentence: format!("{} is no UTF-8 text: save it as UTF-8", file.display()), at: 0 }.into()
-    })
+    let bytes = input::read(file, input::SCRIPT).with_context(|| format!("reading the script {}", file.display()))?;
+    let text = input::into_text(bytes).map_err(|error| UsageError(format!("{}: {error}", file.display())))?;
+    let too_long =
+        || UsageError(format!("{} has more than {SCRIPT_LINES_MAX} lines, the limit for a script", file.display()));
+    anyhow::ensure!(text.lines().count() <= SCRIPT_LINES_MAX, too_long());
+    Ok(text)
 }
 
 /// Parsed operations with their lines.
 type Plan = Vec<(InputLine, Operation)>;
 
 impl Script {
-    /// Takes the arguments, or the script from its file or `input`.
+    /// Takes the arguments, or the script from its file.
     ///
     /// # Errors
     ///
     /// When the script cannot be read, or no cluster can understand it, whatever its machine.
-    pub fn read(arguments: &CtlArguments, input: &mut dyn BufRead) -> anyhow::Result<Self> {
+    pub fn read(arguments: &CtlArguments) -> anyhow::Result<Self> {
         let script = match &arguments.script {
             None => Self::Words(arguments.operation.clone()),
-            Some(file) if file.as_os_str() == "-" => {
-                let mut text = String::new();
-                input.take(SCRIPT_MAX).read_to_string(&mut text).context("reading the script")?;
-                Self::Lines(text)
-            }
             Some(file) => Self::Lines(read_text(file)?),
         };
         script.parse_any()?;
@@ -156,7 +153,7 @@ impl Script {
             Self::Lines(text) => text,
         };
         let mut plan = Vec::new();
-        for (line, text) in (1..).zip(without_bom(text).lines()) {
+        for (line, text) in (1..).zip(text.lines()) {
             let operation = grammar.read_line(text).map_err(|GrammarError { sentence, at }| GrammarError {
                 sentence: format!("line {line}: {sentence}"),
                 at,

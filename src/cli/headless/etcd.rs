@@ -8,6 +8,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::snapshot::{SnapshotArguments, SnapshotCommand};
+use super::spool::Spool;
 use super::{AFTER_SIGNAL, Endpoints, Headless, Output, OutputArguments, end_of_signals};
 use crate::cli::contexts::TargetError;
 use crate::cli::errors::{NotAllowed, NotReached, with_causes};
@@ -177,10 +178,15 @@ impl EtcdRequest {
         }
     }
 
-    pub(super) fn run(&self, endpoints: &Endpoints, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    pub(super) fn run(mut self, endpoints: &Endpoints, out: &mut dyn Write) -> anyhow::Result<Exit> {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting the runtime")?;
-        runtime.block_on(self.operate(endpoints, out))
+        let mut spool = None;
+        if let (EtcdOperation::SaveSnapshot { file, .. }, false) = (&mut self.operation, self.plan.dry_run) {
+            *file = spool.insert(Spool::new(file)?).file();
+        }
+        let exit = runtime.block_on(self.operate(endpoints, out))?;
+        spool.map_or(Ok(()), |spool| spool.drain()).map(|()| exit)
     }
 
     async fn operate(&self, endpoints: &Endpoints, out: &mut dyn Write) -> anyhow::Result<Exit> {
@@ -209,8 +215,7 @@ impl EtcdRequest {
                 .with_context(|| format!("stopped at step {number} of {}", plan.steps.len()))
             {
                 Ok(result) => {
-                    // A closed output must not stop the operation halfway.
-                    let _ = is_text.then(|| writeln!(out, "{number}/{} {}", plan.steps.len(), result.text));
+                    is_text.then(|| writeln!(out, "{number}/{} {}", plan.steps.len(), result.text)).transpose()?;
                     results.push(result);
                 }
                 Err(error) => {

@@ -3,7 +3,7 @@
 //! Each is a function over a session: arguments go in, lines go to a writer. Only [`connect`] knows where the session comes
 //! from.
 //!
-//! Kept true: results go to standard output, everything else to standard error; a closed output is not an error; every
+//! Kept true: results go to standard output, everything else to standard error; every
 //! wait ends, by a timeout or a signal.
 //! Not here: what a cluster answers (`session/`), the grammar of operations (`model/grammar/`).
 
@@ -18,6 +18,7 @@ pub mod manual;
 pub mod outcome;
 pub mod recover;
 pub mod snapshot;
+mod spool;
 pub mod status;
 pub mod submit;
 pub mod watch;
@@ -247,6 +248,10 @@ pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) 
         requires_one_cluster: access > Access::Viewer || news.reads_values,
         ..found.spec(TokenChoice::For(access))?
     };
+    // The default timeout is shorter than a lookup whose first name server is down.
+    if endpoints.timeout.is_none() {
+        spec.look_up().await;
+    }
     let to = found.cluster.endpoints.join(", ");
     let within = units::exact_duration(u64::try_from(patience.as_micros()).unwrap_or(u64::MAX));
     let mut why = format!("no node of {to} answered within {within}; check that one runs there");
@@ -266,24 +271,18 @@ pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) 
 }
 
 impl Headless {
-    /// Runs it; results go to standard output.
-    pub fn run(&self) -> anyhow::Result<Exit> {
-        let mut out = io::stdout().lock();
-        let mut err = io::stderr();
-        let done = match self {
-            Self::Context(arguments) => context::run(arguments, &Settings::path()?, &mut out),
-            Self::Completions(arguments) => manual::completions(arguments, &mut out),
-            Self::Man(arguments) => manual::man(arguments, &mut out),
-            Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), &mut out, &mut err),
-            Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, &mut out),
-            _ if let Some(request) = etcd::EtcdRequest::of(self)? => request.run(&self.endpoints().0, &mut out),
-            _ => self.over_a_session(&mut out, &mut err),
-        };
-        let done = done.and_then(|exit| out.flush().map(|()| exit).map_err(Into::into));
-        match done {
-            // The reader has closed the pipe, as `head` does.
-            Err(error) if is_broken_pipe(&error) => Ok(Exit::Fine),
-            done => done,
+    /// Runs it; results go to `out`, and progress to `err`.
+    pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
+        match self {
+            Self::Context(arguments) => context::run(arguments, &Settings::path()?, out),
+            Self::Completions(arguments) => manual::completions(arguments, out),
+            Self::Man(arguments) => manual::man(arguments, out),
+            Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), out, err),
+            Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),
+            // Its input may be endless, so it stops with an error when its answers cannot be written.
+            Self::Client(_) => self.over_a_session(&mut io::stdout(), err),
+            _ if let Some(request) = etcd::EtcdRequest::of(self)? => request.run(&self.endpoints().0, out),
+            _ => self.over_a_session(out, err),
         }
     }
 
@@ -309,7 +308,7 @@ impl Headless {
 
     fn over_a_session(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         let script = match self {
-            Self::Ctl(arguments) => Some(ctl::Script::read(arguments, &mut io::stdin().lock())?),
+            Self::Ctl(arguments) => Some(ctl::Script::read(arguments)?),
             _ => None,
         };
         // A wrong command line is reported before anything is connected, unless a word may be the name of a member.
@@ -356,7 +355,7 @@ impl Headless {
                 Self::Status(arguments) => status::run(session, arguments, out).await,
                 Self::Why(arguments) => why::run(session, arguments, out, err).await,
                 Self::Forecast(arguments) => forecast::run(session, arguments, out, err).await,
-                Self::Watch(arguments) => watch::run(session, arguments, out, &end).await,
+                Self::Watch(arguments) => while_read(watch::run(session, arguments, out, &end), Exit::Fine).await,
                 Self::Check(arguments) => check::run(session, arguments, out).await,
                 Self::Submit(arguments) => submit::submit(session, arguments, out, err).await,
                 Self::Read(arguments) => submit::read(session, arguments, out, err).await,
@@ -375,6 +374,14 @@ impl Headless {
         });
         runtime.shutdown_timeout(LEFTOVERS);
         exit
+    }
+}
+
+/// Runs a streaming command until it ends, or ends it with `abandoned` when its reader has left.
+async fn while_read(command: impl Future<Output = anyhow::Result<Exit>>, abandoned: Exit) -> anyhow::Result<Exit> {
+    tokio::select! {
+        exit = command => exit,
+        () = super::stdio::reader_gone() => Ok(abandoned),
     }
 }
 
@@ -404,21 +411,11 @@ async fn client_over_a_session(
         }
     };
     let input = tokio::io::BufReader::new(tokio::io::stdin());
-    let went = client::run(connecting, arguments, input, out, end).await;
+    let went = while_read(client::run(connecting, arguments, input, out, end), Exit::Io).await;
     if let Some(guard) = guard {
         closed(guard).await;
     }
     went
-}
-
-/// Whether the reader of the output has gone: it has all that it wanted.
-pub fn is_broken_pipe(error: &anyhow::Error) -> bool {
-    let broken = |cause: &(dyn std::error::Error + 'static)| {
-        let io = cause.downcast_ref::<io::Error>().map(io::Error::kind);
-        let json = cause.downcast_ref::<serde_json::Error>().and_then(serde_json::Error::io_error_kind);
-        io.or(json) == Some(io::ErrorKind::BrokenPipe)
-    };
-    error.chain().any(broken)
 }
 
 /// The first signal requests the end; a second one forces it, or the end of `patience`, with the exit code `forced`.

@@ -3,7 +3,7 @@
 //! Kept true: nothing is made before somebody has read what may be lost and agreed; the old folder stays.
 //! Not here: the new folder (`server/host/rescue.rs`).
 
-use std::io::{BufRead, Write};
+use std::io::{BufRead, Read as _, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -11,7 +11,8 @@ use clap::Args;
 use super::super::Exit;
 use super::super::node::{CLUSTER, cluster_name};
 use super::snapshot::tell_start;
-use crate::cli::errors::NotAllowed;
+use crate::cli::errors::{NotAllowed, UsageError};
+use crate::cli::paths::resolved;
 use crate::raft::NodeId;
 use crate::server::host::rescue::{self, Survivor};
 use crate::util::text::sanitize_str;
@@ -56,6 +57,11 @@ pub fn run(
 ) -> anyhow::Result<Exit> {
     let RecoverArguments { data_dir, to, cluster, yes, .. } = arguments;
     let to = to.clone().unwrap_or_else(|| beside(data_dir));
+    if resolved(&to).starts_with(resolved(data_dir)) {
+        return Err(
+            UsageError(format!("{} is inside the old data directory: choose another with --to", to.display())).into()
+        );
+    }
     let name = cluster.as_deref();
     if let Some(id) = rescue::recovered_before(data_dir, &to, name) {
         return tell_result(id, name, &to, out);
@@ -74,7 +80,7 @@ pub fn run(
         write!(err, "Type {id} to continue: ")?;
         err.flush()?;
         let mut typed = String::new();
-        input.read_line(&mut typed)?;
+        input.take(crate::util::input::COMMAND_LINE.bytes).read_line(&mut typed)?;
         if typed.trim() != id.to_string() {
             return Err(NotAllowed(format!("nothing was changed: type {id} to confirm, or add --yes")).into());
         }
@@ -93,6 +99,8 @@ fn tell_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -
 
 /// `DIR.recovered`.
 fn beside(data_dir: &Path) -> PathBuf {
+    // `.` and `..` have no name to extend.
+    let data_dir = if data_dir.file_name().is_some() { data_dir } else { &resolved(data_dir) };
     let mut name = data_dir.components().as_path().as_os_str().to_owned();
     name.push(".recovered");
     PathBuf::from(name)

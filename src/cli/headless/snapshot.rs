@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use super::super::Exit;
 use super::super::node::cluster_name;
+use super::spool::Spool;
 use super::{End, Endpoints, Output, OutputArguments};
 use crate::cli::errors::{NotAllowed, NotReached};
 use crate::insight::report::VERSION;
@@ -19,7 +20,7 @@ use crate::model::{RefusalCode, values};
 use crate::raft::NodeId;
 use crate::server::host::rescue::{self, Backup, Restoration};
 use crate::session::{BackupError, BackupSpec, ClusterError, Session};
-use crate::util::text::{sanitize_str, utc};
+use crate::util::text::{sanitize_str, shell_path, shell_word, utc};
 use crate::util::units::size;
 
 /// Shown at the end of the help.
@@ -64,7 +65,7 @@ pub enum SnapshotCommand {
 /// Where the backup goes.
 #[derive(Clone, Debug, Args)]
 pub struct SaveArguments {
-    /// The file to write, readable only by you
+    /// The file to write, readable only by you; `-` for standard output
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 
@@ -158,12 +159,12 @@ struct Cluster<'a> {
 }
 
 impl<'a> BackupDocument<'a> {
-    fn of(backup: &'a Backup) -> Self {
+    fn of(backup: &'a Backup, file: &Path) -> Self {
         let (label, covers) = (&backup.label, &backup.covers);
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
         Self {
             version: VERSION,
-            file: backup.path.display().to_string(),
+            file: file.display().to_string(),
             cluster: Cluster { id: format!("{:032x}", label.cluster), name: &label.name },
             taken_at: utc(Duration::from_secs(label.taken_at_s)),
             node: label.node.to_string(),
@@ -190,7 +191,9 @@ pub async fn save(
     let SnapshotCommand::Save(arguments) = &arguments.what else { return Ok(Exit::Fine) };
     let SaveArguments { file, force, via, endpoints, output, .. } = arguments;
     let taken_at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let spec = BackupSpec { file, replaces: *force, via: *via, within: endpoints.patience(), taken_at_s };
+    let spool = Spool::new(file)?;
+    let spec =
+        BackupSpec { file: &spool.file(), replaces: *force, via: *via, within: endpoints.patience(), taken_at_s };
     let saved = tokio::select! {
         saved = session.backups.save(spec) => saved,
         () = end.came() => anyhow::bail!("interrupted; no backup was taken"),
@@ -210,20 +213,23 @@ pub async fn save(
             _ => anyhow::anyhow!("no backup was taken: {}", refused.why),
         },
     })?;
-    tell(&backup, output.output, out)
+    spool.drain()?;
+    tell(&backup, file, output.output, out)
 }
 
 /// Does what takes no cluster.
 pub fn run(arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.what {
         SnapshotCommand::Save(_) => Ok(Exit::Fine),
-        SnapshotCommand::Inspect { file, output } => tell(&rescue::read_backup(file)?, output.output, out),
+        SnapshotCommand::Inspect { file, output } => {
+            tell(&rescue::read_backup(&Spool::new(file)?.fill()?.file())?, file, output.output, out)
+        }
         SnapshotCommand::Restore(arguments) => restore(arguments, out),
     }
 }
 
-fn tell(backup: &Backup, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let document = BackupDocument::of(backup);
+fn tell(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let document = BackupDocument::of(backup, file);
     match output {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document)?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document)?)?,
@@ -251,7 +257,8 @@ fn tell(backup: &Backup, output: Output, out: &mut dyn Write) -> anyhow::Result<
 
 fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let RestoreArguments { file, data_dir, id, members, cluster } = arguments;
-    let backup = rescue::read_backup(file)?;
+    let spool = Spool::new(file)?.fill()?;
+    let backup = rescue::read_backup(&spool.file())?;
     let members = members.as_ref().map_or_else(|| vec![*id], |MemberIds(nodes)| nodes.clone());
     let wanted =
         Restoration { data_dir: data_dir.clone(), id: *id, members: members.clone(), cluster: cluster.clone() };
@@ -283,10 +290,11 @@ pub(super) fn tell_start(
     writeln!(out, "start it with:")?;
     writeln!(
         out,
-        "  raft-tui node --id {} --cluster {cluster} --peers {} --listen HOST:PORT --control HOST:PORT --data-dir {}",
+        "  raft-tui node --id {} --cluster {} --peers {} --listen HOST:PORT --control HOST:PORT --data-dir {}",
         id.0,
+        shell_word(cluster),
         peers.join(","),
-        data_dir.display()
+        shell_path(data_dir)
     )?;
     writeln!(
         out,

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::{HookCall, print};
 use crate::util::durable::{self, NewFile};
+use crate::util::input;
 use crate::util::text::{clip, sanitize};
 
 /// How long a hook may take to make its fault, and to undo it.
@@ -44,7 +45,9 @@ impl HookLease {
         };
         durable::lock(&file)
             .map_err(|_| "another drill has a fault in force on this cluster: wait until it is over")?;
-        let text = io::read_to_string(&file).map_err(|error| unreadable(&error))?;
+        let text = input::read_rest(&file, input::SETTINGS, Vec::new())
+            .and_then(input::into_text)
+            .map_err(|error| unreadable(&error))?;
         let call = toml::from_str(&text).map_err(|error| unreadable(&error))?;
         Ok(Some(Self { call, journal: journal.to_owned(), _lock: file, child: None }))
     }

@@ -14,8 +14,8 @@ use crate::util::units::duration;
 #[must_use]
 pub fn plain(text: &str) -> String {
     let mut safe = String::new();
-    for c in crate::util::text::sanitize_str(text).chars() {
-        if matches!(c, '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '#' | '|') {
+    for c in crate::util::text::safe(text).chars() {
+        if matches!(c, '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '#' | '|' | '&' | '~' | '$') {
             safe.push('\\');
         }
         safe.push(c);

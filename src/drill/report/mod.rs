@@ -335,7 +335,7 @@ impl SuiteReport {
             verdict: drills.iter().map(|drill| drill.verdict).max().unwrap_or(DrillVerdict::Refused),
             score: severities(true),
             score_max: severities(false),
-            command: format!("raft-tui drill run {name}{seed}"),
+            command: format!("raft-tui drill run {}{seed}", crate::util::text::shell_path(&name)),
             name,
             drills,
             not_run: Vec::new(),

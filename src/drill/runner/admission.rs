@@ -5,9 +5,8 @@
 
 use super::Runner;
 use super::person::NO_TERMINAL;
-use crate::drill::condition::DrillCondition;
 use crate::drill::fault::StepFault;
-use crate::drill::file::{Drill, LOSE_LEADER, LOSE_QUORUM, Start};
+use crate::drill::file::{Drill, LOSE_LEADER, LOSE_QUORUM};
 use crate::drill::hooks::{self, Hooks};
 use crate::drill::lock::{DrillLock, runs_already};
 use crate::drill::names;
@@ -23,15 +22,6 @@ use crate::session::handle::is_reached;
 
 pub(super) fn refused<T>(why: impl Into<String>) -> Result<T, Finding> {
     Err(Finding::new(DrillVerdict::Refused, why))
-}
-
-/// Every condition of a drill.
-fn conditions(drill: &Drill) -> impl Iterator<Item = &DrillCondition> {
-    let of_steps = drill.steps.iter().flat_map(|step| {
-        let start = if let Start::When(condition) = &step.start { Some(condition) } else { None };
-        start.into_iter().chain(&step.expect).chain(&step.after)
-    });
-    drill.steady_state.iter().chain(&drill.abort_if).chain(of_steps)
 }
 
 /// Somebody else's faults would spoil the drill, and the drill theirs.
@@ -124,14 +114,14 @@ impl Runner<'_> {
         if let Some(cluster) = cluster.as_ref().filter(|cluster| **cluster != view.name) {
             return refused(format!("it may run on the cluster `{cluster}` alone, and this is `{}`", view.name));
         }
-        let needs_clients = self.drill.probes.is_empty() || conditions(self.drill).any(|it| it.figure.is_of_clients());
+        let needs_clients = self.drill.probes.is_empty() || self.drill.conditions().any(|it| it.figure.is_of_clients());
         if self.drill.clients == 0 && needs_clients {
             return refused(format!(
                 "the clients of a drill use the key-value store, and here runs `{}`: judge it with a [probe], and without conditions on writes, reads or latency",
                 self.hand.commands.name()
             ));
         }
-        let impossible = conditions(self.drill).find_map(|condition| condition.check(&view).err());
+        let impossible = self.drill.conditions().find_map(|condition| condition.check(&view).err());
         impossible.map_or(Ok(()), |why| refused(why.to_string()))?;
         if view.session.hosting == Hosting::Attached
             && !view.is_polled()

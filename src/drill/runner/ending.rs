@@ -62,8 +62,10 @@ impl Runner<'_> {
         for operation in undo {
             let asked = self.hand.ask(operation.clone(), Some(self.settings.patience)).await;
             let good = matches!(&asked, AskResult::Answered(answer) if answer.is_good());
-            if !good {
-                let what = crate::model::grammar::print(&operation);
+            let what = crate::model::grammar::print(&operation);
+            if good {
+                self.record_operation(&what, &view);
+            } else {
                 self.report
                     .notes
                     .push(format!("`{what}` was not done: {}; faults end with this session", said(&asked)));

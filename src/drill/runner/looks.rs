@@ -212,6 +212,22 @@ impl Runner<'_> {
         }
     }
 
+    /// Adds a view to the recording, unless that has it already.
+    pub(super) fn record_view(&mut self, view: &ClusterView) {
+        if let Some(recorder) = self.settings.recorder.as_ref().filter(|_| self.seen.version != view.version) {
+            lock(recorder).record(self.now_us() / 1_000, Record::View(Box::new(view.clone())));
+            self.seen.version = view.version;
+        }
+    }
+
+    /// Adds an operation of the drill to its recording, where `export --script` finds it.
+    pub(super) fn record_operation(&self, text: &str, before: &ClusterView) {
+        let Some(recorder) = &self.settings.recorder else { return };
+        let line = format!("$ {text}: done by the drill");
+        let record = Record::Answer { at_us: before.now_us + 1, line, is_good: true, is_milestone: false };
+        lock(recorder).record(self.now_us() / 1_000, record);
+    }
+
     /// One look. An error ends the drill.
     pub(super) fn look(&mut self, watches: &mut [ConditionWatch]) -> Result<(), Finding> {
         let recorder = self.settings.recorder.as_deref();
@@ -223,10 +239,7 @@ impl Runner<'_> {
             keep(at_us, Record::Event((*event).clone()));
         }
         let view = self.hand.now();
-        if recorder.is_some() && self.seen.version != view.version {
-            keep(at_us, Record::View(Box::new((*view).clone())));
-            self.seen.version = view.version;
-        }
+        self.record_view(&view);
         if !self.rules_before.1 {
             self.seen.check(&view);
         }

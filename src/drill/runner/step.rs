@@ -172,6 +172,7 @@ impl Runner<'_> {
                 let why = format!("`{text}` was not done: {}", said(&asked));
                 return Err(Finding::new(DrillVerdict::Inconclusive, why));
             }
+            self.record_operation(&text, &hand.now());
             self.tell(&format!("{text}: {}", said(&asked)));
         }
         Ok(())
@@ -200,6 +201,9 @@ impl Runner<'_> {
     fn meanwhile(&mut self, step: &Step, roles: &[NodeId], view: &ClusterView) -> Result<Meanwhile, Finding> {
         let operations = step.meanwhile.iter().map(|text| self.preparation(text, roles, view));
         let operations: Vec<_> = operations.collect::<Result<_, _>>()?;
+        for (_, text) in &operations {
+            self.record_operation(text, &self.hand.now());
+        }
         let texts = operations.iter().map(|(_, text)| text.clone()).collect();
         let hand = self.hand.clone();
         let (told, answers) = mpsc::unbounded_channel();
@@ -258,7 +262,9 @@ impl Runner<'_> {
             claims.push(claim);
             let (texts, claims, before) = (texts[..=place].to_vec(), claims.clone(), read(view));
             self.begun = Some(Begun { texts, claims, before, at_us, lasted_us: None });
+            self.record_view(&now);
             self.put(fault, text, step.ttl_us).await?;
+            self.record_operation(text, &now);
         }
         self.outdate_probes();
         // A hook may take seconds to reach its member.

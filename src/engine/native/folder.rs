@@ -23,6 +23,7 @@ use crate::session::ClusterError;
 use crate::storage::fjall::{FjallOptions, FjallStorage, Former, node_dir};
 use crate::storage::known::{KnownStore, KnownStores};
 use crate::storage::{Identity, StorageError, damage};
+use crate::util::input;
 use crate::util::settings::mistake;
 use crate::util::text::sanitize_str;
 use crate::util::{durable, random, sync};
@@ -90,7 +91,7 @@ pub(super) struct Ports {
 impl Ports {
     fn read(folder: &Path) -> Result<Option<Self>, ClusterError> {
         let path = folder.join("ports.toml");
-        match fs::read_to_string(&path) {
+        match input::read_text(&path, input::SETTINGS) {
             Ok(text) => toml::from_str(&text).map(Some).map_err(|error| unreadable(&path, &text, &error)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(ClusterError::Io { doing: "reading", path, source }),
@@ -215,7 +216,7 @@ impl Folder {
             durable::create_dir_all(&path).map_err(io_error("making", &path))?;
         }
         let lock = lock(&path)?;
-        let toml = match fs::read_to_string(&file) {
+        let toml = match input::read_text(&file, input::SETTINGS) {
             Ok(text) => read(&file, &text)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let toml = ClusterToml {

@@ -80,6 +80,10 @@ impl Reply {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         SourceReading {
             certificate_days: self.certificate_ends.map(|ends| ends.days_left(now)),
+            certificate_warning: self
+                .certificate_ends
+                .filter(|ends| now > ends.renew_at())
+                .map(|ends| format!("its server certificate expires on {ends}; renew it")),
             is_new_connection: self.is_new_connection,
             bytes: self.body.len() as u64,
             ..reading

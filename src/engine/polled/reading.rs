@@ -29,6 +29,8 @@ pub struct SourceReading {
     pub pre_vote: Option<bool>,
     /// Days until the member's certificate expires.
     pub certificate_days: Option<i64>,
+    /// Set when that certificate is due for renewal.
+    pub certificate_warning: Option<String>,
     /// The reply came over a new connection, so the process may have restarted since the last one.
     pub is_new_connection: bool,
     /// The size of the reply.

@@ -478,7 +478,11 @@ impl Track {
             let node = it.member.as_ref().and_then(|member| directory.id(member)).unwrap_or(own);
             Alarm::of_kind(node, it.kind.clone(), text(&it.text))
         };
-        raised.map(alarm).collect()
+        let expiry = self.first(|reading| reading.certificate_warning.clone());
+        raised
+            .map(alarm)
+            .chain(expiry.map(|text| Alarm::of_kind(own, crate::model::AlarmKind::CertificateExpiry, text)))
+            .collect()
     }
 
     /// `read_us` is when the position was read.

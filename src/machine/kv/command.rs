@@ -417,7 +417,10 @@ impl<'a> Sentence<'a> {
 
     fn end(mut self) -> Result<(), ParseError> {
         let Some(word) = self.rest.next() else { return Ok(()) };
-        Err(self.wrong(word, format_args!("is unexpected (quote text with spaces): {}", self.usage)))
+        Err(self.wrong(
+            word,
+            format_args!("is unexpected (put text with spaces in straight quotes, \"like this\"): {}", self.usage),
+        ))
     }
 }
 

@@ -98,6 +98,11 @@ impl Grammar {
     /// Reads one line of a script: `None` for an empty line or a comment (`# …`).
     pub fn read_line(self, line: &str) -> Result<Option<Operation>, GrammarError> {
         let trimmed = line.trim();
+        if trimmed.starts_with('#') && trimmed.contains('\r') {
+            let sentence =
+                "a carriage return hides commands in this comment: save the file with LF or CRLF line endings";
+            return Err(GrammarError { sentence: sentence.to_owned(), at: 0 });
+        }
         if trimmed.is_empty() || trimmed.starts_with('#') { Ok(None) } else { self.parse(line).map(Some) }
     }
 
@@ -408,7 +413,13 @@ impl<'a> Words<'a> {
     /// The next word, read by a function of `values.rs`, which says what is wrong with it.
     fn value<T>(&mut self, expected: &str, read: impl Fn(&str) -> Result<T, ValueError>) -> Result<T, GrammarError> {
         let word = self.need(expected)?;
-        read(word).map_err(|error| self.not_that(word, &error))
+        read(word).or_else(|error| {
+            // The unit may be a separate word, as in `500 ms`.
+            let (unit, rest) = values::split_first_word(self.rest);
+            let value = read(&format!("{word} {unit}")).map_err(|_| self.not_that(word, &error))?;
+            self.rest = rest;
+            Ok(value)
+        })
     }
 
     fn node(&mut self, expected: &str) -> Result<NodeId, GrammarError> {

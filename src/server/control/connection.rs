@@ -186,6 +186,7 @@ impl ConnectionTask {
 
     async fn connect(&mut self) -> Result<Established, ConnectError> {
         let ConnectionSpec { net, address, tls, .. } = &self.spec;
+        net.look_up(address).await;
         let dialled = timeout(CONNECT_WITHIN, net.dial(address)).await;
         let io = |error: std::io::Error| ConnectError::from(FrameError::from(error));
         let wire = match dialled {

@@ -9,7 +9,7 @@
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -17,6 +17,7 @@ use ring::hmac;
 
 use super::protocol::NAME_BYTES_MAX;
 use crate::model::operation::Access;
+use crate::util::input;
 pub use crate::util::random::{bytes as random_bytes, id as random_session};
 use crate::util::secrets::{self, Unusable};
 use crate::util::text::{Untrusted, without_bom};
@@ -24,9 +25,8 @@ use crate::util::text::{Untrusted, without_bom};
 /// What every proof is over, before the rest.
 const PURPOSE: &[u8] = b"raft-tui control 1";
 
-/// Longest token file in bytes, and most tokens in it.
-const FILE_BYTES_MAX: u64 = 64 << 10;
-const TOKENS_MAX: usize = 256;
+/// The maximum number of tokens in a file.
+pub const TOKENS_MAX: usize = 256;
 
 /// A secret of 32 bytes.
 #[derive(Clone, PartialEq, Eq)]
@@ -167,8 +167,8 @@ impl Tokens {
 
     /// Reads a token file; refuses one that others can read or write.
     pub fn read(path: &Path) -> Result<Self, TokenError> {
-        let file = open_private(path, OpenOptions::new().read(true))?;
-        Self::parse(path, &text_of(path, &file)?)
+        let text = secrets::read(path).and_then(|bytes| Ok(input::into_text(bytes)?));
+        Self::parse(path, &text.map_err(|error| unusable(path, error))?)
     }
 
     /// Puts one more into a token file, which is made if it is not there; refuses what [`Self::read`] refuses, and a name
@@ -178,7 +178,8 @@ impl Tokens {
         let file = open_to_append(path)?;
         // Two that append at once must see each other's names.
         rustix::fs::flock(&file, rustix::fs::FlockOperation::LockExclusive).map_err(|error| io(error.into()))?;
-        let text = text_of(path, &file)?;
+        // The text is not converted: a UTF-8 line would corrupt a file in another encoding.
+        let text = input::read_rest(&file, input::CREDENTIALS, Vec::new()).and_then(input::into_text).map_err(io)?;
         let there = match Self::parse(path, &text) {
             Ok(there) => there.holders,
             Err(TokenError::Count { count: 0, .. }) => Vec::new(),
@@ -188,7 +189,7 @@ impl Tokens {
         if there.iter().any(|one| one.name == holder.name) {
             return Err(TokenError::Taken { path: path.to_owned(), name: holder.name.clone() });
         }
-        if there.len() >= TOKENS_MAX || text.len() + line.len() + 2 > FILE_BYTES_MAX as usize {
+        if there.len() >= TOKENS_MAX || text.len() + line.len() + 2 > input::CREDENTIALS.bytes as usize {
             return Err(TokenError::Count { path: path.to_owned(), count: there.len() + 1 });
         }
         let before = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
@@ -221,8 +222,8 @@ impl Tokens {
     /// Those of these tokens whose lines are still in a file that is otherwise unusable; all of them if it cannot be read.
     #[must_use]
     pub(super) fn still_in(mut self, path: &Path) -> Self {
-        let mut bytes = Vec::new();
-        if path.is_file() && File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)).is_ok()
+        if path.is_file()
+            && let Ok(bytes) = input::read(path, input::CREDENTIALS)
         {
             let text = String::from_utf8_lossy(&bytes);
             let found: Vec<_> = without_bom(&text).lines().filter_map(|line| holder(line).ok()).collect();
@@ -276,11 +277,15 @@ impl Tokens {
     }
 }
 
-fn open_private(path: &Path, options: &mut OpenOptions) -> Result<File, TokenError> {
-    secrets::open(path, options).map_err(|error| match error {
+fn unusable(path: &Path, error: Unusable) -> TokenError {
+    match error {
         Unusable::Io(source) => TokenError::Io { path: path.to_owned(), source },
         Unusable::Open(why) => TokenError::Open { path: path.to_owned(), why },
-    })
+    }
+}
+
+fn open_private(path: &Path, options: &mut OpenOptions) -> Result<File, TokenError> {
+    secrets::open(path, options).map_err(|error| unusable(path, error))
 }
 
 /// Makes it if it is not there; a link that leads nowhere is not written through.
@@ -307,13 +312,6 @@ fn open_to_append(path: &Path) -> Result<File, TokenError> {
             error
         }
     })
-}
-
-fn text_of(path: &Path, file: &File) -> Result<String, TokenError> {
-    let mut text = String::new();
-    let read = file.take(FILE_BYTES_MAX).read_to_string(&mut text);
-    read.map_err(|source| TokenError::Io { path: path.to_owned(), source })?;
-    Ok(text)
 }
 
 /// Whether this can be a console's name.

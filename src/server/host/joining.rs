@@ -26,6 +26,8 @@ pub(super) async fn settle(
     spec: &HostSpec,
 ) -> Result<(u128, Configuration), HostError> {
     let (cluster, first) = preflight::settle(spec)?;
+    crate::util::durable::create_dir_all(&spec.data_dir)
+        .map_err(|error| preflight::cannot_create(&spec.data_dir, &error))?;
     let cluster = match cluster {
         Some(cluster) => cluster,
         None => ask_all(net, tls, spec).await?,

@@ -57,6 +57,7 @@ use command_budget::CommandBudget;
 use lease_promise::LeasePromise;
 #[cfg(feature = "metrics")]
 pub use monitoring::Monitoring;
+pub use preflight::{check, holds_node};
 use service::{Asker, HostedNode, HostedNodeSpec};
 
 /// How long a leader gets to hand over when it is asked to end.
@@ -264,6 +265,8 @@ struct SideFiles {
 /// Who is let in.
 #[cfg_attr(not(feature = "metrics"), allow(dead_code, reason = "only the port for monitoring is opened later"))]
 struct Guard {
+    /// The name of the cluster, which labels the metrics.
+    cluster: String,
     tls: Option<Arc<Tls>>,
     tokens: Option<LiveTokens>,
 }
@@ -291,7 +294,7 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     let (node, crashes) = hosted(&spec, commands, &clock, Timing::of(&options), insecure, renewal);
     let (audit, waiting) = Audit::waiting();
     let token_file = follow_token_file(&spec, tokens.as_ref(), &node, &audit)?;
-    let guard = Guard { tls: tls.clone(), tokens: tokens.clone() };
+    let guard = Guard { cluster: spec.cluster.clone(), tls: tls.clone(), tokens: tokens.clone() };
     let server = ServerSpec {
         node: Arc::clone(&node) as _,
         id: spec.id,

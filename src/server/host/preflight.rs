@@ -1,8 +1,8 @@
 //! What is checked before a node is started: its members, its doors, its folder, its cluster.
 //!
-//! Kept true: nothing is changed before a node starts but that an absent folder is made.
 //! Not here: what is in the folder (`storage/`).
 
+use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::{fs, io};
@@ -11,6 +11,7 @@ use super::{HostError, HostSpec};
 use crate::model::Pace;
 use crate::node::driver::Trouble;
 use crate::raft::{Configuration, NodeId, Options, Ticks};
+use crate::server::control::tokens::Tokens;
 use crate::storage::fence::{self, FenceRecord};
 use crate::storage::files::OsFiles;
 use crate::storage::fjall::FjallStorage;
@@ -137,7 +138,7 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
     Err(HostError::Halted { why, trouble: Trouble::Violation })
 }
 
-/// Looks at the folder, or makes it, and says which cluster's it is to be, and with which members the node starts or has started.
+/// Inspects the data directory without changing it, and says which cluster's it is to be, and with which members the node starts or has started.
 /// `None`: it joins a cluster whose id it does not know yet.
 pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), HostError> {
     let path = &spec.data_dir;
@@ -163,14 +164,67 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
     if !spec.bootstrap && !joins && holds_nothing(path) {
         return Err(HostError::NotBootstrapped { path: path.clone() });
     }
-    let made = durable::create_dir_all(path);
-    made.map_err(|error| folder(path, format!("cannot be made: {error}; choose another --data-dir")))?;
+    durable::check_directory(path).map_err(|error| cannot_create(path, &error))?;
     if joins {
         return Ok((spec.cluster_id, Configuration::unknown()));
     }
     let members = Configuration::new(spec.peers.keys().copied());
     let cluster = spec.cluster_id.unwrap_or_else(|| cluster_id::of(&spec.cluster, &members, spec.chaos));
     Ok((Some(cluster), members))
+}
+
+pub(super) fn cannot_create(path: &Path, error: &io::Error) -> HostError {
+    folder(path, format!("cannot be made: {error}; choose another --data-dir"))
+}
+
+/// Refuses a monitoring port that other machines could read without TLS. Returns whether it needs TLS.
+pub(super) fn check_monitoring(address: &str, insecure: bool, has_tls: bool) -> Result<bool, HostError> {
+    let needs_tls = !is_loopback(address) && !insecure;
+    if needs_tls && !has_tls {
+        return Err(HostError::Open { address: address.to_owned(), missing: "nothing is encrypted" });
+    }
+    Ok(needs_tls)
+}
+
+/// Runs the checks of a start without changing anything. The node may be running, so ports in use are accepted.
+pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
+    check_members(spec)?;
+    let insecure = check_doors(spec)?;
+    spec.token_file.as_deref().map(Tokens::read).transpose()?;
+    if let Some(files) = &spec.tls {
+        files.load(spec.id)?.check_now(spec.id)?;
+    }
+    if let Some(address) = metrics {
+        check_monitoring(address, insecure, spec.tls.is_some())?;
+        if !address.ends_with(":0") && (address == spec.listen || address == spec.control) {
+            return Err(HostError::Members(format!("{address} is used twice: choose another port with --metrics")));
+        }
+    }
+    for (flag, address) in
+        [("--listen", Some(&*spec.listen)), ("--control", Some(&*spec.control)), ("--metrics", metrics)]
+    {
+        let Some(address) = address else { continue };
+        if let Some(source) = TcpListener::bind(address).err().filter(|error| error.kind() != io::ErrorKind::AddrInUse)
+        {
+            return Err(HostError::Listen { address: address.to_owned(), flag, source });
+        }
+    }
+    let path = &spec.data_dir;
+    match record(path) {
+        Some(record) if record.node != spec.id => {
+            Err(folder(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, spec.id)))
+        }
+        None if path.is_dir() && !holds_nothing(path) && !holds_node(path) => {
+            Err(folder(path, "holds other files: choose an empty directory with --data-dir".into()))
+        }
+        _ => settle(spec).map(drop),
+    }
+}
+
+/// Whether a directory holds the data of a node, even if that is damaged.
+#[must_use]
+pub fn holds_node(data_dir: &Path) -> bool {
+    ["fence", "db/keyspaces"].iter().any(|name| data_dir.join(name).exists())
 }
 
 fn folder(path: &Path, why: String) -> HostError {
@@ -191,7 +245,13 @@ pub(super) fn check_folder(path: &Path) -> Result<(), HostError> {
         return Err(folder(path, "is not a folder: choose another --data-dir".into()));
     }
     if meta.mode() & 0o002 != 0 {
-        return Err(folder(path, "is writable by everyone: chmod 700 it, or choose another --data-dir".into()));
+        return Err(folder(
+            path,
+            format!(
+                "is writable by everyone: chmod 700 it, or use a directory below it, such as {}",
+                path.join("data").display()
+            ),
+        ));
     }
     Ok(())
 }

@@ -332,7 +332,7 @@ impl HostedNode {
             .map(of_kind(AlarmKind::Access))
             .into_iter()
             .chain(self.events.journal_alarm().map(of_kind(AlarmKind::Disk)))
-            .chain(of_renewal.map(of_kind(AlarmKind::Certificate)))
+            .chain(of_renewal.map(|(kind, text)| Problem::own(kind, text)))
             .chain(self.tokens.get().and_then(LiveTokens::alarm).map(of_kind(AlarmKind::Access)))
     }
 

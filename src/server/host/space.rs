@@ -48,7 +48,7 @@ impl SpaceMeter {
 }
 
 fn measure(folder: &Path) -> Option<DiskSpace> {
-    let space = rustix::fs::statvfs(folder).ok()?;
+    let space = rustix::fs::statvfs(folder).ok().filter(|space| space.f_blocks > 0)?;
     let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
     Some(DiskSpace { free_bytes: bytes(space.f_bavail), total_bytes: bytes(space.f_blocks) })
 }

@@ -179,6 +179,17 @@ impl Fjall {
         Ok(Ok(Self::new(inner, log, meta)))
     }
 
+    /// Waits while fjall would halt a write for its worker. fjall's own wait never ends if the worker fails meanwhile.
+    fn wait_for_worker(&self) -> Result<(), StorageError> {
+        let is_halted =
+            |keyspace: &&Keyspace| keyspace.tree.sealed_memtable_count() >= 4 || keyspace.tree.l0_run_count() >= 30;
+        while [&self.log, &self.meta].iter().any(is_halted) {
+            self.inner.persist(PersistMode::Buffer).map_err(failed("writing the log"))?;
+            std::thread::sleep(Duration::from_millis(2));
+        }
+        Ok(())
+    }
+
     /// Lets the worker write full memtables to tables.
     fn flush_if_full(&self) -> Result<(), StorageError> {
         let factor = if self.has_large_memtables { flush_factor(self.fastest.get()) } else { 1 };
@@ -205,6 +216,7 @@ impl KeyValues for Fjall {
                 None => batch.remove(keyspace, key),
             }
         }
+        self.wait_for_worker()?;
         let started = Instant::now();
         batch.commit().map_err(failed("writing the log"))?;
         self.fastest.set(self.fastest.get().min(started.elapsed()));

@@ -250,6 +250,7 @@ pub(super) async fn greet_again(shared: &Arc<Shared>, local: &Local, peer: &Peer
 
 /// Connects to one address and shakes hands.
 async fn greet(shared: &Arc<Shared>, local: &Local, peer: &Peer, place: &str) -> Result<Greeted, Ended> {
+    shared.spec.net.look_up(place).await;
     let wire = match timeout(CONNECT_TIMEOUT, shared.spec.net.dial(place)).await {
         Ok(Ok(wire)) => wire,
         Ok(Err(error)) => return Err(failed(format!("connecting to {place}: {error}"))),

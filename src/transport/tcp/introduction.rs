@@ -50,6 +50,7 @@ fn question(node: NodeId, nonce: u128) -> PeerHello {
 /// Asks the node at `address` for the id of its cluster. `node` is the id that the new node will have there.
 pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Result<u128, NotTold> {
     let nonce = random::id();
+    net.look_up(address).await;
     let answer = timeout(HANDSHAKE_TIMEOUT, async {
         let wire = net.dial(address).await.map_err(FrameError::from)?;
         let (wire, name) = match tls {
@@ -73,7 +74,12 @@ pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) 
                 format!("{node} is a member already, or was one: a new node needs an id that was never used")
             }
             PeerRefusal::Certificate => format!("the certificate of this node is not that of {node}"),
-            _ => format!("the node at {address} runs a release that no new node can join: upgrade it first"),
+            PeerRefusal::Version { supported } if supported.1 < MEMBERS_SINCE => {
+                format!("the node at {address} runs a release that no new node can join: upgrade it first")
+            }
+            _ => format!(
+                "{address} did not answer as a peer: --join takes the peer address of a node (its --listen), not its control address"
+            ),
         },
         Ok(Err(HandshakeError::RefusedHere(_))) => {
             format!("the node at {address} shows a certificate of another node: give each its own")

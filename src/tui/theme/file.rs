@@ -69,6 +69,10 @@ pub struct ThemeFile {
     pub variant: Option<String>,
     /// Its colours by name, with those of the themes that build on it in place of its own.
     pub palette: BTreeMap<String, Color>,
+    /// The names under its own `[palette]`.
+    pub declared: Vec<String>,
+    /// Those that it does not refer to itself.
+    pub unreferenced: Vec<String>,
     /// Styles by the name of what they are for.
     pub slots: BTreeMap<String, SlotStyle>,
     pub terms: Vec<Paint>,
@@ -276,6 +280,10 @@ impl ThemeFile {
                 reader.palette.insert(name.get_ref().to_string(), color);
             }
         }
+        theme.declared = reader.palette.keys().cloned().collect();
+        let is_unreferenced =
+            |name: &&String| !['"', '\''].iter().any(|quote| text.contains(&format!("{quote}{name}{quote}")));
+        theme.unreferenced = theme.declared.iter().filter(is_unreferenced).cloned().collect();
         reader.palette.extend(renewed.iter().map(|(name, color)| (name.clone(), *color)));
         theme.palette.clone_from(&reader.palette);
         for (key, value) in table {
@@ -367,4 +375,20 @@ fn current_name(name: &str) -> String {
         "mode.live" => String::from("hosting.attached"),
         _ => name.strip_prefix("life.").map_or_else(|| name.to_owned(), |state| format!("node.{state}")),
     }
+}
+
+/// Warnings about colors of the first theme that neither it nor a theme it inherits from knows.
+pub(super) fn unused_colors(chain: &[ThemeFile]) -> Vec<String> {
+    let [theme, parents @ ..] = chain else { return Vec::new() };
+    let known = || parents.iter().flat_map(|parent| &parent.declared).map(String::as_str);
+    let unused = theme.unreferenced.iter().filter(|name| !parents.is_empty() && !known().any(|known| known == *name));
+    let warning = |name: &String| {
+        format!(
+            "{}: nothing uses the palette color \"{}\"{}",
+            theme.source,
+            name.escape_debug(),
+            did_you_mean(name, known())
+        )
+    };
+    unused.map(warning).collect()
 }

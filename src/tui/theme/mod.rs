@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 use ratatui::style::{Color, Modifier, Style};
 
+use crate::util::{input, settings};
 use file::{Paint, SlotStyle, ThemeFile};
 
 /// How many colours the terminal has.
@@ -236,7 +237,7 @@ pub enum ThemeError {
 /// Where people keep themes: their configuration's `raft-tui/themes`, then `themes` here; `look` finds a variable.
 #[must_use]
 pub fn usual_folders(look: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
-    crate::util::settings::config_folder(look)
+    settings::config_folder(look)
         .map(|config| config.join("themes"))
         .into_iter()
         .chain([PathBuf::from("themes")])
@@ -252,14 +253,22 @@ impl Theme {
         let mut next = Some(name.to_owned());
         while let Some(name) = next.take() {
             let renewed = chain.last().map(|file| file.palette.clone()).unwrap_or_default();
-            let file = read(&name, folders, &renewed)?;
+            let mut file = read(&name, folders, &renewed)?;
+            // A user's theme may extend the built-in theme whose name it takes.
+            if chain.iter().any(|earlier| earlier.source == file.source)
+                && let Ok(built_in) = read(&name, &[], &renewed)
+            {
+                file = built_in;
+            }
             if chain.len() >= DEEPEST || chain.iter().any(|earlier| earlier.source == file.source) {
                 return Err(ThemeError::Circle(name));
             }
-            next.clone_from(&file.inherits);
+            next = file.inherits.as_ref().map(|parent| named_in(Path::new(&file.source), parent).0);
             chain.push(file);
         }
-        Ok(Self::resolve(&chain, depth))
+        let mut theme = Self::resolve(&chain, depth);
+        theme.warnings.extend(file::unused_colors(&chain));
+        Ok(theme)
     }
 
     /// A built-in theme; the default one for a name that is none.
@@ -369,20 +378,36 @@ fn read(name: &str, folders: &[&Path], renewed: &BTreeMap<String, Color>) -> Res
     Ok(ThemeFile::parse_under(&source, &text, renewed)?)
 }
 
+/// Whether a theme is named by its path.
+fn is_path(name: &str) -> bool {
+    name == "-" || name.contains('/') || Path::new(name).extension().is_some_and(|end| end.eq_ignore_ascii_case("toml"))
+}
+
+/// A theme as the settings file `file` names it: a relative path starts at that file. Also returns
+/// the warning about a path that was found in the working directory.
+#[must_use]
+pub fn named_in(file: &Path, name: &str) -> (String, Option<String>) {
+    if !is_path(name) {
+        return (name.to_owned(), None);
+    }
+    let resolved = settings::resolve_path(file, Path::new(name));
+    (resolved.path.display().to_string(), resolved.warning)
+}
+
 /// Where a theme is from, and its text.
 pub fn find(name: &str, folders: &[&Path]) -> Result<(String, String), ThemeError> {
-    let looks_like_path = name.contains('/') || Path::new(name).extension().is_some_and(|end| end == "toml");
-    let candidates: Vec<PathBuf> = if looks_like_path {
+    let candidates: Vec<PathBuf> = if is_path(name) {
         vec![name.into()]
     } else {
         folders.iter().map(|folder| folder.join(format!("{name}.toml"))).filter(|path| path.exists()).collect()
     };
     if let Some(path) = candidates.first() {
         let shown = path.display().to_string();
-        let text = std::fs::read_to_string(path).map_err(|source| ThemeError::Read { path: shown.clone(), source })?;
+        let text = input::read_text(path, input::SETTINGS)
+            .map_err(|source| ThemeError::Read { path: shown.clone(), source })?;
         return Ok((shown, text));
     }
-    let Some((name, text)) = BUILT_IN.iter().find(|(built_in, _)| *built_in == name) else {
+    let Some((name, text)) = BUILT_IN.iter().find(|(built_in, _)| built_in.eq_ignore_ascii_case(name.trim())) else {
         let hint = file::did_you_mean(name, BUILT_IN.iter().map(|(name, _)| *name));
         return Err(ThemeError::NotFound { name: name.to_owned(), hint });
     };

@@ -48,7 +48,7 @@ fn lines_that_cannot_be_read_are_answered_and_the_stream_goes_on() {
     let answers: Vec<_> = answers.lines().collect();
     assert_eq!((exit, answers.len(), err.as_str()), (Some(1), 4, ""), "{answers:#?}");
     assert!(answers[1].contains("not UTF-8") && answers[1].contains("\"line\":2"), "{}", answers[1]);
-    assert!(answers[2].contains("longer than 1048576 bytes") && answers[2].contains("\"line\":3"), "{}", answers[2]);
+    assert!(answers[2].contains("larger than 1 MiB") && answers[2].contains("\"line\":3"), "{}", answers[2]);
     assert_eq!(answers[3], r#"{"cmd":"dump","nodes":[{"id":"n1"}]}"#);
 }
 
@@ -160,7 +160,7 @@ fn a_trace_that_cannot_be_written_is_told_and_one_without_messages_has_none() {
     }
     let (code, err) = run("/nowhere/trace.jsonl");
     assert_eq!(code, Some(74), "{err}");
-    assert!(err.starts_with("raft-tui: opening the trace /nowhere/trace.jsonl: "), "{err}");
+    assert!(err.starts_with("raft-tui: cannot write /nowhere/trace.jsonl (--trace): "), "{err}");
     let trace = folder.path().join("trace.jsonl");
     assert_eq!(run(trace.to_str().expect("text")), (Some(0), String::new()));
     let text = fs::read_to_string(trace).expect("it is there");

@@ -174,7 +174,7 @@ fn a_token_that_is_made_opens_a_node_and_its_file_is_nobody_elses() {
     });
     assert_ne!(ask("submit", &controls, &["SET a b"]).status.code(), Some(0), "nobody without a token");
     // What others may read is no secret any more.
-    fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).expect("set");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).expect("set");
     let (code, _, err) = make("viewer", "late");
     assert!(code == 77 && err.contains("chmod 600"), "{code} {err}");
     let link = root.path().join("link");

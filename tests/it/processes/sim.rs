@@ -89,7 +89,7 @@ fn what_cannot_be_written_down_is_told() {
     assert_eq!((code, err.as_str()), (Some(64), "raft-tui: --trace-messages needs a file: add --trace FILE\n"));
     let (code, _, err) = sim(&["--history", "/nowhere/history.jsonl"]);
     assert_eq!(code, Some(74), "{err}");
-    assert!(err.starts_with("raft-tui: opening the history /nowhere/history.jsonl: "), "{err}");
+    assert!(err.starts_with("raft-tui: cannot write /nowhere/history.jsonl (--history): "), "{err}");
     #[cfg(target_os = "linux")]
     {
         let (code, _, err) = sim(&["--history", "/dev/full"]);

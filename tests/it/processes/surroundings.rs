@@ -323,7 +323,8 @@ fn what_nohup_lets_a_program_ignore_stays_ignored() {
 fn a_start_that_fails_leaves_the_former_trace() {
     let folder = tempfile::tempdir().expect("a folder");
     let trace = folder.path().join("trace");
-    fs::write(&trace, "evidence\n").expect("written");
+    let former = r#"{"ev":"evidence","node":"n1"}"#;
+    fs::write(&trace, former).expect("written");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let taken = taken.local_addr().expect("an address").to_string();
     let mut command = program(&["node", "--id", "1", "--bootstrap", "--control", "127.0.0.1:0", "--listen", &taken]);
@@ -332,7 +333,7 @@ fn a_start_that_fails_leaves_the_former_trace() {
     let (code, said) = run(command, b"");
     assert!(code == 69 && said.contains("choose a free port with --listen"), "{code} {said}");
     assert_eq!(said.matches("in use").count(), 1, "each cause once: {said}");
-    assert_eq!(fs::read_to_string(&trace).expect("it is there"), "evidence\n");
+    assert_eq!(fs::read_to_string(&trace).expect("it is there"), former);
     let mut command = program(&["--plain", "--nodes", "1", "--memory", "--pace", "real", "--trace"]);
     command.arg(&trace);
     assert_eq!(run(command, b"wait leader\n").0, 0);

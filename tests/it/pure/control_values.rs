@@ -33,7 +33,7 @@ fn durations_are_exact_microseconds() {
         assert_eq!(duration(word), Ok(us), "{word}");
     }
     assert_eq!(says(duration("80")), "`80` is a number without a unit: write us, ms, s, m or h after it, as in 80ms");
-    for word in ["", "ms", "-1s", "1.5us", "1e3s", "1 s", "s80", "1.2.3s", "99999999999999999999s"] {
+    for word in ["", "ms", "-1s", "1.5us", "1e3s", "s80", "1.2.3s", "99999999999999999999s"] {
         assert_eq!(says(duration(word)), format!("`{word}` is not a duration: write 250us, 80ms, 1.5s or 2m"));
     }
     assert_eq!(says(duration("25h")), "`25h` is too long: at most 24h");

@@ -39,7 +39,7 @@ const CASES: &[Case] = &[
             node.surroundings.links[0].clock = Some(ClockOffset { ahead_us: 3_000_000, error_us: 1_000 });
         }
     }),
-    ("old-certificate", |view, _| view.nodes[1].surroundings.certificate_days = Some(9)),
+    ("old-certificate", |view, _| view.nodes[1].surroundings.certificate_days = Some(-1)),
     ("mixed-versions", |view, _| {
         for (number, node) in (0..).zip(&mut view.nodes) {
             let version = if number == 0 { "0.1.0" } else { "0.2.0" };

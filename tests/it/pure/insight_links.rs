@@ -102,6 +102,13 @@ fn what_needs_somebody_soon_is_named_with_its_figure() {
         link.clock = Some(ClockOffset { ahead_us: clock, error_us: 300 });
     }
     view.nodes[1].surroundings.certificate_days = Some(12);
+    view.alarms.push(raft_tui::model::Alarm::of_kind(
+        view.nodes[1].id,
+        raft_tui::model::AlarmKind::CertificateExpiry,
+        String::new(),
+    ));
+    // This one is short-lived, so its node raises no alarm.
+    view.nodes[2].surroundings.certificate_days = Some(6);
     view.nodes[0].surroundings.disk = Some(DiskSpace { free_bytes: 300 << 20, total_bytes: 1 << 40 });
     for (node, version) in ["0.1.0", "0.2.0", "0.2.0"].into_iter().enumerate() {
         view.nodes[node].reach = Some(Reach { version: version.to_owned(), ..Reach::default() });

@@ -73,9 +73,17 @@ fn an_error_says_which_word_and_what_was_expected() {
         ("", 1, "a command is missing: use one of SET, DELETE, CAS, INCR"),
         ("SET", 2, "SET needs a key: SET key value"),
         ("set k", 3, "SET needs a value after the key: SET key value"),
-        ("SET k a b", 4, "SET: word 4 `b` is unexpected (quote text with spaces): SET key value"),
+        (
+            "SET k a b",
+            4,
+            "SET: word 4 `b` is unexpected (put text with spaces in straight quotes, \"like this\"): SET key value",
+        ),
         ("DELETE", 2, "DELETE needs a key: DELETE key"),
-        ("DELETE a b", 3, "DELETE: word 3 `b` is unexpected (quote text with spaces): DELETE key"),
+        (
+            "DELETE a b",
+            3,
+            "DELETE: word 3 `b` is unexpected (put text with spaces in straight quotes, \"like this\"): DELETE key",
+        ),
         ("CAS k", 3, "CAS needs an expected value or NONE after the key: CAS key expected|NONE new"),
         ("CAS k 1", 4, "CAS needs a new value after the expected value: CAS key expected|NONE new"),
         ("INCR k ten", 3, "INCR: word 3 `ten` is not a whole number of 64 bits: INCR key [delta]"),
@@ -142,11 +150,19 @@ fn an_error_in_a_query_says_which_word_and_what_was_expected() {
     let queries: &[(&str, usize, &str)] = &[
         ("", 1, "a query is missing: use one of GET, LIST"),
         ("GET", 2, "GET needs a key: GET key"),
-        ("GET a b", 3, "GET: word 3 `b` is unexpected (quote text with spaces): GET key"),
+        (
+            "GET a b",
+            3,
+            "GET: word 3 `b` is unexpected (put text with spaces in straight quotes, \"like this\"): GET key",
+        ),
         ("LIST a b", 3, "LIST: word 3 `b` is not a number of entries: LIST [prefix] [limit]"),
         ("LIST a 0", 3, "LIST: word 3 `0` is a limit of 0 entries: 1 to 1000 are allowed"),
         ("LIST a 1001", 3, "LIST: word 3 `1001` is a limit of 1001 entries: 1 to 1000 are allowed"),
-        ("LIST a 1 x", 4, "LIST: word 4 `x` is unexpected (quote text with spaces): LIST [prefix] [limit]"),
+        (
+            "LIST a 1 x",
+            4,
+            "LIST: word 4 `x` is unexpected (put text with spaces in straight quotes, \"like this\"): LIST [prefix] [limit]",
+        ),
         ("SET k v", 1, "word 1 `SET` is a command, not a query (SET key value): use one of GET, LIST"),
         ("lits", 1, "word 1 `lits` is not a query: did you mean LIST? Use one of GET, LIST"),
     ];

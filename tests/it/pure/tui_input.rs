@@ -130,3 +130,22 @@ fn a_sequence_without_an_end_does_not_hold_the_keyboard() {
     }
     assert!(matches!(events.last(), Some(UiEvent::Key(Key { code: Code::Char('q'), .. }))), "{events:?}");
 }
+
+#[test]
+fn no_key_of_terminfo_falls_apart_or_swallows_the_next() {
+    let table: [(&str, &[u8], &[&str]); 8] = [
+        ("konsole kf13", b"\x1bO2Px", &["f1", "x"]),
+        ("konsole kf16", b"\x1bO2Sx", &["f4", "x"]),
+        ("gnome kf13", b"\x1bO1;2Px", &["f1", "x"]),
+        ("rxvt kHOM", b"\x1b[7$x", &["x"]),
+        ("rxvt kf21", b"\x1b[23$x", &["x"]),
+        ("iTerm2 kUP3", b"\x1b\x1b[Ax", &["up", "x"]),
+        ("linux kcbt", b"\x1b\tx", &["shift-tab", "x"]),
+        ("Esc twice", b"\x1b\x1b", &["esc", "esc"]),
+    ];
+    for (name, bytes, keys) in table {
+        for pieces in cuts(bytes) {
+            assert_eq!(heard(&pieces, 1), keys, "{name}");
+        }
+    }
+}

@@ -158,7 +158,9 @@ async fn what_is_not_applied_is_told_apart_from_what_nobody_knows() {
 
 fn plan(script: &str) -> anyhow::Result<Script> {
     let arguments = CtlArguments { script: Some("-".into()), ..CtlArguments::default() };
-    Script::read(&arguments, &mut script.as_bytes())
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, script)?;
+    Script::read(&CtlArguments { script: arguments.script.as_ref().map(|_| file.path().to_owned()), ..arguments })
 }
 
 #[tokio::test(flavor = "multi_thread")]

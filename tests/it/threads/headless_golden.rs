@@ -108,9 +108,11 @@ fn the_json_of_a_check_is_what_stands_in_the_golden_files() {
     let plain = CheckArguments { expect: 5, ..CheckArguments::default() };
     let bounds =
         CheckArguments { lag_critical: Some(40), seen_critical: Some(Duration::from_secs(2)), ..plain.clone() };
+    let warned =
+        CheckArguments { lag_warning: bounds.lag_critical, seen_warning: bounds.seen_critical, ..plain.clone() };
     let verdicts = [
         ("check_ok", judge(&healthy(5), &bounds), Exit::Fine),
-        ("check_warning", judge(&troubled(), &bounds), Exit::Failed),
+        ("check_warning", judge(&troubled(), &warned), Exit::Failed),
         ("check_critical", judge(&deaf(), &plain), Exit::Critical),
         ("check_unknown", CheckVerdict::unknown("no node \u{1b}[31manswers", &bounds), Exit::UNKNOWN),
     ];
@@ -192,7 +194,7 @@ async fn the_answers_of_ctl_are_what_stands_in_the_golden_file() {
     let (session, played) = played(healthy(3));
     let arguments = ctl_arguments(&["--script", "-", "-o", "json"]);
     let script = "wait leader\n# a comment\nsubmit SET city Oslo\nread city\nstatus\nrestart n1\nheal\n";
-    let plan = Script::read(&arguments, &mut script.as_bytes()).expect("it makes sense");
+    let plan = Script::Lines(script.to_owned());
     let answers = vec![
         Answer::Done("n3 leads term 7".into()),
         applied(),

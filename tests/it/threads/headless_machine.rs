@@ -55,7 +55,7 @@ async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
 
     let (session, guard) = ledger().await;
     let arguments = CtlArguments { operation: vec!["submit".into(), "70".into()], ..CtlArguments::default() };
-    let script = Script::read(&arguments, &mut &b""[..]).expect("some machine understands it");
+    let script = Script::read(&arguments).expect("some machine understands it");
     out.clear();
     let exit = ctl::run(session, &arguments, &script, &mut out, &mut err, &End::never()).await.expect("it is written");
     assert_eq!(exit, Exit::Fine);

@@ -184,11 +184,11 @@ fn check_warns_of_each_thing_that_is_missing_or_behind() {
     view.nodes[0] = leader(1, 5);
     change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
     told(&view, |_| {}, "n1 is a stale leader of term 6");
-    told(&troubled(), |arguments| arguments.lag_critical = Some(40), "n4 lags 41 entries");
-    told(&troubled(), |arguments| arguments.seen_critical = Some(Duration::from_secs(2)), "n4 was last seen 2.5s ago");
+    told(&troubled(), |arguments| arguments.lag_warning = Some(40), "n4 lags 41 entries");
+    told(&troubled(), |arguments| arguments.seen_warning = Some(Duration::from_secs(2)), "n4 was last seen 2.5s ago");
     let bounds = |arguments: &mut CheckArguments| {
-        arguments.lag_critical = Some(41);
-        arguments.seen_critical = Some(Duration::from_millis(2_500));
+        arguments.lag_warning = Some(41);
+        arguments.seen_warning = Some(Duration::from_millis(2_500));
     };
     let verdict = judged(&troubled(), bounds);
     assert!(
@@ -196,6 +196,14 @@ fn check_warns_of_each_thing_that_is_missing_or_behind() {
         "a bound that is kept is no flaw: {}",
         verdict.line
     );
+}
+
+#[test]
+fn a_critical_threshold_outranks_a_warning() {
+    let verdict =
+        judged(&troubled(), |arguments| (arguments.lag_warning, arguments.lag_critical) = (Some(9), Some(40)));
+    assert_eq!(verdict.exit, Exit::Critical);
+    assert!(verdict.line.contains("lag=41;9;40"), "{}", verdict.line);
 }
 
 #[test]

@@ -256,7 +256,7 @@ async fn a_line_that_is_no_text_or_has_no_end_is_refused_and_the_next_is_read() 
     let (exit, lines) = stage.end().await;
     assert_eq!(exit, Exit::Failed);
     assert_eq!(lines[0], "! submit SET k �\\x1b: the line is not UTF-8; write other bytes as \\xNN between quotes");
-    assert_eq!(lines[1], "! …: the line is longer than 1048576 bytes");
+    assert_eq!(lines[1], "! ...: it is larger than 1 MiB, the limit for a line of commands");
     assert!(lines[2].starts_with("= submit [via NODE] COMMAND"), "{}", lines[2]);
     assert!(lines[2..lines.len() - 1].iter().all(|line| line.starts_with("= ")));
     assert_eq!(lines.last().map(String::as_str), Some("= stop: it stands"));
@@ -298,8 +298,8 @@ async fn a_signal_between_commands_is_a_fine_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_closed_pipe_ends_it_quietly_and_a_failing_disk_does_not() {
-    for (kind, exit) in [(io::ErrorKind::BrokenPipe, Exit::Fine), (io::ErrorKind::StorageFull, Exit::Io)] {
+async fn an_output_that_fails_before_the_input_ends_is_an_error() {
+    for (kind, exit) in [(io::ErrorKind::BrokenPipe, Exit::Io), (io::ErrorKind::StorageFull, Exit::Io)] {
         let mut stage = Stage::with_output(Form::Sentences, Paper::default(), Wall(Some(kind)));
         let quit = stage.asked().await;
         assert_eq!(quit.operation, Operation::Quit);

@@ -7,7 +7,7 @@ use std::path::Path;
 use raft_tui::util::secrets::{Unusable, open, read};
 
 fn is_open(path: &Path) -> bool {
-    match read(path, 100) {
+    match read(path) {
         Ok(bytes) => {
             assert_eq!(bytes, b"secret");
             false
@@ -25,9 +25,15 @@ fn a_secret_is_its_owners_or_read_only_for_a_group() {
     // As Kubernetes mounts it: token → ..data/token, and ..data → a folder of this version.
     let mounted = folder.path().join("mounted");
     symlink(&file, &mounted).expect("a link");
-    for (mode, refused) in
-        [(0o600, false), (0o400, false), (0o440, false), (0o640, true), (0o444, true), (0o460, true), (0o602, true)]
-    {
+    for (mode, refused) in [
+        (0o600, false),
+        (0o400, false),
+        (0o440, false),
+        (0o640, !rustix::process::geteuid().is_root()),
+        (0o444, true),
+        (0o460, true),
+        (0o602, true),
+    ] {
         fs::set_permissions(&file, Permissions::from_mode(mode)).expect("set");
         assert_eq!(is_open(&file), refused, "{mode:o}");
         assert_eq!(is_open(&mounted), refused, "{mode:o} behind a link");
@@ -43,7 +49,7 @@ fn a_pipe_is_read_to_its_end_and_one_without_a_writer_stops_nobody() {
     let pipe = folder.path().join("pipe");
     let made = std::process::Command::new("mkfifo").arg("-m").arg("600").arg(&pipe).status().expect("mkfifo is there");
     assert!(made.success());
-    assert_eq!(read(&pipe, 100).expect("nobody writes"), b"");
+    assert_eq!(read(&pipe).expect("nobody writes"), b"");
     let (reading, writing) = std::io::pipe().expect("a pipe");
     let writer = std::thread::spawn(move || {
         use std::io::Write as _;
@@ -55,6 +61,6 @@ fn a_pipe_is_read_to_its_end_and_one_without_a_writer_stops_nobody() {
     });
     // What a shell makes of `<(…)`.
     let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&reading));
-    assert_eq!(read(Path::new(&path), 100).expect("it is ours"), b"secret");
+    assert_eq!(read(Path::new(&path)).expect("it is ours"), b"secret");
     writer.join().expect("it wrote");
 }

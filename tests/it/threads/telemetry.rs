@@ -44,7 +44,7 @@ fn what_is_logged_is_one_safe_line_each_also_from_before_the_file_was_known() {
     let lines: Vec<_> =
         text.lines().filter_map(|line| line.split_once("Z ").filter(|(_, rest)| rest.contains(" nasty: "))).collect();
     let bare: Vec<_> = lines.iter().map(|(_, rest)| *rest).collect();
-    assert_eq!(bare, [" INFO nasty: one\\x0d ⏎ two\\u{202e} key=a\\x1b]52;c;x\\x07", " WARN nasty: late number=7"]);
+    assert_eq!(bare, [" INFO nasty: one\\x0d | two\\u{202e} key=a\\x1b]52;c;x\\x07", " WARN nasty: late number=7"]);
     assert!(text.lines().all(is_safe));
     let mode = std::fs::metadata(&file).expect("it is there").permissions().mode();
     assert_eq!(mode & 0o777, 0o600, "nobody else's to read");

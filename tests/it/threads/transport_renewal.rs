@@ -49,7 +49,7 @@ fn with(book: &Book, node: NodeId, tls: &Arc<Tls>) -> TcpSpec {
 
 fn alarms(renewal: &Renewal, now: SystemTime) -> String {
     renewal.look(now);
-    renewal.alarms().join("\n")
+    alarm_texts(&renewal).join("\n")
 }
 
 #[tokio::test]
@@ -155,10 +155,10 @@ fn a_certificate_that_ends_within_thirty_days_is_named_with_what_to_do() {
     let told = at(THE_END + 80 * DAY);
     assert_eq!(told.lines().count(), 2, "{told}");
     assert!(told.contains("ca.pem ends on 2130-04-12 (20 days left); add the certificate of a new CA"), "{told}");
-    // One that follows it in the same file is enough.
+    // Another CA in the file does not help until it has signed the certificate.
     let next = fs::read(Authority::new(THE_END + 900 * DAY).file("ca.pem")).unwrap();
     fs::write(live.file("ca.pem"), [fs::read(live.file("ca.pem")).unwrap(), next].concat()).unwrap();
-    assert_eq!(at(THE_END + 80 * DAY).lines().count(), 1);
+    assert_eq!(at(THE_END + 80 * DAY).lines().count(), 2);
 }
 
 #[test]
@@ -262,7 +262,7 @@ async fn a_console_reads_its_ca_again_when_it_does_not_believe_a_node() {
 
 fn made(out: PathBuf, renew: bool) -> anyhow::Result<String> {
     let mut told = Vec::new();
-    let exit = certs::run(&CertsArguments { out, nodes: 2, renew }, &mut told)?;
+    let exit = certs::run(&CertsArguments { out, nodes: 2, add: Vec::new(), renew }, &mut told)?;
     assert_eq!(exit, Exit::Fine);
     Ok(String::from_utf8(told).unwrap())
 }
@@ -310,7 +310,7 @@ fn what_cannot_be_renewed_is_left_as_it_was() {
         assert!(error.contains(wanted), "{error}");
         assert_eq!(fs::read(out.join("n1.pem")).ok(), before);
     };
-    why("ca.pem");
+    why("ca.key");
     made(out.clone(), false).unwrap();
     let again = format!("{:#}", made(out.clone(), false).unwrap_err());
     assert!(again.contains("--renew"), "{again}");
@@ -325,4 +325,8 @@ fn what_cannot_be_renewed_is_left_as_it_was() {
     made(out.clone(), true).unwrap();
     fs::remove_file(out.join("ca.key")).unwrap();
     why("ca.key");
+}
+
+fn alarm_texts(renewal: &Renewal) -> Vec<String> {
+    renewal.alarms().into_iter().map(|(_, text)| text).collect()
 }

@@ -616,3 +616,18 @@ async fn probes_show_which_direction_works_and_older_peers_get_none() {
     let _old = greeted(wire, PeerHello { versions, epoch: Epoch(2), boot: 9, ..hello(N3, N1) }).await.unwrap();
     until("it is not probed any more", || link(&one, N3).is_none()).await;
 }
+
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn an_address_that_drops_packets_does_not_hide_the_next() {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    // Linux drops the first packet of a connection while the listen queue is full.
+    let silent = socket.listen(0).unwrap();
+    let _queued = std::net::TcpStream::connect(silent.local_addr().unwrap()).unwrap();
+    let open = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let connecting =
+        raft_tui::transport::net::connect_any(vec![silent.local_addr().unwrap(), open.local_addr().unwrap()]);
+    let connected = tokio::time::timeout(Duration::from_mins(1), connecting).await.unwrap().unwrap();
+    assert_eq!(connected.peer_addr().unwrap(), open.local_addr().unwrap());
+}

@@ -19,7 +19,7 @@ fn made() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("certs");
     let mut told = Vec::new();
-    let exit = certs::run(&CertsArguments { out, nodes: 3, renew: false }, &mut told).unwrap();
+    let exit = certs::run(&CertsArguments { out, nodes: 3, add: Vec::new(), renew: false }, &mut told).unwrap();
     assert_eq!(exit, Exit::Fine);
     let told = String::from_utf8(told).unwrap();
     assert!(told.contains("development") && told.contains("ca.key"), "{told}");
@@ -156,7 +156,7 @@ fn what_is_made_is_private_and_nothing_is_overwritten() {
     }
     assert_eq!(fs::read_dir(file(&folder, "")).unwrap().count(), 2 * names.len());
     let before = fs::read(file(&folder, "n1.key")).unwrap();
-    let again = CertsArguments { out: file(&folder, ""), nodes: 1, renew: false };
+    let again = CertsArguments { out: file(&folder, ""), nodes: 1, add: Vec::new(), renew: false };
     let error = certs::run(&again, &mut Vec::new()).unwrap_err();
     assert_eq!(Exit::of(&error), Exit::NoDataFolder);
     assert!(format!("{error:#}").contains("choose another --out"), "{error:#}");
@@ -175,7 +175,7 @@ fn files_that_do_not_fit_are_named() {
     assert!(refused(&ca, &cert, &file(&folder, "n2.key")).to_string().contains("the key that belongs to it"));
     assert!(matches!(refused(&key, &cert, &key), TlsError::Pem { wanted: "certificate", .. }));
     assert!(matches!(refused(&ca, &cert, &ca), TlsError::Open { .. }));
-    fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
+    fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
     let error = refused(&ca, &cert, &key);
     assert!(matches!(error, TlsError::Open { .. }) && error.to_string().contains("chmod 600"), "{error}");
 }

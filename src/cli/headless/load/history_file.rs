@@ -30,7 +30,7 @@ impl HistoryFile {
     /// Creates the file, or empties it.
     pub fn create(path: &Path) -> anyhow::Result<Self> {
         let name = path.display().to_string();
-        let file = File::create(path).with_context(|| format!("opening the history {name}"))?;
+        let file = crate::util::output::create(path).with_context(|| format!("opening the history {name}"))?;
         let mut file = BufWriter::new(file);
         let failed = writeln!(file, "{}", history::HEADER).err();
         Ok(Self { file, name, recorder: Recorder::new(), started: Instant::now(), failed })

@@ -54,7 +54,8 @@ impl FromStr for Mix {
         let mut parts = [0; 5];
         for part in text.split(',') {
             let (name, share) = part.split_once('=').ok_or_else(|| wrong(part))?;
-            let place = NAMES.iter().position(|known| *known == name.trim()).ok_or_else(|| wrong(part))?;
+            let place =
+                NAMES.iter().position(|known| known.eq_ignore_ascii_case(name.trim())).ok_or_else(|| wrong(part))?;
             parts[place] = u64::from(share.trim().parse::<u16>().map_err(|_| wrong(part))?);
         }
         if parts.iter().sum::<u64>() == 0 { Err(wrong(text)) } else { Ok(Self { parts }) }

@@ -69,8 +69,8 @@ pub struct LoadArguments {
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub keys: u64,
 
-    /// Size of values
-    #[arg(long, value_name = "BYTES", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=VALUE_MAX as u64))]
+    /// Size of each value: 64, 4KiB
+    #[arg(long, value_name = "BYTES", default_value_t = 64, value_parser = value_size)]
     pub value_size: u64,
 
     /// Shares of the operations
@@ -104,6 +104,15 @@ pub enum TargetRate {
 
 fn rate(text: &str) -> Result<TargetRate, values::ValueError> {
     if text.eq_ignore_ascii_case("max") { Ok(TargetRate::Max) } else { values::rate(text).map(TargetRate::PerSecond) }
+}
+
+fn value_size(text: &str) -> Result<u64, String> {
+    let bytes = text.parse().or_else(|_| values::size(text)).map_err(|error| error.0)?;
+    let most = VALUE_MAX as u64;
+    (1..=most)
+        .contains(&bytes)
+        .then_some(bytes)
+        .ok_or_else(|| format!("must be from 1 B to {}", crate::util::units::exact_size(most)))
 }
 
 struct Shared {

@@ -91,9 +91,27 @@ pub struct ProcessSpec {
     pub trace_messages: bool,
 }
 
-/// Starts the processes. Gives the session and the command with which others attach to the cluster. Must be called
+/// How another console reaches a cluster of processes. It is displayed as a shell command.
+#[derive(Clone, Debug)]
+pub struct AttachHint {
+    pub addresses: Vec<String>,
+    pub token_file: PathBuf,
+}
+
+impl std::fmt::Display for AttachHint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "raft-tui attach {} --token-file {}",
+            self.addresses.join(","),
+            crate::util::text::shell_path(&self.token_file)
+        )
+    }
+}
+
+/// Starts the processes. Must be called
 /// within a tokio runtime.
-pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, String), ClusterError> {
+pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), ClusterError> {
     let nodes = spec.cluster.nodes;
     if nodes == 0 || nodes > NODES_MAX {
         return Err(ClusterError::Nodes { nodes, max: NODES_MAX });
@@ -107,7 +125,7 @@ pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, String), Cluste
     let mut supervisor = Supervisor::new(spec, folder, token_file);
     supervisor.start_all().await?;
     let addresses = supervisor.control_addresses();
-    let attach = format!("raft-tui attach {} --token-file {}", addresses.join(","), supervisor.token_file.display());
+    let attach = AttachHint { addresses: addresses.clone(), token_file: supervisor.token_file.clone() };
     let attach_spec = AttachSpec {
         mask_values: Some(false),
         access: Access::Chaos,

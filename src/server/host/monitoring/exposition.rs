@@ -1,6 +1,6 @@
-//! A node's state and measurements in the text format of `OpenMetrics`, which Prometheus reads. Pure.
+//! A node's state and measurements in the text format of `OpenMetrics`, which Prometheus reads.
 //!
-//! Names and units follow the conventions of Prometheus: seconds, bytes, `_total`. Labels are the node, a peer and the kind of
+//! Names and units follow the conventions of Prometheus: seconds, bytes, `_total`. Labels are the cluster, the node, a peer and the kind of
 //! a message, and nothing that comes from keys or clients, so their number is bounded.
 //!
 //! Kept true: what a node cannot know is left out, not zero.
@@ -18,7 +18,10 @@ use crate::model::{OwnReport, RunState};
 use crate::node::driver::Report;
 use crate::node::histogram::Histogram;
 use crate::raft::{NodeId, Role, TICK_US};
+use crate::server::control::port::NodeService as _;
 use crate::server::control::protocol::NodeState;
+use crate::server::host::service::HostedNode;
+use crate::transport::expiry::Ends;
 
 /// Prefix of all names.
 const PREFIX: &str = "raft_tui";
@@ -28,16 +31,47 @@ const PREFIX: &str = "raft_tui";
 struct Scrape {
     state: NodeState,
     report: Option<Arc<Report>>,
+    certificate: Option<Ends>,
+}
+
+/// A text format for metrics.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    OpenMetrics,
+    /// The older format, which `promtool check metrics` and many agents expect.
+    Prometheus,
+}
+
+impl Format {
+    /// The format for an `Accept` header. A client that sends none gets what it always got.
+    pub(super) fn accepted(header: Option<&str>) -> Self {
+        let is_named = header.is_none_or(|types| types.to_ascii_lowercase().contains("application/openmetrics-text"));
+        if is_named { Self::OpenMetrics } else { Self::Prometheus }
+    }
+
+    pub(super) const fn content_type(self) -> &'static str {
+        match self {
+            Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            Self::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
+        }
+    }
 }
 
 /// The answer to one scrape.
-pub(super) fn text(state: NodeState, report: Option<Arc<Report>>) -> Result<String, fmt::Error> {
-    let node = state.id.to_string();
-    let mut registry = Registry::with_prefix_and_labels(PREFIX, [("node".into(), node.into())].into_iter());
-    registry.register_collector(Box::new(Scrape { state, report }));
+pub(super) fn text(node: &HostedNode, cluster: &str, format: Format) -> Result<String, fmt::Error> {
+    let cluster = cluster.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+    let labels = [("node".into(), node.spec.id.to_string().into()), ("cluster".into(), cluster.into())];
+    let mut registry = Registry::with_prefix_and_labels(PREFIX, labels.into_iter());
+    let certificate = node.spec.renewal.as_ref().and_then(|renewal| renewal.first_end());
+    registry.register_collector(Box::new(Scrape { state: node.node_state(), report: node.report(), certificate }));
     let mut text = String::new();
     text::encode(&mut text, &registry)?;
-    Ok(text)
+    if format == Format::OpenMetrics {
+        return Ok(text);
+    }
+    // The older format describes a counter by its full name, and reads `# UNIT` and `# EOF` as comments.
+    let counters = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
+    Ok(counters.fold(text.clone(), |text, name| text.replace(&format!(" {name} "), &format!(" {name}_total "))))
 }
 
 const fn seconds(us: u64) -> f64 {
@@ -132,6 +166,26 @@ impl Collector for Scrape {
             followers(&mut metrics, own)?;
             traffic(&mut metrics, own)?;
         }
+        if let Some(disk) = self.state.surroundings.disk {
+            metrics.gauge_of(
+                &Unit::Bytes,
+                "disk_free",
+                "Free space on the file system of the data directory",
+                disk.free_bytes,
+            )?;
+            metrics.gauge_of(
+                &Unit::Bytes,
+                "disk_size",
+                "Size of the file system of the data directory",
+                disk.total_bytes,
+            )?;
+        }
+        if let Some(ends) = self.certificate {
+            let help = "When the first of the node's certificate, its chain and its CA expires";
+            metrics.gauge_of(&Unit::Seconds, "certificate_expiry_timestamp", help, ends.seconds())?;
+            let help = "When that certificate is due for renewal";
+            metrics.gauge_of(&Unit::Seconds, "certificate_renewal_timestamp", help, ends.renew_at())?;
+        }
         if let Some(report) = &self.report {
             latencies(&mut metrics, report)?;
         }
@@ -176,11 +230,23 @@ fn log(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     metrics.gauge_of(&Unit::Seconds, "unsynced_age", "How long the oldest write has waited for the disk", waits)
 }
 
+/// The voters that answer this leader and count toward a majority, beyond those that a majority needs.
+fn tolerated_failures(own: &OwnReport) -> u64 {
+    let status = &own.status;
+    let answering =
+        || status.peers.iter().filter(|peer| peer.counted && peer.silent_ticks <= 2 * own.election_timeout_ticks);
+    let is_up = |node: NodeId| node == status.id || answering().any(|peer| peer.id == node);
+    let voters = status.configuration.weakest(is_up);
+    voters.iter().filter(|node| is_up(**node)).count().saturating_sub(voters.len() / 2 + 1) as u64
+}
+
 /// What a leader knows of its followers.
 fn followers(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     if own.status.role != Role::Leader {
         return Ok(());
     }
+    let help = "On a leader: how many more voters can fail before writes stop";
+    metrics.gauge("tolerated_failures", help, tolerated_failures(own))?;
     let peers = || own.status.peers.iter();
     let help = "On a leader: last index up to which the log of the follower is equal and durable";
     metrics.gauges(("peer_match_index", help, None), peers().map(|peer| (peer.id, peer.match_index.0)))?;
@@ -199,8 +265,13 @@ fn traffic(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     )?;
     let help = "Messages sent to peers";
     metrics.counters(("messages_sent", help, None), "kind", kinds().map(|(kind, _, sent)| (kind, *sent)))?;
-    let bytes =
-        || own.traffic.iter().flat_map(|traffic| &traffic.peers).filter_map(|peer| Some((peer.id, peer.bytes?)));
+    let bytes = || {
+        own.traffic
+            .iter()
+            .flat_map(|traffic| &traffic.peers)
+            .filter(|peer| !own.status.configuration.has_removed(peer.id))
+            .filter_map(|peer| Some((peer.id, peer.bytes?)))
+    };
     let help = "Bytes received from a peer";
     let received = bytes().map(|(peer, (received, _))| (peer, received));
     metrics.counters(("peer_received", help, Some(&Unit::Bytes)), "peer", received)?;

@@ -18,26 +18,26 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use super::service::HostedNode;
-use super::{Host, HostError};
+use super::{Host, HostError, preflight};
 use crate::model::RunState;
 use crate::node::ClientOutcome;
 use crate::node::driver::ClientRequest;
 use crate::server::control::live_tokens::LiveTokens;
-use crate::server::control::port::NodeService as _;
 use crate::server::control::tokens::Token;
-use crate::transport::address::is_loopback;
+use crate::transport::admission::{Handshake, HandshakeLimits, PendingHandshakes};
 use crate::transport::net::{Listener, Net as _, Tcp, Wire};
 use crate::transport::tls::Tls;
+use exposition::Format;
 
 /// A node that has said nothing for so long, or whose disk has not, does not live.
 const DEAD_AFTER: Duration = Duration::from_secs(20);
@@ -45,15 +45,10 @@ const DEAD_AFTER: Duration = Duration::from_secs(20);
 const READY_WITHIN: Duration = Duration::from_secs(1);
 /// How long its answer is good for others.
 const SHARED_FOR: Duration = Duration::from_millis(100);
-/// Connections at a time; others wait.
-const CONNECTIONS_MAX: usize = 16;
-/// How long a connection may last.
-const SERVED_WITHIN: Duration = Duration::from_secs(10);
+/// Bounds on open connections. When there are too many, one that has sent no request is closed.
+const CONNECTIONS: HandshakeLimits = HandshakeLimits { total: 64, per_address: 32, duration: Duration::from_secs(10) };
 /// Time before the next attempt when no connection can be accepted.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
-
-/// The type of the answer to `/metrics`.
-const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// A port for monitoring. It is closed when this is dropped.
 pub struct Monitoring {
@@ -77,6 +72,7 @@ impl Drop for Monitoring {
 
 /// Who may ask, and what about.
 struct Server {
+    cluster: String,
     node: Arc<HostedNode>,
     /// On a port that other machines reach: the certificates of the node.
     tls: Option<Arc<Tls>>,
@@ -89,14 +85,12 @@ impl Host {
     /// Opens a port for monitoring on `host:port`. One that other machines reach needs TLS, and takes only those who show a
     /// certificate of the cluster's CA, or a token; without them it is refused, unless the node is insecure anyway.
     pub async fn monitor(&self, address: &str) -> Result<Monitoring, HostError> {
-        let guarded = !is_loopback(address) && !self.node.spec.insecure;
-        if guarded && self.guard.tls.is_none() {
-            return Err(HostError::Open { address: address.to_owned(), missing: "nothing is encrypted" });
-        }
+        let guarded = preflight::check_monitoring(address, self.node.spec.insecure, self.guard.tls.is_some())?;
         let listener = Tcp.listen(address).await;
         let listener =
             listener.map_err(|source| HostError::Listen { address: address.to_owned(), flag: "--metrics", source })?;
         let server = Arc::new(Server {
+            cluster: self.guard.cluster.clone(),
             node: Arc::clone(&self.node),
             tls: self.guard.tls.clone().filter(|_| guarded),
             tokens: self.guard.tokens.clone(),
@@ -109,12 +103,11 @@ impl Host {
 
 impl Server {
     async fn serve(self: Arc<Self>, mut listener: Box<dyn Listener>) {
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let open = Arc::new(PendingHandshakes::new(CONNECTIONS));
         let mut connections = tokio::task::JoinSet::new();
         loop {
-            let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
-            let wire = match listener.accept().await {
-                Ok((wire, _)) => wire,
+            let (wire, place) = match listener.accept().await {
+                Ok((wire, from)) => (wire, open.admit(from.ip())),
                 Err(error) => {
                     tracing::warn!(%error, "the monitoring port accepts no connection");
                     tokio::time::sleep(ACCEPT_AGAIN).await;
@@ -125,14 +118,13 @@ impl Server {
             let server = Arc::clone(&self);
             connections.spawn(async move {
                 // Whoever is slower than this gets no answer.
-                let _ = timeout(SERVED_WITHIN, server.connection(wire)).await;
-                drop(place);
+                let _ = place.run(server.connection(wire, &place)).await;
             });
         }
     }
 
     /// Answers one request.
-    async fn connection(&self, wire: Wire) {
+    async fn connection(&self, wire: Wire, place: &Handshake) {
         let (wire, has_certificate) = match &self.tls {
             None => (wire, true),
             Some(tls) => match tls.accept_client(wire).await {
@@ -141,8 +133,14 @@ impl Server {
             },
         };
         let answer = async |request: Request<hyper::body::Incoming>| {
+            place.mark_valid();
             Ok::<_, Infallible>(if has_certificate || self.has_token(&request) {
-                self.answer(request.method(), request.uri().path()).await
+                self.answer(
+                    request.method(),
+                    request.uri().path(),
+                    Format::accepted(request.headers().get(ACCEPT).and_then(|value| value.to_str().ok())),
+                )
+                .await
             } else {
                 let mut refusal = text(StatusCode::UNAUTHORIZED, "show a client certificate, or a token as `Bearer`\n");
                 refusal.headers_mut().insert(WWW_AUTHENTICATE, hyper::header::HeaderValue::from_static("Bearer"));
@@ -159,19 +157,23 @@ impl Server {
     /// Whether a request has a token of the node; each allows at least to look.
     fn has_token<B>(&self, request: &Request<B>) -> bool {
         let shown = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let token = shown.and_then(|value| value.strip_prefix("Bearer ")).and_then(|hex| Token::from_hex(hex.trim()));
+        let bearer =
+            shown.and_then(|value| value.split_once(' ')).filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+        let token = bearer.and_then(|(_, hex)| Token::from_hex(hex.trim()));
         token.is_some_and(|token| self.tokens.as_ref().is_some_and(|tokens| tokens.with(|tokens| tokens.has(&token))))
     }
 
-    async fn answer(&self, method: &Method, path: &str) -> Response<Full<Bytes>> {
+    async fn answer(&self, method: &Method, path: &str, format: Format) -> Response<Full<Bytes>> {
         if *method != Method::GET && *method != Method::HEAD {
             return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is answered\n");
         }
         match path {
-            "/metrics" => match exposition::text(self.node.node_state(), self.node.report()) {
+            "/metrics" => match exposition::text(&self.node, &self.cluster, format) {
                 Ok(metrics) => {
                     let mut answer = text(StatusCode::OK, metrics);
-                    answer.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(OPEN_METRICS));
+                    answer
+                        .headers_mut()
+                        .insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(format.content_type()));
                     answer
                 }
                 Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),

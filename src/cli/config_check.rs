@@ -1,0 +1,104 @@
+//! `raft-tui config`: prints the dashboard's settings, and checks every kind of settings file.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+
+use super::config::text_of;
+use super::contexts::Settings;
+use super::errors::{ConfigError, with_causes};
+use super::preferences::{self, Preferences};
+use super::target::{ClusterTarget, TokenChoice, check_cluster, listed};
+use super::{Exit, node};
+
+/// Shown at the end of the help.
+pub const EXAMPLE: &str = "Examples:
+  raft-tui config show > config.toml
+  raft-tui config check config.toml
+  raft-tui config check
+
+Exit codes: 0 the files are valid; 78 a file is invalid or cannot be read.";
+
+#[derive(Clone, Debug, Args)]
+pub struct ConfigArguments {
+    #[command(subcommand)]
+    action: ConfigAction,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum ConfigAction {
+    /// Print a config.toml with all dashboard settings, to start your own
+    Show,
+    /// Check dashboard settings, key bindings, contexts or a node.toml
+    Check {
+        /// The file [default: config.toml, keys.toml and contexts.toml in ~/.config/raft-tui]
+        #[arg(value_name = "FILE")]
+        file: Option<PathBuf>,
+    },
+}
+
+/// Reads the tokens and certificates of every context. It connects to nothing.
+fn check_contexts(path: &Path) -> anyhow::Result<()> {
+    let settings = Settings::load(path)?;
+    for name in settings.current.iter().chain(settings.contexts.keys()) {
+        let check = || {
+            let mut cluster = settings.get(name, path)?.resolved(path);
+            cluster.endpoints = listed(cluster.endpoints.iter().map(String::as_str));
+            anyhow::ensure!(!cluster.endpoints.is_empty(), "it has no endpoints");
+            check_cluster(&cluster)?;
+            ClusterTarget { cluster, context: Some(name.clone()) }.spec(TokenChoice::Best)
+        };
+        if let Err(error) = check() {
+            let header = format!("[contexts.{name}]");
+            let line = text_of(path)?.lines().position(|line| line.trim().starts_with(&header)).unwrap_or(0) + 1;
+            let why = format!("context `{name}`: {}", with_causes(&error));
+            return Err(ConfigError::Line { path: path.to_owned(), line, why }.into());
+        }
+    }
+    Ok(())
+}
+
+/// Checks a file as the kind that its keys suggest, and returns a remark about it.
+fn check(path: &Path) -> anyhow::Result<&'static str> {
+    let text = text_of(path)?;
+    let has = |keys: &[&str]| {
+        text.lines().filter_map(|line| line.split(['=', '.', ']']).next()).any(|key| keys.contains(&key.trim()))
+    };
+    if has(&["id", "listen", "control", "data-dir", "peers", "[peers"]) {
+        let is_new = node::check_file(path).with_context(|| format!("{} cannot start a node", path.display()))?;
+        return Ok(if is_new { "; the first start needs --bootstrap" } else { "" });
+    }
+    if has(&["current", "[contexts"]) {
+        check_contexts(path)?;
+    } else if let Some(problem) = Preferences::parse(path, &text)?.problems.into_iter().next() {
+        return Err(problem.into());
+    }
+    Ok("")
+}
+
+pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    match &arguments.action {
+        ConfigAction::Show => write!(out, "{}", preferences::example())?,
+        ConfigAction::Check { file: Some(path) } => writeln!(out, "{} is fine{}", path.display(), check(path)?)?,
+        ConfigAction::Check { file: None } => {
+            if let Some(problem) = Preferences::here()?.problems.into_iter().next() {
+                return Err(problem.into());
+            }
+            // The dashboard starts without them, and a token may be available only at times.
+            let is_valid = |path: &PathBuf| {
+                check_contexts(path).inspect_err(|error| super::stdio::warn(&with_causes(error))).is_ok()
+            };
+            let contexts = Settings::path().ok().filter(is_valid);
+            let files: Vec<_> = preferences::usual_files().into_iter().chain(contexts).collect();
+            if files.is_empty() {
+                writeln!(out, "there are no settings: HOME is not set")?;
+            }
+            for path in files {
+                writeln!(out, "{} {}", path.display(), if path.is_file() { "is fine" } else { "does not exist" })?;
+            }
+        }
+    }
+    Ok(Exit::Fine)
+}

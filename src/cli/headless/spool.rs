@@ -1,0 +1,57 @@
+//! Backups through pipes. A backup is verified by seeking in it, so it passes through a private
+//! temporary file, and a reader only ever receives a complete one.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use tempfile::TempDir;
+
+use crate::storage::backup::MAGIC;
+use crate::util::{durable, input, output};
+
+/// A regular file that stands in for a path if that is a stream.
+pub(super) struct Spool {
+    named: PathBuf,
+    directory: Option<TempDir>,
+}
+
+impl Spool {
+    pub(super) fn new(named: &Path) -> anyhow::Result<Self> {
+        let directory =
+            output::is_stream(named).then(|| TempDir::with_prefix_in("raft-tui-pipe-", durable::temporary()));
+        let directory = directory.transpose().context("cannot create a temporary file; check TMPDIR")?;
+        Ok(Self { named: named.to_owned(), directory })
+    }
+
+    /// The file to read or write.
+    pub(super) fn file(&self) -> PathBuf {
+        self.directory.as_ref().map_or_else(|| durable::link_target(&self.named), |it| it.path().join("backup"))
+    }
+
+    /// Copies the stream into the file.
+    pub(super) fn fill(self) -> anyhow::Result<Self> {
+        let copy = || {
+            let (stream, mut start) = (input::open(&self.named)?, Vec::new());
+            (&stream).take(MAGIC.len() as u64).read_to_end(&mut start)?;
+            if start != MAGIC {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not a raft-tui backup"));
+            }
+            io::copy(&mut start.chain(stream), &mut File::create(self.file())?)
+        };
+        if self.directory.is_some() {
+            copy().with_context(|| format!("reading {}", self.named.display()))?;
+        }
+        Ok(self)
+    }
+
+    /// Copies the file into the stream.
+    pub(super) fn drain(&self) -> anyhow::Result<()> {
+        if self.directory.is_some() {
+            let copy = || io::copy(&mut File::open(self.file())?, &mut output::create(&self.named)?);
+            copy().with_context(|| format!("writing the backup to {}", self.named.display()))?;
+        }
+        Ok(())
+    }
+}

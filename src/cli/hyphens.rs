@@ -1,0 +1,81 @@
+//! Lets values begin with `-`, as in `submit INCR hits -5`, while flags may still follow them.
+//!
+//! clap can allow such values only by also reading every later flag as a value. So the command
+//! line is rewritten first: a flag is joined to its value with `=`, and operands move behind `--`.
+
+use std::ffi::OsString;
+
+use clap::{Arg, Command};
+
+use crate::model::grammar::Grammar;
+
+/// The subcommands whose operands are an operation with keys and values.
+const TAKE_OPERATIONS: [&str; 3] = ["submit", "read", "ctl"];
+
+/// The flag that a word names, and whether the word includes its value.
+fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, bool)> {
+    let (name, has_value) = word.split_once('=').map_or((word, false), |(name, _)| (name, true));
+    command.get_arguments().find_map(|arg| {
+        if let Some(long) = name.strip_prefix("--") {
+            let mut names = arg.get_long().into_iter().chain(arg.get_all_aliases().unwrap_or_default());
+            return names.any(|known| known == long).then_some((arg, has_value));
+        }
+        // `-ojson` is a flag, and `-old` is not.
+        let value = name.strip_prefix('-')?.strip_prefix(arg.get_short()?)?;
+        let choices = arg.get_possible_values();
+        let fits = value.is_empty() || choices.is_empty() || choices.iter().any(|choice| choice.matches(value, true));
+        fits.then_some((arg, has_value || !value.is_empty()))
+    })
+}
+
+/// Whether these operands are a command of the state machine that has its key but lacks a value.
+fn lacks_value(subcommand: &str, operands: &[String]) -> bool {
+    let command = match (subcommand, operands) {
+        ("submit", command) => command,
+        ("ctl", [verb, command @ ..]) if verb.eq_ignore_ascii_case("submit") => command,
+        _ => return false,
+    };
+    let grammar = Grammar::default();
+    let parses_with = |more| grammar.parse(&format!("submit {}{more}", grammar.commands().join_words(command))).is_ok();
+    command.len() >= 2 && !parses_with("") && (parses_with(" x") || parses_with(" x x"))
+}
+
+/// Rewrites a command line, which starts with the program's name. The error is a usage message.
+pub(super) fn protect_values(mut command: &Command, line: &[OsString]) -> Result<Vec<OsString>, String> {
+    let Some(words) = line.iter().map(|word| word.to_str()).collect::<Option<Vec<_>>>() else {
+        return Ok(line.to_vec());
+    };
+    let mut words = words.into_iter().peekable();
+    let (mut kept, mut operands): (Vec<String>, Vec<String>) =
+        (words.next().into_iter().map(Into::into).collect(), Vec::new());
+    while let Some(subcommand) = words.peek().and_then(|word| command.find_subcommand(word)) {
+        kept.extend(words.next().map(Into::into));
+        command = subcommand;
+    }
+    let is_help = |word: &str| ["-h", "--help"].contains(&word);
+    // An unknown `--word` is more likely a misspelled flag than a value.
+    let looks_like_flag = |word: &str| {
+        let name = word.split('=').next().unwrap_or_default().strip_prefix("--");
+        is_help(word) || name.is_some_and(|name| name.starts_with(char::is_alphabetic) && !name.contains(' '))
+    };
+    let takes_operations = TAKE_OPERATIONS.contains(&command.get_name());
+    while let Some(word) = words.next_if(|word| *word != "--") {
+        match flag(command, word) {
+            Some((arg, false)) if arg.get_action().takes_values() && arg.get_num_args().is_none() => {
+                let value =
+                    words.next_if(|next| *next != "--" && flag(command, next).is_none() && !looks_like_flag(next));
+                kept.push(value.map_or_else(|| word.to_owned(), |value| format!("{word}={value}")));
+            }
+            None if is_help(word) && lacks_value(command.get_name(), &operands) => {
+                return Err(format!("nothing was submitted: to store the value `{word}`, write `--` before it"));
+            }
+            None if takes_operations && (!looks_like_flag(word) || lacks_value(command.get_name(), &operands)) => {
+                operands.push(word.to_owned());
+            }
+            _ => kept.push(word.to_owned()),
+        }
+    }
+    operands.extend(words.skip(1).map(Into::into));
+    kept.extend((!operands.is_empty()).then(|| "--".to_owned()));
+    Ok(kept.into_iter().chain(operands).map(Into::into).collect())
+}

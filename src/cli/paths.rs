@@ -1,0 +1,248 @@
+//! Every path on the command line, and the checks that run on them before a command starts.
+//!
+//! An output must be writable, must not be an input or another output, and may replace only an
+//! earlier output of the same kind. A test fails if a new path argument is missing from [`PATHS`].
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use clap::{ArgMatches, Command};
+
+use super::errors::UsageError;
+use crate::util::{durable, input, output};
+use PathRole::{Appended, Directory, Input, Location, Output, OutputFile};
+
+/// Text that the start of an earlier output contains.
+pub type Signature = &'static [&'static str];
+
+/// How much of an existing file is searched for its signature.
+const SIGNATURE_BYTES: u64 = 2_048;
+
+pub(super) const RECORDING: Signature = &["raft-tui recording\n"];
+pub(super) const TRACE: Signature = &["{\"ev\":\"", "\"node\":"];
+const HISTORY: Signature = &["{\"e\":\""];
+
+/// What a command does with a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PathRole {
+    /// Reads it; `-` is standard input.
+    Input,
+    /// Replaces it; `-` is standard output.
+    Output(Signature),
+    /// Replaces it, and needs standard output for something else.
+    OutputFile(Signature),
+    /// Appends to it; `-` is a standard stream.
+    Appended,
+    /// Creates this directory and writes files into it.
+    Directory,
+    /// Stores or runs it, or checks it by its own rules. It cannot be `-`.
+    Location,
+}
+
+/// The subcommand (`*` for any), the argument's id, and its role. The first match counts.
+pub const PATHS: &[(&str, &str, PathRole)] = &[
+    ("export", "html", Output(&["<!doctype html>", ": a recording</title>"])),
+    ("export", "md", Output(&["\n\n- Recorded from "])),
+    ("export", "svg", Output(&["<svg ", "ui-monospace, 'DejaVu Sans Mono'"])),
+    ("export", "cast", Output(&["\"version\":2", "\\u001b[?25l\\u001b[2J"])),
+    ("export", "script", Output(&["# raft-tui --nodes "])),
+    ("export", "file", Input),
+    ("replay", "save", Output(RECORDING)),
+    ("replay", "file", Input),
+    ("replay", "trace", Input),
+    ("sim", "trace", Output(TRACE)),
+    ("sim", "history", Output(HISTORY)),
+    ("load", "history", Output(HISTORY)),
+    // It replaces a file only with --force.
+    ("snapshot save", "file", Output(&[])),
+    ("snapshot inspect", "file", Input),
+    ("snapshot restore", "file", Input),
+    ("token", "file", Appended),
+    ("certs", "out", Directory),
+    ("man", "out", Directory),
+    ("drill run", "report", Directory),
+    ("drill run", "what", Input),
+    ("drill show", "name", Input),
+    ("drill check", "files", Input),
+    ("config check", "file", Input),
+    ("trace check", "paths", Input),
+    ("ctl", "script", Input),
+    ("node", "config", Input),
+    ("node", "ready_file", Location),
+    ("scene notes", "file", Location),
+    ("recover", "to", Location),
+    ("*", "record", OutputFile(RECORDING)),
+    ("*", "trace", OutputFile(TRACE)),
+    ("*", "notes", OutputFile(&["Scene ", "\n\nStep "])),
+    ("*", "log_file", Appended),
+    ("*", "data_dir", Location),
+    ("*", "program", Location),
+    ("*", "present", Input),
+    ("*", "scenes", Input),
+    ("*", "theme", Input),
+    ("*", "token_file", Input),
+    ("*", "password_file", Input),
+    ("*", "tls_ca", Input),
+    ("*", "tls_cert", Input),
+    ("*", "tls_key", Input),
+];
+
+/// The role of an argument of a subcommand such as `snapshot save`, if it is a path.
+#[must_use]
+pub fn role(subcommand: &str, id: &str) -> Option<PathRole> {
+    let (.., role) = PATHS.iter().find(|(of, known, _)| *known == id && ["*", subcommand].contains(of))?;
+    Some(if subcommand == "context set" { Location } else { *role })
+}
+
+#[derive(Clone, Debug)]
+struct NamedPath {
+    /// The flag, or the name of the positional argument.
+    name: String,
+    path: PathBuf,
+    role: PathRole,
+}
+
+/// The paths of one command.
+#[derive(Clone, Debug, Default)]
+pub struct CommandPaths(Vec<NamedPath>);
+
+impl CommandPaths {
+    /// Collects the paths of a parsed command line.
+    pub(super) fn of(mut command: &Command, mut matches: &ArgMatches) -> Self {
+        let (mut paths, mut names) = (Self::default(), Vec::new());
+        while let Some((name, inner)) = matches.subcommand()
+            && let Some(subcommand) = command.find_subcommand(name)
+        {
+            names.push(name);
+            (command, matches) = (subcommand, inner);
+        }
+        for arg in command.get_arguments() {
+            let Some(role) = role(&names.join(" "), arg.get_id().as_str()) else { continue };
+            let name = arg.get_long().map_or_else(|| "the file argument".to_owned(), |long| format!("--{long}"));
+            for value in matches.get_raw(arg.get_id().as_str()).into_iter().flatten() {
+                paths.add(&name, Path::new(value), role);
+            }
+        }
+        paths
+    }
+
+    pub(super) fn add(&mut self, name: &str, path: &Path, role: PathRole) {
+        self.0.push(NamedPath { name: name.to_owned(), path: path.to_owned(), role });
+    }
+
+    /// Whether an output goes to standard output. Messages then go to standard error.
+    pub(super) fn claims_stdout(&self) -> bool {
+        self.0.iter().any(NamedPath::claims_stdout)
+    }
+
+    /// Refuses an output that would fail or destroy something. It changes nothing.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        for (place, named) in self.0.iter().enumerate() {
+            let NamedPath { name, path, role } = named;
+            if input::is_stdio(path) && matches!(role, OutputFile(_) | Directory | Location) {
+                return Err(UsageError(format!("{name} cannot be `-`: name a path")).into());
+            }
+            if let Some(other) = self.0[..place].iter().find(|other| named.collides_with(other)) {
+                let why = format!("{name} and {} both name {}: choose another file", other.name, path.display());
+                return Err(UsageError(why).into());
+            }
+        }
+        for NamedPath { name, path, role } in &self.0 {
+            let checked = match role {
+                Input | Location => Ok(()),
+                Directory => durable::check_directory(path),
+                // A log is opened after the data directory was created.
+                Appended if self.will_create(durable::parent(path)) => Ok(()),
+                Appended => check_file(path, &[]).and_then(|()| check_appendable(path)),
+                Output(signature) | OutputFile(signature) => check_file(path, signature),
+            };
+            checked.with_context(|| format!("cannot write {} ({name})", path.display()))?;
+        }
+        Ok(())
+    }
+
+    fn will_create(&self, directory: &Path) -> bool {
+        let is_below =
+            |named: &NamedPath| named.role == Location && resolved(&named.path).starts_with(resolved(directory));
+        !directory.exists() && self.0.iter().any(is_below)
+    }
+}
+
+impl NamedPath {
+    fn claims_stdout(&self) -> bool {
+        matches!(self.role, Output(_)) && output::is_stdout(&self.path)
+    }
+
+    fn collides_with(&self, other: &Self) -> bool {
+        if output::is_stream(&self.path) || output::is_stream(&other.path) {
+            return self.claims_stdout() && other.claims_stdout();
+        }
+        let is_written = |named: &Self| matches!(named.role, Output(_) | OutputFile(_) | Appended);
+        let id = |path: &Path| path.metadata().ok().map(|meta| (meta.dev(), meta.ino()));
+        match (id(&self.path), id(&other.path)) {
+            (None, None) => is_written(self) && is_written(other) && resolved(&self.path) == resolved(&other.path),
+            (one, another) => one == another && (is_written(self) || is_written(other)),
+        }
+    }
+}
+
+/// An absolute path without links, for comparing paths that may not exist yet.
+pub(super) fn resolved(path: &Path) -> PathBuf {
+    let path = std::path::absolute(durable::link_target(path)).unwrap_or_else(|_| path.to_owned());
+    let from = |base: &Path| Some(base.canonicalize().ok()?.iter().chain(path.strip_prefix(base).ok()?).collect());
+    path.ancestors().find_map(from).unwrap_or(path)
+}
+
+/// Checks that a file can be written, and that it is missing, empty or has the signature.
+pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
+    if output::is_stream(path) || path == Path::new("/dev/stderr") {
+        return Ok(());
+    }
+    if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+        return Err(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory; name a file"));
+    }
+    let target = durable::link_target(path);
+    let directory = durable::parent(&target);
+    if !directory.exists() {
+        let why = format!("the directory {} does not exist; create it first", directory.display());
+        return Err(io::Error::new(io::ErrorKind::NotFound, why));
+    }
+    // A recording is written beside its destination and then renamed.
+    if !path.exists() || signature == RECORDING {
+        durable::check_directory(directory)?;
+    }
+    if !path.try_exists()? {
+        return Ok(());
+    }
+    rustix::fs::access(path, rustix::fs::Access::WRITE_OK)?;
+    let start = if signature.is_empty() { Vec::new() } else { start_of(path)? };
+    if start.is_empty() || signature.iter().all(|part| String::from_utf8_lossy(&start).contains(part)) {
+        return Ok(());
+    }
+    let why = "it exists and is not an earlier output of this kind; remove it, or choose another name";
+    Err(io::Error::new(io::ErrorKind::AlreadyExists, why))
+}
+
+fn start_of(path: &Path) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    File::open(path)?.take(SIGNATURE_BYTES).read_to_end(&mut start)?;
+    Ok(start)
+}
+
+/// A log may be shared with other programs, so only files that lines would corrupt are refused.
+fn check_appendable(path: &Path) -> io::Result<()> {
+    let start = if path.is_file() { start_of(path).unwrap_or_default() } else { Vec::new() };
+    if [b"-----BEGIN ".as_slice(), RECORDING[0].as_bytes(), &crate::storage::backup::MAGIC]
+        .iter()
+        .any(|magic| start.starts_with(magic))
+    {
+        return Err(io::Error::new(
+            io::ErrorKind::AlreadyExists,
+            "it is a key, certificate, recording or backup; choose another name",
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,95 @@
+//! Standard output and standard error for commands that must finish their work.
+//!
+//! A reader may leave early, as `head` does. Writes then succeed and go nowhere, so the command
+//! still writes its files and exits with its own code. Commands that never end by themselves wait
+//! for [`reader_gone`] instead.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::lines::Form;
+use crate::util::sync::lock;
+use crate::util::text::safe;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The first error of standard output. Nothing is written after it.
+static FAILURE: Mutex<Option<io::Error>> = Mutex::new(None);
+
+/// A standard stream whose writes never fail.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Printer {
+    Stdout,
+    Stderr,
+}
+
+impl Printer {
+    fn attempt(self, action: impl FnOnce(&mut dyn Write) -> io::Result<()>) {
+        match self {
+            Self::Stdout if lock(&FAILURE).is_some() => {}
+            Self::Stdout => {
+                if let Err(error) = action(&mut io::stdout()) {
+                    *lock(&FAILURE) = Some(error);
+                }
+            }
+            Self::Stderr => drop(action(&mut io::stderr())),
+        }
+    }
+}
+
+impl Write for Printer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.attempt(|stream| stream.write_all(bytes));
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.attempt(|stream| stream.flush());
+        Ok(())
+    }
+}
+
+/// Flushes standard output, and returns its error unless the reader simply left.
+pub(super) fn finish() -> io::Result<()> {
+    Printer::Stdout.flush()?;
+    let failure = lock(&FAILURE).take();
+    // A terminal that was closed fails with another error than a pipe.
+    failure.filter(|error| error.kind() != io::ErrorKind::BrokenPipe && !is_reader_gone()).map_or(Ok(()), Err)
+}
+
+/// Whether standard output can no longer be written. This does not need a write to find out.
+pub(super) fn is_reader_gone() -> bool {
+    let stdout = io::stdout();
+    let mut polled = [PollFd::new(&stdout, PollFlags::OUT)];
+    let is_closed = poll(&mut polled, Some(&Timespec::default())).is_ok()
+        && polled[0].revents().intersects(PollFlags::ERR | PollFlags::HUP);
+    is_closed || lock(&FAILURE).is_some()
+}
+
+/// Completes soon after [`is_reader_gone`] becomes true.
+pub(super) async fn reader_gone() {
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        if is_reader_gone() {
+            return;
+        }
+    }
+}
+
+/// Prints a message on standard error, after the program's name.
+pub(super) fn report(message: &str) {
+    let line = format!("raft-tui: {}\n", Form::for_people().spell(&safe(message)));
+    Printer::Stderr.attempt(|stream| stream.write_all(line.as_bytes()));
+}
+
+/// Prints a warning once, even if the settings that cause it are read again.
+pub(super) fn warn(message: &str) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if lock(&PRINTED).insert(message.to_owned()) {
+        report(&format!("warning: {message}"));
+    }
+}

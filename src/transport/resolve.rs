@@ -1,0 +1,69 @@
+//! Host name lookups that outlive the connection attempt that started them.
+//!
+//! The system resolver may take longer than any connection timeout, for example while its first
+//! name server is down. A lookup therefore runs on its own thread, and its answer is kept for later
+//! attempts. Every attempt starts a fresh lookup, so a name that moves is followed.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::util::sync::lock;
+
+/// How long to wait for a fresh answer before using the previous one.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(200);
+/// How long to wait for the first answer. glibc gives each of up to three name servers 5 s.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(16);
+/// The cache is emptied when it holds this many names.
+const NAMES_MAX: usize = 1_024;
+
+#[derive(Default)]
+struct Name {
+    /// The last successful answer.
+    addresses: Vec<SocketAddr>,
+    error: Option<String>,
+    is_pending: bool,
+}
+
+/// Starts a lookup unless one is pending.
+fn refresh(address: &str) -> io::Result<watch::Receiver<Name>> {
+    static NAMES: Mutex<BTreeMap<String, watch::Sender<Name>>> = Mutex::new(BTreeMap::new());
+    let mut names = lock(&NAMES);
+    if names.len() >= NAMES_MAX {
+        names.clear();
+    }
+    let name = names.entry(address.to_owned()).or_default();
+    if name.send_if_modified(|name| !std::mem::replace(&mut name.is_pending, true)) {
+        let (address, result) = (address.to_owned(), name.clone());
+        let look_up = move || {
+            let found = address.to_socket_addrs();
+            result.send_modify(|name| {
+                name.error = found.map(|found| name.addresses = found.collect()).err().map(|error| error.to_string());
+                name.is_pending = false;
+            });
+        };
+        let spawned = std::thread::Builder::new().name("resolver".into()).spawn(look_up);
+        spawned.inspect_err(|_| name.send_modify(|name| name.is_pending = false))?;
+    }
+    Ok(name.subscribe())
+}
+
+/// Returns the socket addresses of `host:port`, at least one.
+pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(literal) = address.parse() {
+        return Ok(vec![literal]);
+    }
+    let mut name = refresh(address)?;
+    let limit = if name.borrow().addresses.is_empty() { LOOKUP_TIMEOUT } else { REFRESH_TIMEOUT };
+    drop(timeout(limit, name.wait_for(|name| !name.is_pending)).await);
+    let name = name.borrow();
+    if name.addresses.is_empty() {
+        return Err(io::Error::other(name.error.as_deref().unwrap_or("the name lookup timed out")));
+    }
+    Ok(name.addresses.clone())
+}

@@ -1,0 +1,163 @@
+//! The bounded reader for every file and line that a user supplies.
+//!
+//! Input past its limit is an error and is never truncated. The path `-` is standard input. Errors
+//! state the cause and the remedy; the caller adds the name of the file.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufRead, Read as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::path::Path;
+use std::sync::Mutex;
+
+use super::sync::lock;
+use super::text::BOM;
+use super::units::exact_size;
+
+/// The maximum size of one kind of input. `docs/reference/limits.md` lists them.
+#[derive(Clone, Copy, Debug)]
+pub struct InputLimit {
+    /// The kind of input, as error messages name it.
+    pub name: &'static str,
+    pub bytes: u64,
+}
+
+pub const SETTINGS: InputLimit = InputLimit { name: "settings, theme, drill or scene file", bytes: 4 << 20 };
+pub const CREDENTIALS: InputLimit = InputLimit { name: "certificate, key, token or password file", bytes: 4 << 20 };
+pub const SCRIPT: InputLimit = InputLimit { name: "script", bytes: 64 << 20 };
+pub const RECORDING: InputLimit = InputLimit { name: "recording", bytes: 1 << 30 };
+/// Enough for the largest key and value with every byte escaped.
+pub const COMMAND_LINE: InputLimit = InputLimit { name: "line of commands", bytes: 1 << 20 };
+pub const TRACE_LINE: InputLimit = InputLimit { name: "line of a trace", bytes: 16 << 20 };
+
+/// How much of an overlong line is skipped in search of the next one. An endless line ends the input.
+pub const SKIP_BYTES_MAX: u64 = 64 << 20;
+
+impl InputLimit {
+    /// Fails if `bytes` exceeds the limit.
+    pub fn check(self, bytes: u64) -> io::Result<()> {
+        if bytes <= self.bytes {
+            return Ok(());
+        }
+        let why = format!("it is larger than {}, the limit for a {}", exact_size(self.bytes), self.name);
+        Err(io::Error::new(io::ErrorKind::FileTooLarge, why))
+    }
+}
+
+/// Whether a path stands for standard input or output.
+#[must_use]
+pub fn is_stdio(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// Opens a file or standard input.
+pub fn open(path: &Path) -> io::Result<File> {
+    if is_stdio(path) { Ok(io::stdin().as_fd().try_clone_to_owned()?.into()) } else { File::open(path) }
+}
+
+/// Appends the rest of a file to `bytes`. A regular file that is too large fails before it is read.
+pub fn read_rest(file: &File, limit: InputLimit, mut bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+    let meta = file.metadata()?;
+    if meta.is_file() {
+        limit.check(meta.len())?;
+        bytes.try_reserve_exact(meta.len() as usize)?;
+    }
+    file.take(limit.bytes + 1).read_to_end(&mut bytes)?;
+    limit.check(bytes.len() as u64)?;
+    Ok(bytes)
+}
+
+/// Calls `read`, except for a pipe that was read before. A pipe yields its content only once, but
+/// certificates, tokens and themes are read again for as long as the program runs.
+pub fn remembering_pipes<E>(path: &Path, read: impl FnOnce() -> Result<Vec<u8>, E>) -> Result<Vec<u8>, E> {
+    static CONTENTS: Mutex<BTreeMap<(u64, u64), Vec<u8>>> = Mutex::new(BTreeMap::new());
+    let pipe = fs::metadata(path).ok().filter(|meta| meta.file_type().is_fifo());
+    let id = if is_stdio(path) { Some((0, 0)) } else { pipe.map(|meta| (meta.dev(), meta.ino())) };
+    let Some(id) = id else { return read() };
+    if let Some(known) = lock(&CONTENTS).get(&id) {
+        return Ok(known.clone());
+    }
+    let bytes = read()?;
+    if !bytes.is_empty() {
+        lock(&CONTENTS).insert(id, bytes.clone());
+    }
+    Ok(bytes)
+}
+
+/// Reads a whole file and [`normalize`]s it.
+pub fn read(path: &Path, limit: InputLimit) -> io::Result<Vec<u8>> {
+    remembering_pipes(path, || read_rest(&open(path)?, limit, Vec::new()).map(normalize))
+}
+
+/// Reads a whole text file.
+pub fn read_text(path: &Path, limit: InputLimit) -> io::Result<String> {
+    into_text(read(path, limit)?)
+}
+
+/// The function that decodes a code unit, if `bytes` start with a byte order mark of UTF-16 or
+/// with two ASCII characters in that encoding.
+fn utf16_decoder(bytes: &[u8]) -> Option<fn([u8; 2]) -> u16> {
+    match bytes {
+        [0xff, 0xfe, ..] | [1..0x80, 0, 1..0x80, 0, ..] => Some(u16::from_le_bytes),
+        [0xfe, 0xff, ..] | [0, 1..0x80, 0, 1..0x80, ..] => Some(u16::from_be_bytes),
+        _ => None,
+    }
+}
+
+/// Undoes what editors and shells do to text: UTF-16, a byte order mark, and carriage returns
+/// instead of line feeds.
+#[must_use]
+pub fn normalize(mut bytes: Vec<u8>) -> Vec<u8> {
+    if let (Some(decode), (units, [])) = (utf16_decoder(&bytes), bytes.as_chunks())
+        && let Ok(text) = char::decode_utf16(units.iter().copied().map(decode)).collect::<Result<String, _>>()
+    {
+        bytes = text.into_bytes();
+    }
+    if bytes.starts_with(BOM) {
+        bytes.drain(..BOM.len());
+    }
+    if !bytes.trim_ascii_end().contains(&b'\n') {
+        bytes.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+    }
+    bytes
+}
+
+fn invalid(why: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.into())
+}
+
+/// Converts the content of a file to text, or names the first line that is not UTF-8.
+pub fn into_text(bytes: Vec<u8>) -> io::Result<String> {
+    String::from_utf8(bytes).map_err(|error| {
+        let line = error.as_bytes()[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
+        invalid(format!("line {line} is not UTF-8 text; save the file as UTF-8"))
+    })
+}
+
+/// Checks line `number` of a stream, read with a bound of `limit.bytes + 1`, and returns it without
+/// its line ending.
+pub fn check_line(number: u64, bytes: &[u8], limit: InputLimit) -> io::Result<&[u8]> {
+    limit.check(bytes.strip_suffix(b"\n").unwrap_or(bytes).len() as u64)?;
+    let line = bytes.strip_prefix(BOM).unwrap_or(bytes).trim_ascii_end();
+    if number == 1 && utf16_decoder(bytes).is_some() {
+        return Err(invalid("the input is UTF-16; save it as UTF-8"));
+    }
+    if number == 1 && !bytes.ends_with(b"\n") && line.contains(&b'\r') {
+        return Err(invalid("the lines end with carriage returns; save the input with LF or CRLF line endings"));
+    }
+    Ok(line)
+}
+
+/// Reads the next line into `bytes`, for [`check_line`]. Returns false at the end of the input.
+/// If `bytes` still holds the start of an overlong line, the rest of that line is skipped first.
+pub fn next_line(input: &mut impl BufRead, bytes: &mut Vec<u8>, limit: InputLimit) -> io::Result<bool> {
+    if bytes.len() as u64 > limit.bytes && !bytes.ends_with(b"\n") {
+        let skipped = input.take(SKIP_BYTES_MAX).skip_until(b'\n')?;
+        if skipped as u64 == SKIP_BYTES_MAX {
+            return Ok(false);
+        }
+    }
+    bytes.clear();
+    Ok(input.take(limit.bytes + 1).read_until(b'\n', bytes)? > 0)
+}
