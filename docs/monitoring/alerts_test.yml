@@ -1,101 +1,130 @@
 # promtool test rules docs/monitoring/alerts_test.yml
+# Each test lists all alerts that fire after ten minutes.
 rule_files: [alerts.yml]
-evaluation_interval: 5s
+evaluation_interval: 15s
 tests:
-  - name: a healthy cluster
-    interval: 5s
+  - name: a healthy cluster beside another service that is down
+    interval: 1m
     input_series:
-      - { series: 'up{job="raft", instance="a"}', values: 1x200 }
-      - { series: 'raft_tui_running{job="raft", instance="a", node="n1"}', values: 1x200 }
-      - { series: 'raft_tui_running{job="raft", instance="b", node="n2"}', values: 1x200 }
-      - { series: 'raft_tui_running{job="raft", instance="c", node="n3"}', values: 1x200 }
-      - { series: 'raft_tui_voters{job="raft", instance="a", node="n1"}', values: 3x200 }
-      - { series: 'raft_tui_is_leader{job="raft", instance="a", node="n1"}', values: 1x200 }
-      - { series: 'raft_tui_is_leader{job="raft", instance="b", node="n2"}', values: 0x200 }
-      - { series: 'raft_tui_uncommitted_age_seconds{job="raft", instance="a", node="n1"}', values: 0x200 }
-      - { series: 'raft_tui_term{job="raft", instance="a", node="n1"}', values: 7x200 }
-      - { series: 'raft_tui_alarms{job="raft", instance="a", node="n1"}', values: 0x200 }
-    alert_rule_test:
-      - { eval_time: 15m, alertname: RaftNoLeader }
-      - { eval_time: 15m, alertname: RaftNodeDown }
-      - { eval_time: 15m, alertname: RaftOneFailureFromOutage }
-      - { eval_time: 15m, alertname: RaftWritesStall }
-      - { eval_time: 15m, alertname: RaftElections }
-      - { eval_time: 15m, alertname: RaftAlarm }
-  - name: a leader that is gone, and a node that stays down
-    interval: 5s
+      - { series: 'raft_tui_running{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_has_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_is_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_voters{job="pods", instance="a1", cluster="a", node="n1"}', values: 3x10 }
+      - { series: 'raft_tui_tolerated_failures{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'up{job="pods", instance="a9"}', values: 0x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+  - name: a partitioned former leader with uncommitted entries
+    interval: 1m
     input_series:
-      - { series: 'up{job="raft", instance="a"}', values: 0x200 }
-      - { series: 'raft_tui_running{job="raft", instance="b", node="n2"}', values: 1x200 }
-      - { series: 'raft_tui_running{job="raft", instance="c", node="n3"}', values: 1x200 }
-      - { series: 'raft_tui_voters{job="raft", instance="b", node="n2"}', values: 3x200 }
-      - { series: 'raft_tui_is_leader{job="raft", instance="b", node="n2"}', values: 0x200 }
-      - { series: 'raft_tui_is_leader{job="raft", instance="c", node="n3"}', values: 0x200 }
-      - { series: 'raft_tui_uncommitted_age_seconds{job="raft", instance="b", node="n2"}', values: 0+5x200 }
-    alert_rule_test:
-      - eval_time: 1m
-        alertname: RaftNoLeader
-        exp_alerts:
-          - exp_labels: { severity: critical, job: raft }
-            exp_annotations:
-              summary: No node leads, so nothing can be written
-              action: Run `raft-tui why`. A majority of the voters must run and reach each other.
-      - eval_time: 2m
-        alertname: RaftNodeDown
-        exp_alerts:
-          - exp_labels: { severity: warning, job: raft, instance: a }
-            exp_annotations:
-              summary: a does not answer, or has halted
-              action: Look at the end of its log. It says why it halted, and what helps.
-      - eval_time: 6m
-        alertname: RaftOneFailureFromOutage
-        exp_alerts:
-          - exp_labels: { severity: critical, job: raft }
-            exp_annotations:
-              summary: One more failure stops all writes
-              action: Start the missing nodes, or replace one with `member replace`.
-      - eval_time: 1m
-        alertname: RaftWritesStall
-        exp_alerts:
-          - exp_labels: { severity: critical, job: raft }
-            exp_annotations:
-              summary: An entry has waited for 1m 0s to be committed
-              action: Run `raft-tui why`.
-  - name: a slow disk, leadership that moves, a node in quarantine
-    interval: 5s
+      - { series: 'raft_tui_running{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_has_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_is_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_voters{job="pods", instance="a1", cluster="a", node="n1"}', values: 3x10 }
+      - { series: 'raft_tui_tolerated_failures{job="pods", instance="a1", cluster="a", node="n1"}', values: 0x10 }
+      - { series: 'raft_tui_peer_silent_seconds{job="pods", instance="a1", cluster="a", node="n1", peer="n2"}', values: 0+60x10 }
+      - { series: 'raft_tui_running{job="pods", instance="a2", cluster="a", node="n2"}', values: 1x10 }
+      - { series: 'raft_tui_has_leader{job="pods", instance="a2", cluster="a", node="n2"}', values: 0x10 }
+      - { series: 'raft_tui_uncommitted_age_seconds{job="pods", instance="a2", cluster="a", node="n2"}', values: 0+60x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftNodePartitioned"}', value: 1 }
+          - { labels: '{alertname="RaftOneFailureFromOutage"}', value: 1 }
+  - name: a lost voter beside a learner
+    interval: 1m
     input_series:
-      - { series: 'raft_tui_disk_sync_seconds_bucket{job="raft", node="n2", le="0.1"}', values: 0x300 }
-      - { series: 'raft_tui_disk_sync_seconds_bucket{job="raft", node="n2", le="0.25"}', values: 0+10x300 }
-      - { series: 'raft_tui_disk_sync_seconds_bucket{job="raft", node="n2", le="+Inf"}', values: 0+10x300 }
-      - { series: 'raft_tui_term{job="raft", node="n2"}', values: 0+1x300 }
-      - { series: 'raft_tui_is_quarantined{job="raft", node="n3"}', values: 1x300 }
-      - { series: 'raft_tui_alarms{job="raft", node="n2"}', values: 1x300 }
-    alert_rule_test:
-      - eval_time: 20m
-        alertname: RaftDiskSlow
-        exp_alerts:
-          - exp_labels: { severity: warning, node: n2 }
-            exp_annotations:
-              summary: The disk of n2 takes 248.5ms for a sync
-              action: Give the node a faster disk, or raise --election-timeout on all nodes.
-      - eval_time: 20m
-        alertname: RaftElections
-        exp_alerts:
-          - exp_labels: { severity: warning, job: raft }
-            exp_annotations:
-              summary: Leadership keeps moving
-              action: Look for slow disks, long round trips and busy processors.
-      - eval_time: 20m
-        alertname: RaftQuarantine
-        exp_alerts:
-          - exp_labels: { severity: warning, job: raft, node: n3 }
-            exp_annotations:
-              summary: n3 has lost a part of its log and does not count towards a majority
-              action: It heals as soon as a leader has sent it everything. See docs/quarantine.md.
-      - eval_time: 20m
-        alertname: RaftAlarm
-        exp_alerts:
-          - exp_labels: { severity: warning, job: raft, node: n2 }
-            exp_annotations:
-              summary: n2 reports 1 problems
-              action: "`raft-tui status` has them in words."
+      - { series: 'raft_tui_running{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_has_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_is_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_voters{job="pods", instance="a1", cluster="a", node="n1"}', values: 3x10 }
+      - { series: 'raft_tui_tolerated_failures{job="pods", instance="a1", cluster="a", node="n1"}', values: 0x10 }
+      - { series: 'raft_tui_peer_silent_seconds{job="pods", instance="a1", cluster="a", node="n1", peer="n2"}', values: 0+60x10 }
+      - { series: 'raft_tui_running{job="pods", instance="a2", cluster="a", node="n2"}', values: 1 stale }
+      - { series: 'up{job="pods", instance="a2"}', values: 1 0x9 }
+      - { series: 'raft_tui_running{job="pods", instance="a3", cluster="a", node="n3"}', values: 1x10 }
+      - { series: 'raft_tui_running{job="pods", instance="a4", cluster="a", node="n4"}', values: 1x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftNodeDown"}', value: 1 }
+          - { labels: '{alertname="RaftOneFailureFromOutage"}', value: 1 }
+  - name: a dead cluster beside a healthy one
+    interval: 1m
+    input_series:
+      - { series: 'raft_tui_running{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_has_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_is_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_voters{job="pods", instance="a1", cluster="a", node="n1"}', values: 3x10 }
+      - { series: 'raft_tui_tolerated_failures{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_running{job="pods", instance="b1", cluster="b", node="n1"}', values: 1 stale }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftClusterDown"}', value: 1 }
+  - name: a cluster that was never scraped
+    interval: 1m
+    input_series:
+      - { series: 'up{job="raft-tui", instance="a1"}', values: 0x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftClusterDown"}', value: 1 }
+          - { labels: '{alertname="RaftNodeDown"}', value: 1 }
+  - name: no leader beside a healthy cluster
+    interval: 1m
+    input_series:
+      - { series: 'raft_tui_running{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_has_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_is_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_voters{job="pods", instance="a1", cluster="a", node="n1"}', values: 3x10 }
+      - { series: 'raft_tui_tolerated_failures{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_has_leader{job="pods", instance="b1", cluster="b", node="n1"}', values: 0x10 }
+      - { series: 'raft_tui_term{job="pods", instance="b1", cluster="b", node="n1"}', values: 1+1x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftNoLeader"}', value: 1 }
+          - { labels: '{alertname="RaftElections"}', value: 1 }
+  - name: a slow and full disk
+    interval: 1m
+    input_series:
+      - { series: 'raft_tui_running{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_has_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_is_leader{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_voters{job="pods", instance="a1", cluster="a", node="n1"}', values: 3x10 }
+      - { series: 'raft_tui_tolerated_failures{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_uncommitted_age_seconds{job="pods", instance="a1", cluster="a", node="n1"}', values: 9x10 }
+      - { series: 'raft_tui_disk_free_bytes{job="pods", instance="a1", cluster="a", node="n1"}', values: 1000x10 }
+      - { series: 'raft_tui_disk_size_bytes{job="pods", instance="a1", cluster="a", node="n1"}', values: 9000x10 }
+      - { series: 'raft_tui_disk_sync_seconds_bucket{job="pods", instance="a1", cluster="a", node="n1", le="0.1"}', values: 0x10 }
+      - { series: 'raft_tui_disk_sync_seconds_bucket{job="pods", instance="a1", cluster="a", node="n1", le="1"}', values: 0+9x10 }
+      - { series: 'raft_tui_disk_sync_seconds_bucket{job="pods", instance="a1", cluster="a", node="n1", le="+Inf"}', values: 0+9x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftWritesStall"}', value: 1 }
+          - { labels: '{alertname="RaftDiskFull"}', value: 1 }
+          - { labels: '{alertname="RaftDiskSlow"}', value: 1 }
+  - name: a node that needs attention
+    interval: 1m
+    input_series:
+      - { series: 'raft_tui_is_quarantined{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_alarms{job="pods", instance="a1", cluster="a", node="n1"}', values: 1x10 }
+      - { series: 'raft_tui_certificate_expiry_timestamp_seconds{job="pods", instance="a1", cluster="a", node="n1"}', values: 900x10 }
+      - { series: 'raft_tui_certificate_renewal_timestamp_seconds{job="pods", instance="a1", cluster="a", node="n1"}', values: 300x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftQuarantine"}', value: 1 }
+          - { labels: '{alertname="RaftAlarm"}', value: 1 }
+          - { labels: '{alertname="RaftCertificateExpiring"}', value: 1 }

@@ -8,7 +8,10 @@ use raft_tui::transport::net::{Net as _, Tcp, Wire};
 use raft_tui::transport::tls::Tls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::support::nodes::{Nodes, PATIENCE, PROGRAM};
+use crate::support::command::{Owned, finish};
+use crate::support::members;
+use crate::support::nodes::{Nodes, PATIENCE, PROGRAM, free_ports};
+use crate::support::shell::Shell;
 
 /// Where a node says that it can be asked.
 fn address(nodes: &Nodes, id: u64) -> String {
@@ -91,7 +94,7 @@ async fn a_cluster_tells_who_leads_what_it_measured_and_whether_it_is_ready() {
     assert!(value(&metrics, "disk_sync_seconds_count") > 0);
     let other = if leader == 0 { 2 } else { 1 };
     assert!(metrics.contains(&format!(
-        "raft_tui_heartbeat_round_trip_seconds_count{{node=\"n{}\",peer=\"n{other}\"}}",
+        "raft_tui_heartbeat_round_trip_seconds_count{{node=\"n{}\",cluster=\"proof\",peer=\"n{other}\"}}",
         leader + 1
     )));
 
@@ -118,7 +121,7 @@ async fn beyond_this_machine_it_takes_tls_and_a_certificate_or_a_token() {
     assert_eq!(ask(stranger().await, "/metrics", "").await.0, 401);
     let wrong = format!("Authorization: Bearer {}\r\n", "c5".repeat(32));
     assert_eq!(ask(stranger().await, "/metrics", &wrong).await.0, 401);
-    let right = format!("Authorization: Bearer {}\r\n", "c4".repeat(32));
+    let right = format!("Authorization: bearer {}\r\n", "c4".repeat(32));
     assert_eq!(ask(stranger().await, "/metrics", &right).await.0, 200);
     let known = Tls::load(ca.as_ref(), cert.as_ref(), key.as_ref()).unwrap();
     assert_eq!(ask(client(known).await, "/metrics", "").await.0, 200);
@@ -150,4 +153,103 @@ fn a_port_for_everybody_is_refused() {
     let done = done.unwrap();
     let said = String::from_utf8_lossy(&done.stderr);
     assert!(!done.status.success() && said.contains("0.0.0.0:0 can be reached from other machines"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn idle_connections_give_way_and_the_format_follows_the_request() {
+    let nodes = Nodes::start(1, &["--metrics", "127.0.0.1:0", "--log-file", "-"]);
+    let address = address(&nodes, 1);
+    until(&address, "/readyz", 200).await;
+    let idle: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(&address).unwrap()).collect();
+    assert_eq!(get(&address, "/livez").await.0, 200);
+    // The answer did not wait for their timeout.
+    let newest = Box::new(
+        tokio::net::TcpStream::from_std(idle[99].set_nonblocking(true).and(idle[99].try_clone()).unwrap()).unwrap(),
+    );
+    assert!(
+        ask(newest, "/metrics", "Accept: application/openmetrics-text\r\n")
+            .await
+            .1
+            .contains("# TYPE raft_tui_elections counter")
+    );
+    assert!(
+        ask(Tcp.dial(&address).await.unwrap(), "/metrics", "Accept: */*\r\n")
+            .await
+            .1
+            .contains("# TYPE raft_tui_elections_total counter")
+    );
+    members::until("a log on standard error", || nodes.said(1).contains(" INFO ").then_some(()));
+}
+
+/// Starts Prometheus with the configuration in the manual, and returns its address.
+fn prometheus(shell: &Shell, clusters: &[(&str, Nodes)]) -> (Owned, String) {
+    let targets = clusters.iter().map(|(name, nodes)| {
+        let targets: Vec<_> = nodes.ids().into_iter().map(|id| address(nodes, id)).collect();
+        serde_json::json!({"targets": targets, "labels": {"cluster": name}})
+    });
+    let documented =
+        include_str!("../../../docs/monitoring.md").split("```").find_map(|block| block.strip_prefix("yaml")).unwrap();
+    let example = documented.lines().find_map(|line| line.trim().strip_prefix("static_configs: ")).unwrap();
+    let config = documented.replace(example, &targets.collect::<serde_json::Value>().to_string());
+    shell.write("prometheus.yml", config + "global: { scrape_interval: 3s, evaluation_interval: 3s }\n");
+    shell.write("alerts.yml", include_str!("../../../docs/monitoring/alerts.yml"));
+    shell.write("viewer.hex", "c4".repeat(32));
+    let address = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let line = format!(
+        "exec prometheus --config.file prometheus.yml --storage.tsdb.path db --web.listen-address {address} --log.level error"
+    );
+    (Owned(shell.command(&line).spawn().unwrap()), address)
+}
+
+#[test]
+#[ignore = "the rules wait for a minute before they fire"]
+fn prometheus_raises_exactly_the_right_alerts() {
+    let shell = Shell::new();
+    shell.ok("raft-tui certs -o . -n 4");
+    let [ca, cert, key] = ["ca.pem", "n{id}.pem", "n{id}.key"].map(|name| shell.path(name).display().to_string());
+    let flags =
+        ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key, "--metrics", "0.0.0.0:0", "--election-timeout", "1s"];
+    let mut clusters = ["healthy", "partitioned", "learner", "dead"].map(|name| (name, Nodes::start(3, &flags)));
+    let ctl = |nodes: &Nodes, line: &str| {
+        let mut command = nodes.command("ctl");
+        command.args(["--tls-ca", &ca, "--arm", "test", "--yes", "--timeout", "30s"]).args(line.split(' '));
+        command
+    };
+    let learner = &mut clusters[2].1;
+    learner.join();
+    let added = finish(&mut ctl(learner, &format!("member add n4 {} learner", learner.peer_address(4))));
+    assert_eq!(added.code, 0, "{added:?}");
+    let (_prometheus, server) = prometheus(&shell, &clusters);
+    let wait_for = |query: &str, expected: &[&str]| {
+        let began = Instant::now();
+        loop {
+            let printed = shell
+                .run(&format!("promtool query instant http://{server} '{query}' | cut -d@ -f1 | tr -d '\" ' | sort"))
+                .text;
+            if printed == expected.join(" ") {
+                return;
+            }
+            assert!(began.elapsed() < 4 * PATIENCE, "{query}: {printed}");
+            std::thread::sleep(Duration::from_secs(1));
+        }
+    };
+    wait_for(
+        "count(raft_tui_disk_free_bytes > 0 and raft_tui_certificate_expiry_timestamp_seconds > time())",
+        &["{}=>13"],
+    );
+    wait_for("sum(raft_tui_tolerated_failures)", &["{}=>4"]);
+    let _partition = Owned(ctl(&clusters[1].1, "isolate n3 --hold 9m").spawn().unwrap());
+    clusters[2].1.kill(3);
+    (1..=3).for_each(|id| clusters[3].1.kill(id));
+    wait_for(
+        "count by (alertname, cluster) (ALERTS{alertstate=\"firing\"})",
+        &[
+            "{alertname=RaftClusterDown,cluster=dead}=>1",
+            "{alertname=RaftNodeDown,cluster=dead}=>3",
+            "{alertname=RaftNodeDown,cluster=learner}=>1",
+            "{alertname=RaftNodePartitioned,cluster=partitioned}=>1",
+            "{alertname=RaftOneFailureFromOutage,cluster=learner}=>1",
+            "{alertname=RaftOneFailureFromOutage,cluster=partitioned}=>1",
+        ],
+    );
 }

@@ -42,6 +42,7 @@ pub mod scripted;
 pub mod second_machine;
 pub mod served;
 pub mod session;
+pub mod shell;
 pub mod skip;
 #[cfg(target_os = "linux")]
 pub mod syncs;
