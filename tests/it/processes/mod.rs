@@ -48,6 +48,7 @@ mod surroundings;
 mod terminal;
 mod three_processes;
 mod token_file;
+mod unix;
 mod upgrade;
 mod verdicts;
 mod walkthroughs;

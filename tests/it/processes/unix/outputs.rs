@@ -1,0 +1,110 @@
+//! Every file that a command writes: checked first, never destructive, and `-`.
+
+use clap::CommandFactory as _;
+use raft_tui::cli::{Arguments, paths};
+
+use super::{NODE, with_recording};
+use crate::support::shell::Shell;
+
+/// A command that writes `@`, and how its output starts.
+const OUTPUTS: &[(&str, &str)] = &[
+    ("export run.rtd --html @", "<!doctype"),
+    ("export run.rtd --md @", "# "),
+    ("export run.rtd --svg @", "<svg"),
+    ("export run.rtd --cast @", "{"),
+    ("export run.rtd --script @", "# raft-tui"),
+    ("replay run.rtd --save @", "raft-tui recording"),
+    ("sim --events 100 --trace @", "{\"ev\""),
+    ("sim --events 100 --history @", "{\"e\""),
+    ("load --endpoints lab:1 --clients 1 --rate 10/s --duration 100ms --history @", "{\"e\""),
+    ("snapshot save @ --endpoints lab:1", "RAFTBAK1"),
+];
+
+#[test]
+fn every_path_argument_has_a_role() {
+    fn visit(command: &clap::Command, name: &str) {
+        for arg in command.get_arguments() {
+            let names = arg.get_value_names().unwrap_or_default();
+            let is_path = arg.get_value_parser().type_id() == std::any::TypeId::of::<std::path::PathBuf>()
+                || names.iter().any(|name| name.split('|').any(|part| part == "FILE"));
+            assert!(!is_path || paths::role(name, arg.get_id().as_str()).is_some(), "{name}: {}", arg.get_id());
+        }
+        command.get_subcommands().for_each(|inner| visit(inner, format!("{name} {}", inner.get_name()).trim()));
+    }
+    visit(&Arguments::command(), "");
+}
+
+#[test]
+fn an_output_goes_to_standard_output_a_pipe_a_link_or_its_earlier_version() {
+    let shell = with_recording();
+    shell.ok("mkfifo fifo; ln -s target link");
+    for (command, start) in OUTPUTS {
+        let line =
+            |file| format!("raft-tui {}", command.replace('@', file).replace("snapshot save", "snapshot save --force"));
+        assert!(shell.ok(&line("-")).starts_with(start) && !shell.path("-").exists(), "{command}");
+        shell.ok(&format!("rm -f target; {0}; {0}; test -L link", line("link")));
+        shell.ok(&format!("cat fifo > piped & {} || {{ kill $!; exit 1; }}; wait; test -p fifo", line("fifo")));
+        assert!(shell.read("target").starts_with(start) && shell.read("piped").starts_with(start), "{command}");
+    }
+    shell.expect(
+        "raft-tui snapshot save - --endpoints lab:1 | raft-tui snapshot restore - -d 'new data'",
+        0,
+        &["--data-dir 'new data'"],
+    );
+    shell.ok("cd 'new data'; raft-tui recover -d . --as-only-member --yes; test -d '../new data.recovered'");
+}
+
+#[test]
+fn a_bad_destination_is_refused_before_the_work() {
+    let shell = with_recording();
+    shell.write("mine", "my notes\n");
+    shell.write("report/junit.xml", "<testsuite name=\"another tool\"/>");
+    let node = format!("{NODE} -d data --trace @");
+    let files_only = [
+        "-d data --record @",
+        "-d data --trace @",
+        "-d data --present elect --notes @",
+        "attach 127.0.0.1:1 --record @",
+        &node,
+    ];
+    for command in OUTPUTS.iter().map(|(command, _)| *command).chain(files_only) {
+        for (file, code, why) in
+            [("missing/x", 74, "missing does not exist"), ("report", 74, "is a directory"), ("mine", 73, "exists")]
+        {
+            shell.expect(&format!("raft-tui {}", command.replace('@', file)), code, &[file, why]);
+        }
+    }
+    for command in files_only.into_iter().chain(["certs -o @", "man --out @", "drill run quick --report @", "-d @"]) {
+        shell.expect(&format!("raft-tui {}", command.replace('@', "-")), 64, &["cannot be `-`"]);
+    }
+    shell.ok("ln run.rtd same.rtd");
+    for command in [
+        "export run.rtd --html ./run.rtd",
+        "replay run.rtd --save same.rtd",
+        "export run.rtd --md x --svg ./x",
+        "export run.rtd --md - --svg -",
+        "snapshot save mine --force --token-file mine",
+    ] {
+        shell.expect(&format!("raft-tui {command}"), 64, &["both name"]);
+    }
+    shell.expect("raft-tui export run.rtd --html x --md missing/x", 74, &[]);
+    shell.expect("raft-tui drill run quick --report report", 73, &["junit.xml"]);
+    shell.expect("raft-tui -d data --record x", 64, &["--record", "terminal"]);
+    assert_eq!(shell.read("mine"), "my notes\n");
+    assert!(!shell.path("data").exists() && !shell.path("x").exists());
+}
+
+#[test]
+fn the_commands_that_a_drill_leaves_behind_run() {
+    let shell = Shell::new();
+    shell.write("my drill;x.toml", "[drill]\nname = \"x\"\nhypothesis = \"y\"\nnodes = 3\n[[step]]\nprepare = [\"Step-Down\"]\nfault = \"Crash Leader\"\nttl = \"0m02s\"\nexpect = [\"Leaders == 1  Within 2 s\"]\n");
+    let ran =
+        shell.expect("raft-tui drill run 'my drill;x.toml' --simulated -n 3 --seed 1 --report out -o JSON", 0, &[]);
+    shell.expect(&format!("{} --report out", ran.json()["command"].as_str().expect("a command")), 0, &["HELD"]);
+    shell.expect(
+        "raft-tui export out/x.rtd --script - | raft-tui -n 3 --memory --pace real",
+        0,
+        &["= crash leader", "= restart all"],
+    );
+    assert!(shell.ok("NO_COLOR=1 raft-tui export out/x.rtd --size 40x10 --cast -").contains("38;2;"));
+}
