@@ -19,7 +19,7 @@ jobs:
           repository: OWNER/raft-tui # where you get the program from
           path: raft-tui
       - run: cargo install --path raft-tui --locked
-      # Exit code 0: all held. Others are in docs/drills.md.
+      # Exit code 0: all held. Others are in docs/guide/drills.md.
       - run: raft-tui drill run quick --processes --report drills
       - if: always()
         uses: actions/upload-artifact@v4

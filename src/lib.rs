@@ -29,7 +29,7 @@
 //! | to submit commands and read | [`Client`] |
 //! | the protocol alone, without threads, clocks or disks | [`raft`], [`cores`], `examples/core_by_hand.rs` |
 //! | to keep logs elsewhere than in a folder | [`storage::Storage`] |
-//! | how it is built | `docs/architecture.md` |
+//! | how it is built | `docs/internals/architecture.md` |
 
 // What has no documentation here is `pub` for the program and its tests. It is no interface and may change at any time.
 // Each module imports only those above it in this list.

@@ -1,4 +1,4 @@
-//! Local reads (paper §8; `docs/formats.md`, `level`).
+//! Local reads (paper §8; `docs/reference/formats.md`, `level`).
 //!
 //! A local read is not linearizable: it is as stale as its node, without a bound. But it returns a state that the
 //! cluster has been in: the state after the node's applied index, which comes with the reply. That index is committed,

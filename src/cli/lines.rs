@@ -10,7 +10,7 @@
 //! | --- | --- |
 //! | `start` | `program`, `cluster`, `nodes` (a list), `seed`, `pace`, `data`, and `values_masked` where they are |
 //! | `event` | `number`, `at_us`, `at` (the time of day in UTC, where it is known), `severity` (`info` `notice` `warn` `error`), `node`, `term`, `what` (dense), `text` (a sentence) |
-//! | `answer` | `line`, `command`, `ok`, `kind` (`done` `applied` `value` `not_applied` `unknown` `status` `refused` `timed_out` `wrong`), `text`, and where they apply `code` (of what is no success, listed in `docs/formats.md`), `index`, `term`, `node`, `reply`, `swapped` (of a compare-and-swap), `took_us`, `status` (`insight/report/status.rs`) |
+//! | `answer` | `line`, `command`, `ok`, `kind` (`done` `applied` `value` `not_applied` `unknown` `status` `refused` `timed_out` `wrong`), `text`, and where they apply `code` (of what is no success, listed in `docs/reference/formats.md`), `index`, `term`, `node`, `reply`, `swapped` (of a compare-and-swap), `took_us`, `status` (`insight/report/status.rs`) |
 //! | `missed` | `count` of events that the reader of the output was too slow for |
 //!
 //! Kept true: nothing that a terminal would obey is in a line; one call gives whole lines.

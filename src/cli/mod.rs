@@ -150,7 +150,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE", requires = "present")]
     pub notes: Option<PathBuf>,
 
-    /// Record what the nodes do, one JSON object per line; see docs/formats.md. With --processes, one file per node:
+    /// Record what the nodes do, one JSON object per line; see docs/reference/formats.md. With --processes, one file per node:
     /// FILE.n1 …, and FILE.n1.2 after a restart
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
@@ -169,7 +169,7 @@ pub enum Command {
     /// Drive Raft cores step by step: JSON commands on standard input, one answer per line
     ///
     /// There is no clock, disk or network: nothing happens until a command says so. For teaching, for other test suites,
-    /// for a debugger. docs/formats.md lists the commands under "Cores moved by hand".
+    /// for a debugger. docs/reference/formats.md lists the commands under "Cores moved by hand".
     Core,
     /// Open the dashboard over a running cluster
     ///
@@ -184,7 +184,7 @@ pub enum Command {
     Node(Box<node::NodeArguments>),
     /// Break a cluster on purpose, with a proof, a verdict and advice
     ///
-    /// Without an address it starts a new cluster. A drill says what is expected before it begins; docs/drills.md has the
+    /// Without an address it starts a new cluster. A drill says what is expected before it begins; docs/guide/drills.md has the
     /// format of its file.
     Drill(drill::DrillArguments),
     /// Run simulated clusters in virtual time, with every fault, and judge them after every event

@@ -63,7 +63,7 @@ pub struct NodeArguments {
     #[arg(long, value_name = "HOST:PORT")]
     control: Option<String>,
 
-    /// Address to serve /metrics for Prometheus, /livez and /readyz on; see docs/monitoring.md
+    /// Address to serve /metrics for Prometheus, /livez and /readyz on; see docs/operating/monitoring.md
     #[arg(long, value_name = "HOST:PORT")]
     metrics: Option<String>,
 
@@ -147,7 +147,7 @@ pub struct NodeArguments {
     #[arg(long, value_name = "ENTRIES")]
     snapshot_entries: Option<u64>,
 
-    /// Use no newer version of the wire, so that nodes can go back to an older release; see docs/wire.md [default: the newest]
+    /// Use no newer version of the wire, so that nodes can go back to an older release; see docs/internals/peer-protocol.md [default: the newest]
     #[arg(long, value_name = "VERSION")]
     wire_version: Option<u16>,
 
@@ -163,7 +163,7 @@ pub struct NodeArguments {
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
 
-    /// Record what the node does, one JSON object per line; see docs/formats.md
+    /// Record what the node does, one JSON object per line; see docs/reference/formats.md
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
 

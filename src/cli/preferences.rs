@@ -172,7 +172,8 @@ pub(super) fn example() -> String {
     for (flag, example) in FLAGS {
         out += &["# ", flag, " = ", example, "\n"].concat();
     }
-    out += "\n# Other keys for actions: docs/keys.md has their names. Two keys one after the other: \"g x\".\n";
+    out +=
+        "\n# Other keys for actions: docs/reference/keys.md has their names. Two keys one after the other: \"g x\".\n";
     out += "# These lines can also stand in keys.toml, beside this file.\n[keys]\n";
     for row in TABLE {
         let keys: Vec<String> = row.keys.iter().map(|key| format!("{key:?}")).collect();

@@ -256,7 +256,7 @@ fn of_alert(report: &DrillReport) -> Option<Advice> {
     let first = report.steps.first()?;
     let Some(after_us) = after_us else {
         let evidence = format!("`{run}` reported no error within {}", duration(*within_us));
-        return Some(advice("no-alert", evidence, "add an alert for this fault (docs/monitoring.md)"));
+        return Some(advice("no-alert", evidence, "add an alert for this fault (docs/operating/monitoring.md)"));
     };
     (*after_us > first.lasted_us).then(|| {
         let evidence = format!(

@@ -74,7 +74,7 @@ pub struct FigureRow {
     pub unit: FigureUnit,
     /// A node follows the name.
     pub of_node: bool,
-    /// What `docs/drills.md` says of it.
+    /// What `docs/guide/drills.md` says of it.
     pub meaning: &'static str,
 }
 

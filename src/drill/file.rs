@@ -1,4 +1,4 @@
-//! A drill as a TOML file (`docs/drills.md`). PURE.
+//! A drill as a TOML file (`docs/guide/drills.md`). PURE.
 //!
 //! Kept true: a name that is not known is refused, and so is a condition that cannot be judged or a fault that cannot be
 //! proved: each with its line, before anything moves.

@@ -69,7 +69,7 @@ impl EngineInfo {
             ),
             Procedure::new(
                 Repair::Recover,
-                "stop all nodes and run `raft-tui recover` on {node}, which has the newest log (docs/backup.md)",
+                "stop all nodes and run `raft-tui recover` on {node}, which has the newest log (docs/operating/backup.md)",
                 None,
             ),
         ];

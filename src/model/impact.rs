@@ -348,7 +348,7 @@ fn of_members(view: &ClusterView, operation: &Operation, change: &MemberOperatio
         line: safe(&grammar::print(operation)),
         object: format!("the members {}", plan.before),
         count: format!("only {running} of the {voters} voters would run, and a majority is {quorum}"),
-        lasts: "for good: no key takes it back; if the others are lost, only a backup or a survivor is left (docs/backup.md)",
+        lasts: "for good: no key takes it back; if the others are lost, only a backup or a survivor is left (docs/operating/backup.md)",
         leader: false,
         quorum: true,
         wants: if cluster.is_empty() { String::from("quorum") } else { cluster },

@@ -1,7 +1,7 @@
 //! Why something is refused: a code that programs can rely on, and a sentence for people.
 //!
 //! Kept true: a code never changes its meaning; new ones may come.
-//! Not here: what is refused when (`policy.rs`, `session/hub/`), the table for users (`docs/formats.md`).
+//! Not here: what is refused when (`policy.rs`, `session/hub/`), the table for users (`docs/reference/formats.md`).
 
 use std::fmt;
 
@@ -112,7 +112,7 @@ impl RefusalCode {
 }
 
 impl RefusalCode {
-    /// What it means, for the table in `docs/formats.md`.
+    /// What it means, for the table in `docs/reference/formats.md`.
     #[must_use]
     pub const fn meaning(self) -> &'static str {
         match self {

@@ -3,7 +3,7 @@
 //! The proof of Leader Completeness (§5.4.3) needs voters that still have what they have acknowledged. A node in quarantine
 //! may not, so it does not campaign, its log does not count towards a commit, and it votes only if it knows exactly how far
 //! its log went: for candidates to whom its whole log would have given the vote. A leader makes it whole again. Why that is
-//! safe is in `docs/quarantine.md`.
+//! safe is in `docs/internals/quarantine.md`.
 //!
 //! An entry that has changed in memory is a quarantine too. The disk still has it, so nothing is removed: the leader sends
 //! the entry again.

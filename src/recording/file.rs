@@ -1,4 +1,4 @@
-//! Recordings as files (`docs/formats.md`, "Recordings").
+//! Recordings as files (`docs/reference/formats.md`, "Recordings").
 //!
 //! A header with the version of the format and of the program, then the blocks, each behind a mark, with a checksum.
 //! Records are the program's own values: format 1 is converted (`format1.rs`), and a newer one is refused by name.

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! A recording holds what nodes reported, not what a screen showed: it is looked at in any size and theme, and programs
-//! read the cluster of any moment in it (`docs/formats.md`, "Recordings").
+//! read the cluster of any moment in it (`docs/reference/formats.md`, "Recordings").
 //!
 //! Kept true: memory is bounded, the oldest goes first; a damaged block costs that block; no input makes reading panic.
 //! Not here: the walk through a recording (`tui/replay.rs`), who records (`tui/mod.rs`).

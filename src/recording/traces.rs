@@ -1,6 +1,6 @@
 //! A recording made of traces: what nodes wrote of themselves, as a console would have seen it.
 //!
-//! The lines are those of `--trace` (`docs/formats.md`). Another implementation needs few of their fields: what a line does not
+//! The lines are those of `--trace` (`docs/reference/formats.md`). Another implementation needs few of their fields: what a line does not
 //! say is not shown.
 //!
 //! Kept true: nothing is shown that no line says; lines of one node keep their order.

@@ -6,7 +6,7 @@
 //!
 //! Kept true: this happens only when every other node has met the newest start, and a majority can do without the node.
 //! Not here: the handshake (`transport/tcp/`); a peer that never met the newest start, which nothing can protect
-//! (`docs/decisions.md`).
+//! (`docs/internals/design-notes.md`).
 
 use super::coverage::Situation;
 use super::plan::{Profile, RunPlan, Stream};

@@ -1,4 +1,4 @@
-//! Records the operations of the simulated clients (`docs/formats.md`, "History of client operations").
+//! Records the operations of the simulated clients (`docs/reference/formats.md`, "History of client operations").
 //!
 //! Operations have the same numbers as in the lines of a trace. The format has no LIST, which leaves a gap in the
 //! numbers.

@@ -8,7 +8,7 @@
 //!
 //! Between two syncs only one slot is written: the other one is durable.
 //!
-//! A node that has lost a part of its log may vote only if it knows exactly how far that was promised (`docs/quarantine.md`).
+//! A node that has lost a part of its log may vote only if it knows exactly how far that was promised (`docs/internals/quarantine.md`).
 //! So the mark also says in which boot of the machine it was written: until the next boot, no write of it is lost. Once it is
 //! known to be exact, that is written down too, and stays true however often the node restarts in quarantine.
 //!

@@ -1,6 +1,6 @@
 //! The one table of actions: what can be done, with which keys, and what it needs.
 //!
-//! The help, the key hints and `docs/keys.md` are printed from it, and keys are looked up in it.
+//! The help, the key hints and `docs/reference/keys.md` are printed from it, and keys are looked up in it.
 //!
 //! Kept true: within a context, and the one of all contexts, no key means two things (a test).
 //! Not here: what an action does (`update/`).
@@ -620,7 +620,7 @@ pub fn row(action: Action) -> Option<&'static Row> {
     TABLE.iter().find(|row| row.action == action)
 }
 
-/// The table as a document (`docs/keys.md`).
+/// The table as a document (`docs/reference/keys.md`).
 #[must_use]
 pub fn document() -> String {
     let mut out = String::from(

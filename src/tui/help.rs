@@ -1,6 +1,6 @@
 //! What the help finds: keys, operations that are typed, signs, and words.
 //!
-//! Kept true: keys come from the table of actions, operations from the grammar, words from `docs/glossary.md`; nothing is
+//! Kept true: keys come from the table of actions, operations from the grammar, words from `docs/reference/glossary.md`; nothing is
 //! described twice.
 //! Not here: the list on the screen (`view/help.rs`), running what was chosen (`update/overlay.rs`).
 
@@ -49,7 +49,7 @@ fn main_place(row: &Row) -> Option<usize> {
     MAIN.iter().position(|main| row.action == Action::Browse(*main))
 }
 
-const GLOSSARY: &str = include_str!("../../docs/glossary.md");
+const GLOSSARY: &str = include_str!("../../docs/reference/glossary.md");
 
 impl HelpEntry {
     /// The heading under which it stands.

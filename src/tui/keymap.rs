@@ -60,7 +60,7 @@ impl Keymap {
             let Some(at) = TABLE.iter().position(|row| row.name == *name) else {
                 let names: Vec<_> = TABLE.iter().map(|row| row.name).collect();
                 let meant = nearest(name, &names).map(|meant| format!("did you mean `{meant}`?"));
-                let meant = meant.unwrap_or_else(|| String::from("docs/keys.md lists them"));
+                let meant = meant.unwrap_or_else(|| String::from("docs/reference/keys.md lists them"));
                 return Err(wrong(format!("there is no action `{}`: {meant}", sanitize_str(name))));
             };
             let keys = keys.iter().map(|keys| normal(keys)).collect::<Result<Vec<_>, _>>().map_err(wrong)?;

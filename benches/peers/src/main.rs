@@ -1,4 +1,4 @@
-//! Compares raft-tui with etcd and NATS JetStream on one machine, in one run. `docs/performance.md` says how to use it.
+//! Compares raft-tui with etcd and NATS JetStream on one machine, in one run. `docs/reference/performance.md` says how to use it.
 //!
 //! | file | what |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! What clients saw, one JSON object per line, for linearizability checkers (`docs/formats.md`, "History of client
+//! What clients saw, one JSON object per line, for linearizability checkers (`docs/reference/formats.md`, "History of client
 //! operations"; paper §8).
 //!
 //! A client invokes an operation (`invoke`) and learns that it took effect (`ok`), that it had no effect (`fail`), or

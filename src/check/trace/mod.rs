@@ -1,4 +1,4 @@
-//! The trace of what nodes do, one JSON object per line, for other programs (`docs/formats.md`, "Trace of what nodes
+//! The trace of what nodes do, one JSON object per line, for other programs (`docs/reference/formats.md`, "Trace of what nodes
 //! did").
 //!
 //! A trace has everything that the safety properties of Figure 3 need: durable votes, stored entries, commits and

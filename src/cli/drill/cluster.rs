@@ -102,7 +102,7 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
     let found = arguments.endpoints.find()?;
     let hooks = hooks::allowed(&found, drill, arguments)?;
     if found.is_foreign() && hooks.commands.is_empty() {
-        return Err(NotAllowed("a drill on a running etcd cluster needs a context with hooks (docs/hooks.md); --engine etcd starts a new cluster".into()).into());
+        return Err(NotAllowed("a drill on a running etcd cluster needs a context with hooks (docs/guide/hooks.md); --engine etcd starts a new cluster".into()).into());
     }
     if found.is_foreign() && found.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
         return Err(NotAllowed(

@@ -1,4 +1,4 @@
-//! `raft-tui check`: one line and an exit code, in the manner of monitoring plugins; or JSON (`docs/formats.md`, "Check").
+//! `raft-tui check`: one line and an exit code, in the manner of monitoring plugins; or JSON (`docs/reference/formats.md`, "Check").
 //!
 //! | exit | `--sysexits` | word | when |
 //! | --- | --- | --- | --- |

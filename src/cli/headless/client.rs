@@ -1,5 +1,5 @@
 //! `raft-tui client`: operations as JSON lines, many at once over one session, for programs in other languages
-//! (`docs/formats.md`, "Client by lines").
+//! (`docs/reference/formats.md`, "Client by lines").
 //!
 //! Kept true: every line is answered by one line, as it completes, whether or not there is a cluster; at the end of the
 //! input, operations in progress still complete; a line that cannot be understood is answered too, with its number, and the
@@ -39,7 +39,7 @@ pub const EXAMPLE: &str = "Example:
     raft-tui client --jsonl --endpoints 10.0.0.1:7101
 
 Operations are set, get, del, cas and incr; the fields are op, f, k, a, via,
-level and timeout_ms: docs/formats.md, \"Client by lines\".";
+level and timeout_ms: docs/reference/formats.md, \"Client by lines\".";
 
 /// Most operations in progress; more lines are read when some have completed.
 const UNDER_WAY_MAX: usize = 1_024;

@@ -1,4 +1,4 @@
-//! What an operation came to, as JSON for programs (`docs/formats.md`).
+//! What an operation came to, as JSON for programs (`docs/reference/formats.md`).
 //!
 //! Not here: what it came to (`session/outcome.rs`), how it is asked (`session/handle.rs`).
 

@@ -1,4 +1,4 @@
-//! `raft-tui recover`: one survivor becomes a new cluster of one (`docs/backup.md`).
+//! `raft-tui recover`: one survivor becomes a new cluster of one (`docs/operating/backup.md`).
 //!
 //! Kept true: nothing is made before somebody has read what may be lost and agreed; the old folder stays.
 //! Not here: the new folder (`server/host/rescue.rs`).
@@ -22,7 +22,7 @@ pub const EXAMPLE: &str = "Example:
   raft-tui recover --data-dir /var/lib/raft-tui --as-only-member
 
 Only when most nodes are gone for good: if enough of them can be started again,
-start them. docs/backup.md is the guide.";
+start them. docs/operating/backup.md is the guide.";
 
 /// The survivor.
 #[derive(Clone, Debug, Args)]

@@ -1,4 +1,4 @@
-//! `raft-tui snapshot`: a backup of a cluster in a file, what is in it, and a new cluster from it (`docs/backup.md`).
+//! `raft-tui snapshot`: a backup of a cluster in a file, what is in it, and a new cluster from it (`docs/operating/backup.md`).
 //!
 //! Kept true: a file is replaced only with `--force`, a folder never; a damaged backup ends with exit code 65.
 //! Not here: how a backup is taken (`session/hub/backups.rs`), the folder that is made of it (`server/host/rescue.rs`).
@@ -29,7 +29,7 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui snapshot inspect monday.backup
   raft-tui snapshot restore monday.backup --id 1 --members 1,2,3 --data-dir /var/lib/raft-tui
 
-A damaged backup ends with exit code 65. docs/backup.md is the guide.";
+A damaged backup ends with exit code 65. docs/operating/backup.md is the guide.";
 
 /// What to do with a backup.
 #[derive(Clone, Debug, Args)]
@@ -133,7 +133,7 @@ impl SnapshotArguments {
     }
 }
 
-/// What a backup holds, as a document (`docs/formats.md`, "Backups").
+/// What a backup holds, as a document (`docs/reference/formats.md`, "Backups").
 #[derive(Serialize)]
 struct BackupDocument<'a> {
     version: u32,

@@ -1,4 +1,4 @@
-//! `raft-tui status`: the state of a cluster, once, as a table or as JSON (`docs/formats.md`, "Status").
+//! `raft-tui status`: the state of a cluster, once, as a table or as JSON (`docs/reference/formats.md`, "Status").
 //!
 //! Not here: the table and the document (`insight/report/`).
 

@@ -31,7 +31,7 @@ pub const EXAMPLE: &str = "Examples:
 /// What to watch, and how long.
 #[derive(Clone, Debug, Default, Args)]
 pub struct WatchArguments {
-    /// As `-o jsonl`: one JSON object a line, as in docs/formats.md, "Answers and events"
+    /// As `-o jsonl`: one JSON object a line, as in docs/reference/formats.md, "Answers and events"
     #[arg(long)]
     pub jsonl: bool,
 

@@ -1,6 +1,6 @@
 //! Why a command was not carried out: a sentence for people and a code for programs.
 //!
-//! Kept true: a code keeps its meaning; each is listed in `docs/formats.md`, "Errors".
+//! Kept true: a code keeps its meaning; each is listed in `docs/reference/formats.md`, "Errors".
 //! Not here: how an error is written (`mod.rs`).
 
 use super::commands;

@@ -1,4 +1,4 @@
-//! Faults on a running cluster, made by commands from the user's context file (`docs/hooks.md`).
+//! Faults on a running cluster, made by commands from the user's context file (`docs/guide/hooks.md`).
 //!
 //! A member's name only selects a table of that file. No text from a server or a drill file becomes part of a command.
 

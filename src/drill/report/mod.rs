@@ -2,7 +2,7 @@
 //!
 //! | file | for |
 //! | --- | --- |
-//! | `mod.rs` | programs: serialized as it is, it is the JSON document of `docs/formats.md` |
+//! | `mod.rs` | programs: serialized as it is, it is the JSON document of `docs/reference/formats.md` |
 //! | `text.rs` | a terminal |
 //! | `markdown.rs`, `html.rs` | people who were not there; `chart.rs` draws for them |
 //! | `junit.rs` | continuous integration |

@@ -91,7 +91,7 @@ fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabil
     needed.find_map(|(needed, what)| match policy::can(needed, capabilities) {
         Can::Yes => None,
         Can::No(why) if capabilities.is_own => Some(format!("cannot be {what} here: {why}")),
-        Can::No(_) => Some(format!("cannot be {what} here without a hook in the context. Hooks can crash, pause or isolate one member, or cut a link both ways (docs/hooks.md)")),
+        Can::No(_) => Some(format!("cannot be {what} here without a hook in the context. Hooks can crash, pause or isolate one member, or cut a link both ways (docs/guide/hooks.md)")),
     })
 }
 

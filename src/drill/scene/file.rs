@@ -1,4 +1,4 @@
-//! A scene as a TOML file (`docs/scenes.md`). PURE.
+//! A scene as a TOML file (`docs/guide/presenting.md`). PURE.
 //!
 //! Kept true: a name, an operation or a condition that is not known is refused with its line, before anything moves.
 //! Not here: what is shown of it (`tui/view/stage.rs`), the scenes that come with the program (`catalog.rs`).

@@ -1,4 +1,4 @@
-//! etcd. Watching it only reads: `docs/etcd.md` lists those calls, and why others are avoided.
+//! etcd. Watching it only reads: `docs/guide/etcd.md` lists those calls, and why others are avoided.
 
 mod api;
 pub mod bolt;

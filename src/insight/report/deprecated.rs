@@ -1,5 +1,5 @@
 //! JSON fields that release 3286fd2 printed and later releases renamed or moved. They are still written, with their original
-//! names and values, beside the fields that replace them (`docs/compatibility.md`).
+//! names and values, beside the fields that replace them (`docs/operating/upgrading.md`).
 
 use serde::Serialize;
 

@@ -1,4 +1,4 @@
-//! What is expected of an operation as one JSON document (`docs/formats.md`, "Forecast").
+//! What is expected of an operation as one JSON document (`docs/reference/formats.md`, "Forecast").
 //!
 //! Not here: the forecast itself (`insight/forecast.rs`).
 

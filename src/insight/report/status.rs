@@ -1,4 +1,4 @@
-//! The state of a cluster as one JSON document (`docs/formats.md`, "Status").
+//! The state of a cluster as one JSON document (`docs/reference/formats.md`, "Status").
 //!
 //! `status`, `watch`, `ctl` and the answer to `status` in a session without a screen all write it.
 //!

@@ -34,7 +34,7 @@ pub fn table(view: &ClusterView) -> Vec<String> {
     if view.members.is_joint() {
         let both = format!("voters are changing: {}; writes need a majority of both", view.members);
         let has_both = view.members.is_majority(|voter| view.node(voter).is_some_and(NodeView::is_running));
-        let lost = ". Restart enough of them, with their disks; if those are lost, see docs/backup.md";
+        let lost = ". Restart enough of them, with their disks; if those are lost, see docs/operating/backup.md";
         notes.push(if has_both { both } else { both + lost });
     }
     notes.extend(held_back(view));

@@ -1,4 +1,4 @@
-//! The answer to `why` as one JSON document (`docs/formats.md`, "Why").
+//! The answer to `why` as one JSON document (`docs/reference/formats.md`, "Why").
 //!
 //! Not here: the answer itself (`insight/`).
 

@@ -131,7 +131,7 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
     let evidence = fs::read_to_string(&path).unwrap_or_else(|error| format!("the evidence cannot be read: {error}"));
     let why = format!(
         "this node halted on a safety violation ({}). It may hold the only copy of acknowledged writes: read \"When a node halts\" \
-         in docs/backup.md before you delete {}",
+         in docs/operating/backup.md before you delete {}",
         sanitize_str(evidence.trim()),
         path.display()
     );

@@ -1,7 +1,7 @@
 //! Undoes the quarantine that build 8ee281b imposed on intact databases of the first format.
 //!
 //! That build read the placeholder under key 0 as a damaged entry, renamed the database to `db.broken-N`, and started an empty
-//! log. The renamed database still has every entry. `docs/quarantine.md` explains why it is safe to take them back.
+//! log. The renamed database still has every entry. `docs/internals/quarantine.md` explains why it is safe to take them back.
 //!
 //! Invariant: the quarantine ends only if the restored log passes the same checks as any other, including the one against the mark.
 

@@ -1,4 +1,4 @@
-//! The two compatibility promises of `docs/compatibility.md`, checked against what earlier releases wrote and printed.
+//! The two compatibility promises of `docs/operating/upgrading.md`, checked against what earlier releases wrote and printed.
 
 mod command_line;
 mod data_directories;

@@ -187,8 +187,10 @@ fn prometheus(shell: &Shell, clusters: &[(&str, Nodes)]) -> (Owned, String) {
         let targets: Vec<_> = nodes.ids().into_iter().map(|id| address(nodes, id)).collect();
         serde_json::json!({"targets": targets, "labels": {"cluster": name}})
     });
-    let documented =
-        include_str!("../../../docs/monitoring.md").split("```").find_map(|block| block.strip_prefix("yaml")).unwrap();
+    let documented = include_str!("../../../docs/operating/monitoring.md")
+        .split("```")
+        .find_map(|block| block.strip_prefix("yaml"))
+        .unwrap();
     let example = documented.lines().find_map(|line| line.trim().strip_prefix("static_configs: ")).unwrap();
     let config = documented.replace(example, &targets.collect::<serde_json::Value>().to_string());
     shell.write("prometheus.yml", config + "global: { scrape_interval: 3s, evaluation_interval: 3s }\n");

@@ -1,11 +1,11 @@
-//! The walkthroughs of the README and of `docs/simulation.md`, and the tour, typed into a real terminal.
+//! The walkthroughs of the README and of `docs/guide/simulation.md`, and the tour, typed into a real terminal.
 //!
 //! Each step takes its keys from the text of the page, so the page cannot drift from what is tested.
 
 use crate::support::terminal::Terminal;
 
 const README: &str = include_str!("../../../README.md");
-const SIMULATION: &str = include_str!("../../../docs/simulation.md");
+const SIMULATION: &str = include_str!("../../../docs/guide/simulation.md");
 
 /// A reader who follows the numbered steps below a heading.
 struct Reader {

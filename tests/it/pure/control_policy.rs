@@ -99,21 +99,21 @@ fn a_proof_is_of_one_token_one_connection_one_session_and_one_access() {
 
 #[test]
 fn the_documentation_lists_every_refusal() {
-    let text = include_str!("../../../docs/formats.md");
+    let text = include_str!("../../../docs/reference/formats.md");
     let rows = RefusalCode::ALL.map(|code| format!("| `{code}` | {} |\n", code.meaning()));
     let table = format!("| `code` | meaning |\n| --- | --- |\n{}\n", rows.concat());
-    assert!(text.contains(&table), "docs/formats.md should have this table:\n{table}");
+    assert!(text.contains(&table), "docs/reference/formats.md should have this table:\n{table}");
 }
 
 #[test]
 fn the_documentation_lists_every_exit_code() {
-    let (source, text) = (include_str!("../../../src/cli/exit.rs"), include_str!("../../../docs/formats.md"));
+    let (source, text) = (include_str!("../../../src/cli/exit.rs"), include_str!("../../../docs/reference/formats.md"));
     let codes =
         source.lines().filter_map(|line| line.trim().split_once(" = ")?.1.strip_suffix(',')?.parse::<u8>().ok());
     // Those of `check` are in its own section.
     let missing: Vec<_> =
         codes.filter(|code| !(2..=4).contains(code) && !text.contains(&format!("| {code} | "))).collect();
-    assert!(missing.is_empty(), "docs/formats.md lacks the exit codes {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/formats.md lacks the exit codes {missing:?}");
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn the_table_of_access_is_what_the_policy_says() {
     }
     assert!(matches!(grammar.parse("arm drill"), Ok(Operation::Arm { .. })));
 
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/control.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operating/access.md");
     let document = std::fs::read_to_string(path).expect("it is there");
     let (before, rest) = document.split_once("| access | operations |").expect("the table is there");
     let (_, after) = rest.split_once("\n\n").expect("something follows the table");
@@ -220,6 +220,6 @@ fn the_table_of_access_is_what_the_policy_says() {
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(path, wanted).expect("it can be written");
     } else {
-        assert!(document == wanted, "BLESS=1 writes this table to docs/control.md:\n{table}");
+        assert!(document == wanted, "BLESS=1 writes this table to docs/operating/access.md:\n{table}");
     }
 }

@@ -183,7 +183,7 @@ fn time_never_goes_back_in_a_history() {
 
 #[test]
 fn the_examples_of_the_documentation_are_records() {
-    let text = include_str!("../../../docs/formats.md");
+    let text = include_str!("../../../docs/reference/formats.md");
     let examples: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("    {\"e\":")).collect();
     assert_eq!(examples.len(), 5);
     assert!(text.contains(&format!("    {HEADER}\n")));

@@ -1,4 +1,4 @@
-//! The checklist of `docs/checklist.md`, T-01 to T-15: durability and hard state.
+//! The checklist of `docs/internals/checklist.md`, T-01 to T-15: durability and hard state.
 
 use raft_tui::raft::event::{EventKind, StepDownReason};
 use raft_tui::raft::message::AppendOutcome;

@@ -1,4 +1,4 @@
-//! The checklist of `docs/checklist.md`, T-16 to T-32: elections, PreVote, CheckQuorum, timers.
+//! The checklist of `docs/internals/checklist.md`, T-16 to T-32: elections, PreVote, CheckQuorum, timers.
 
 use std::collections::BTreeSet;
 

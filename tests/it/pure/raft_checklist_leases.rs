@@ -1,4 +1,4 @@
-//! The checklist (`docs/checklist.md`), T-51 and F21: lease reads (thesis 6.4.1), and nodes that were suspended.
+//! The checklist (`docs/internals/checklist.md`), T-51 and F21: lease reads (thesis 6.4.1), and nodes that were suspended.
 
 use raft_tui::raft::event::{EventKind, VoteRefusal};
 use raft_tui::raft::{Index, Input, Outcome, TICK_US, Ticket, Ticks};

@@ -1,4 +1,4 @@
-//! The checklist of `docs/checklist.md`, T-53 to T-61: changes of the members, with what they add to T-14, T-24, T-29, T-30
+//! The checklist of `docs/internals/checklist.md`, T-53 to T-61: changes of the members, with what they add to T-14, T-24, T-29, T-30
 //! and T-67.
 
 use raft_tui::raft::event::{EventKind, StepDownReason};

@@ -1,4 +1,4 @@
-//! The checklist of `docs/checklist.md`, T-33 to T-47: replication and commit.
+//! The checklist of `docs/internals/checklist.md`, T-33 to T-47: replication and commit.
 
 use proptest::prelude::*;
 use raft_tui::raft::event::{EventKind, IgnoreReason, ProgressMode};

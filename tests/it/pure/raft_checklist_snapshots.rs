@@ -1,4 +1,4 @@
-//! The checklist of `docs/checklist.md`, T-48 to T-50 (reads) and T-62 to T-68 (snapshots and compaction).
+//! The checklist of `docs/internals/checklist.md`, T-48 to T-50 (reads) and T-62 to T-68 (snapshots and compaction).
 
 use raft_tui::raft::event::{EventKind, IgnoreReason, ProgressMode};
 use raft_tui::raft::message::{InstallSnapshotReply, SnapshotOutcome};

@@ -1,4 +1,4 @@
-//! The checklist (`docs/checklist.md`), T-69 to T-72: leadership transfer (thesis 3.10).
+//! The checklist (`docs/internals/checklist.md`), T-69 to T-72: leadership transfer (thesis 3.10).
 
 use raft_tui::raft::event::{EventKind, IgnoreReason, StepDownReason};
 use raft_tui::raft::{

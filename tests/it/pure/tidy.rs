@@ -1,5 +1,5 @@
 //! The rules of the house, read from its source: who may import whom, where outside crates live, words that pure rooms
-//! may not hold, and how long a file may grow. `docs/architecture.md` shows the tables below.
+//! may not hold, and how long a file may grow. `docs/internals/architecture.md` shows the tables below.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -500,7 +500,8 @@ fn every_file_says_what_it_is() {
 
 #[test]
 fn the_architecture_shows_these_tables() {
-    let text = fs::read_to_string(root().join("docs/architecture.md")).expect("docs/architecture.md is there");
+    let text = fs::read_to_string(root().join("docs/internals/architecture.md"))
+        .expect("docs/internals/architecture.md is there");
     let mut missing = Vec::new();
     for (room, _) in MAY_IMPORT {
         let there = root().join("src").join(room).is_dir() || root().join("src").join(format!("{room}.rs")).is_file();
@@ -508,6 +509,6 @@ fn the_architecture_shows_these_tables() {
             missing.push(*room);
         }
     }
-    assert!(missing.is_empty(), "docs/architecture.md does not name the rooms {missing:?}");
-    assert!(text.lines().count() < 400, "docs/architecture.md is to stay under 400 lines");
+    assert!(missing.is_empty(), "docs/internals/architecture.md does not name the rooms {missing:?}");
+    assert!(text.lines().count() < 400, "docs/internals/architecture.md is to stay under 400 lines");
 }

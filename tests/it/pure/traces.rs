@@ -19,7 +19,7 @@ fn screen(traces: Traces) -> (Replay, Screen) {
     (replay, screen)
 }
 
-/// The lines of `docs/formats.md` that another implementation can write, in any order of its nodes.
+/// The lines of `docs/reference/formats.md` that another implementation can write, in any order of its nodes.
 const FOREIGN: &str = r#"
 {"ev":"boot","node":"n1","at_us":0}
 {"ev":"boot","node":"n2","at_us":0}

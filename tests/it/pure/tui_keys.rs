@@ -65,12 +65,15 @@ fn names_of_actions_are_unique() {
 
 #[test]
 fn the_document_of_keys_is_the_table() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/keys.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/keys.md");
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(path, document()).expect("docs can be written");
     }
     let written = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(written == document(), "docs/keys.md is not what the table says: BLESS=1 cargo test the_document_of_keys");
+    assert!(
+        written == document(),
+        "docs/reference/keys.md is not what the table says: BLESS=1 cargo test the_document_of_keys"
+    );
 }
 
 #[test]

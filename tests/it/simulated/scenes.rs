@@ -59,7 +59,8 @@ fn links_that_are_healed_while_their_node_is_down_work_after_its_restart() {
 
 #[test]
 fn the_example_in_the_manual_passes_the_check() {
-    let example = include_str!("../../../docs/scenes.md").split("```").find_map(|block| block.strip_prefix("toml"));
+    let example =
+        include_str!("../../../docs/guide/presenting.md").split("```").find_map(|block| block.strip_prefix("toml"));
     let scene = file::parse(example.expect("the page has an example")).expect("it can be read");
     assert_eq!(play(&Arc::new(vec![scene]), 1).expect("it starts"), Ok(()));
 }

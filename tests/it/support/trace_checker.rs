@@ -1,4 +1,4 @@
-//! A stranger's judge of traces, written from `docs/formats.md` alone.
+//! A stranger's judge of traces, written from `docs/reference/formats.md` alone.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ struct Node {
     applied: u64,
 }
 
-/// Reads a trace as a stranger would, with nothing but `docs/formats.md`.
+/// Reads a trace as a stranger would, with nothing but `docs/reference/formats.md`.
 #[derive(Debug, Default)]
 pub struct Checker {
     voters: usize,

@@ -1,4 +1,4 @@
-//! The history file: one line for each begin and end of an operation, ordered by time (`docs/formats.md`).
+//! The history file: one line for each begin and end of an operation, ordered by time (`docs/reference/formats.md`).
 //!
 //! Kept true: an operation's begin is written before it is sent, its end after the answer arrived; one without an answer is
 //! unknown.
