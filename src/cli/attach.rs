@@ -21,8 +21,8 @@ use crate::tui::attachment::Attachment;
 #[derive(Clone, Debug, Args)]
 #[command(max_term_width = 100)]
 pub struct AttachArguments {
-    /// Addresses of the nodes; one is enough, the others are found from it. Start with `etcd://` or `etcd+tls://` for etcd
-    /// [env: `RAFT_TUI_ENDPOINTS`] [default: those of the context]
+    /// Node addresses; one is enough to discover the rest. For etcd, prefix with `etcd://` or `etcd+tls://`
+    /// [env: `RAFT_TUI_ENDPOINTS`] [default: from the context]
     #[arg(value_name = "HOST:PORT", value_delimiter = ',')]
     pub addresses: Vec<String>,
 
@@ -30,11 +30,11 @@ pub struct AttachArguments {
     #[command(flatten)]
     pub connect: ConnectArgs,
 
-    /// How long injected faults last [default: 60s, or 30s if they take away the majority]
+    /// How long injected faults last [default: 60s, or 30s if they cause quorum loss]
     #[arg(long, value_name = "TIME", value_parser = fault_ttl)]
     pub fault_ttl: Option<Duration>,
 
-    /// Mark the cluster as production: the dashboard says so, in red [default: as its context says]
+    /// Label the cluster as production on the dashboard [default: from the context]
     #[arg(long)]
     pub production: bool,
 

@@ -31,16 +31,16 @@ const YEARS: i32 = 3;
 /// Mode of a certificate file: everyone may read it.
 const PUBLIC: u32 = 0o644;
 
-const THERE_ALREADY: &str = "it exists already; remove it to create a new one, or use --renew, or choose another --out";
+const THERE_ALREADY: &str = "the file already exists; remove it, use --renew, or choose another --out";
 
 /// The certificates to make.
 #[derive(Clone, Debug, Args)]
 pub struct CertsArguments {
-    /// Folder for the files; created if missing
+    /// Output directory; created if missing
     #[arg(long, short = 'o', value_name = "DIR")]
     pub out: PathBuf,
 
-    /// Number of nodes. If the directory has a CA already, only the missing certificates are created
+    /// Number of nodes. If the directory already has a CA, only missing certificates are created
     #[arg(long, short = 'n', value_name = "1..25", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=25))]
     pub nodes: u64,
 
@@ -48,7 +48,7 @@ pub struct CertsArguments {
     #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = super::config::node_id, conflicts_with_all = ["nodes", "renew"])]
     pub add: Vec<NodeId>,
 
-    /// Renew all certificates in the folder; keys stay the same
+    /// Renew all certificates in the directory, keeping the keys
     #[arg(long, conflicts_with = "nodes")]
     pub renew: bool,
 }
@@ -78,7 +78,7 @@ pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Ex
         .recursive(true)
         .mode(0o700)
         .create(folder)
-        .with_context(|| format!("making {}", folder.display()))?;
+        .with_context(|| format!("creating {}", folder.display()))?;
 
     let (ca, issuer) = authority(KeyPair::generate()?)?;
     create(&key(folder, "ca"), PRIVATE, &issuer.key().serialize_pem())?;
@@ -104,7 +104,7 @@ fn check_absent(folder: &Path, names: &[String]) -> anyhow::Result<()> {
         for file in [pem(folder, name), key(folder, name)] {
             if file.symlink_metadata().is_ok() {
                 let why = io::Error::new(io::ErrorKind::AlreadyExists, THERE_ALREADY);
-                return Err(why).with_context(|| format!("making {}", file.display()));
+                return Err(why).with_context(|| format!("creating {}", file.display()));
             }
         }
     }
@@ -114,7 +114,7 @@ fn check_absent(folder: &Path, names: &[String]) -> anyhow::Result<()> {
 fn read_key(folder: &Path, name: &str) -> anyhow::Result<KeyPair> {
     let file = key(folder, name);
     let text = input::read_text(&file, input::CREDENTIALS).with_context(|| format!("reading {}", file.display()))?;
-    KeyPair::from_pem(&text).with_context(|| format!("{} does not hold a key made by `raft-tui certs`", file.display()))
+    KeyPair::from_pem(&text).with_context(|| format!("{} does not contain a key created by `raft-tui certs`", file.display()))
 }
 
 /// The CA of a directory, with a renewed certificate. It must be one that this command made.
@@ -123,7 +123,7 @@ fn existing_authority(folder: &Path) -> anyhow::Result<(String, Issuer<'static, 
     let file = pem(folder, "ca");
     if !tls::is_signed_by(&signed("n1", &KeyPair::generate()?, &issuer)?, &file)? {
         let why = format!(
-            "{} was not made by `raft-tui certs` with the key beside it; use the tool that made it",
+            "{} was not created by `raft-tui certs` with the key in this directory; use the tool that issued it",
             file.display()
         );
         return Err(io::Error::other(why).into());
@@ -169,7 +169,7 @@ fn renew(folder: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     writeln!(out, "In {}, now valid until {}, with the same keys:", folder.display(), last_year())?;
     let files: Vec<_> = renewed.iter().map(|(name, _)| format!("{name}.pem")).collect();
     writeln!(out, "  {}", files.join(" "))?;
-    writeln!(out, "  Copy each to where it is used; running nodes load it within seconds.")?;
+    writeln!(out, "  Deploy the new certificates; running nodes reload them within seconds.")?;
     Ok(Exit::Fine)
 }
 
@@ -230,5 +230,5 @@ fn signed(name: &str, own: &KeyPair, issuer: &Issuer<'_, KeyPair>) -> anyhow::Re
 }
 
 fn create(path: &Path, mode: u32, text: &str) -> anyhow::Result<()> {
-    durable::create(path, mode, text.as_bytes()).with_context(|| format!("making {}", path.display()))
+    durable::create(path, mode, text.as_bytes()).with_context(|| format!("creating {}", path.display()))
 }

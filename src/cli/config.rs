@@ -158,7 +158,7 @@ impl Config {
         for (key, setting) in paths {
             let Some(written) = setting else { continue };
             if written.as_os_str().is_empty() {
-                return Err(config.wrong(key, "the path is empty: name one, or remove the line".to_owned()));
+                return Err(config.wrong(key, "the path is empty: set a path or remove the line".to_owned()));
             }
             // A node must keep the data and the credentials that it has been running with.
             let is_in_use = if key == "data-dir" { holds_node(written) } else { written.is_file() };
@@ -172,7 +172,7 @@ impl Config {
     /// Reads what stands in a file; `path` is for the words of an error.
     pub fn parse(path: &Path, text: String) -> Result<Self, ConfigError> {
         if let Some((line, key)) = setting_below_peers(&text) {
-            let why = format!("`{key}` is below [peers], where it would name a member: move it above that line");
+            let why = format!("`{key}` is below [peers], so it is parsed as a member: move it above that line");
             return Err(ConfigError::Line { path: path.to_owned(), line, why });
         }
         let node = toml::from_str(&text).map_err(|error: toml::de::Error| {

@@ -29,11 +29,11 @@ pub struct ConfigArguments {
 
 #[derive(Clone, Debug, Subcommand)]
 enum ConfigAction {
-    /// Print a config.toml with all dashboard settings, to start your own
+    /// Print a config.toml template with all dashboard settings
     Show,
-    /// Check dashboard settings, key bindings, contexts or a node.toml
+    /// Check settings, key bindings, contexts or a node.toml
     Check {
-        /// The file [default: config.toml, keys.toml and contexts.toml in ~/.config/raft-tui]
+        /// File to check [default: config.toml, keys.toml and contexts.toml in ~/.config/raft-tui]
         #[arg(value_name = "FILE")]
         file: Option<PathBuf>,
     },
@@ -46,7 +46,7 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
         let check = || {
             let mut cluster = settings.get(name, path)?.resolved(path);
             cluster.endpoints = listed(cluster.endpoints.iter().map(String::as_str));
-            anyhow::ensure!(!cluster.endpoints.is_empty(), "it has no endpoints");
+            anyhow::ensure!(!cluster.endpoints.is_empty(), "no endpoints are set");
             check_cluster(&cluster)?;
             ClusterTarget { cluster, context: Some(name.clone()) }.spec(TokenChoice::Best)
         };
@@ -67,7 +67,7 @@ fn check(path: &Path) -> anyhow::Result<&'static str> {
         text.lines().filter_map(|line| line.split(['=', '.', ']']).next()).any(|key| keys.contains(&key.trim()))
     };
     if has(&["id", "listen", "control", "data-dir", "peers", "[peers"]) {
-        let is_new = node::check_file(path).with_context(|| format!("{} cannot start a node", path.display()))?;
+        let is_new = node::check_file(path).with_context(|| format!("cannot start a node with {}", path.display()))?;
         return Ok(if is_new { "; the first start needs --bootstrap" } else { "" });
     }
     if has(&["current", "[contexts"]) {
@@ -93,7 +93,7 @@ pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<E
             let contexts = Settings::path().ok().filter(is_valid);
             let files: Vec<_> = preferences::usual_files().into_iter().chain(contexts).collect();
             if files.is_empty() {
-                writeln!(out, "there are no settings: HOME is not set")?;
+                writeln!(out, "cannot locate the settings: HOME is not set")?;
             }
             for path in files {
                 writeln!(out, "{} {}", path.display(), if path.is_file() { "is fine" } else { "does not exist" })?;

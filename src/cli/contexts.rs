@@ -131,12 +131,13 @@ pub enum TargetError {
     Endpoint(String),
     /// A URL whose scheme names no engine.
     #[error(
-        "`{}://` names no engine: write etcd://HOST:PORT or etcd+tls://HOST:PORT for etcd, and HOST:PORT for raft-tui's own nodes",
+        "unknown scheme `{}://`: use etcd://HOST:PORT or etcd+tls://HOST:PORT for etcd, or HOST:PORT for \
+         raft-tui nodes",
         sanitize_str(.0.split("://").next().unwrap_or_default())
     )]
     Scheme(String),
     /// An invalid address of another engine. It is not quoted, because it may contain a password.
-    #[error("an endpoint is not an address: write {0}, without a user or a path")]
+    #[error("invalid endpoint: write {0}, without a user or a path")]
     Address(String),
     /// Settings that do not fit together.
     #[error("{0}")]
@@ -145,7 +146,7 @@ pub enum TargetError {
     #[error("{0}")]
     Password(String),
     /// A cluster in this process that cannot be made.
-    #[error("`{}` is not a new cluster: use lab:1 to lab:25, without other addresses", sanitize_str(.0))]
+    #[error("`{}` is not a valid lab cluster: use lab:1 to lab:25, without other addresses", sanitize_str(.0))]
     NoLab(String),
     #[error("there is no context `{}` in {file}: {}", sanitize_str(.name), known(.names))]
     NoContext {
@@ -155,7 +156,7 @@ pub enum TargetError {
         names: Vec<String>,
     },
     /// A name that shells would not take literally.
-    #[error("`{}` is not a name for a context: use 1 to 64 letters, digits, `.`, `_` or `-`", sanitize_str(.0))]
+    #[error("`{}` is not a valid context name: use 1 to 64 letters, digits, `.`, `_` or `-`", sanitize_str(.0))]
     Name(String),
     /// The file cannot be understood.
     #[error("{file}, line {line}: {why}")]
@@ -166,7 +167,7 @@ pub enum TargetError {
         why: String,
     },
     /// The path of the file is unknown.
-    #[error("there is no folder for contexts: set RAFT_TUI_CONFIG to a file, or HOME to your home folder")]
+    #[error("cannot locate the contexts file: set RAFT_TUI_CONFIG to a file, or HOME to your home directory")]
     NoPlace,
 }
 
@@ -193,7 +194,7 @@ fn example(name: &str) -> Option<String> {
 }
 
 fn known(names: &[String]) -> String {
-    if names.is_empty() { "it has none".into() } else { format!("it has {}", sanitize_str(&names.join(", "))) }
+    if names.is_empty() { "no contexts are defined".into() } else { format!("choose from {}", sanitize_str(&names.join(", "))) }
 }
 
 impl Settings {

@@ -30,12 +30,12 @@ pub fn run(mut input: impl BufRead, mut output: impl Write) -> anyhow::Result<Ex
         if !answer.ok {
             exit = Exit::Failed;
         }
-        let mut text = serde_json::to_string(&answer.json).context("writing an answer")?;
+        let mut text = serde_json::to_string(&answer.json).context("writing a response")?;
         text.push('\n');
         let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());
         match written {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(Exit::Io),
-            written => written.context("writing answers")?,
+            written => written.context("writing responses")?,
         }
     }
     Ok(exit)

@@ -36,23 +36,23 @@ pub struct ElectionsArguments {
     #[arg(long, short = 'n', value_name = "3..25", default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=25))]
     pub nodes: u64,
 
-    /// How many nodes crash, the leader among them
+    /// Number of nodes to crash, including the leader
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub failed: u64,
 
-    /// How long a message takes
+    /// One-way message latency
     #[arg(long, value_name = "LO-HI", default_value = "500us-1ms", value_parser = range)]
     pub latency: (u64, u64),
 
-    /// How long election timeouts are; heartbeats come after half of the shortest
+    /// Election timeout range; the heartbeat interval is half the minimum
     #[arg(long, value_name = "LO-HI", default_value = "150ms-300ms", value_parser = range)]
     pub timeout: (u64, u64),
 
-    /// How often a node looks at its timers
+    /// Timer resolution
     #[arg(long, value_name = "TIME", default_value = "10ms", value_parser = values::duration)]
     pub tick: u64,
 
-    /// Whether nodes ask before they campaign (PreVote), and protect a leader that they hear (CheckQuorum)
+    /// Enable or disable PreVote and CheckQuorum
     #[arg(long, value_enum, default_value_t = Switch::On)]
     pub prevote: Switch,
 
@@ -68,9 +68,9 @@ pub struct ElectionsArguments {
 /// On or off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Switch {
-    /// As the program runs.
+    /// As in normal operation.
     On,
-    /// As in the paper's test.
+    /// As in the Raft paper's experiment.
     Off,
 }
 

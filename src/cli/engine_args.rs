@@ -48,11 +48,11 @@ pub struct EngineArgs {
     #[arg(long = "election-timeout", value_name = "TIME", value_parser = election_timeout)]
     pub member_election_timeout: Option<Duration>,
 
-    /// etcd: write and read only keys that start with this. A drill on a running cluster needs it
+    /// etcd: read and write only keys with this prefix; required for drills on a running cluster
     #[arg(long, value_name = "PREFIX")]
     pub key_prefix: Option<String>,
 
-    /// etcd: use only the given addresses, as through a tunnel
+    /// etcd: use only the given addresses (useful with tunnels)
     #[arg(long)]
     pub no_discover: bool,
 }
@@ -132,7 +132,7 @@ pub(super) fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Ve
     let schemes = endpoints.iter().filter_map(scheme_of).collect::<Result<Vec<_>, _>>()?;
     let Some(scheme) = schemes.first().copied() else { return Ok(None) };
     if schemes.iter().any(|other| *other != scheme) || endpoints.first().and_then(scheme_of).is_none() {
-        return Err(TargetError::Setting("write one scheme before the first address; it holds for all of them".into()));
+        return Err(TargetError::Setting("put one scheme before the first address; it applies to all of them".into()));
     }
     let address = |endpoint: &String| {
         let rest = endpoint.split_once("://").map_or(endpoint.as_str(), |(_, rest)| rest).trim_end_matches('/');
@@ -213,7 +213,7 @@ fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<Client
     let identity = match (file(&cluster.tls_cert, names.cert), file(&cluster.tls_key, names.key)) {
         (Some(cert), Some(key)) => Some((cert, key)),
         (None, None) => None,
-        _ => return Err(setting("--tls-cert and --tls-key are needed together".into())),
+        _ => return Err(setting("--tls-cert and --tls-key must be used together".into())),
     };
     Ok(Some(ClientTls::load(&ca, identity.as_ref().map(|(cert, key)| (cert.as_path(), key.as_path())))?))
 }
@@ -232,7 +232,7 @@ pub(super) fn options(
         metrics_port: cluster.metrics_port,
         http_port: cluster.http_port,
         election_timeout: timeout
-            .map_err(|why| TargetError::Setting(format!("election_timeout of the context: {why}")))?,
+            .map_err(|why| TargetError::Setting(format!("election_timeout in the context: {why}")))?,
         no_discover: cluster.no_discover,
         key_prefix: cluster.key_prefix.clone().unwrap_or_default(),
         ..EngineOptions::default()

@@ -11,7 +11,7 @@ impl NotReached {
     /// No node answered in time.
     #[must_use]
     pub fn in_time() -> Self {
-        Self("no node answered in time; check that the nodes run, and their control addresses".into())
+        Self("no node responded in time; check that the nodes are running and the control addresses are correct".into())
     }
 }
 
@@ -47,7 +47,7 @@ pub enum ConfigError {
         why: String,
     },
     /// A required setting is missing.
-    #[error("--{0} is missing: set it as a flag or in the file of --config")]
+    #[error("--{0} is missing: set it as a flag or in the --config file")]
     Missing(&'static str),
 }
 

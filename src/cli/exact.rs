@@ -50,7 +50,7 @@ pub fn run(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let exit = show.run(None, start, || None);
     let runs = runs.get().map(|runs| lock(runs).clone()).unwrap_or_default();
     for (place, (branch, run)) in runs.iter().enumerate() {
-        let what = if place == 0 { "the same run again".to_owned() } else { format!("its branch {branch}") };
+        let what = if place == 0 { "to replay this run".to_owned() } else { format!("to replay branch {branch}") };
         // A closed standard error cannot be reported anywhere.
         let _ = writeln!(
             io::stderr(),

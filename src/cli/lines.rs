@@ -210,7 +210,7 @@ impl Form {
     pub fn help(self, asked: &InputLine, grammar: Grammar, about: &str) -> Option<String> {
         let is_meant = |usage: &str| about.is_empty() || usage.split_whitespace().next() == Some(about);
         let all = || {
-            let own = [("help", "show this list, or what `help COMMAND` is about".into())];
+            let own = [("help", "show this list; `help COMMAND` shows details".into())];
             grammar.help().chain(own).filter(|(usage, _)| is_meant(usage))
         };
         all().next()?;

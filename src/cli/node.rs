@@ -51,11 +51,11 @@ const LAST_WORDS: Duration = Duration::from_millis(1_500);
 #[derive(Clone, Debug, Default, Args)]
 #[command(max_term_width = 100)]
 pub struct NodeArguments {
-    /// Which member this is: 2 or n2
+    /// ID of this node: 2 or n2
     #[arg(long, value_name = "N")]
     id: Option<String>,
 
-    /// Address to listen on for its peers
+    /// Address to listen on for peers
     #[arg(long, value_name = "HOST:PORT")]
     listen: Option<String>,
 
@@ -63,7 +63,7 @@ pub struct NodeArguments {
     #[arg(long, value_name = "HOST:PORT")]
     control: Option<String>,
 
-    /// Address to serve /metrics for Prometheus, /livez and /readyz on; see docs/operating/monitoring.md
+    /// Address for /metrics (Prometheus), /livez and /readyz; see docs/operating/monitoring.md
     #[arg(long, value_name = "HOST:PORT")]
     metrics: Option<String>,
 
@@ -71,19 +71,19 @@ pub struct NodeArguments {
     #[arg(long, value_name = "MEMBERS")]
     peers: Option<String>,
 
-    /// Join a cluster that runs already: peer addresses of some of its nodes. Instead of --peers
+    /// Join a running cluster through these peer addresses, instead of using --peers
     #[arg(long, value_name = "HOST:PORT,…", conflicts_with_all = ["peers", "bootstrap"])]
     join: Option<String>,
 
-    /// Data folder
+    /// Data directory
     #[arg(long, short = 'd', value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
-    /// Read settings from this TOML file; flags take precedence. docs/node.toml has them all
+    /// Read settings from this TOML file (see docs/node.toml); flags take precedence
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Check the settings, the files that they name and the data directory, then exit
+    /// Check the settings, referenced files and data directory, then exit
     #[arg(long)]
     check: bool,
 
@@ -91,11 +91,11 @@ pub struct NodeArguments {
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
 
-    /// Create a new node if the folder is empty; without this flag, an empty folder is refused
+    /// Initialize an empty data directory; required on first start
     #[arg(long)]
     bootstrap: bool,
 
-    /// Make the new cluster one that allows fault injection, forever; the same for all members
+    /// Permanently allow fault injection in the new cluster; must match on all members
     #[arg(long)]
     chaos: bool,
 
@@ -103,7 +103,7 @@ pub struct NodeArguments {
     #[arg(long)]
     enable_chaos: bool,
 
-    /// Tokens of consoles: a file of mode 0600, made with `raft-tui token`
+    /// File with console tokens (mode 0600), created by `raft-tui token`
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 
@@ -115,15 +115,15 @@ pub struct NodeArguments {
     #[arg(long, value_name = "FILE")]
     tls_cert: Option<PathBuf>,
 
-    /// This node's private key, a file of mode 0600
+    /// This node's private key (mode 0600)
     #[arg(long, value_name = "FILE")]
     tls_key: Option<PathBuf>,
 
-    /// Listen beyond this machine without tokens or encryption: anyone who reaches the ports may do anything
+    /// Allow remote connections without tokens or encryption; anyone who can reach the ports has full control
     #[arg(long)]
     insecure_i_know: bool,
 
-    /// How fast cluster time runs, the same for all members: real, 1/10 [default: real]
+    /// Speed of cluster time, the same for all members: real, 1/10 [default: real]
     #[arg(long, value_name = "PACE")]
     pace: Option<String>,
 
@@ -131,15 +131,15 @@ pub struct NodeArguments {
     #[arg(long, value_name = "TIME")]
     link_delay: Option<String>,
 
-    /// Shortest time without a leader after which it campaigns; the longest is twice that [default: 300ms]
+    /// Minimum election timeout; the maximum is twice this [default: 300ms]
     #[arg(long, value_name = "TIME")]
     election_timeout: Option<String>,
 
-    /// Time between two heartbeats of a leader, at most a third of the election timeout [default: 50ms]
+    /// Heartbeat interval, at most a third of the election timeout [default: 50ms]
     #[arg(long, value_name = "TIME")]
     heartbeat: Option<String>,
 
-    /// Let a leader answer lease reads without asking a majority each time; this trusts the clocks of all members
+    /// Let the leader serve lease reads without contacting a majority; relies on all members' clocks
     #[arg(long)]
     lease_reads: bool,
 
@@ -147,11 +147,12 @@ pub struct NodeArguments {
     #[arg(long, value_name = "ENTRIES")]
     snapshot_entries: Option<u64>,
 
-    /// Use no newer version of the wire, so that nodes can go back to an older release; see docs/internals/peer-protocol.md [default: the newest]
+    /// Highest peer protocol version to use, to allow a rollback; see docs/operating/upgrading.md
+    /// [default: the newest]
     #[arg(long, value_name = "VERSION")]
     wire_version: Option<u16>,
 
-    /// Random seed for election timeouts and faults [default: different each time]
+    /// Random seed for election timeouts and faults [default: random]
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
 
@@ -163,23 +164,23 @@ pub struct NodeArguments {
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
 
-    /// Record what the node does, one JSON object per line; see docs/reference/formats.md
+    /// Write a trace as JSON lines; see docs/reference/formats.md
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
 
-    /// Also record messages
+    /// Include messages in the trace
     #[arg(long)]
     trace_messages: bool,
 
-    /// The cluster's id, set by a program that starts all members
+    /// Cluster ID, set by the program that launches the members
     #[arg(long, value_name = "HEX", hide = true)]
     cluster_id: Option<String>,
 
-    /// Written when the node listens, with its addresses
+    /// Write the node's addresses to this file once it is listening
     #[arg(long, value_name = "FILE", hide = true)]
     ready_file: Option<PathBuf>,
 
-    /// Stop when standard input is closed: the parent process holds the other end while it runs
+    /// Exit when the parent process closes standard input
     #[arg(long, hide = true)]
     die_with_parent: bool,
 }
@@ -282,7 +283,7 @@ impl NodeArguments {
             self.snapshot_entries.as_ref(),
             file.snapshot_entries.as_ref(),
             |entries| {
-                if *entries > 0 { Ok(*entries) } else { Err("at least one entry".to_owned()) }
+                if *entries > 0 { Ok(*entries) } else { Err("must be at least one entry".to_owned()) }
             },
         )?;
         let wire_version =
@@ -439,7 +440,7 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
     spec.trace = trace.as_ref().map(TraceFile::sink);
     let runtime = runtime()?;
     let exit = runtime.block_on(async {
-        let reopening = |kind| signal(kind).context("listening to signals");
+        let reopening = |kind| signal(kind).context("installing signal handlers");
         let reopening = [reopening(SignalKind::hangup())?, reopening(SignalKind::user_defined1())?];
         let mut urged = urged_to_end(die_with_parent)?;
         let mut again = urged.clone();
@@ -500,7 +501,7 @@ async fn monitored(host: Host, address: Option<String>) -> anyhow::Result<(Host,
         Ok(monitoring) => {
             let address = monitoring.address();
             say(&format!("raft-tui node: /metrics, /livez and /readyz on {address}"));
-            tracing::info!(%address, "the port for monitoring is open");
+            tracing::info!(%address, "the monitoring port is open");
             Ok((host, Some(monitoring)))
         }
         Err(error) => {
@@ -549,7 +550,7 @@ enum Urged {
 
 /// Listens to what asks the node to end. Must be called within a tokio runtime.
 fn urged_to_end(die_with_parent: bool) -> anyhow::Result<watch::Receiver<Urged>> {
-    let mut signals = Signals::listen(signals::ENDING_SERVICE).context("listening to signals")?;
+    let mut signals = Signals::listen(signals::ENDING_SERVICE).context("installing signal handlers")?;
     let orphaned = die_with_parent.then(orphaned).transpose().context("watching standard input")?;
     let (urge, urged) = watch::channel(Urged::Never);
     tokio::spawn(async move {

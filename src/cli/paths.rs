@@ -143,10 +143,10 @@ impl CommandPaths {
         for (place, named) in self.0.iter().enumerate() {
             let NamedPath { name, path, role } = named;
             if input::is_stdio(path) && matches!(role, OutputFile(_) | Directory | Location) {
-                return Err(UsageError(format!("{name} cannot be `-`: name a path")).into());
+                return Err(UsageError(format!("{name} cannot be `-`: specify a path")).into());
             }
             if let Some(other) = self.0[..place].iter().find(|other| named.collides_with(other)) {
-                let why = format!("{name} and {} both name {}: choose another file", other.name, path.display());
+                let why = format!("{name} and {} both refer to {}: choose another file", other.name, path.display());
                 return Err(UsageError(why).into());
             }
         }
@@ -202,7 +202,7 @@ pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
         return Ok(());
     }
     if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
-        return Err(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory; name a file"));
+        return Err(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory; specify a file"));
     }
     let target = durable::link_target(path);
     let directory = durable::parent(&target);
@@ -222,7 +222,7 @@ pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
     if start.is_empty() || signature.iter().all(|part| String::from_utf8_lossy(&start).contains(part)) {
         return Ok(());
     }
-    let why = "it exists and is not an earlier output of this kind; remove it, or choose another name";
+    let why = "the file exists and is not earlier output of the same kind; remove it, or choose another name";
     Err(io::Error::new(io::ErrorKind::AlreadyExists, why))
 }
 

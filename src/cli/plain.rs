@@ -161,7 +161,7 @@ impl Plain {
         self.last_id += 1;
         match self.session.operations.try_send(Request::new(self.last_id, operation)) {
             Ok(()) => self.waiting = Some((self.last_id, asked, is_quit)),
-            Err(_) => self.refuse(&asked, "the cluster is not taking commands right now"),
+            Err(_) => self.refuse(&asked, "the cluster is not accepting commands right now"),
         }
     }
 
@@ -173,7 +173,7 @@ impl Plain {
         }
         let Impact { line, count, wants, .. } = impact::of(&view, operation).filter(|impact| !impact.is_mild())?;
         Some(format!(
-            "{count}; if that is meant, use `raft-tui ctl {} --confirm {}`",
+            "{count}; to proceed, use `raft-tui ctl {} --confirm {}`",
             shell_word(&line),
             shell_word(&wants)
         ))
@@ -241,7 +241,7 @@ impl Plain {
         match ending {
             Ending::InputEnded | Ending::Interrupted | Ending::OutputClosed => {
                 if let Some((_, asked, _)) = self.waiting.take() {
-                    self.refuse(&asked, "interrupted before it was answered");
+                    self.refuse(&asked, "interrupted before the response arrived");
                 }
                 // A cluster that does not stop in time is ended with the process.
                 let _ = timeout(stop_within, self.stop()).await;
@@ -249,7 +249,7 @@ impl Plain {
             Ending::ClusterGone => {
                 let asked = self.waiting.take().map(|(_, asked, _)| asked);
                 let asked = asked.unwrap_or_else(|| InputLine { line: 0, text: String::new() });
-                self.refuse(&asked, "the cluster has ended");
+                self.refuse(&asked, "the cluster has stopped");
             }
             Ending::Quit => {}
         }

@@ -63,7 +63,7 @@ impl Preferences {
             if all.keymap == Keymap::default() {
                 all.keymap = keymap;
             } else if keymap != Keymap::default() {
-                let why = String::from("config.toml sets keys too: move them into one of the two files");
+                let why = String::from("config.toml also defines key bindings: keep them in only one of the two files");
                 return Err(ConfigError::Line { path, line: 1, why });
             }
         }
@@ -105,7 +105,7 @@ impl Preferences {
             let Some((flag, example)) = FLAGS.iter().find(|(flag, _)| flag == name) else {
                 let names: Vec<_> = FLAGS.iter().map(|(flag, _)| *flag).chain(["keys"]).collect();
                 let meant = nearest(name, &names).map(|meant| format!("did you mean `{meant}`?"));
-                let meant = meant.unwrap_or_else(|| format!("there are {}", names.join(", ")));
+                let meant = meant.unwrap_or_else(|| format!("expected one of {}", names.join(", ")));
                 return Err(wrong(name, format!("there is no setting `{}`: {meant}", sanitize_str(name))));
             };
             let value = match value {
@@ -168,13 +168,13 @@ fn texts(value: &Value) -> Option<Vec<String>> {
 
 /// A file with all settings, none of them in force.
 pub(super) fn example() -> String {
-    let mut out = String::from("# Settings of the dashboard. Flags take precedence.\n");
+    let mut out = String::from("# Dashboard settings. Flags take precedence.\n");
     for (flag, example) in FLAGS {
         out += &["# ", flag, " = ", example, "\n"].concat();
     }
     out +=
-        "\n# Other keys for actions: docs/reference/keys.md has their names. Two keys one after the other: \"g x\".\n";
-    out += "# These lines can also stand in keys.toml, beside this file.\n[keys]\n";
+        "\n# Key bindings. See docs/reference/keys.md for action names. Write a key sequence as \"g x\".\n";
+    out += "# You can also put these lines in keys.toml, next to this file.\n[keys]\n";
     for row in TABLE {
         let keys: Vec<String> = row.keys.iter().map(|key| format!("{key:?}")).collect();
         out += &["# ", row.name, " = [", &keys.join(", "), "]\n"].concat();

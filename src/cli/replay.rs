@@ -31,30 +31,31 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui replay demo.rtd --at 90s -o json | jq .cluster.leader
   raft-tui --processes --trace traces/run --trace-messages && raft-tui replay --trace traces
 
-The dashboard also saves a recording with Ctrl-R. Exit codes: 65 the file is no recording, or damaged as a whole; 78
-another release recorded it.";
+You can also press Ctrl-R in the dashboard to save a recording.
+Exit codes: 65 the file is not a recording or is too damaged to read; 78 it was
+recorded by an incompatible release.";
 
 /// The recording, and what is wanted of it.
 #[derive(Clone, Debug, Args)]
 #[command(max_term_width = 100)]
 pub struct ReplayArguments {
-    /// The recording
+    /// Recording to replay
     #[arg(value_name = "FILE", required_unless_present = "trace")]
     pub file: Option<PathBuf>,
 
-    /// Show traces instead, of one cluster: files written by --trace, or folders of them
+    /// Replay one cluster's --trace files, or directories of them, instead of a recording
     #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with = "file")]
     pub trace: Vec<PathBuf>,
 
-    /// Write what is shown as a recording, for raft-tui export, and end
+    /// Save as a recording for `raft-tui export`, then exit
     #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "plain"])]
     pub save: Option<PathBuf>,
 
-    /// Print the state of the cluster at this time since the start (90s) or event timestamp (00:01.230), and exit
+    /// Print the cluster state at this offset (90s) or event timestamp (00:01.230), then exit
     #[arg(long, value_name = "TIME", value_parser = moment)]
     pub at: Option<Seek>,
 
-    /// Print what happened, one event per line [default without a terminal]
+    /// Print events, one per line [default without a terminal]
     #[arg(long, conflicts_with = "at")]
     pub plain: bool,
 
@@ -70,7 +71,7 @@ pub(super) fn open(file: &Path) -> anyhow::Result<Recording> {
     let read = Recording::open(file)?;
     if read.damaged_bytes > 0 {
         // A closed standard error cannot be reported anywhere.
-        let _ = writeln!(io::stderr(), "{}: {} bytes are damaged and left out", file.display(), read.damaged_bytes);
+        let _ = writeln!(io::stderr(), "{}: skipped {} damaged bytes", file.display(), read.damaged_bytes);
     }
     Ok(read.recording)
 }
@@ -108,7 +109,7 @@ fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
     }
     if let Some(why) = unjudged {
         // A closed standard error cannot be reported anywhere.
-        let _ = writeln!(io::stderr(), "not held against the rules of Raft: {why}");
+        let _ = writeln!(io::stderr(), "safety properties were not checked: {why}");
     }
     Ok(traces.recording())
 }
@@ -152,7 +153,7 @@ pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<E
     if arguments.plain || !io::stdout().is_terminal() {
         let form = Form::for_people();
         for line in &Replay::of_file(recording, Grammar::default()).events().lines {
-            let times = if line.times > 1 { format!(" ({} such events)", line.times) } else { String::new() };
+            let times = if line.times > 1 { format!(" ({} similar events)", line.times) } else { String::new() };
             writeln!(out, "{} {}{times}", clock(line.at_us), form.spell(&line.text))?;
         }
         return Ok(Exit::Fine);

@@ -32,11 +32,11 @@ const CLOSING_IN_A_HURRY: Duration = Duration::from_millis(600);
 /// How the dashboard looks.
 #[derive(Clone, Debug, Args)]
 pub struct LookArguments {
-    /// Colour theme: `raft-tui theme list` lists them; a TOML file; or `auto`, which suits the terminal's background
+    /// Color theme: a name from `raft-tui theme list`, a TOML file, or `auto` to match the terminal background
     #[arg(long, value_name = "NAME|FILE", default_value = "auto")]
     pub theme: String,
 
-    /// How many colours to use [default: what the terminal supports; none if `NO_COLOR` is set]
+    /// Color depth [default: detected; none if `NO_COLOR` is set]
     #[arg(long, value_name = "DEPTH", value_enum, default_value_t = Color::Auto)]
     pub color: Color,
 
@@ -44,19 +44,19 @@ pub struct LookArguments {
     #[arg(long)]
     pub ascii: bool,
 
-    /// How the nodes are shown at first; `g c` changes it
+    /// Initial node layout; press `g c` to change it
     #[arg(long, value_name = "LAYOUT", value_enum, default_value_t = NodeLayout::Auto)]
     pub layout: NodeLayout,
 
-    /// Columns of the table of nodes, the most important first [default: as many as fit]
+    /// Node table columns, in priority order [default: as many as fit]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = tui::filters::COLUMNS)]
     pub columns: Vec<String>,
 
-    /// Draw messages as arrows instead of moving them, and redraw at most twice a second
+    /// Draw messages as static arrows and redraw at most twice per second
     #[arg(long)]
     pub no_motion: bool,
 
-    /// Leave the mouse to the terminal, so that it selects text [default over SSH; Ctrl-O changes it]
+    /// Disable mouse capture, so you can select text [default over SSH; Ctrl-O toggles it]
     #[arg(long)]
     pub no_mouse: bool,
 
@@ -113,7 +113,7 @@ pub struct ShowArguments {
     #[arg(long)]
     pub tour: bool,
 
-    /// Save what the dashboard saw to this file in the end, for `raft-tui replay` [Ctrl-R saves it at any time]
+    /// Save a recording for `raft-tui replay` on exit [Ctrl-R saves at any time]
     #[arg(long, value_name = "FILE", conflicts_with_all = ["plain", "json"])]
     pub record: Option<PathBuf>,
 
@@ -127,8 +127,8 @@ pub struct ShowArguments {
     #[arg(skip)]
     pub attachment: tui::attachment::Attachment,
 
-    /// The log file, or `-` for standard error [default: raft-tui.log in the data folder; without one, a temporary file, removed after a clean
-    /// exit]
+    /// The log file, or `-` for standard error
+    /// [default: raft-tui.log in the data directory, or a temporary file removed on clean exit]
     #[arg(long, value_name = "FILE")]
     pub log_file: Option<PathBuf>,
 
@@ -140,25 +140,25 @@ pub struct ShowArguments {
 /// How the nodes are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum NodeLayout {
-    /// The table, and the picture above it if the cluster is slowed down and the terminal is large enough.
+    /// The table, plus the diagram if the cluster is slowed down and there is space.
     Auto,
-    /// Cards with the messages between them, and the table if it fits.
+    /// A diagram of nodes and messages, plus the table if it fits.
     Picture,
-    /// One row for each node.
+    /// One row per node.
     Table,
 }
 
 /// How many colours to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Color {
-    /// What the terminal reports.
+    /// Detect from the terminal.
     Auto,
-    /// 24 bits.
+    /// 24-bit color.
     Truecolor,
-    /// The fixed palette of 256.
+    /// The 256-color palette.
     #[value(name = "256")]
     Ansi256,
-    /// The terminal's own 16.
+    /// The terminal's 16 colors.
     #[value(name = "16")]
     Ansi16,
     /// Bold, underlined and reversed text only.
@@ -219,7 +219,7 @@ impl ShowArguments {
         let telemetry = Telemetry::start(&self.log_level)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
         let exit = runtime.block_on(async {
-            let end = end_signal().context("listening to signals")?;
+            let end = end_signal().context("installing signal handlers")?;
             let mut end = pin!(end);
             let (session, guard) = tokio::select! {
                 started = start => started?,

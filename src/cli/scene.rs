@@ -32,7 +32,7 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui scene show partition > mine.toml
   raft-tui scene check mine.toml && raft-tui --present mine.toml
 
-Exit codes: 0 all scenes work; 1 one gets stuck; 64 there is no such scene; 78 a file has a mistake.";
+Exit codes: 0 success; 1 a scene got stuck; 64 unknown scene; 78 invalid file.";
 
 /// Empties a terminal, and goes to its first cell.
 const CLEAR: &str = "\x1b[2J\x1b[H";
@@ -48,41 +48,41 @@ pub struct SceneArguments {
 
 #[derive(Clone, Debug, Subcommand)]
 enum SceneAction {
-    /// List the scenes that come with the program
+    /// List the built-in scenes
     List,
-    /// Print a scene, to start a file of your own
+    /// Print a scene's TOML, to use as a template
     Show {
-        /// Its name
+        /// Scene name
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// Show the speaker's notes while `raft-tui --present --notes FILE` runs in another terminal
+    /// Show live speaker notes for a presentation
     Notes {
-        /// The file that it writes
+        /// File written by `raft-tui --present --notes FILE` in another terminal
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Play scenes on a simulated cluster, and print them as an animated SVG image
+    /// Render scenes as an animated SVG image
     Animate {
-        /// Names of scenes, or paths of files
+        /// Scene names or files
         #[arg(value_name = "NAME|FILE", required = true)]
         scenes: Vec<String>,
 
-        /// The random seed, which decides who wins the elections
+        /// Random seed; determines the election winners
         #[arg(long, value_name = "NUMBER", default_value_t = 1)]
         seed: u64,
     },
-    /// Play scenes on simulated clusters, and check that what they say is true
+    /// Run scenes in simulation and verify their facts
     Check {
-        /// Names, or the paths of files [default: all that come with the program]
+        /// Scene names or files [default: all built-in scenes]
         #[arg(value_name = "NAME|FILE")]
         scenes: Vec<String>,
 
-        /// On how many clusters, each with another random seed
+        /// Number of seeds to try
         #[arg(long, value_name = "COUNT", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
         seeds: u64,
 
-        /// The first of these seeds
+        /// First seed
         #[arg(long, value_name = "NUMBER", default_value_t = 1)]
         seed: u64,
     },
@@ -116,7 +116,7 @@ pub fn find(wanted: &[String]) -> anyhow::Result<Vec<Scene>> {
         } else {
             let names: Vec<_> = catalog::SCENES.iter().map(|(name, _)| *name).collect();
             let meant = nearest(what, &names).map(|meant| format!("did you mean `{meant}`?"));
-            let meant = meant.unwrap_or_else(|| String::from("`raft-tui scene list` lists all; a file ends in .toml"));
+            let meant = meant.unwrap_or_else(|| String::from("see `raft-tui scene list`, or pass a .toml file"));
             let sentence = format!("there is no scene `{}`: {meant}", sanitize_str(what));
             return Err(GrammarError { sentence, at: 0 }.into());
         }
@@ -160,7 +160,7 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             let times = counted(seeds, "cluster", "clusters");
             writeln!(
                 out,
-                "{} went to the end on {times}, and {} held",
+                "{} completed on {times}, and {} held",
                 counted(scenes, "scene", "scenes"),
                 counted(facts, "fact", "facts")
             )?;

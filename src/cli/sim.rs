@@ -45,15 +45,15 @@ const PROGRESS: Duration = Duration::from_millis(200);
 /// Which faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ProfileName {
-    /// None at all
+    /// No faults
     Quiet,
-    /// Cut, slow, lossy and repeating links
+    /// Cut links, delay, message loss and duplication
     Network,
-    /// Slow, stalled, failing, full and rotting disks
+    /// Slow, stalled, failing, full and corrupted disks
     Disk,
-    /// Crashes, power cuts, pauses and wrong clocks
+    /// Crashes, power loss, pauses and clock skew
     Crash,
-    /// Everything at once
+    /// All of the above
     Everything,
 }
 
@@ -83,15 +83,15 @@ pub struct SimArguments {
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: u64,
 
-    /// How many nodes [default: 1 to 7, drawn by each seed; 5 with --screen]
+    /// Number of nodes [default: 1 to 7, depending on the seed; 5 with --screen]
     #[arg(long, value_name = "1..7", value_parser = clap::value_parser!(u64).range(1..=7))]
     pub nodes: Option<u64>,
 
-    /// About how many events before a run is healed
+    /// Approximate number of events before faults stop
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(100..))]
     pub events: Option<u64>,
 
-    /// Which faults a seed may draw [default: everything; with --screen no faults and no clients]
+    /// Kinds of faults to inject [default: everything; with --screen, no faults or clients]
     #[arg(long, value_enum)]
     pub profile: Option<ProfileName>,
 
@@ -99,15 +99,15 @@ pub struct SimArguments {
     #[arg(long, value_name = "THREADS", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=256))]
     pub jobs: u64,
 
-    /// Print events, one per line; with FILE, record what each node does as JSON lines
+    /// Print events, one per line; with FILE, write a trace as JSON lines
     #[arg(long, value_name = "FILE", num_args = 0..=1)]
     pub trace: Option<Option<PathBuf>>,
 
-    /// Also record messages in the file of --trace
+    /// Include messages in the --trace file
     #[arg(long, requires = "trace")]
     pub trace_messages: bool,
 
-    /// Record what the clients saw in this file, as JSON lines
+    /// Write the client history to this file as JSON lines
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
 
@@ -115,20 +115,20 @@ pub struct SimArguments {
     #[arg(long)]
     pub shrink: bool,
 
-    /// One JSON object a line
+    /// Print one JSON object per line
     #[arg(long)]
     pub json: bool,
 
-    /// Show one simulated cluster on the dashboard: one of your own, or with --profile the run of a seed. At the end, print a
-    /// line with which `--replay` shows the same run again
+    /// Open a simulated cluster in the dashboard (with --profile, the seed's run). Prints a `--replay` command on
+    /// exit
     #[arg(long, conflicts_with_all = ["seeds", "jobs", "trace", "history", "shrink", "json"])]
     pub screen: bool,
 
-    /// Repeat a run of --screen up to the last thing that was done in it, and go on from there
+    /// Replay a --screen run up to its last operation, then continue
     #[arg(long, value_name = "RUN", requires = "screen", conflicts_with_all = ["seed", "nodes", "profile", "events", "keep", "clients", "operations"])]
     pub replay: Option<RunScript>,
 
-    /// Go on with the run of --replay from this moment, since its beginning: what was done later is left out
+    /// Resume --replay at this time offset, dropping later operations
     #[arg(long, value_name = "TIME", value_parser = super::headless::time, requires = "replay")]
     pub at: Option<Duration>,
 
@@ -136,19 +136,19 @@ pub struct SimArguments {
     #[command(flatten)]
     pub look: LookArguments,
 
-    /// Run broken variants until each is found (a build with `--features mutants`): all, or those named
+    /// Run all mutants, or the named ones, until each is detected (requires `--features mutants`)
     #[arg(long, value_name = "NAMES", value_delimiter = ',', num_args = 0.., value_parser = variant)]
     pub mutants: Option<Vec<String>>,
 
-    /// Keep only these of the faults that the seed draws, by number (from --shrink)
+    /// Inject only the faults with these numbers (from --shrink)
     #[arg(long, value_name = "LIST", value_delimiter = ',', num_args = 0.., value_parser = number)]
     pub keep: Option<Vec<usize>>,
 
-    /// Most clients (from --shrink)
+    /// Maximum number of clients (from --shrink)
     #[arg(long, value_name = "COUNT")]
     pub clients: Option<u64>,
 
-    /// Most operations (from --shrink)
+    /// Maximum number of operations (from --shrink)
     #[arg(long, value_name = "COUNT")]
     pub operations: Option<u64>,
 }
@@ -161,8 +161,8 @@ fn variant(text: &str) -> Result<String, String> {
         return Ok(name.to_owned());
     }
     let meant = nearest(name, &known).map(|meant| format!("did you mean `{meant}`?"));
-    let meant = meant.unwrap_or_else(|| format!("there are {}", known.join(", ")));
-    Err(format!("there is no such variant: {meant}"))
+    let meant = meant.unwrap_or_else(|| format!("expected one of {}", known.join(", ")));
+    Err(format!("unknown mutant: {meant}"))
 }
 
 /// A number of a list that may have blanks.
@@ -213,7 +213,7 @@ pub fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn
     let variants = arguments.mutants.as_deref();
     if watched && (arguments.seeds > 1 || arguments.shrink || variants.is_some_and(|names| names.len() != 1)) {
         let why =
-            "--trace and --history record one run: use --seed without --seeds or --shrink, and at most one variant";
+            "--trace and --history record one run: use --seed without --seeds or --shrink, and at most one mutant";
         // Nobody is left to tell when standard error is closed.
         let _ = writeln!(err, "raft-tui: {why}");
         return Ok(Exit::Usage);
@@ -331,7 +331,7 @@ pub(super) fn choose(name: Option<&String>) {
 
 #[cfg(not(feature = "mutants"))]
 fn museum(_arguments: &SimArguments, _names: &[String], out: &mut dyn Write) -> io::Result<Exit> {
-    writeln!(out, "this build has no broken variants: build with --features mutants")?;
+    writeln!(out, "this build has no mutants: build with --features mutants")?;
     Ok(Exit::Usage)
 }
 
@@ -401,9 +401,9 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
     faults.sort_unstable();
     let median = faults.get(faults.len() / 2).copied();
     if let Some(median) = median {
-        writeln!(out, "{median} faults are left at the median, {FAULTS_LEFT} may be")?;
+        writeln!(out, "median faults after shrinking: {median} (limit {FAULTS_LEFT})")?;
     }
-    writeln!(out, "{missed} not found by what was named")?;
+    writeln!(out, "{missed} not found by the expected check")?;
     Ok(if missed == 0 && median.is_none_or(|median| median <= FAULTS_LEFT) { Exit::Fine } else { Exit::Failed })
 }
 
@@ -500,7 +500,7 @@ fn tell_failure(
             "events": report.events, "replay": replay});
         return writeln!(out, "{line}");
     }
-    writeln!(out, "seed {} breaks a rule after {} events ({} us): {violation}", report.seed, report.events, at_us)?;
+    writeln!(out, "seed {} failed after {} events ({} us): {violation}", report.seed, report.events, at_us)?;
     writeln!(out, "  replay: {replay} --trace, or --screen to watch it")
 }
 
@@ -549,9 +549,9 @@ fn tell_sum(
         elapsed.as_secs_f64(),
         per_second(all.events, elapsed)
     )?;
-    writeln!(out, "{met} of {} situations met", Situation::ALL.len())?;
+    writeln!(out, "{met} of {} coverage points hit", Situation::ALL.len())?;
     if !names.is_empty() {
-        writeln!(out, "never met, and every one must be: {}", names.join("; "))?;
+        writeln!(out, "required coverage points not hit: {}", names.join("; "))?;
     }
-    writeln!(out, "{} seeds broke a rule", all.failed.len())
+    writeln!(out, "{} seeds failed", all.failed.len())
 }

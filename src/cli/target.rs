@@ -35,25 +35,24 @@ use crate::transport::tls::Tls;
 /// How to connect to a cluster.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ConnectArgs {
-    /// Use this context, made with `raft-tui context set` [env: `RAFT_TUI_CONTEXT`] [default: the current one]
+    /// Context to use; see `raft-tui context set` [env: `RAFT_TUI_CONTEXT`] [default: the current one]
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
 
-    /// Your token: a file of mode 0600, made with `raft-tui token`
+    /// File with your token (mode 0600), created by `raft-tui token`
     #[arg(long, value_name = "FILE", env = "RAFT_TUI_TOKEN_FILE", hide_env_values = true)]
     pub token_file: Option<PathBuf>,
 
-    /// Certificate of the cluster's CA: use TLS, and accept only nodes with a certificate signed by it [etcd: also
-    /// `ETCDCTL_CACERT`]
+    /// Use TLS and verify nodes against this CA certificate [etcd: also `ETCDCTL_CACERT`]
     #[arg(long, value_name = "FILE", env = "RAFT_TUI_TLS_CA", hide_env_values = true)]
     pub tls_ca: Option<PathBuf>,
 
-    /// Request no more than this access [default: what the token allows; without a token, operator; for etcd, viewer]
+    /// Highest access level to request [default: the token's level; operator without a token; viewer for etcd]
     #[arg(long, value_name = "ACCESS", value_parser = Trimmed(EnumValueParser::<AccessArg>::new()), env = "RAFT_TUI_ACCESS",
         hide_env_values = true)]
     pub access: Option<AccessArg>,
 
-    /// The name that others see for this console [default: the token's]
+    /// Console name shown to other users [default: from the token]
     #[arg(long, value_name = "NAME", value_parser = name, env = "RAFT_TUI_NAME", hide_env_values = true)]
     pub name: Option<String>,
 
@@ -64,7 +63,7 @@ pub struct ConnectArgs {
 /// Whether values of commands are hidden.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct Masking {
-    /// Hide values of commands in events: `SET key ‹12 bytes›`. Keys and answers to your own commands stay visible
+    /// Hide command values in events: `SET key ‹12 bytes›`. Keys and responses to your own commands stay visible
     /// [default: true, unless all nodes are on this machine]
     #[arg(
         long,

@@ -20,7 +20,7 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui theme show nord > ~/.config/raft-tui/themes/mine.toml
   raft-tui theme check mine && raft-tui --theme mine
 
-The colours of another theme take the place of the parent's if they have the same names under [palette].";
+Colors under [palette] override the parent theme's colors of the same name.";
 
 /// What to do with themes.
 #[derive(Clone, Debug, Args)]
@@ -33,22 +33,22 @@ pub struct ThemeArguments {
 enum ThemeAction {
     /// List all themes, your own first
     List,
-    /// Print the file of a theme
+    /// Print a theme's TOML
     Show {
-        /// Its name
+        /// Theme name
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// Print the name of each slot in its colours
+    /// Print each slot name in its colors
     Preview {
-        /// A name, or the path of a file
+        /// Theme name or file
         #[arg(value_name = "NAME|FILE")]
         theme: String,
     },
-    /// Find mistakes, text that is hard to read, and colours that look alike
+    /// Check a theme for errors, low contrast and similar colors
     #[command(visible_alias = "lint")]
     Check {
-        /// A name, or the path of a file
+        /// Theme name or file
         #[arg(value_name = "NAME|FILE")]
         theme: String,
     },

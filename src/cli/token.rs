@@ -23,15 +23,16 @@ Give the file to nodes with --token-file. A console needs only its own line.";
 /// The token to make.
 #[derive(Clone, Debug, Args)]
 pub struct TokenArguments {
-    /// The access that it grants
+    /// Access level to grant
     #[arg(value_enum, value_name = "ACCESS")]
     pub access: AccessArg,
 
-    /// The name of its owner, shown to others and in audit logs
+    /// Owner's name, shown to other users and in audit logs
     #[arg(value_name = "NAME", value_parser = name)]
     pub name: String,
 
-    /// Append it to this file instead of printing it. A new file gets mode 0600; one that others can read is refused
+    /// Append the token to this file instead of printing it. New files get mode 0600; files readable by others are
+    /// rejected
     #[arg(long, value_name = "FILE")]
     pub file: Option<PathBuf>,
 }
@@ -43,7 +44,7 @@ pub fn run(arguments: &TokenArguments, out: &mut dyn Write) -> anyhow::Result<Ex
         None => writeln!(out, "{}", holder.line())?,
         Some(file) => {
             Tokens::append(file, &holder)?;
-            writeln!(out, "{} {} is in {}", holder.access, holder.name, file.display())?;
+            writeln!(out, "added {} {} to {}", holder.access, holder.name, file.display())?;
         }
     }
     Ok(Exit::Fine)

@@ -100,7 +100,7 @@ impl TraceFile {
     /// Writes what was handed over, and says whether all of it could be written.
     pub fn finish(self) -> anyhow::Result<()> {
         self.done.store(true, Ordering::Release);
-        let ended = self.thread.join().unwrap_or_else(|_| Err(io::Error::other("its thread failed")));
+        let ended = self.thread.join().unwrap_or_else(|_| Err(io::Error::other("the writer thread failed")));
         ended.with_context(|| format!("writing the trace {}", self.name))
     }
 }

@@ -18,7 +18,7 @@ use crate::util::text::sanitize_str;
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Example:
-  raft-tui --processes --trace traces/run   writes traces/run.n1, traces/run.n2, …
+  raft-tui --processes --trace traces/run   writes traces/run.n1 and so on
   raft-tui trace check traces";
 
 /// What to do with traces.
@@ -32,12 +32,12 @@ pub struct TraceArguments {
 /// The ways to use traces.
 #[derive(Clone, Debug, Subcommand)]
 pub enum TraceCommand {
-    /// Check what the nodes of one cluster did against the safety rules of Raft
+    /// Check a cluster's traces against Raft's safety properties
     ///
-    /// Exits with 0 if every rule was kept, with 70 if one was broken, and with 65 if a file is not a complete trace.
+    /// Exit codes: 0 no violation; 65 a file is not a complete trace; 70 safety violation.
     #[command(after_help = EXAMPLE)]
     Check {
-        /// Files written by --trace, or folders of them: all of one cluster
+        /// One cluster's --trace files, or directories of them
         #[arg(required = true, value_name = "PATH")]
         paths: Vec<PathBuf>,
     },
@@ -130,7 +130,7 @@ pub fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Ex
     }
     match judge.finish() {
         Ok(counts) if counts.lines == 0 => {
-            writeln!(out, "there is no trace: write one with --trace FILE")?;
+            writeln!(out, "no trace found: create one with --trace FILE")?;
             Ok(Exit::CorruptData)
         }
         Ok(counts) => {
@@ -141,7 +141,7 @@ pub fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             )?;
             match counts.gaps {
                 0 => writeln!(out)?,
-                gaps => writeln!(out, "; lines are missing at {gaps} places, and less was checked there")?,
+                gaps => writeln!(out, "; the trace has {gaps} gaps, where some checks were skipped")?,
             }
             Ok(Exit::Fine)
         }

@@ -84,7 +84,7 @@ fn of_disks(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
             let percent = usual_us * 100 / timeout_us.max(1);
             let took = duration(usual_us);
             let evidence = format!(
-                "half of the writes of {}'s disk take {took} or longer: {percent}% of the election timeout",
+                "the median disk write on {} takes {took}: {percent}% of the election timeout",
                 node.id
             );
             all.push(advice(
@@ -96,11 +96,11 @@ fn of_disks(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
         let disk = node.surroundings.disk.filter(|disk| disk.free_bytes < disk.total_bytes / 10);
         if let Some(disk) = disk {
             let share = crate::util::units::percent(disk.free_bytes, disk.total_bytes);
-            let evidence = format!("the disk of {} has {} left, {share}% of its space", node.id, size(disk.free_bytes));
+            let evidence = format!("the disk on {} has {} free ({share}%)", node.id, size(disk.free_bytes));
             all.push(advice(
                 "full-disk",
                 evidence,
-                format!("free some space on {}: a node whose disk is full halts", node.id),
+                format!("free some space on {}: a node halts when its disk is full", node.id),
             ));
         }
     }
@@ -123,7 +123,7 @@ fn of_links(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
         let (lost, of) = (link.lost_from.lost, link.lost_from.of);
         let evidence =
             format!("{lost} of the last {of} probes from {} to {node} were lost before the first fault", link.peer);
-        all.push(advice("lossy-link", evidence, format!("look at the network between {} and {node}", link.peer)));
+        all.push(advice("lossy-link", evidence, format!("check the network between {} and {node}", link.peer)));
     }
     let few = before
         .nodes
@@ -134,7 +134,7 @@ fn of_links(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
         let [heartbeat, timeout] =
             [own.heartbeat_ticks, own.election_timeout_ticks].map(|ticks| duration(ticks * TICK_US));
         let evidence = format!("{node} sends a heartbeat every {heartbeat}, and the election timeout is {timeout}");
-        all.push(advice("few-heartbeats", evidence, "lower --heartbeat: two lost messages should start no election"));
+        all.push(advice("few-heartbeats", evidence, "lower --heartbeat so that two lost messages do not trigger an election"));
     }
     all
 }
@@ -155,14 +155,14 @@ fn of_upkeep(before: &ClusterView) -> Vec<Advice> {
         let clock =
             clock.into_iter().map(|said| advice("wrong-clock", said, format!("check time synchronization on {node}")));
         let certificate = Upkeep { certificate_days: upkeep.certificate_days, ..only(upkeep) }.beyond(&limits);
-        let renew = "renew the certificates: nodes do not connect without them";
+        let renew = "renew the certificates: nodes cannot connect once they expire";
         found.extend(clock.chain(certificate.into_iter().map(|said| advice("old-certificate", said, renew))));
     }
     let mut versions: Vec<_> = all.iter().filter_map(|upkeep| upkeep.version.as_deref()).collect();
     versions.sort_unstable();
     versions.dedup();
     if versions.len() > 1 {
-        let evidence = format!("nodes run the versions {}", versions.join(" and "));
+        let evidence = format!("nodes are running versions {}", versions.join(" and "));
         found.push(advice("mixed-versions", evidence, "finish the upgrade, and repeat the drill"));
     }
     found
@@ -173,7 +173,7 @@ fn of_voters(before: &ClusterView) -> Vec<Advice> {
     let voters = before.members.voters().len();
     if voters > 1 && voters.is_multiple_of(2) {
         let evidence = format!("{voters} voters need {} for a majority", before.quorum());
-        let what = format!("{} voters tolerate as many failures: add one, or remove one", voters - 1);
+        let what = format!("add or remove a voter: {} voters tolerate the same number of failures", voters - 1);
         all.push(advice("even-voters", evidence, what));
     }
     if voters > 2 && insight::spare(before) == 0 {
@@ -186,13 +186,13 @@ fn of_voters(before: &ClusterView) -> Vec<Advice> {
 fn of_step(step: &StepReport, timeout_us: u64) -> Vec<Advice> {
     let mut all: Vec<_> = step.outage.iter().filter_map(|outage| of_outage(step, outage, timeout_us)).collect();
     if let Some(proof) = step.proof.as_ref().filter(|proof| !proof.proved) {
-        let what = format!("see that `{}` works here, and repeat the drill", step.faults.join("; "));
+        let what = format!("make sure `{}` works on this cluster, and repeat the drill", step.faults.join("; "));
         all.push(advice("unproved-fault", proof.evidence.clone(), what));
     }
     let wrong = step.forecasts.iter().filter(|forecast| forecast.judged == "wrong");
     all.extend(wrong.map(|forecast| {
         let evidence = format!("`{}`: expected: {}; {}", forecast.fault, forecast.expected, forecast.came);
-        advice("wrong-forecast", evidence, "find out why before you rely on the forecast")
+        advice("wrong-forecast", evidence, "investigate the difference before you rely on the forecast")
     }));
     all
 }
@@ -201,23 +201,23 @@ fn of_outage(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<Advi
     let whole_us = outage.detect_us + outage.elect_us + outage.first_commit_us;
     let whole = duration(whole_us);
     if outage.terms > 1 {
-        let evidence = format!("`{}`: a new leader took {} terms", step.note, outage.terms);
-        let what = "raise --election-timeout: its random part must be much longer than a message takes";
+        let evidence = format!("`{}`: electing a leader took {} terms", step.note, outage.terms);
+        let what = "raise --election-timeout: its random range must be much larger than the network latency";
         return Some(advice("split-votes", evidence, what));
     }
     if outage.first_commit_us > (whole_us / 2).max(FIRST_WRITE_US) {
         let evidence = format!(
-            "`{}`: of {whole} without writes, {} passed after the election",
+            "`{}`: writes were stalled for {whole}, including {} after the election",
             step.note,
             duration(outage.first_commit_us)
         );
-        return Some(advice("slow-first-write", evidence, "look at the new leader's disk, and at how clients find it"));
+        return Some(advice("slow-first-write", evidence, "check the new leader's disk and how clients discover the leader"));
     }
     (outage.detect_us > whole_us / 2 && timeout_us > LONG_TIMEOUT_US).then(|| {
         let detect = duration(outage.detect_us);
         let evidence =
-            format!("`{}`: of {whole} without a leader, {detect} passed before a node campaigned", step.note);
-        let what = format!("lower --election-timeout, which is {}, if messages are fast", duration(timeout_us));
+            format!("`{}`: there was no leader for {whole}, including {detect} before an election started", step.note);
+        let what = format!("lower --election-timeout (currently {}) if network latency is low", duration(timeout_us));
         advice("slow-detection", evidence, what)
     })
 }
@@ -229,14 +229,14 @@ fn of_conditions(step: &StepReport) -> Vec<Advice> {
         step.after.iter().filter(held).filter_map(|ruled| Some((ruled.after_us?, ruled))).max_by_key(|(us, _)| *us);
     let slow = slow.filter(|(us, _)| *us > RECOVERY_US).map(|(us, ruled)| {
         let evidence = format!("`{}`: it took {} until `{}`", step.note, duration(us), ruled.condition);
-        advice("slow-recovery", evidence, "look at what nodes do meanwhile with `raft-tui why NODE`")
+        advice("slow-recovery", evidence, "run `raft-tui why NODE` during recovery to find the delay")
     });
     let close = step.expect.iter().filter(held).find_map(|ruled| {
         let (_, within) = ruled.condition.rsplit_once(" within ")?;
         let within_us = crate::model::values::duration(within).ok()?;
         let after_us = ruled.after_us.filter(|us| *us > within_us / 5 * 4)?;
         let evidence = format!("`{}`: `{}` held after {}", step.note, ruled.condition, duration(after_us));
-        Some(advice("close-call", evidence, "repeat the drill: next time it may be too late"))
+        Some(advice("close-call", evidence, "repeat the drill: this run was close to the time limit"))
     });
     slow.into_iter().chain(close).collect()
 }
@@ -246,8 +246,8 @@ fn needless_election(report: &DrillReport, step: &StepReport) -> Option<Advice> 
     let is_needless = step.elections > 0 && !step.targets.contains(leader);
     is_needless.then(|| {
         let elections = counted(step.elections as usize, "election", "elections");
-        let evidence = format!("`{}`: {elections}, although {leader} led and was not the target", step.note);
-        advice("needless-election", evidence, "raise --election-timeout, or look at the links and disks of the leader")
+        let evidence = format!("`{}`: {elections}, although the leader {leader} was not the target", step.note);
+        advice("needless-election", evidence, "raise --election-timeout, or check the leader's links and disk")
     })
 }
 
@@ -260,11 +260,11 @@ fn of_alert(report: &DrillReport) -> Option<Advice> {
     };
     (*after_us > first.lasted_us).then(|| {
         let evidence = format!(
-            "`{run}` reported an error after {}, and the fault was over after {}",
+            "`{run}` reported an error after {}, but the fault lasted only {}",
             duration(*after_us),
             duration(first.lasted_us)
         );
-        advice("late-alert", evidence, "let monitoring look more often, or alert sooner")
+        advice("late-alert", evidence, "shorten the monitoring interval or the alert delay")
     })
 }
 
@@ -272,19 +272,19 @@ fn of_clients(report: &DrillReport) -> Vec<Advice> {
     let mut all = Vec::new();
     if report.clients.unknown > 0 {
         let evidence =
-            format!("{} ended without an answer", counted(report.clients.unknown as usize, "operation", "operations"));
+            format!("{} received no response", counted(report.clients.unknown as usize, "operation", "operations"));
         all.push(advice(
             "unknown-outcomes",
             evidence,
-            "let your clients repeat what was not answered, in client sessions: then each command acts once",
+            "have clients retry within a client session, so that each command is applied only once",
         ));
     }
     if let Some(baseline) = report.baseline.filter(|baseline| baseline.writes_per_second < WRITES_MIN) {
-        let evidence = format!("{} writes a second before the first fault", baseline.writes_per_second);
+        let evidence = format!("{} writes per second before the first fault", baseline.writes_per_second);
         all.push(advice(
             "little-load",
             evidence,
-            "raise `rate` in [load]: with so few writes a short outage does not show",
+            "raise `rate` in [load]: the write rate is too low to detect short outages",
         ));
     }
     all

@@ -44,13 +44,13 @@ pub struct Suite {
 pub const SUITES: &[Suite] = &[
     Suite {
         name: "quick",
-        about: "the five that every cluster should pass, in a minute",
+        about: "five drills that every cluster should pass, in a minute",
         drills: &["kill-leader", "kill-follower", "isolate-leader", "isolate-follower", "one-way-link"],
         pauses: false,
     },
     Suite {
         name: "resilience",
-        about: "all; needs --simulated or --processes",
+        about: "all drills; needs --simulated or --processes",
         drills: &[
             "kill-leader",
             "kill-follower",
@@ -77,7 +77,7 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "teach",
-        about: "six that show how Raft works; each step waits for Enter, so that you can say first what will happen",
+        about: "six drills that show how Raft works; each step waits for Enter so you can predict the result",
         drills: &[
             "kill-leader",
             "isolate-leader",

@@ -114,45 +114,45 @@ const fn of_node(name: &'static str, figure: Figure, unit: FigureUnit, meaning: 
 /// All figures, in the order of the documentation.
 pub const FIGURES: &[FigureRow] = &[
     row("leaders", Figure::Leaders, FigureUnit::Nodes, "leaders that a majority follows: 0 or 1"),
-    row("claimants", Figure::Claimants, FigureUnit::Nodes, "nodes that call themselves leader, old ones too"),
+    row("claimants", Figure::Claimants, FigureUnit::Nodes, "nodes in the leader role, including stale leaders"),
     row("leader", Figure::Leader, FigureUnit::Node, "the leader that a majority follows"),
     row("term", Figure::Term, FigureUnit::Count, "the highest term"),
-    row("elections", Figure::Elections, FigureUnit::Count, "terms that have begun since the step began"),
+    row("elections", Figure::Elections, FigureUnit::Count, "new terms since the step began"),
     row("commit", Figure::Commit, FigureUnit::Count, "the highest commit index"),
-    row("up", Figure::Up, FigureUnit::Nodes, "nodes that take part"),
-    row("in_sync", Figure::InSync, FigureUnit::Nodes, "nodes that have all but the newest 100 committed entries"),
+    row("up", Figure::Up, FigureUnit::Nodes, "nodes that are up"),
+    row("in_sync", Figure::InSync, FigureUnit::Nodes, "nodes within 100 entries of the commit index"),
     of_node("lag", Figure::Lag, FigureUnit::Count, "committed entries that a node has not applied"),
-    of_node("role", Figure::Role, FigureUnit::Word(ROLES), "what a node is"),
+    of_node("role", Figure::Role, FigureUnit::Word(ROLES), "a node's role"),
     of_node(
         "presence",
         Figure::Presence,
         FigureUnit::Word(PRESENCES),
-        "whether a node takes part, as `status` says it",
+        "a node's state, as shown by `status`",
     ),
-    of_node("why", Figure::Why, FigureUnit::Word(HOLDS), "what holds a node up, as `why NODE` says it"),
+    of_node("why", Figure::Why, FigureUnit::Word(HOLDS), "the reason a node is blocked, as shown by `why NODE`"),
     row("writes", Figure::Writes, FigureUnit::Count, "writes acknowledged in the last second"),
-    row("writes_ok", Figure::WritesOk, FigureUnit::Percent, "of the writes that ended in the last second"),
-    row("reads_ok", Figure::ReadsOk, FigureUnit::Percent, "of the reads that ended in the last second"),
+    row("writes_ok", Figure::WritesOk, FigureUnit::Percent, "write success rate in the last second"),
+    row("reads_ok", Figure::ReadsOk, FigureUnit::Percent, "read success rate in the last second"),
     row("p50", Figure::P50, FigureUnit::Time, "median latency in the last second"),
-    row("p99", Figure::P99, FigureUnit::Time, "99th percentile of the latency in the last second"),
+    row("p99", Figure::P99, FigureUnit::Time, "99th percentile latency in the last second"),
     row("outage", Figure::Outage, FigureUnit::Time, "longest time without an acknowledged write since the step began"),
     row(
         "failed_writes",
         Figure::FailedWrites,
         FigureUnit::Count,
-        "writes since the step began that failed or are unknown",
+        "failed or unknown writes since the step began",
     ),
     row(
         "target_writes",
         Figure::TargetWrites,
         FigureUnit::Count,
-        "writes that the nodes of the fault acknowledged by themselves while it was in force",
+        "writes that the target nodes acknowledged on their own while the fault was active",
     ),
     row(
         "stale_reads",
         Figure::StaleReads,
         FigureUnit::Count,
-        "reads since the drill began that missed a write that was acknowledged before them",
+        "reads that missed a previously acknowledged write, since the drill began",
     ),
     row("disk_free", Figure::DiskFree, FigureUnit::Bytes, "free space on the fullest disk of any node"),
     of_node("uncommitted", Figure::Uncommitted, FigureUnit::Count, "entries in a node's log that are not committed"),
@@ -328,7 +328,7 @@ fn whom(word: &str) -> Result<Whom, ConditionError> {
         "leader" => Ok(Whom::Leader),
         _ => values::node(word)
             .map(Whom::Node)
-            .map_err(|_| wrong(word, "is not a node: write n1, or target for the node of the step's fault")),
+            .map_err(|_| wrong(word, "is not a node: write n1, or target for the node that the fault affects")),
     }
 }
 
@@ -359,7 +359,7 @@ fn operand(text: &str, row: &FigureRow) -> Result<Operand, ConditionError> {
         FigureUnit::Bytes => values::size(text).map(Operand::Number).map_err(|error| ConditionError(error.to_string())),
         FigureUnit::Word(known) => {
             known.iter().find(|word| **word == text).map(|word| Operand::Word(word)).ok_or_else(|| {
-                wrong(text, &format!("is nothing that {} can be: write one of {}", row.name, known.join(", ")))
+                wrong(text, &format!("is not a valid value for {}: write one of {}", row.name, known.join(", ")))
             })
         }
         FigureUnit::Node => whom(text).map(Operand::Node),
@@ -395,7 +395,7 @@ fn timing(text: &str) -> Result<(&str, HoldTime), ConditionError> {
 fn misspelt_time(right: &str) -> Option<ConditionError> {
     let word = right.split_whitespace().nth(1)?;
     let meant = did_you_mean(word, &["within", "for", "always"])?;
-    Some(wrong(word, &format!("does not say when: did you mean {meant}?")))
+    Some(wrong(word, &format!("is not a valid time qualifier: did you mean {meant}?")))
 }
 
 /// A figure, and whose where it is a node's: `p99`, `lag n2`.
@@ -429,12 +429,12 @@ const ALWAYS_JUDGED: [&str; 5] = ["lost_committed", "lost_writes", "digest_equal
 
 fn figure_row(name: &str) -> Result<&'static FigureRow, ConditionError> {
     if ALWAYS_JUDGED.contains(&name) {
-        return Err(wrong(name, "is judged in every drill: leave it out"));
+        return Err(wrong(name, "is checked in every drill: remove it"));
     }
     let names: Vec<_> = FIGURES.iter().map(|row| row.name).collect();
     FIGURES.iter().find(|row| row.name == name).ok_or_else(|| {
-        let meant = did_you_mean(name, &names).map(|meant| format!("is no figure: did you mean {meant}?"));
-        wrong(name, &meant.unwrap_or_else(|| format!("is no figure: there are {}", names.join(", "))))
+        let meant = did_you_mean(name, &names).map(|meant| format!("is not a valid metric: did you mean {meant}?"));
+        wrong(name, &meant.unwrap_or_else(|| format!("is not a valid metric: expected one of {}", names.join(", "))))
     })
 }
 
@@ -446,12 +446,12 @@ fn figure_of(text: &str, row: &FigureRow) -> Result<FigureOf, ConditionError> {
             Some(Whom::Probe(word.unwrap_or_default().parse().map_err(ConditionError)?))
         }
         (true, Some(word)) => Some(whom(word)?),
-        (true, None) => return Err(wrong(text, &format!("does not say whose: write {name} n2 or {name} target"))),
+        (true, None) => return Err(wrong(text, &format!("needs a node: write {name} n2 or {name} target"))),
         (false, None) => None,
-        (false, Some(extra)) => return Err(wrong(extra, &format!("does not belong here: {name} is of no node"))),
+        (false, Some(extra)) => return Err(wrong(extra, &format!("is unexpected: {name} does not take a node"))),
     };
     match words.next() {
-        Some(extra) => Err(wrong(extra, "does not belong here")),
+        Some(extra) => Err(wrong(extra, "is unexpected")),
         None => Ok(FigureOf { figure: row.figure, whom }),
     }
 }
@@ -467,12 +467,12 @@ impl std::str::FromStr for DrillCondition {
         let found = COMPARISONS.iter().find_map(|(sign, comparison)| Some((right.strip_prefix(sign)?, *comparison)));
         let row = figure_row(left.split_whitespace().next().unwrap_or_default())?;
         let Some((right, comparison)) = found else {
-            return Err(wrong(text, "compares nothing: write it as in leaders == 1, with ==, !=, <, <=, > or >="));
+            return Err(wrong(text, "is not a comparison: use ==, !=, <, <=, > or >=, as in leaders == 1"));
         };
         let FigureOf { figure, whom } = figure_of(left, row)?;
         let ordered = !matches!(row.unit, FigureUnit::Word(_) | FigureUnit::Node);
         if !ordered && !matches!(comparison, Comparison::Equal | Comparison::NotEqual) {
-            return Err(wrong(text, &format!("compares what has no order: write {} with == or !=", row.name)));
+            return Err(wrong(text, &format!("uses an unsupported operator: compare {} with == or !=", row.name)));
         }
         let operand = operand(right.trim(), row).map_err(|error| misspelt_time(right).unwrap_or(error))?;
         Ok(Self { figure, whom, comparison, operand, timing })

@@ -51,7 +51,7 @@ impl DrillCondition {
         let has = |whom: Option<Whom>| match whom {
             Some(Whom::Node(node)) if view.node(node).is_none() => {
                 let nodes: Vec<_> = view.nodes.iter().map(|node| node.id.to_string()).collect();
-                Err(wrong(&self.to_string(), &format!("names {node}, and the nodes are {}", nodes.join(" "))))
+                Err(wrong(&self.to_string(), &format!("refers to {node}, but the nodes are {}", nodes.join(" "))))
             }
             _ => Ok(()),
         };
@@ -67,7 +67,7 @@ impl DrillCondition {
         if (0..=most).any(|value| self.comparison.holds(value.cmp(&number))) {
             return Ok(());
         }
-        Err(wrong(&self.to_string(), &format!("cannot be: there are 0 to {most} here")))
+        Err(wrong(&self.to_string(), &format!("can never be true: the range in this cluster is 0 to {most}")))
     }
 
     /// Whether it is true now, and the value that decided it; `None` where that is not known.
@@ -101,7 +101,7 @@ impl super::Drill {
     pub fn impossibility(&self) -> Option<(String, String)> {
         if self.steps.iter().map(|step| step.ttl_us).sum::<u64>() > self.time_box_us {
             return Some((
-                "the `ttl` of the steps add up to more than `time_box`: raise it, or shorten them".into(),
+                "the steps' `ttl` values add up to more than `time_box`: raise it, or shorten them".into(),
                 "time_box".into(),
             ));
         }

@@ -175,7 +175,7 @@ impl<'de> Deserialize<'de> for Texts {
             type Value = Texts;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a text or a list of texts")
+                f.write_str("a string or a list of strings")
             }
 
             fn visit_str<E>(self, text: &str) -> Result<Texts, E> {
@@ -321,7 +321,7 @@ fn number<T: Copy + PartialOrd + From<u8> + fmt::Display>(given: Option<&Spanned
     if number >= T::from(1) && number <= most {
         return Ok(number);
     }
-    wrong(given.span().start, format!("it takes a number from 1 to {most}"))
+    wrong(given.span().start, format!("expected a number from 1 to {most}"))
 }
 
 fn condition(text: &Text) -> Read<DrillCondition> {
@@ -333,11 +333,11 @@ fn outside_steps(texts: &[Text]) -> Read<Vec<DrillCondition>> {
     let one = |text: &Text| {
         let condition = condition(text)?;
         if condition.needs_step() {
-            let why = format!("`{condition}` speaks of a step: it can stand in expect and after");
+            let why = format!("`{condition}` refers to a step: use it only in expect or after");
             return wrong(text.span().start, why);
         }
         if matches!(condition.timing, HoldTime::Within(_) | HoldTime::Always) {
-            let why = format!("`{condition}`: here a condition is true now, or `for` a time: leave the end out");
+            let why = format!("`{condition}`: `within` and `always` are not allowed here: use `for` or no time qualifier");
             return wrong(text.span().start, why);
         }
         Ok(condition)
@@ -353,7 +353,7 @@ fn nodes(value: Option<&Spanned<toml::Value>>) -> Read<u64> {
         Ok(nodes @ 1..=25) => Ok(nodes),
         _ => wrong(
             value.span().start,
-            format!("`{}` is no number of nodes from 1 to 25: write \">=3\"", sanitize_str(&text)),
+            format!("`{}` is not a valid node count from 1 to 25: write \">=3\"", sanitize_str(&text)),
         ),
     }
 }
@@ -386,8 +386,8 @@ fn never(texts: &[Text]) -> Read<Vec<String>> {
             return Ok(word.to_owned());
         }
         let meant = nearest(word, &known).map(|meant| format!("did you mean `{meant}`?"));
-        let meant = meant.unwrap_or_else(|| format!("there are {}", known.join(", ")));
-        wrong(text.span().start, format!("`{}` cannot be forbidden: {meant}", sanitize_str(word)))
+        let meant = meant.unwrap_or_else(|| format!("expected one of {}", known.join(", ")));
+        wrong(text.span().start, format!("`{}` is not valid in `never`: {meant}", sanitize_str(word)))
     };
     texts.iter().map(one).collect()
 }
@@ -398,7 +398,7 @@ fn misspelt_role(text: &str) -> Option<String> {
     let mut words = text.split(|c: char| !c.is_ascii_alphanumeric()).skip(1).filter(|word| word.len() > 3);
     let one = |word: &str| Some((word.to_owned(), nearest(word, &["follower", "leader"])?));
     let (word, meant) = words.find_map(one)?;
-    Some(format!("`{}` is nobody: did you mean `{meant}`?", sanitize_str(&word)))
+    Some(format!("`{}` is not a valid target: did you mean `{meant}`?", sanitize_str(&word)))
 }
 
 /// Checks a fault with names in place of the roles that are filled in later.
@@ -409,7 +409,7 @@ fn fault(text: &str, ttl_us: u64) -> Result<(), String> {
     let claim = FaultClaim::of_step(&fault, &nodes).map_err(|why| format!("`{}`: {why}", sanitize_str(&text)))?;
     if ttl_us < claim.takes_us() {
         let least = exact_duration(claim.takes_us());
-        return Err(format!("`{}` must last for at least {least} to be proved: raise ttl", sanitize_str(&text)));
+        return Err(format!("`{}` must last for at least {least} to be verified: raise ttl", sanitize_str(&text)));
     }
     Ok(())
 }
@@ -420,7 +420,7 @@ fn preparation(text: &str) -> Result<(), String> {
     let text = names::fill(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
     match grammar::parse(&text).map_err(|error| error.sentence)? {
         Operation::Transfer(_) | Operation::Members(_) => Ok(()),
-        _ => Err(format!("`{}`: here stand transfer, step-down and member", sanitize_str(&text))),
+        _ => Err(format!("`{}`: only transfer, step-down and member are allowed here", sanitize_str(&text))),
     }
 }
 
@@ -436,7 +436,7 @@ fn step(number: usize, table: &Spanned<StepTable>, max_faults: u64) -> Read<Step
     let StepTable { note, when, at, fault: faults, ttl, expect, after, figures, manual, .. } = table;
     let (prepare, meanwhile) = (preparations(table.prepare.as_ref())?, preparations(table.meanwhile.as_ref())?);
     let start = match (when, at) {
-        (Some(_), Some(at)) => return wrong(at.span().start, "a step begins `when` or `at`, not both"),
+        (Some(_), Some(at)) => return wrong(at.span().start, "a step can have `when` or `at`, not both"),
         (Some(when), None) => Start::When(outside_steps(std::slice::from_ref(when))?[0]),
         (None, Some(_)) => Start::At(time(at.as_ref(), 0, 0, TTL_US_MAX)?),
         (None, None) => Start::Now,
@@ -444,7 +444,7 @@ fn step(number: usize, table: &Spanned<StepTable>, max_faults: u64) -> Read<Step
     let (place, faults) = (faults.span().start, &faults.get_ref().0);
     if faults.is_empty() || faults.len() as u64 > max_faults {
         let count = faults.len();
-        return wrong(place, format!("{count} faults at a time, and max_faults allows 1 to {max_faults}"));
+        return wrong(place, format!("the step has {count} faults, but max_faults allows 1 to {max_faults}"));
     }
     let ttl_us = time(ttl.as_ref(), TTL_US, TTL_US_MIN, TTL_US_MAX)?;
     faults.iter().try_for_each(|text| fault(text, ttl_us).or_else(|why| wrong(place, why)))?;
@@ -464,7 +464,7 @@ fn step(number: usize, table: &Spanned<StepTable>, max_faults: u64) -> Read<Step
     let afterwards = |text: &Text| {
         let condition = condition(text)?;
         match condition.timing {
-            HoldTime::Always => wrong(text.span().start, "after a fault nothing holds always: write `for 2s`"),
+            HoldTime::Always => wrong(text.span().start, "`always` is not allowed in `after`: write `for 2s`"),
             _ => Ok(condition),
         }
     };
@@ -488,7 +488,7 @@ fn step(number: usize, table: &Spanned<StepTable>, max_faults: u64) -> Read<Step
 fn alert(table: &AlertTable) -> Read<ExpectedAlert> {
     let run = table.run.get_ref().trim().to_owned();
     if run.is_empty() {
-        let why = "a command is missing: write one that exits with an error code once monitoring has noticed";
+        let why = "a command is missing: set one that exits with an error code when the alert fires";
         return wrong(table.run.span().start, why);
     }
     Ok(ExpectedAlert { run, within_us: time(table.within.as_ref(), ALERT_US, TTL_US_MIN, TTL_US_MAX)? })
@@ -549,7 +549,7 @@ pub fn parse(text: &str) -> Result<Drill, DrillFileError> {
     let mut at = 0;
     for line in text.split_inclusive('\n') {
         if line.trim() == "[step]" {
-            return wrong(at, "a drill has several steps: write [[step]]");
+            return wrong(at, "steps are an array of tables: write [[step]]");
         }
         at += line.len();
     }
@@ -560,17 +560,17 @@ pub fn parse(text: &str) -> Result<Drill, DrillFileError> {
     if name.is_empty() || name != sanitize_str(&name) {
         return wrong(
             table.name.span().start,
-            format!("a drill needs a name that can be shown, not `{}`", sanitize_str(table.name.get_ref())),
+            format!("a drill needs a printable name, not `{}`", sanitize_str(table.name.get_ref())),
         );
     }
     let max_faults = number(table.max_faults.as_ref(), 1, 25)?;
     let steps: Vec<_> =
         (1..).zip(&file.step).map(|(number, table)| step(number, table, max_faults)).collect::<Read<_>>()?;
     if steps.is_empty() {
-        return wrong(place, "a drill without a [[step]] shows nothing: write one with a fault and what to expect");
+        return wrong(place, "a drill needs at least one [[step]]: add one with a fault and an expectation");
     }
     if let Some(step) = steps.iter().position(|step| step.expect.is_empty() && step.after.is_empty()) {
-        let why = "a step that expects nothing cannot fail: write expect = [\"leaders == 1 within 2s\"]";
+        let why = "a step needs at least one expectation: write expect = [\"leaders == 1 within 2s\"]";
         return wrong(file.step.get(step).map_or(place, |table| table.span().start), why);
     }
     let steady_state = match &table.steady_state {

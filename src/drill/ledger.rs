@@ -273,7 +273,7 @@ impl Ledger {
 
     /// The history so far. What is open is unknown.
     pub fn close(&mut self, now_us: u64) -> &[HistoryRecord] {
-        let open = self.recorder.close(now_us * 1_000, "the drill ended before the answer");
+        let open = self.recorder.close(now_us * 1_000, "the drill stopped before the response arrived");
         self.records.extend(open);
         &self.records
     }

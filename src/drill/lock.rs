@@ -67,7 +67,7 @@ fn name_in(value: &Bytes) -> String {
 
 /// Why a second drill has to wait.
 pub(super) fn runs_already(name: &str) -> String {
-    format!("the drill `{name}` runs on this cluster: wait until it is over")
+    format!("the drill `{name}` is running on this cluster: wait for it to finish")
 }
 
 impl Holder {
@@ -110,7 +110,7 @@ impl Holder {
                     return Ok((value.clone(), abandoned));
                 }
                 let foreign =
-                    || format!("the key `{PREFIX}lock` has a value that no drill wrote, and drills need that key");
+                    || format!("the key `{PREFIX}lock` is reserved for drills, but contains other data");
                 abandoned = Some(recorded_run(value).ok_or_else(foreign)?);
                 sleep(SILENT).await;
                 match self.read().await {

@@ -54,7 +54,7 @@ pub fn fill(text: &str, roles: &[NodeId], new: NodeId) -> Result<String, NobodyT
             None => None,
         };
         let Some(place) = place else { return Ok(None) };
-        let there = || NobodyThere(format!("there is no {word}: {} nodes take part", roles.len()));
+        let there = || NobodyThere(format!("there is no {word}: {} nodes are up", roles.len()));
         roles.get(place).copied().map(Some).ok_or_else(there)
     })
     .map_err(|NobodyThere(why)| NobodyThere(format!("`{}`: {why}", sanitize_str(text))))

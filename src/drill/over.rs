@@ -57,11 +57,11 @@ fn silent(link: (NodeId, NodeId), measured: &Measured) -> Option<String> {
         let is_silent =
             ends.iter().any(|end| end.is_leader) && super::proof::arrived(link, &measured.early, &measured.late)? == 0;
         return is_silent
-            .then(|| format!("nothing from {from} reached {to} for {} afterwards", duration(measured.lasted_us)));
+            .then(|| format!("no message from {from} reached {to} for {} afterward", duration(measured.lasted_us)));
     }
     let was_heard = measured.before.get(&to).and_then(|it| it.probed.get(&from)).is_some_and(|it| it.is_heard);
     let is_silent = was_heard && probes(link, measured)?.0 == 0;
-    is_silent.then(|| format!("no probe of {from} reached {to} for {} afterwards", duration(measured.lasted_us)))
+    is_silent.then(|| format!("no probe from {from} reached {to} for {} afterward", duration(measured.lasted_us)))
 }
 
 fn disturbed(link: (NodeId, NodeId), rule: LinkRule, measured: &Measured) -> Option<String> {
@@ -72,7 +72,7 @@ fn disturbed(link: (NodeId, NodeId), rule: LinkRule, measured: &Measured) -> Opt
     let (_, sent) = probes(link, measured)?;
     if is_probed_often(sent, measured.lasted_us) {
         let lasted = duration(measured.lasted_us);
-        return Some(format!("{from} and {to} still probed as in a fault: {sent} times in {lasted}"));
+        return Some(format!("{from} and {to} still probed at the rate used during faults: {sent} times in {lasted}"));
     }
     let LinkRule::Delay { delay_us, .. } = rule else { return None };
     let trip = |readings: &std::collections::BTreeMap<NodeId, super::proof::Reading>| {

@@ -14,7 +14,7 @@ impl std::str::FromStr for ProbeName {
     fn from_str(text: &str) -> Result<Self, String> {
         let is_word = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         if !is_word || !(1..=NAME_BYTES_MAX).contains(&text.len()) {
-            return Err(format!("the name of a probe has 1 to {NAME_BYTES_MAX} letters, digits, `-` or `_`"));
+            return Err(format!("a probe name must be 1 to {NAME_BYTES_MAX} letters, digits, `-` or `_`"));
         }
         Ok(Self(std::array::from_fn(|at| text.as_bytes().get(at).copied().unwrap_or(0))))
     }

@@ -231,7 +231,7 @@ impl FaultClaim {
         let nodes = |target: &Target| match target {
             Target::Node(node) => Ok(vec![*node]),
             Target::All => Ok(members.to_vec()),
-            Target::Leader => Err("nobody leads".to_owned()),
+            Target::Leader => Err("there is no leader".to_owned()),
         };
         let cut = |change: &dyn Fn(&mut Rules)| {
             let mut rules = Rules::new(members.iter().copied(), 0);
@@ -273,9 +273,9 @@ impl FaultClaim {
                 Ok(Self::Disturbed(rules.list().filter_map(ends).collect(), *rule))
             }
             _ => Err(
-                "it is no fault that a drill can prove: write crash, pause, isolate, partition, cut without a type, \
-                      delay, loss, duplicate, reorder, corrupt, bandwidth, slow-disk, stall-disk, fill-disk, fail-disk, \
-                      skew-clock, flip-byte or overload"
+                "drills cannot verify this fault: use crash, pause, isolate, partition, cut without a type, \
+                 delay, loss, duplicate, reorder, corrupt, bandwidth, slow-disk, stall-disk, fill-disk, \
+                 fail-disk, skew-clock, flip-byte or overload"
                     .to_owned(),
             ),
         }
@@ -341,7 +341,7 @@ impl FaultClaim {
             Self::Cut(links) => silence(links, measured),
             Self::Down(nodes) => down(nodes, measured),
             Self::Halted(nodes, reason) => match nodes.iter().find(|node| !halted(**node, reason, measured)) {
-                Some(node) => (false, format!("{node} did not halt because of this: {reason}")),
+                Some(node) => (false, format!("{node} did not halt with the expected reason: {reason}")),
                 None => down(nodes, measured),
             },
             Self::Paused(nodes) => paused(nodes, measured),
@@ -384,13 +384,13 @@ fn silence(links: &[(NodeId, NodeId)], measured: &Measured) -> (bool, String) {
         let (from, to) = *link;
         match arrived(*link, &measured.early, &measured.late) {
             Some(0) => {}
-            Some(some) => return (false, format!("{some} {units} of {from} reached {to} although the link was cut")),
+            Some(some) => return (false, format!("{some} {units} from {from} reached {to} although the link was cut")),
             // A hook has cut it off from the console too. The opposite link is then the proof.
             None if links.contains(&(to, from)) && measured.late.get(&to).is_some_and(|it| it.is_down) => continue,
-            None => return (false, format!("{to} did not say what reached it from {from}")),
+            None => return (false, format!("{to} did not report its traffic from {from}")),
         }
         if let Some(ProbeCounts { arrived: some @ 1.., .. }) = probes(*link, measured) {
-            return (false, format!("{some} probes of {from} reached {to} although the link was cut"));
+            return (false, format!("{some} probes from {from} reached {to} although the link was cut"));
         }
         let carried = arrived(*link, &measured.long_before, &measured.before).unwrap_or(0);
         // Followers send each other nothing but probes, one a second.
@@ -399,7 +399,7 @@ fn silence(links: &[(NodeId, NodeId)], measured: &Measured) -> (bool, String) {
         before += carried;
     }
     if used == 0 {
-        return (false, "the links carried nothing before they were cut, so silence proves nothing".to_owned());
+        return (false, "the links were already idle, so the cut cannot be verified".to_owned());
     }
     let links = counted(used, "link", "links");
     let before = if before > 0 { counted(before as usize, unit, units) } else { "probes".to_owned() };
@@ -411,13 +411,13 @@ fn down(nodes: &[NodeId], measured: &Measured) -> (bool, String) {
     for node in nodes {
         let was_down = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).is_some_and(|reading| reading.is_down);
         if !was_down(&measured.early) && !was_down(&measured.late) {
-            return (false, format!("{node} was not seen to be down"));
+            return (false, format!("{node} was not reported down"));
         }
         if measured.late.contains_key(node) && !was_down(&measured.late) {
-            return (false, format!("{node} came back before the fault was over: a supervisor may have restarted it"));
+            return (false, format!("{node} came back while the fault was active: a supervisor may have restarted it"));
         }
         if !measured.after.contains_key(node) {
-            said.push(format!("{node} was down until it was removed for good"));
+            said.push(format!("{node} was down until it was removed"));
             continue;
         }
         match measured.after.get(node).zip(measured.before.get(node)) {
@@ -426,9 +426,9 @@ fn down(nodes: &[NodeId], measured: &Measured) -> (bool, String) {
                     || "its process has a new start time".to_owned(),
                     |epoch| format!("epoch {}", epoch.0),
                 );
-                said.push(format!("{node} was down, and has started again ({how})"));
+                said.push(format!("{node} was down and has restarted ({how})"));
             }
-            _ => return (false, format!("{node} was reported down, but it has not started again since")),
+            _ => return (false, format!("{node} was reported down, but has not restarted")),
         }
     }
     (true, said.join("; "))
@@ -447,8 +447,8 @@ fn paused(nodes: &[NodeId], measured: &Measured) -> (bool, String) {
             Some(age_us) if age_us >= measured.lasted_us / 2 => {
                 said.push(format!("{node} reported nothing for {}", duration(age_us)));
             }
-            Some(age_us) => return (false, format!("{node} reported {} before the end", duration(age_us))),
-            None => return (false, format!("whether {node} stood still is not known")),
+            Some(age_us) => return (false, format!("{node} sent a report {} before the fault expired", duration(age_us))),
+            None => return (false, format!("cannot determine whether {node} was paused")),
         }
     }
     (true, said.join("; "))
@@ -462,7 +462,7 @@ fn slow(nodes: &[NodeId], delay_us: u64, measured: &Measured) -> (bool, String) 
         let mut waits_us = measured.write_waits_us.get(node).cloned().unwrap_or_default();
         waits_us.sort_unstable();
         let median_us = waits_us.get(waits_us.len() / 2).copied().unwrap_or(0);
-        let sentence = format!("half of the times a write of {node} had waited for {} or longer", duration(median_us));
+        let sentence = format!("the median wait for a disk write on {node} was {}", duration(median_us));
         if median_us < wanted_us {
             return (false, sentence);
         }
@@ -478,10 +478,10 @@ fn skewed(nodes: &[NodeId], rate: ClockRate, measured: &Measured) -> (bool, Stri
     for node in nodes {
         let shown = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).map(|reading| reading.clock_us);
         let Some((first, last)) = shown(&measured.early).zip(shown(&measured.late)) else {
-            return (false, format!("{node} did not say what its clock shows"));
+            return (false, format!("{node} did not report its clock"));
         };
         let seen = last.saturating_sub(first) as f64 / measured.cluster_us.max(1) as f64;
-        let sentence = format!("the clock of {node} ran {seen:.2} times as fast as usual; {asked:.2} was asked for");
+        let sentence = format!("the clock on {node} ran at {seen:.2} times normal speed (requested: {asked:.2})");
         if (seen - asked).abs() > (asked * 0.15).min((asked - 1.0).abs() / 2.0) {
             return (false, sentence);
         }
@@ -499,7 +499,7 @@ fn noticed(nodes: &[NodeId], measured: &Measured) -> (bool, String) {
         let Some(note) = notes.and_then(|after| after.notes.iter().find(|note| note.contains("damaged"))) else {
             return (false, format!("{node} did not report any damage when it started"));
         };
-        said.push(format!("{node} noticed when it started: {note}"));
+        said.push(format!("{node} reported at startup: {note}"));
     }
     (true, said.join("; "))
 }
@@ -515,11 +515,11 @@ fn overloaded(measured: &Measured) -> (bool, String) {
         all.sort_unstable();
         all.get(all.len() / 2).copied().unwrap_or(0)
     });
-    let refused = if measured.was_busy { ", and it refused some because it was busy" } else { "" };
+    let refused = if measured.was_busy { ", with some refused as busy" } else { "" };
     let waited = during >= QUEUE_TIMES * before + QUEUE_MIN;
     let sentence = format!(
-        "{committed} entries a second were committed, and {usual} before; half of the times {during} requests or more waited at the \
-         leader{refused}, and {before} before"
+        "{committed} entries per second were committed (baseline: {usual}); the leader's median queue \
+         was {during} requests{refused} (baseline: {before})"
     );
     (committed > QUEUE_TIMES * usual + COMMITTED_MIN || waited || measured.was_busy, sentence)
 }
@@ -576,7 +576,7 @@ fn delayed(links: &[(NodeId, NodeId)], delay_us: u64, jitter_us: u64, measured: 
         let trips: Vec<_> = both.iter().filter_map(|link| probes(*link, measured)).collect();
         let count: u64 = trips.iter().map(|counts| counts.round_trips).sum();
         if count < ROUND_TRIPS_MIN {
-            return (false, format!("{one} and {other} measured {count} round trips between them: too few"));
+            return (false, format!("{one} and {other} measured too few round trips ({count})"));
         }
         let mean_us = trips.iter().map(|counts| counts.round_trips_us).sum::<u64>() / count;
         let last = |(from, to): &(NodeId, NodeId)| measured.before.get(to)?.probed.get(from)?.round_trip_us;
@@ -587,13 +587,13 @@ fn delayed(links: &[(NodeId, NodeId)], delay_us: u64, jitter_us: u64, measured: 
             let (grown, asked) = (duration(grown_us), duration(ways * delay_us));
             return (
                 false,
-                format!("round trips between {one} and {other} took {grown} longer; {asked} was asked for"),
+                format!("round trips between {one} and {other} took {grown} longer (requested: {asked})"),
             );
         }
         (least_us, most_us) = (least_us.min(grown_us), most_us.max(grown_us));
     }
     let (least, most) = (duration(least_us), duration(most_us));
-    (true, format!("round trips of {} took {least} to {most} longer", counted(links.len(), "link", "links")))
+    (true, format!("round trips on {} took {least} to {most} longer", counted(links.len(), "link", "links")))
 }
 
 /// No link may have carried more than was asked for, and one must have been full that had carried more: others show nothing.
@@ -608,12 +608,12 @@ fn narrow(links: &[(NodeId, NodeId)], per_second: u64, measured: &Measured) -> (
         Some((speed(during, measured.lasted_us), speed(before, measured.before_lasted_us), *link))
     };
     let Some((most, before, (from, to))) = links.iter().filter_map(speeds).max() else {
-        return (false, "no node said how much it received".to_owned());
+        return (false, "no node reported its incoming traffic".to_owned());
     };
     let [most_shown, before_shown, asked] = [most, before, per_second].map(size);
-    let sentence = format!("{from}>{to} carried {most_shown} a second after {before_shown}; {asked} were asked for");
+    let sentence = format!("{from}>{to} carried {most_shown} per second (baseline: {before_shown}, limit: {asked})");
     if before < per_second / 5 * 6 || most < per_second / 2 {
-        return (false, format!("{sentence}: the clients do not need more"));
+        return (false, format!("{sentence}: the load is too low to reach the limit"));
     }
     // A cluster also sends less when its machine gets busy. Probes wait behind messages, so one direction may show few.
     let sent = [(from, to), (to, from)].into_iter().filter_map(|link| Some(probes(link, measured)?.sent)).max();
@@ -634,9 +634,9 @@ fn damaged(links: &[(NodeId, NodeId)], measured: &Measured) -> (bool, String) {
     let during = discarded(&measured.early, &measured.late);
     let messages = counted(during as usize, "message", "messages");
     if before > 0 {
-        return (false, format!("receivers discarded {before} before the fault already, and {messages} in it"));
+        return (false, format!("receivers had already discarded {before} before the fault, and discarded {messages} during it"));
     }
-    (during > 0, format!("receivers noticed {messages} that were damaged on the way, and discarded them"))
+    (during > 0, format!("receivers discarded {messages} corrupted in transit"))
 }
 
 /// As many probes must have been lost, doubled or overtaken as were asked for, within 30 % or what chance explains.
@@ -644,7 +644,7 @@ fn share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Measured) -> (bo
     let mut all = ProbeCounts::default();
     for link in links {
         let Some(counts) = probes(*link, measured) else {
-            return (false, format!("{} did not count the probes of {}", link.1, link.0));
+            return (false, format!("{} did not count the probes from {}", link.1, link.0));
         };
         all.sent += counts.sent;
         all.arrived += counts.arrived;
@@ -654,18 +654,18 @@ fn share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Measured) -> (bo
     let (what, met, of, asked) = match rule {
         LinkRule::Loss { per_million } => ("were lost", all.sent.saturating_sub(all.arrived), all.sent, per_million),
         LinkRule::Duplicate { per_million } => ("arrived twice", all.twice, all.arrived, per_million),
-        LinkRule::Reorder { per_million } => ("were overtaken", all.overtaken, all.arrived, per_million),
+        LinkRule::Reorder { per_million } => ("were reordered", all.overtaken, all.arrived, per_million),
         LinkRule::Cut { .. } | LinkRule::Delay { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => {
-            return (false, "it has no share".to_owned());
+            return (false, "this fault has no percentage to verify".to_owned());
         }
     };
     let asked = f64::from(asked) / 1e6;
     let seen = met as f64 / of.max(1) as f64;
     let by_chance = 3.0 * (asked * (1.0 - asked) / of.max(1) as f64).sqrt();
     let sentence =
-        format!("{met} of {of} probes {what}: {:.1}%, and {:.1}% was asked for", seen * 100.0, asked * 100.0);
+        format!("{met} of {of} probes {what}: {:.1}% (requested: {:.1}%)", seen * 100.0, asked * 100.0);
     if by_chance >= asked {
-        return (false, format!("{sentence}; too few to tell, so the fault must last longer"));
+        return (false, format!("{sentence}; too few samples, so the fault must last longer"));
     }
     // What is held back is overtaken only where something follows at once.
     let least = if matches!(rule, LinkRule::Reorder { .. }) { asked / 4.0 } else { asked - by_chance.max(asked * 0.3) };

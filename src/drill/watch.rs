@@ -145,10 +145,10 @@ impl ConditionWatch {
             (_, Some(_)) => Ruling::Failed,
         };
         let (ruling, after_us) = self.decided.map_or((at_end, None), |(ruling, at_us)| (ruling, Some(at_us)));
-        let value = self.last.as_ref().map_or("not known", |(value, _)| value);
+        let value = self.last.as_ref().map_or("unknown", |(value, _)| value);
         let seen = match (ruling, after_us) {
-            (Ruling::Unknown, _) => "not known".to_owned(),
-            (_, Some(..1_000)) => format!("{value} at once"),
+            (Ruling::Unknown, _) => "unknown".to_owned(),
+            (_, Some(..1_000)) => format!("{value} immediately"),
             (_, Some(us)) => format!("{value} after {}", duration(us)),
             (_, None) => value.to_owned(),
         };

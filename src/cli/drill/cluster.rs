@@ -84,7 +84,7 @@ pub(super) async fn open(
         .await;
         (session, guard)
     } else if arguments.processes {
-        let program = std::env::current_exe().context("finding this program")?;
+        let program = std::env::current_exe().context("locating the current executable")?;
         let spec =
             ProcessSpec { program, cluster: spec, keep: false, log_level: None, trace: None, trace_messages: false };
         let (session, guard, attach) = native::start_processes(spec).await?;
@@ -106,7 +106,7 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
     }
     if found.is_foreign() && found.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
         return Err(NotAllowed(
-            "the drill's clients write to etcd: choose where with --key-prefix, as in /raft-tui/".into(),
+            "the drill's clients write to etcd: set --key-prefix, for example /raft-tui/".into(),
         )
         .into());
     }

@@ -36,12 +36,12 @@ pub(super) fn allowed(found: &ClusterTarget, drill: &Drill, arguments: &RunArgum
         None if !uses_hooks(drill, &hooks) => return Ok(hooks),
         // The drill would watch one cluster and break another.
         None if !arguments.endpoints.endpoints.is_empty() => {
-            "hooks belong to the endpoints of their context: omit --endpoints".to_owned()
+            "hooks apply only to their context's endpoints: omit --endpoints".to_owned()
         }
         None if found.cluster.access == Some(AccessArg::Chaos) && arguments.arm != super::DEFAULT_REASON => {
             return Ok(hooks);
         }
-        None => format!("it would run the hooks of the context {context}, which needs --access chaos and --arm REASON"),
+        None => format!("running the hooks of context {context} requires --access chaos and --arm REASON"),
     };
     Err(NotAllowed(why).into())
 }
@@ -50,7 +50,7 @@ pub(super) fn undo(context: &str, out: &mut dyn Write) -> anyhow::Result<()> {
     let Some(lease) = HookLease::left_over(&journal(context)?).map_err(NotAllowed)? else {
         let path = Settings::path()?;
         Settings::load(&path)?.get(context, &path)?;
-        return Ok(writeln!(out, "no fault is left over in the context {context}")?);
+        return Ok(writeln!(out, "no fault to undo in context {context}")?);
     };
     let fault = sanitize_str(&lease.call.fault);
     writeln!(out, "running {}", hooks::print(&lease.call.undo))?;

@@ -41,10 +41,10 @@ use reports::write_files;
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
-  raft-tui drill run kill-leader                  on five new nodes in this process
-  raft-tui drill run resilience --simulated       minutes of cluster time in seconds
+  raft-tui drill run kill-leader                  on five in-process nodes
+  raft-tui drill run resilience --simulated       fast, in virtual time
   raft-tui drill run quick --processes --report out
-  raft-tui drill run quick --processes --repeat 20    do the verdicts agree?
+  raft-tui drill run quick --processes --repeat 20    compare the verdicts
   raft-tui drill run quick --engine etcd -n 3     on three new etcd members
   raft-tui drill run my.toml --endpoints 10.0.0.1:7101 --yes
 
@@ -57,7 +57,7 @@ const NODES: u64 = 5;
 const DEFAULT_REASON: &str = "raft-tui drill";
 
 /// What a suite that teaches asks.
-const PREDICT: &str = "What will happen? Who leads afterwards, and how many writes fail?";
+const PREDICT: &str = "What will happen? Which node will lead, and how many writes will fail?";
 
 /// Lines that wait to be read.
 const LINES_MAX: usize = 16;
@@ -82,30 +82,30 @@ pub struct DrillArguments {
 /// What can be done with drills.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DrillCommand {
-    /// List the drills and suites that come with the program
+    /// List the built-in drills and suites
     List,
-    /// Print a drill, to start a file of your own, or list those of a suite
+    /// Print a drill's TOML, or list the drills in a suite
     Show {
         /// A drill, a suite, or a TOML file
         #[arg(value_name = "NAME|SUITE|FILE")]
         name: String,
     },
-    /// Check files without running them
+    /// Check drill files without running them
     Check {
-        /// The files
+        /// Drill files
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
     /// Run a drill or a suite
     #[command(after_help = EXAMPLE)]
     Run(Box<RunArguments>),
-    /// Undo the fault that a hook may have left when its drill was killed
+    /// Undo a hook's fault left behind by a killed drill
     Undo {
-        /// The context of that drill
+        /// Context that the drill ran on
         #[arg(long, value_name = "NAME")]
         context: String,
     },
-    /// Measure in virtual time how long a cluster is without a leader when its leader crashes
+    /// Measure leader failover time in simulation
     #[command(after_help = elections::EXAMPLE)]
     Elections(ElectionsArguments),
 }
@@ -122,42 +122,42 @@ pub struct RunArguments {
     #[arg(long, conflicts_with_all = ["endpoints", "context"])]
     pub processes: bool,
 
-    /// Simulate the new cluster in virtual time, which passes much faster; the same seed gives the same run
+    /// Simulate the new cluster in virtual time (fast and deterministic)
     #[arg(long, conflicts_with_all = ["processes", "endpoints", "context"])]
     pub simulated: bool,
 
     #[command(flatten)]
     pub local: LocalEngineArguments,
 
-    /// Number of nodes of the new cluster
+    /// Number of nodes in the new cluster
     #[arg(long, short = 'n', value_name = "1..25", default_value_t = NODES, value_parser = clap::value_parser!(u64).range(1..=25))]
     pub nodes: u64,
 
-    /// Random seed [default: that of the file, or different each time]
+    /// Random seed [default: from the drill file, or random]
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
 
-    /// On a running cluster, allow faults that take away the leader or the majority, and changes of the members
+    /// On a running cluster, allow membership changes and faults that cause leader or quorum loss
     #[arg(long)]
     pub yes: bool,
 
-    /// The name of the cluster, if its context is marked as production
+    /// Cluster name; required if the context is marked as production
     #[arg(long, value_name = "NAME")]
     pub confirm: Option<String>,
 
-    /// Run each drill so often, and say whether its verdicts agree
+    /// Run each drill this many times and compare the verdicts
     #[arg(long, value_name = "TIMES", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub repeat: u32,
 
-    /// What you think will happen, where the drill asks for it: free text, or conditions such as "elections == 1; outage < 2s"
+    /// Your prediction, if the drill asks for one: free text, or conditions such as "elections == 1; outage < 2s"
     #[arg(long, value_name = "TEXT")]
     pub guess: Option<String>,
 
-    /// Reason to record in the nodes' audit logs. Hooks run only if you give one
+    /// Reason to record in the nodes' audit logs; required to run hooks
     #[arg(long, value_name = "REASON", default_value = DEFAULT_REASON)]
     pub arm: String,
 
-    /// Write drill.html, drill.md, drill.json, junit.xml and a recording of each drill into this folder
+    /// Write drill.html, drill.md, drill.json, junit.xml and recordings to this directory
     #[arg(long, value_name = "DIR")]
     pub report: Option<PathBuf>,
 
@@ -294,7 +294,7 @@ fn find(what: &str) -> anyhow::Result<Vec<Drill>> {
     let suites = catalog::SUITES.iter().map(|suite| suite.name);
     let names: Vec<_> = catalog::DRILLS.iter().map(|(name, _)| *name).chain(suites).collect();
     let meant = nearest(what, &names).map(|meant| format!("did you mean `{meant}`?"));
-    let meant = meant.unwrap_or_else(|| "`raft-tui drill list` lists all; a file ends in .toml".to_owned());
+    let meant = meant.unwrap_or_else(|| "see `raft-tui drill list`, or pass a .toml file".to_owned());
     Err(no_drill(format!("there is no drill `{}`: {meant}", sanitize_str(what))))
 }
 
@@ -353,7 +353,7 @@ fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write +
     let drills = find(&arguments.what)?;
     if let Some(folder) = &arguments.report {
         // Before anything moves.
-        reports::create_directory(folder).with_context(|| format!("making {}", folder.display()))?;
+        reports::create_directory(folder).with_context(|| format!("creating {}", folder.display()))?;
         reports::check_files(folder)?;
     }
     writeln!(err, "{}", cluster::describe(arguments)?)?;
@@ -498,7 +498,7 @@ async fn run_one(
     let trouble = tokio::time::timeout(CLOSING, guard.ended()).await;
     if trouble == Ok(Some(Trouble::Violation)) && report.verdict != DrillVerdict::Violated {
         report.verdict = DrillVerdict::Violated;
-        report.reason = String::from("a node stopped because a rule of Raft was broken");
+        report.reason = String::from("a node stopped because of a safety violation");
     }
     if let Some((folder, recorder)) = arguments.report.as_ref().zip(recorder) {
         let plain: String = drill.name.chars().map(|one| if one.is_ascii_alphanumeric() { one } else { '-' }).collect();

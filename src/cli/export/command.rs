@@ -30,7 +30,8 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui export demo.rtd --svg crash.svg --at 12.5s --size 80x24
   raft-tui export demo.rtd --cast demo.cast && asciinema play demo.cast
 
-The page of --html needs no network and no other file. Exit codes as those of `raft-tui replay`.";
+The --html page is self-contained and works offline.
+Exit codes are the same as for `raft-tui replay`.";
 
 /// Milliseconds between two frames of a film.
 const FRAME_MS: u64 = 100;
@@ -39,31 +40,31 @@ const FRAME_MS: u64 = 100;
 #[derive(Clone, Debug, Args)]
 #[command(max_term_width = 100, group = ArgGroup::new("form").required(true).multiple(true))]
 pub struct ExportArguments {
-    /// The recording
+    /// Recording to export
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 
-    /// Write a page on which a browser shows the cluster at each moment
+    /// Write an interactive HTML replay
     #[arg(long, value_name = "FILE", group = "form")]
     pub html: Option<PathBuf>,
 
-    /// Write a report in Markdown: outages, leaders, faults, events
+    /// Write a Markdown report of outages, leaders, faults and events
     #[arg(long, value_name = "FILE", group = "form")]
     pub md: Option<PathBuf>,
 
-    /// Write a picture of the dashboard at one moment
+    /// Write an SVG screenshot of the dashboard
     #[arg(long, value_name = "FILE", group = "form")]
     pub svg: Option<PathBuf>,
 
-    /// Write a film of the dashboard, for asciinema
+    /// Write an asciicast of the dashboard, for asciinema
     #[arg(long, value_name = "FILE", group = "form")]
     pub cast: Option<PathBuf>,
 
-    /// Write what was done as a script, for `raft-tui --plain`
+    /// Write the recorded operations as a script for `raft-tui --plain`
     #[arg(long, visible_alias = "scenario", value_name = "FILE", group = "form")]
     pub script: Option<PathBuf>,
 
-    /// The moment of --svg, since the beginning [default: the end]
+    /// Time offset for --svg [default: the end]
     #[arg(long, value_name = "TIME", value_parser = moment, requires = "svg")]
     pub at: Option<Seek>,
 
@@ -71,7 +72,7 @@ pub struct ExportArguments {
     #[arg(long, value_name = "COLUMNSxROWS", default_value = "120x40", value_parser = columns_and_rows)]
     pub size: (u16, u16),
 
-    /// Colour theme of the dashboard
+    /// Dashboard color theme
     #[arg(long, value_name = "NAME|FILE", default_value = "dark")]
     pub theme: String,
 }
@@ -80,7 +81,7 @@ fn columns_and_rows(text: &str) -> Result<(u16, u16), String> {
     let sides =
         text.split_once(['x', 'X', '×']).and_then(|(columns, rows)| Some((columns.parse().ok()?, rows.parse().ok()?)));
     let fits = |(columns, rows): &(u16, u16)| (40..=500).contains(columns) && (10..=200).contains(rows);
-    sides.filter(fits).ok_or_else(|| "write it as 120x40, from 40x10 to 500x200".to_owned())
+    sides.filter(fits).ok_or_else(|| "expected a size such as 120x40, from 40x10 to 500x200".to_owned())
 }
 
 fn write(file: &Path, text: &str, out: &mut dyn Write) -> anyhow::Result<()> {
@@ -112,7 +113,7 @@ pub fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<E
     if let Some(file) = &arguments.html {
         let story = Story::of(recording.clone(), grammar);
         for omission in &story.omissions {
-            stdio::warn(&format!("the HTML page shows only {omission}; `raft-tui replay` shows all"));
+            stdio::warn(&format!("the HTML page shows only {omission}; use `raft-tui replay` to see everything"));
         }
         write(file, &html::page(&story)?, out)?;
     }

@@ -28,20 +28,20 @@ fn time(view: &ClusterView, at_us: u64) -> String {
 
 fn outages(page: &mut String, view: &ClusterView) {
     let interruptions = &view.past.interruptions;
-    page.push_str("\n## When writes did not go through\n\n");
+    page.push_str("\n## Write outages\n\n");
     if interruptions.is_empty() {
-        page.push_str("They always did, as far as was seen.\n");
+        page.push_str("No outages were observed.\n");
         return;
     }
-    page.push_str("| from | for | why |\n| --- | --- | --- |\n");
+    page.push_str("| start | duration | cause |\n| --- | --- | --- |\n");
     for one in interruptions {
-        let why = insight::explain(&one.seen).map_or_else(|| "not known".to_owned(), |why| why.sentence());
+        let why = insight::explain(&one.seen).map_or_else(|| "unknown".to_owned(), |why| why.sentence());
         let _ = writeln!(page, "| {} | {} | {} |", time(view, one.began_us), one.outage(view.now_us), plain(&why));
     }
 }
 
 fn leaders(page: &mut String, view: &ClusterView) {
-    page.push_str("\n## Who led\n\n| from | node | term |\n| --- | --- | --- |\n");
+    page.push_str("\n## Leaders\n\n| start | node | term |\n| --- | --- | --- |\n");
     for one in &view.past.leaders {
         let _ = writeln!(page, "| {} | {} | {} |", time(view, one.since_us), one.leader, one.term);
     }
@@ -51,7 +51,7 @@ fn faults(page: &mut String, view: &ClusterView) {
     if view.past.faults.is_empty() {
         return;
     }
-    page.push_str("\n## Faults, and nodes that were away\n\n| from | for | what |\n| --- | --- | --- |\n");
+    page.push_str("\n## Faults and node downtime\n\n| start | duration | description |\n| --- | --- | --- |\n");
     for one in &view.past.faults {
         let lasted = one.ended_us.map_or_else(|| "until the end".to_owned(), |us| age(us.saturating_sub(one.began_us)));
         let _ = writeln!(page, "| {} | {lasted} | {} |", time(view, one.began_us), plain(&one.text));
@@ -70,7 +70,7 @@ pub fn page(recording: Recording, grammar: Grammar) -> String {
     let _ = writeln!(page, "- Recorded from {}, for {lasted}", time(&view, first.now_us));
     let _ = writeln!(page, "- {}", counted(view.nodes.len(), "node", "nodes"));
     if view.pace != Pace::REAL {
-        let _ = writeln!(page, "- The cluster's clock ran at {}: all other durations are by that clock", view.pace);
+        let _ = writeln!(page, "- The cluster's clock ran at {}; all other durations are in cluster time", view.pace);
     }
     let _ = writeln!(page, "- At the end: {}", plain(&insight::summary(&view)));
     outages(&mut page, &view);
@@ -83,9 +83,9 @@ pub fn page(recording: Recording, grammar: Grammar) -> String {
         .filter(|line| !line.earlier && (line.milestone.is_some() || line.text.starts_with("$ ")));
     let told: Vec<_> = told.collect();
     let left_out = told.len().saturating_sub(EVENTS_MAX);
-    page.push_str("\n## What happened\n\n");
+    page.push_str("\n## Events\n\n");
     if left_out > 0 {
-        let _ = writeln!(page, "The first {} are left out.\n", counted(left_out, "event", "events"));
+        let _ = writeln!(page, "Omitted the first {}.\n", counted(left_out, "event", "events"));
     }
     for line in &told[left_out..] {
         let _ =

@@ -66,7 +66,7 @@
     const [presence, role, term, last, commit] = node;
     const isGone = presence !== "up";
     const group = svg("g", { class: `node ${isGone ? "gone" : role || ""}` });
-    group.append(svg("title", {}, `${id}: ${presence}, ${role || "role not known"}, term ${term ?? "?"}, log up to ${last ?? "?"}, committed up to ${commit ?? "?"}`));
+    group.append(svg("title", {}, `${id}: ${presence}, ${role || "role unknown"}, term ${term ?? "?"}, log up to ${last ?? "?"}, committed up to ${commit ?? "?"}`));
     group.append(svg("circle", { cx: x, cy: y, r: size }));
     group.append(svg("text", { x, y: size > 30 ? y - 10 : y + 5, class: "name" }, id));
     if (size > 30) {

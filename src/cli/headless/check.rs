@@ -34,14 +34,16 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui check --expect 5 --lag-critical 100 --seen-critical 2s
   raft-tui check --expect 5 -o json | jq -r .state
 
-Exit codes are those of monitoring plugins: 0 OK; 1 WARNING; 2 CRITICAL: writes
-are stalled, a rule of Raft was broken, or a critical threshold is exceeded;
-3 UNKNOWN: no node reports, or the
-command line is wrong. With --sysexits they are 0, 3, 4 and 5, and 64 or 77 for
-a wrong command line or token.";
+Exit codes follow the monitoring plugin convention:
+  0 OK
+  1 WARNING
+  2 CRITICAL: stalled writes, safety violation or critical threshold exceeded
+  3 UNKNOWN: no node is reachable, or the command line is invalid
+With --sysexits they are 0, 3, 4 and 5, plus 64 for an invalid command line and
+77 for an invalid token.";
 
 /// What a cluster should know that allows lease reads (thesis 6.4.1).
-const LEASE_READS: &str = "lease reads can be stale if two clocks differ in speed by more than a fifth";
+const LEASE_READS: &str = "lease reads can be stale if clock speeds differ by more than 20%";
 
 /// How long an election may take before it is worth a word.
 const ELECTION: Duration = Duration::from_secs(1);
@@ -52,43 +54,43 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// What is expected.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CheckArguments {
-    /// How many nodes the cluster should have
+    /// Expected number of nodes
     #[arg(long, value_name = "NODES", value_parser = clap::value_parser!(u64).range(1..))]
     pub expect: u64,
 
-    /// Report WARNING when a node lags by more entries
+    /// WARNING threshold for replication lag, in entries
     #[arg(long, value_name = "ENTRIES")]
     pub lag_warning: Option<u64>,
 
-    /// Report CRITICAL when a node lags by more entries
+    /// CRITICAL threshold for replication lag, in entries
     #[arg(long, value_name = "ENTRIES")]
     pub lag_critical: Option<u64>,
 
-    /// Report WARNING when the leader or this command has not heard from a node for longer
+    /// WARNING threshold for how long a node is unreachable from the leader or this command
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub seen_warning: Option<Duration>,
 
-    /// Report CRITICAL when the leader or this command has not heard from a node for longer
+    /// CRITICAL threshold for how long a node is unreachable from the leader or this command
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub seen_critical: Option<Duration>,
 
-    /// Warn when a certificate is valid for fewer days [default: a quarter of its lifetime, at most 30]
+    /// Warn if a certificate expires within this many days [default: a quarter of its lifetime, at most 30]
     #[arg(long, value_name = "DAYS")]
     pub certificate_warning: Option<u16>,
 
-    /// Warn when the p99 of disk syncs takes longer [default: 500ms]
+    /// Warn if p99 disk sync latency exceeds this [default: 500ms]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub sync_warning: Option<Duration>,
 
-    /// Warn when a node's disk has less free space, in MiB or with a unit [default: 1GiB]
+    /// Warn if free disk space is below this, in MiB or with a unit [default: 1GiB]
     #[arg(long, value_name = "MIB", value_parser = free_space)]
     pub disk_warning: Option<u64>,
 
-    /// Warn when a node's clock is further from the others [default: 500ms]
+    /// Warn if a node's clock offset exceeds this [default: 500ms]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub clock_warning: Option<Duration>,
 
-    /// Exit as the other subcommands do: 3 for WARNING, 4 for CRITICAL, 5 for UNKNOWN
+    /// Use raft-tui's usual exit codes: 3 for WARNING, 4 for CRITICAL, 5 for UNKNOWN
     #[arg(long)]
     pub sysexits: bool,
 
@@ -331,7 +333,7 @@ impl Findings {
         }
         found.passing += usize::from(awaits_leader(view));
         if view.is_polled() && !view.knows_voters() {
-            found.warnings.push("the list of members is not known".to_owned());
+            found.warnings.push("the membership is unknown".to_owned());
         } else if view.nodes.len() as u64 != arguments.expect {
             found.warnings.push(format!("{} members, {} expected", view.nodes.len(), arguments.expect));
         }
@@ -345,7 +347,7 @@ impl Findings {
         );
         found.warnings.extend(insight::mixed_versions(view));
         if !view.members.learners().is_empty() && view.members.voters().len() < 3 && view.nodes.len() >= 3 {
-            found.warnings.push(format!("{}: no voter may fail", insight::membership_words(view)));
+            found.warnings.push(format!("{}: cannot tolerate a voter failure", insight::membership_words(view)));
         }
         for stale in view.self_declared_leaders().iter().skip(1) {
             found.passing += usize::from(stale.vitals.polling.is_some());
@@ -364,7 +366,7 @@ impl Findings {
             .distinct_alarms()
             .into_iter()
             .filter(is_new)
-            .map(|alarm| format!("alarm of {}: {}", alarm.node, safe(&alarm.text)));
+            .map(|alarm| format!("alarm on {}: {}", alarm.node, safe(&alarm.text)));
         found.warnings.extend(alarms);
         found.warnings.retain(|warning| !found.critical.iter().any(|critical| critical.contains(warning)));
         found
@@ -423,7 +425,7 @@ impl Findings {
     fn add_following(&mut self, view: &ClusterView, node: &NodeView) {
         let Some(leader) = view.leader().filter(|leader| leader.id != node.id) else { return };
         if let Presence::Silent { for_us } = insight::presence(view, node) {
-            self.warnings.push(format!("{} has not heard {} for {}", leader.id, node.id, age(for_us)));
+            self.warnings.push(format!("{} has had no response from {} for {}", leader.id, node.id, age(for_us)));
         } else if !node.is_stale()
             && !node.is_leader()
             && node.vitals.since_leader_us.is_some()

@@ -39,7 +39,7 @@ pub const EXAMPLE: &str = "Example:
     raft-tui client --jsonl --endpoints 10.0.0.1:7101
 
 Operations are set, get, del, cas and incr; the fields are op, f, k, a, via,
-level and timeout_ms: docs/reference/formats.md, \"Client by lines\".";
+level and timeout_ms. See docs/reference/formats.md.";
 
 /// Most operations in progress; more lines are read when some have completed.
 const UNDER_WAY_MAX: usize = 1_024;
@@ -50,7 +50,7 @@ const LINES_AHEAD: usize = 64;
 /// Which cluster.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ClientArguments {
-    /// JSON lines, the only format
+    /// Use JSON lines (the only format)
     #[arg(long)]
     pub jsonl: bool,
 
@@ -74,7 +74,8 @@ struct Wanted {
 fn shared(session: Session) -> anyhow::Result<SessionHandle> {
     anyhow::ensure!(
         machine::is_default(session.commands),
-        "`client` works only with the key-value store, but this cluster runs the machine `{}`: use `submit`",
+        "`client` works only with the key-value store, but this cluster runs the state machine `{}`: use \
+         `submit`",
         sanitize_str(session.commands.name())
     );
     Ok(SessionHandle::take(session))
@@ -97,19 +98,19 @@ impl Asker {
         let began = Instant::now();
         let fail = OperationOutcome::not_sent;
         if self.end.has_come() {
-            return (op, fail("the program ended before this was sent"));
+            return (op, fail("the client exited before sending this request"));
         }
         let connected = tokio::select! {
             connected = timeout(within, self.connected.wait_for(Option::is_some)) => match connected {
                 Ok(connected) => connected.ok().and_then(|connected| connected.clone()),
-                Err(_) => return (op, fail("no node answered in time")),
+                Err(_) => return (op, fail("no node responded in time")),
             },
             () = self.end.came() => None,
         };
         let hand = match connected {
             Some(Ok(hand)) => hand,
             Some(Err(why)) => return (op, fail(&why)),
-            None => return (op, fail("the program ended before this was sent")),
+            None => return (op, fail("the client exited before sending this request")),
         };
         let left = within.saturating_sub(began.elapsed());
         let asked = async {
@@ -120,7 +121,7 @@ impl Asker {
         };
         let outcome = tokio::select! {
             asked = asked => OperationOutcome::of(asked, hand.commands),
-            () = self.end.came() => OperationOutcome::Info { code: RefusalCode::Unknown, why: "the program ended before the answer arrived".into() },
+            () = self.end.came() => OperationOutcome::Info { code: RefusalCode::Unknown, why: "the client exited before the response arrived".into() },
         };
         (op, outcome)
     }
@@ -221,12 +222,12 @@ fn example(f: &str) -> &'static str {
 /// Reads one line; an error has the operation's number, if there is one, why not, and what would be right.
 fn understand(line: &str, patience: Duration) -> Result<Wanted, (Value, String)> {
     let mut fields: Value = serde_json::from_str(line)
-        .map_err(|error| (Value::Null, format!("{}; write one a line, as in {}", no_object(&error), example("get"))))?;
+        .map_err(|error| (Value::Null, format!("{}; write one object per line, as in {}", no_object(&error), example("get"))))?;
     let op = fields.get("op").cloned().unwrap_or_default();
     // A number of more than 64 bits would come back as another one.
     let is_exact = !op.as_f64().is_some_and(|op| op.abs() >= 2_f64.powi(64));
     if !fields.is_object() || !(op.is_number() && is_exact || op.is_string()) {
-        let why = "the field `op` is missing, or neither a number of 64 bits nor a text; write it as in";
+        let why = "the field `op` is missing or is not a 64-bit number or a string; write it as in";
         return Err((Value::Null, format!("{why} {}", example("get"))));
     }
     read_fields(&mut fields, patience)
@@ -258,7 +259,7 @@ fn read_fields(fields: &mut Value, patience: Duration) -> Result<(Operation, Dur
         }
     };
     if !fields["f"].as_str().is_some_and(|f| ["get", "set", "del", "cas", "incr"].contains(&f)) {
-        return Err("the field `f` is not one of get, set, del, cas and incr".into());
+        return Err("the field `f` must be get, set, del, cas or incr".into());
     }
     // What is asked is written as in a history: there it is read.
     fields["e"] = "invoke".into();
@@ -276,9 +277,9 @@ fn read_fields(fields: &mut Value, patience: Duration) -> Result<(Operation, Dur
         }
         Err(InvalidRecord::Field { field, .. }) => {
             let example = example(fields["f"].as_str().unwrap_or_default());
-            Err(format!("the field `{field}` is missing or does not fit; write it as in {example}"))
+            Err(format!("the field `{field}` is missing or invalid; write it as in {example}"))
         }
-        Ok(_) => Err("it is not an operation".into()),
+        Ok(_) => Err("not a valid operation".into()),
         Err(error) => Err(sanitize_str(&error.to_string())),
     }
 }

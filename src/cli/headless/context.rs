@@ -41,19 +41,19 @@ pub enum ContextCommand {
     List,
     /// Show a context [default: the current one]
     Show {
-        /// Its name
+        /// Context name
         name: Option<String>,
     },
-    /// Make a context the current one
+    /// Switch to a context
     Use {
-        /// Its name
+        /// Context name
         name: String,
     },
-    /// Create or change a context; the first one becomes the current one
+    /// Create or update a context; the first becomes current
     Set {
-        /// Its name
+        /// Context name
         name: String,
-        /// Addresses of the nodes. Start with `etcd://` or `etcd+tls://` for etcd
+        /// Node addresses. For etcd, prefix with `etcd://` or `etcd+tls://`
         #[arg(long, alias = "endpoint", value_name = "ADDR,…", value_delimiter = ',')]
         endpoints: Vec<String>,
         /// File with your token
@@ -62,13 +62,13 @@ pub enum ContextCommand {
         /// Certificate of the cluster's CA
         #[arg(long, value_name = "FILE")]
         tls_ca: Option<PathBuf>,
-        /// Request no more than this access
+        /// Highest access level to request
         #[arg(long, value_enum)]
         access: Option<AccessArg>,
-        /// The name that others see for this console
+        /// Console name shown to other users
         #[arg(long = "name", value_name = "NAME", value_parser = target::name)]
         console: Option<String>,
-        /// Mark it as production: the dashboard says so, in red
+        /// Label the cluster as production on the dashboard
         #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
         production: Option<bool>,
         #[command(flatten)]
@@ -76,7 +76,7 @@ pub enum ContextCommand {
     },
     /// Delete a context
     Delete {
-        /// Its name
+        /// Context name
         name: String,
     },
 }
@@ -98,7 +98,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
         }
         ContextCommand::Show { name } => {
             let Some(name) = name.as_ref().or(settings.current.as_ref()) else {
-                writeln!(out, "no context is current; see `raft-tui context list`")?;
+                writeln!(out, "no current context; see `raft-tui context list`")?;
                 return Ok(Exit::Failed);
             };
             show(name, &settings.get(name, path)?.resolved(path), out)?;
@@ -107,7 +107,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
             settings.get(name, path)?;
             settings.current = Some(name.clone());
             settings.save(path)?;
-            writeln!(out, "{} is in use", sanitize_str(name))?;
+            writeln!(out, "switched to context {}", sanitize_str(name))?;
         }
         ContextCommand::Set { name, endpoints, token_file, tls_ca, access, console, production, engine } => {
             check_name(name)?;
@@ -138,14 +138,14 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
             settings.contexts.insert(name.clone(), cluster);
             settings.current.get_or_insert_with(|| name.clone());
             settings.save(path)?;
-            writeln!(out, "{name} is set")?;
+            writeln!(out, "saved context {name}")?;
         }
         ContextCommand::Delete { name } => {
             settings.get(name, path)?;
             settings.contexts.remove(name);
             settings.current.take_if(|current| current == name);
             settings.save(path)?;
-            writeln!(out, "{} is forgotten", sanitize_str(name))?;
+            writeln!(out, "deleted context {}", sanitize_str(name))?;
         }
     }
     Ok(Exit::Fine)

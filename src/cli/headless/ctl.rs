@@ -36,7 +36,7 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui ctl defrag --endpoints etcd://10.0.0.1:2379 --dry-run
 
 On etcd: transfer, member add|promote|remove|replace, defrag, reclaim.
-Faults end with this command; --hold keeps it running.
+Faults expire when this command exits; --hold keeps it running.
 Exit codes: 0 done; 1 an operation failed; 64 unknown operation; 77 not allowed.";
 
 /// The most lines of a script, all of which are parsed before the first one runs.
@@ -45,7 +45,7 @@ pub const SCRIPT_LINES_MAX: usize = 1_000_000;
 /// The operations, and how to carry them out.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CtlArguments {
-    /// One operation, as after `:` in the dashboard; `help` in `raft-tui --plain` lists them
+    /// Operation to run; see docs/reference/operations.md
     #[arg(value_name = "OPERATION", required_unless_present = "script", conflicts_with = "script")]
     pub operation: Vec<String>,
 
@@ -53,23 +53,24 @@ pub struct CtlArguments {
     #[arg(long, value_name = "FILE|-")]
     pub script: Option<PathBuf>,
 
-    /// Arm the session, with a reason for the audit log. Changing a running cluster requires it
+    /// Arm the session with a reason for the audit log; required to change a running cluster
     #[arg(long, value_name = "REASON")]
     pub arm: Option<String>,
 
-    /// Allow operations that take away the leader or the majority
+    /// Allow operations that cause leader or quorum loss
     #[arg(long)]
     pub yes: bool,
 
-    /// Print what would be done, and do nothing
+    /// Print the plan without running it
     #[arg(long)]
     pub dry_run: bool,
 
-    /// Allow `member force` to leave too few running voters, or, on etcd, `reclaim` or a change in production; NAME is that of the cluster
+    /// Cluster name; required if `member force` leaves too few running voters and, on etcd, for `reclaim` or changes
+    /// in production
     #[arg(long, value_name = "NAME")]
     pub confirm: Option<String>,
 
-    /// Stay connected this long after the last operation, so that faults last
+    /// Keep faults active by staying connected this long after the last operation
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub hold: Option<Duration>,
 
@@ -211,9 +212,9 @@ async fn ask(
 /// Why there is no answer.
 fn unanswered(end: &End) -> &'static str {
     if end.has_come() {
-        "interrupted before it was answered; it may still take effect"
+        "interrupted before the response arrived; the operation may still take effect"
     } else {
-        "no answer in time; it may still take effect"
+        "timed out; the operation may still take effect"
     }
 }
 
@@ -232,7 +233,7 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
         if !is_confirmed {
             let text = sanitize_str(asked.text.trim());
             return Err(
-                NotAllowed(format!("`{text}` affects {object}; {count}. {expected}. Add {add} to do it")).into()
+                NotAllowed(format!("`{text}` affects {object}; {count}. {expected}. Add {add} to proceed")).into()
             );
         }
     }
@@ -241,7 +242,8 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
         && let Some(text) = fleeting(plan)
     {
         let why =
-            format!("`{text}` would end with this command: say with --hold TIME how long it lasts, as in --hold 30s");
+            format!("`{text}` would expire as soon as this command exits: set a duration with --hold TIME, as in \
+             --hold 30s");
         return Err(GrammarError { sentence: why, at: 0 }.into());
     }
     Ok(())
@@ -321,7 +323,7 @@ pub async fn run(
             handle::AskResult::NoAnswer => {
                 (form.answered(&asked, &Answer::TimedOut { why: unanswered(end).to_owned() }, hand.commands), false)
             }
-            handle::AskResult::NotTaken => (form.wrong(&asked, "the cluster has ended"), false),
+            handle::AskResult::NotTaken => (form.wrong(&asked, "the cluster has stopped"), false),
         };
         writeln!(out, "{line}")?;
         out.flush()?;
@@ -338,7 +340,7 @@ pub async fn run(
             let _ = tokio::time::timeout(hold, over).await;
         }
         None if faults && hand.now().session.hosting == Hosting::Attached => {
-            writeln!(err, "faults end with this command; use --hold TIME to keep them longer")?;
+            writeln!(err, "faults expire when this command exits; use --hold TIME to keep them longer")?;
         }
         None => {}
     }

@@ -25,7 +25,7 @@ pub const UPGRADE_EXAMPLE: &str = "Examples:
   raft-tui upgrade-check --endpoints etcd://10.0.0.1:2379 --dry-run
   raft-tui upgrade-check --preset kubeadm --access operator --arm 'before 3.6'
 
-Exit codes: 0 the stored members are right; 1 they are not; 77 not allowed.";
+Exit codes: 0 the stored membership is correct; 1 it is not; 77 not allowed.";
 
 const USAGE: &str = "on etcd, write `transfer NAME`, `step-down`, `member add NAME PEER-URL`, `member promote NAME`, \
                      `member remove NAME`, `member replace OLD NAME PEER-URL`, `defrag` or `reclaim`";
@@ -36,11 +36,11 @@ const WRONG_MEMBERS: &str =
 /// The flags of a subcommand that downloads etcd's data.
 #[derive(Clone, Debug, Default, Args)]
 pub struct PlanArguments {
-    /// etcd: confirm the operation, and give a reason that is printed with the plan
+    /// etcd: confirm the operation, with a reason to print in the plan
     #[arg(long, value_name = "REASON")]
     pub arm: Option<String>,
 
-    /// etcd: print the plan, and do nothing
+    /// etcd: print the plan without running it
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -174,7 +174,7 @@ impl EtcdRequest {
         if missing.is_empty() {
             Ok(())
         } else {
-            Err(NotAllowed(format!("nothing was done: add {} to carry this plan out", missing.join(" "))))
+            Err(NotAllowed(format!("nothing was done: add {} to run this plan", missing.join(" "))))
         }
     }
 
@@ -192,7 +192,7 @@ impl EtcdRequest {
     async fn operate(&self, endpoints: &Endpoints, out: &mut dyn Write) -> anyhow::Result<Exit> {
         let found = endpoints.find()?;
         let not_etcd =
-            || TargetError::Setting("this is only for etcd: start the address with etcd:// or etcd+tls://".into());
+            || TargetError::Setting("this command requires etcd: start the address with etcd:// or etcd+tls://".into());
         let (scheme, addresses) = engine_args::parse_endpoints(&found.cluster.endpoints)?.ok_or_else(not_etcd)?;
         let options = engine_args::options(&found.cluster, scheme, addresses)?;
         let (mut operator, mut plan) = EtcdOperator::plan(options, &self.operation).await.map_err(with_exit_code)?;

@@ -23,14 +23,14 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui forecast partition 1,2/3,4,5
   raft-tui forecast restart n2 -o json | jq .wait_us
 
-Nothing is done to the cluster.
-Exit codes: 0 a forecast was printed; 1 the operation changes nothing, or would be refused;
-5 no node was reached; 64 unknown operation.";
+The cluster is not changed.
+Exit codes: 0 a forecast was printed; 1 the operation has no effect or would be
+refused; 5 no node was reached; 64 unknown operation.";
 
 /// The operation whose effects are forecast.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ForecastArguments {
-    /// One operation, as after `:` in the dashboard
+    /// Operation to forecast; see docs/reference/operations.md
     #[arg(value_name = "OPERATION", required = true)]
     pub operation: Vec<String>,
 
@@ -61,7 +61,7 @@ pub async fn run(
         return Err(NotReached::in_time().into());
     }
     let Some(forecast) = insight::forecast(&view, &operation) else {
-        let why = if view.leader().is_none() { NO_LEADER } else { "it changes nothing here, or would be refused" };
+        let why = if view.leader().is_none() { NO_LEADER } else { "the operation has no effect or would be refused" };
         writeln!(err, "{why}")?;
         return Ok(Exit::Failed);
     };

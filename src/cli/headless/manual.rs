@@ -32,7 +32,7 @@ pub struct CompletionsArguments {
 /// Where to write the pages.
 #[derive(Clone, Debug, Args)]
 pub struct ManArguments {
-    /// Write a page for each subcommand into this folder [default: only the main page, to standard output]
+    /// Write one page per subcommand to this directory [default: print only the main page]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
 }
@@ -56,7 +56,7 @@ pub fn man(arguments: &ManArguments, out: &mut dyn Write) -> anyhow::Result<Exit
             out.write_all(&text)?;
         }
         Some(folder) => {
-            std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+            std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
             clap_mangen::generate_to(command, folder)
                 .with_context(|| format!("writing pages to {}", folder.display()))?;
         }

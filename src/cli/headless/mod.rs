@@ -44,70 +44,69 @@ use crate::util::units;
 /// The subcommands without a screen.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Headless {
-    /// Show who leads, who lags, and why writes wait
+    /// Show the leader, replication lag and write health
     #[command(after_help = status::EXAMPLE)]
     Status(status::StatusArguments),
-    /// Explain why writes wait, a node lags or an entry is not committed
+    /// Explain stalled writes, lag or an uncommitted entry
     #[command(after_help = why::EXAMPLE)]
     Why(why::WhyArguments),
-    /// Say what an operation would lead to, without doing it
+    /// Predict the effect of an operation without running it
     #[command(after_help = forecast::EXAMPLE)]
     Forecast(forecast::ForecastArguments),
-    /// Print events of a cluster as they happen, one per line
+    /// Stream cluster events, one per line
     #[command(after_help = watch::EXAMPLE)]
     Watch(watch::WatchArguments),
-    /// Check a cluster for monitoring: one line and an exit code
+    /// Check cluster health, as a monitoring plugin
     #[command(after_help = check::EXAMPLE)]
     Check(check::CheckArguments),
     /// Replicate one command and print the reply
     #[command(after_help = submit::SUBMIT_EXAMPLE)]
     Submit(submit::SubmitArguments),
-    /// Read one key, or list some
+    /// Read a key, or list keys by prefix
     #[command(after_help = submit::READ_EXAMPLE)]
     Read(submit::ReadArguments),
-    /// Carry out an operation, or a script of them
+    /// Run an operation or a script of operations
     #[command(after_help = ctl::EXAMPLE)]
     Ctl(ctl::CtlArguments),
-    /// Measure a cluster under load
+    /// Measure throughput and latency under load
     #[command(after_help = load::EXAMPLE)]
     Load(load::LoadArguments),
-    /// Read operations as JSON lines from standard input, write outcomes to standard output
+    /// Run client operations given as JSON lines on stdin
     #[command(after_help = client::EXAMPLE)]
     Client(client::ClientArguments),
-    /// Back up a cluster, inspect a backup, or start a new cluster from it
+    /// Save, inspect or restore a backup
     #[command(after_help = snapshot::EXAMPLE)]
     Snapshot(snapshot::SnapshotArguments),
-    /// Check that etcd 3.5 has stored its members correctly, before an upgrade to 3.6
+    /// Check etcd 3.5 membership data before upgrading to 3.6
     #[command(after_help = etcd::UPGRADE_EXAMPLE)]
     UpgradeCheck(etcd::UpgradeCheckArguments),
-    /// Create a new cluster from one surviving node, when the majority is lost permanently
+    /// Rebuild a cluster from one node after permanent quorum loss
     #[command(after_help = recover::EXAMPLE)]
     Recover(recover::RecoverArguments),
-    /// Save addresses and tokens of clusters under names
+    /// Manage saved cluster addresses and credentials
     #[command(after_help = context::EXAMPLE)]
     Context(context::ContextArguments),
-    /// Print completions for a shell
+    /// Print shell completions
     #[command(after_help = manual::COMPLETIONS_EXAMPLE)]
     Completions(manual::CompletionsArguments),
-    /// Print manual pages, one for each subcommand
+    /// Generate man pages
     #[command(after_help = manual::MAN_EXAMPLE)]
     Man(manual::ManArguments),
 }
 
 /// Which cluster, and how to get there.
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Which cluster")]
+#[command(next_help_heading = "Connection")]
 pub struct Endpoints {
-    /// Addresses of its nodes; one is enough. Start with `etcd://` or `etcd+tls://` for etcd. `lab:3` is a new cluster of three
-    /// nodes in this process
-    /// [env: `RAFT_TUI_ENDPOINTS`]
+    /// Node addresses; one is enough. For etcd, prefix with `etcd://` or `etcd+tls://`. `lab:3` starts a three-node
+    /// cluster in this process [env: `RAFT_TUI_ENDPOINTS`]
     #[arg(long, alias = "endpoint", value_name = "ADDR,…", value_delimiter = ',')]
     pub endpoints: Vec<String>,
 
     #[command(flatten)]
     pub connect: ConnectArgs,
 
-    /// How long to wait for the cluster and for each answer [default: 5s]
+    /// Timeout for connecting and for each response [default: 5s]
     #[arg(long, value_name = "TIME", value_parser = time, env = "RAFT_TUI_TIMEOUT", hide_env_values = true)]
     pub timeout: Option<Duration>,
 }
@@ -128,7 +127,7 @@ impl Endpoints {
 /// Output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// For people
+    /// Human-readable text
     #[default]
     Table,
     /// One JSON document
@@ -254,7 +253,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) 
     }
     let to = found.cluster.endpoints.join(", ");
     let within = units::exact_duration(u64::try_from(patience.as_micros()).unwrap_or(u64::MAX));
-    let mut why = format!("no node of {to} answered within {within}; check that one runs there");
+    let mut why = format!("no node at {to} responded within {within}; check that a node is running there");
     let attached = tokio::time::timeout(patience, async {
         loop {
             match attach(spec.clone()).await {
@@ -421,7 +420,7 @@ async fn client_over_a_session(
 /// The first signal requests the end; a second one forces it, or the end of `patience`, with the exit code `forced`.
 pub(super) fn end_of_signals(patience: Duration, forced: Exit) -> anyhow::Result<End> {
     let (call, end) = End::new();
-    let first = super::shutdown::end_signal().context("listening to signals")?;
+    let first = super::shutdown::end_signal().context("installing signal handlers")?;
     tokio::spawn(async move {
         first.await;
         call.send_replace(true);

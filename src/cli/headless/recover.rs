@@ -21,25 +21,25 @@ use crate::util::text::sanitize_str;
 pub const EXAMPLE: &str = "Example:
   raft-tui recover --data-dir /var/lib/raft-tui --as-only-member
 
-Only when most nodes are gone for good: if enough of them can be started again,
-start them. docs/operating/backup.md is the guide.";
+Use this only if a majority of nodes is permanently lost. If you can restart
+enough of them, do that instead. See docs/operating/backup.md.";
 
 /// The survivor.
 #[derive(Clone, Debug, Args)]
 pub struct RecoverArguments {
-    /// The folder of the survivor, which must not run
+    /// Data directory of the surviving node, which must be stopped
     #[arg(long, short = 'd', value_name = "DIR")]
     pub data_dir: PathBuf,
 
-    /// Make it the only member of a new cluster
+    /// Make this node the only member of a new cluster
     #[arg(long, required = true)]
     pub as_only_member: bool,
 
-    /// The folder to create; it must be missing or empty [default: DIR.recovered]
+    /// New data directory; must be missing or empty [default: DIR.recovered]
     #[arg(long, value_name = "NEW")]
     pub to: Option<PathBuf>,
 
-    /// Name of the new cluster [default: that of the old one]
+    /// Name of the new cluster [default: the old name]
     #[arg(long, value_name = "NAME", value_parser = cluster_name)]
     pub cluster: Option<String>,
 
@@ -68,13 +68,13 @@ pub fn run(
     }
     let survivor = Survivor::open(data_dir, &to)?;
     let (id, last) = (survivor.id(), survivor.last());
-    writeln!(err, "{id}, one of the members {}, continues alone with its log up to entry {last}.", survivor.members())?;
-    writeln!(err, "- Writes that the others acknowledged and {id} never received are lost.")?;
-    writeln!(err, "- Writes whose clients were told that they failed or are unknown may take effect.")?;
-    writeln!(err, "- Client sessions are kept: a command that acted does not act again when its client resends it.")?;
-    writeln!(err, "- The others cannot come back: they join as new nodes, with new ids and empty folders.")?;
+    writeln!(err, "{id}, one of the members {}, will continue alone with its log up to entry {last}.", survivor.members())?;
+    writeln!(err, "- Acknowledged writes that {id} never received are lost.")?;
+    writeln!(err, "- Writes that were reported as failed or unknown may take effect.")?;
+    writeln!(err, "- Client sessions are kept: a retried command is not applied twice.")?;
+    writeln!(err, "- The other members cannot rejoin: add them as new nodes, with new IDs and empty data directories.")?;
     for doubt in survivor.doubts() {
-        writeln!(err, "- Careful: {}", sanitize_str(&doubt))?;
+        writeln!(err, "- Warning: {}", sanitize_str(&doubt))?;
     }
     if !yes {
         write!(err, "Type {id} to continue: ")?;
@@ -90,7 +90,7 @@ pub fn run(
 }
 
 fn tell_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    writeln!(out, "{id} is the only member of a new cluster in {}; the old folder is kept", to.display())?;
+    writeln!(out, "{id} is the only member of a new cluster in {}; the old directory is kept", to.display())?;
     let name = name.or_else(|| rescue::has_cluster_name(to, CLUSTER).then_some(CLUSTER));
     tell_start(id, &[id], name.unwrap_or("ITS-FORMER-NAME"), to, out)?;
     writeln!(out, "then start the others as new nodes with `node --join`, and add each with `member add`")?;

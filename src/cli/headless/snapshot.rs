@@ -29,7 +29,7 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui snapshot inspect monday.backup
   raft-tui snapshot restore monday.backup --id 1 --members 1,2,3 --data-dir /var/lib/raft-tui
 
-A damaged backup ends with exit code 65. docs/operating/backup.md is the guide.";
+The exit code is 65 if the backup is damaged. See docs/operating/backup.md.";
 
 /// What to do with a backup.
 #[derive(Clone, Debug, Args)]
@@ -43,22 +43,22 @@ pub struct SnapshotArguments {
 #[derive(Clone, Debug, Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "there is one value, parsed once")]
 pub enum SnapshotCommand {
-    /// Write the state of a running cluster to a file
+    /// Back up a running cluster to a file
     ///
-    /// It holds everything that was acknowledged before the command began. The cluster keeps working meanwhile.
+    /// The backup includes every write acknowledged before the command started. The cluster keeps serving requests.
     Save(SaveArguments),
-    /// Verify a backup and show what is in it
+    /// Verify a backup and summarize its contents
     Inspect {
-        /// The backup
+        /// Backup file
         #[arg(value_name = "FILE")]
         file: PathBuf,
         #[command(flatten)]
         output: OutputArguments,
     },
-    /// Create the data folder of a node for a new cluster that starts from a backup
+    /// Restore a backup into a node of a new cluster
     ///
-    /// For a cluster of several nodes, run it once for each, with copies of the same file, the same --members and another
-    /// --id. Nodes of the old cluster are refused by the new one.
+    /// Run this once per node to create its data directory, with the same backup, the same --members and a different
+    /// --id. The new cluster rejects nodes from the old one.
     Restore(RestoreArguments),
 }
 
@@ -73,7 +73,7 @@ pub struct SaveArguments {
     #[arg(long)]
     pub force: bool,
 
-    /// Take it from this node, to spare the leader
+    /// Back up from this node, to reduce load on the leader
     #[arg(long, value_name = "NODE", value_parser = values::node)]
     pub via: Option<NodeId>,
 
@@ -89,15 +89,15 @@ pub struct SaveArguments {
 /// What becomes of a backup.
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArguments {
-    /// The backup
+    /// Backup file
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 
-    /// The folder to create; it must be missing or empty
+    /// New data directory; must be missing or empty
     #[arg(long, short = 'd', value_name = "DIR")]
     pub data_dir: PathBuf,
 
-    /// Which member of the new cluster the folder is for
+    /// ID of this node in the new cluster
     #[arg(long, value_name = "NODE", value_parser = values::node, default_value = "n1")]
     pub id: NodeId,
 
@@ -105,7 +105,7 @@ pub struct RestoreArguments {
     #[arg(long, value_name = "NODES", value_parser = members)]
     pub members: Option<MemberIds>,
 
-    /// Name of the new cluster [default: that of the old one]
+    /// Name of the new cluster [default: the old name]
     #[arg(long, value_name = "NAME", value_parser = cluster_name)]
     pub cluster: Option<String>,
 }
@@ -200,7 +200,7 @@ pub async fn save(
     };
     let backup = saved.map_err(|error| match error {
         BackupError::Exists => {
-            let why = "it exists already; choose another name, or add --force";
+            let why = "the file already exists; choose another name, or add --force";
             anyhow::Error::from(io::Error::new(io::ErrorKind::AlreadyExists, why))
                 .context(format!("writing {}", file.display()))
         }
@@ -242,12 +242,12 @@ fn tell(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> an
                 ("taken", format!("{taken_at}, from {node}, raft-tui {program}")),
                 (
                     "holds",
-                    format!("{} of the machine {machine}", if summary.is_empty() { "the state" } else { summary }),
+                    format!("{} (state machine {machine})", if summary.is_empty() { "application state" } else { summary }),
                 ),
                 ("up to", format!("entry {} of term {}", document.index, document.term)),
                 ("members", covers.configuration.to_string()),
                 ("size", size(covers.size_bytes)),
-                ("checksum", format!("{checksum}, and the file matches it")),
+                ("checksum", format!("{checksum} (verified)")),
             ];
             lines.iter().try_for_each(|(what, value)| writeln!(out, "{what:<10}{}", sanitize_str(value)))?;
         }
@@ -270,7 +270,7 @@ fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<
         "created {id} of the new cluster {name} in {}, with everything up to entry {last}",
         data_dir.display()
     )?;
-    writeln!(out, "client sessions are kept: a command that acted before the backup does not act again")?;
+    writeln!(out, "client sessions are kept: a command applied before the backup is not applied again")?;
     if members.len() > 1 {
         let others: Vec<_> = members.iter().filter(|member| *member != id).map(ToString::to_string).collect();
         writeln!(out, "restore {} too, from copies of the same file and with the same --members", others.join(", "))?;

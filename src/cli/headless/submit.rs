@@ -27,7 +27,7 @@ pub const SUBMIT_EXAMPLE: &str = "Examples:
   raft-tui submit CAS city NONE Oslo -o json
 
 Exit codes: 0 applied; 1 not applied, not swapped, or unknown (the message says
-which); 5 no node answered.";
+which); 5 no node responded.";
 
 /// Shown at the end of the help.
 pub const READ_EXAMPLE: &str = "Examples:
@@ -36,8 +36,8 @@ pub const READ_EXAMPLE: &str = "Examples:
   raft-tui read photo --raw > photo.png
   raft-tui read city --level local --via n3
 
-Exit codes: 0 read; 1 there is no such key, or it was not read (the message says
-which); 5 no node answered.";
+Exit codes: 0 read; 1 the key does not exist or the read failed (the message says
+which); 5 no node responded.";
 
 /// A command.
 #[derive(Clone, Debug, Default, Args)]
@@ -46,7 +46,7 @@ pub struct SubmitArguments {
     #[arg(required = true, value_name = "COMMAND")]
     pub command: Vec<String>,
 
-    /// Send it only to this node
+    /// Send the command only to this node
     #[arg(long, value_name = "NODE", value_parser = values::node)]
     pub via: Option<NodeId>,
 
@@ -67,16 +67,16 @@ pub struct ReadArguments {
     #[arg(required = true, value_name = "KEY")]
     pub query: Vec<String>,
 
-    /// Ask this node; its answer is linearizable too, unless you add --level local
+    /// Read from this node; still linearizable unless you add --level local
     #[arg(long, value_name = "NODE", value_parser = values::node)]
     pub via: Option<NodeId>,
 
-    /// linearizable: includes every write acknowledged before; lease: the same, but trusts clocks where the cluster allows it;
-    /// local: what one node has, perhaps stale, even without a leader
+    /// Consistency level: linearizable (sees all acknowledged writes), lease (the same, but relies on clocks if the
+    /// cluster allows it) or local (may be stale; needs no leader)
     #[arg(long, value_name = "LEVEL", default_value = "linearizable")]
     pub level: Level,
 
-    /// Print the value's bytes unchanged, without a line feed
+    /// Print the raw value without a trailing newline
     #[arg(long, conflicts_with = "output")]
     pub raw: bool,
 
@@ -100,7 +100,7 @@ fn parse(
 fn name_hidden(words: &[String], err: &mut dyn Write) -> std::io::Result<()> {
     let is_hidden = |c: &char| !c.is_ascii() && !is_safe(c.encode_utf8(&mut [0; 4]));
     match words.iter().flat_map(|word| word.chars()).find(is_hidden) {
-        Some(hidden) => writeln!(err, "note: U+{:04X} is in it, and cannot be seen", u32::from(hidden)),
+        Some(hidden) => writeln!(err, "note: the input contains the invisible character U+{:04X}", u32::from(hidden)),
         None => Ok(()),
     }
 }
@@ -170,7 +170,7 @@ fn tell(
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },
         OperationOutcome::Ok { .. } => {}
-        OperationOutcome::Fail { why, .. } if is_read => writeln!(err, "not read: {why}")?,
+        OperationOutcome::Fail { why, .. } if is_read => writeln!(err, "read failed: {why}")?,
         OperationOutcome::Fail { why, .. } => writeln!(err, "failed without any effect: {why}")?,
         OperationOutcome::Info { why, .. } => writeln!(err, "outcome unknown, it may still be applied: {why}")?,
     }

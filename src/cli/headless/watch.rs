@@ -31,7 +31,7 @@ pub const EXAMPLE: &str = "Examples:
 /// What to watch, and how long.
 #[derive(Clone, Debug, Default, Args)]
 pub struct WatchArguments {
-    /// As `-o jsonl`: one JSON object a line, as in docs/reference/formats.md, "Answers and events"
+    /// Same as `-o jsonl`; see docs/reference/formats.md
     #[arg(long)]
     pub jsonl: bool,
 
@@ -83,7 +83,7 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
             () = end.came() => return teller.end(out),
             () = &mut over => return teller.end(out),
             told = happened.recv() => {
-                let Some(told) = told else { return Err(NotReached("the cluster is gone".into()).into()) };
+                let Some(told) = told else { return Err(NotReached("lost the connection to the cluster".into()).into()) };
                 teller.tell(&told, &hand.view.borrow(), out)?;
                 // Whatever else is there is written before the reader is woken.
                 while let Ok(told) = happened.try_recv() {
@@ -93,7 +93,7 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
             }
             changed = view.changed() => {
                 if changed.is_err() {
-                    return Err(NotReached("the cluster is gone".into()).into());
+                    return Err(NotReached("lost the connection to the cluster".into()).into());
                 }
                 let seen = view.borrow_and_update().clone();
                 let now = standing(form, &seen);

@@ -32,8 +32,8 @@ reached.";
 /// What is to be explained.
 #[derive(Clone, Debug, Default, Args)]
 pub struct WhyArguments {
-    /// A node, `leader`, `entry` and an index, `reads`, `refusals`, `elections`, `failures` or `outage` [default: whether
-    /// writes go through]
+    /// A node, `leader`, `entry INDEX`, `reads`, `refusals`, `elections`, `failures` or `outage`
+    /// [default: write health]
     #[arg(value_name = "TARGET", num_args = 0..=2)]
     pub about: Vec<String>,
 

@@ -44,7 +44,7 @@ impl HookLease {
             opened => opened.map_err(|error| unreadable(&error))?,
         };
         durable::lock(&file)
-            .map_err(|_| "another drill has a fault in force on this cluster: wait until it is over")?;
+            .map_err(|_| "another drill has an active fault on this cluster: wait for it to finish")?;
         let text = input::read_rest(&file, input::SETTINGS, Vec::new())
             .and_then(input::into_text)
             .map_err(|error| unreadable(&error))?;
@@ -93,7 +93,7 @@ impl HookLease {
         };
         let what = match timeout(HOOK_WITHIN, ready).await {
             Ok(Some(())) => return Ok(()),
-            Ok(None) => "ended without printing `ready`".to_owned(),
+            Ok(None) => "exited without printing `ready`".to_owned(),
             Err(_) => format!("did not print `ready` within {} s", HOOK_WITHIN.as_secs()),
         };
         Err(self.failure(&self.call.run, &what))

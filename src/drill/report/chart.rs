@@ -129,7 +129,7 @@ impl Chart {
     fn writes(&mut self, load: &LoadCurve) {
         let per_second = |count: u64| count * 1_000_000 / load.every_us.max(1);
         let most = load.slots.iter().map(|slot| slot.writes.max(slot.failed)).max().unwrap_or(0).max(1);
-        self.title(WRITES_Y, "Writes a second (failed: red)", &format!("up to {}", per_second(most)));
+        self.title(WRITES_Y, "Writes per second (failed: red)", &format!("up to {}", per_second(most)));
         self.plot(WRITES_Y, load);
         for (class, of) in
             [("writes", (|slot| slot.writes) as fn(&LoadSlot) -> u64), ("failed", |slot: &LoadSlot| slot.failed)]

@@ -44,7 +44,7 @@ fn fact(page: &mut String, ruling: Ruling, text: &str) {
     let (class, sign, word) = match ruling {
         Ruling::Held => ("yes", "✓", "held"),
         Ruling::Failed => ("no", "✗", "failed"),
-        Ruling::Unknown => ("unknown", "?", "not known"),
+        Ruling::Unknown => ("unknown", "?", "unknown"),
     };
     let _ =
         writeln!(page, "<li><span class=\"mark {class}\" role=\"img\" aria-label=\"{word}\">{sign}</span>{text}</li>");
@@ -73,18 +73,18 @@ fn numbers(page: &mut String, report: &DrillReport) {
     let bad = format!("{} failed, {} unknown", clients.failed, clients.unknown);
     number(page, "Operations that succeeded", &grouped(clients.ok), &bad);
     let judged = match report.linearizable {
-        Some(true) => "all answers are linearizable",
-        Some(false) => "the answers are NOT linearizable",
-        None => "the answers were not judged",
+        Some(true) => "the history is linearizable",
+        Some(false) => "the history is NOT linearizable",
+        None => "linearizability was not checked",
     };
     number(page, "Acknowledged writes lost", &known(report.linearizable.map(|_| clients.lost_writes)), judged);
     if let Some(baseline) = &report.baseline {
         let p99 = format!("p99 {}", known(baseline.p99_us.map(duration)));
-        number(page, "Writes a second before", &baseline.writes_per_second.to_string(), &p99);
+        number(page, "Baseline writes per second", &baseline.writes_per_second.to_string(), &p99);
     }
     if let Some(alert) = &report.alert {
         let after = alert.after_us.map_or_else(|| "not in time".to_owned(), |us| format!("after {}", duration(us)));
-        number(page, "Monitoring noticed", &after, &format!("allowed: {}", duration(alert.within_us)));
+        number(page, "Alert fired", &after, &format!("allowed: {}", duration(alert.within_us)));
     }
     page.push_str("</dl>\n");
 }
@@ -113,7 +113,7 @@ fn step(page: &mut String, step: &StepReport) {
     page.push_str("<ul class=\"facts\">\n");
     if let Some(proof) = &step.proof {
         let (ruling, begin) =
-            if proof.proved { (Ruling::Held, "The fault was in force") } else { (Ruling::Failed, "Not proved") };
+            if proof.proved { (Ruling::Held, "Fault verified") } else { (Ruling::Failed, "Fault not verified") };
         fact(page, ruling, &format!("{begin}: {}", sentence(&proof.evidence)));
     }
     ruled(page, &step.expect);
@@ -139,7 +139,7 @@ fn step(page: &mut String, step: &StepReport) {
 
 /// What is of interest to whoever wants to know more.
 fn more(page: &mut String, report: &DrillReport) {
-    page.push_str("<details>\n<summary>What happened, and where</summary>\n<table>\n");
+    page.push_str("<details>\n<summary>Timeline and environment</summary>\n<table>\n");
     for moment in &report.timeline {
         let _ = writeln!(page, "<tr><td>{}</td><td>{}</td></tr>", duration(moment.at_us), plain(&moment.text));
     }
@@ -147,7 +147,7 @@ fn more(page: &mut String, report: &DrillReport) {
     let at = known(report.at.as_ref());
     let rules = known(report.rules.as_ref().map(text::rules));
     for (name, value) in [
-        ("rules of Raft", rules),
+        ("safety", rules),
         ("cluster", place),
         ("began", at),
         ("took", duration(report.took_us)),
@@ -195,7 +195,7 @@ fn drill(page: &mut String, number: usize, report: &DrillReport) {
     if let Some(alert) = &report.alert {
         let _ = writeln!(page, "<p class=\"step\">Monitoring: {}</p>", sentence(&text::alert(alert)));
     }
-    let owner = report.owner.as_ref().map_or_else(String::new, |owner| format!(" For {}.", plain(owner)));
+    let owner = report.owner.as_ref().map_or_else(String::new, |owner| format!(" Owner: {}.", plain(owner)));
     for advice in &report.advice {
         let (what, evidence) = (sentence(&advice.advice), sentence(&advice.evidence));
         let _ = writeln!(
@@ -207,7 +207,7 @@ fn drill(page: &mut String, number: usize, report: &DrillReport) {
         let file = plain(file);
         let _ = writeln!(
             page,
-            "<p>The cluster at any moment of it: <code>raft-tui replay <a href=\"{file}\">{file}</a></code></p>"
+            "<p>Replay this drill: <code>raft-tui replay <a href=\"{file}\">{file}</a></code></p>"
         );
     }
     report.notes.iter().for_each(|note| {

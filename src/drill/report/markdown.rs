@@ -34,7 +34,7 @@ fn ruled(page: &mut String, title: &str, all: &[Ruled]) {
     if all.is_empty() {
         return;
     }
-    let _ = write!(page, "\n| {title} | | seen |\n| --- | --- | --- |\n");
+    let _ = write!(page, "\n| {title} | | observed |\n| --- | --- | --- |\n");
     for Ruled { condition, ruling, seen, .. } in all {
         let _ = writeln!(page, "| {} | {} | {} |", code(condition), mark(*ruling), plain(seen));
     }
@@ -69,7 +69,7 @@ fn step(page: &mut String, number: usize, step: &StepReport) {
     for range in &step.figures {
         let _ = writeln!(page, "- {}: {}", code(&range.figure), plain(&range.text));
     }
-    ruled(page, "while the fault was in force", &step.expect);
+    ruled(page, "during the fault", &step.expect);
     ruled(page, "afterwards", &step.after);
 }
 
@@ -83,7 +83,7 @@ fn summary(page: &mut String, report: &DrillReport) {
     }
     let _ = write!(page, "**In short:** the longest time without a write was {}.", duration(longest_us));
     let _ = write!(page, " {} of {all} requests succeeded.", clients.ok);
-    let _ = write!(page, " Confirmed writes that were lost: {}.\n\n", clients.lost_writes);
+    let _ = write!(page, " Acknowledged writes lost: {}.\n\n", clients.lost_writes);
 }
 
 fn drill(page: &mut String, report: &DrillReport) {
@@ -108,7 +108,7 @@ fn drill(page: &mut String, report: &DrillReport) {
     if let Some(baseline) = &report.baseline {
         let at = |us: Option<u64>| us.map_or_else(|| "–".to_owned(), duration);
         let (p50, p99) = (at(baseline.p50_us), at(baseline.p99_us));
-        let _ = writeln!(page, "- Baseline: {} writes a second, p50 {p50}, p99 {p99}", baseline.writes_per_second);
+        let _ = writeln!(page, "- Baseline: {} writes per second, p50 {p50}, p99 {p99}", baseline.writes_per_second);
     }
     if let Some(guess) = &report.guess {
         let _ = writeln!(page, "- Guess: {}", plain(&text::guess(guess)));
@@ -118,7 +118,7 @@ fn drill(page: &mut String, report: &DrillReport) {
     for (number, part) in (1..).zip(&report.steps) {
         step(page, number, part);
     }
-    ruled(page, "steady again", &report.steady_after);
+    ruled(page, "steady state after the drill", &report.steady_after);
     if let Some(score) = text::forecasts(report.forecasts) {
         let _ = write!(page, "\nForecasts: {score}.\n");
     }
@@ -136,11 +136,11 @@ fn drill(page: &mut String, report: &DrillReport) {
         match report.linearizable {
             Some(true) => "linearizable",
             Some(false) => "**not linearizable**",
-            None => "linearizability was not judged",
+            None => "linearizability was not checked",
         }
     );
     if let Some(checked) = &report.rules {
-        let _ = write!(page, "\nRules of Raft: {}.\n", text::rules(checked));
+        let _ = write!(page, "\nSafety: {}.\n", text::rules(checked));
     }
     happened(page, report);
 }
@@ -148,13 +148,13 @@ fn drill(page: &mut String, report: &DrillReport) {
 /// What happened, and what follows from it.
 fn happened(page: &mut String, report: &DrillReport) {
     if !report.timeline.is_empty() {
-        page.push_str("\n| at | what happened |\n| --- | --- |\n");
+        page.push_str("\n| time | event |\n| --- | --- |\n");
         for moment in &report.timeline {
             let _ = writeln!(page, "| {} | {} |", duration(moment.at_us), plain(&moment.text));
         }
     }
     if let Some(file) = &report.recording {
-        let _ = write!(page, "\nThe cluster at any moment of it: `raft-tui replay {file}`\n");
+        let _ = write!(page, "\nReplay this drill: `raft-tui replay {file}`\n");
     }
     for note in &report.notes {
         let _ = write!(page, "\nNote: {}\n", plain(note));

@@ -34,8 +34,8 @@ pub fn outage(outage: &Outage) -> String {
 pub fn alert(alert: &AlertReport) -> String {
     let AlertReport { run, within_us, after_us, said } = alert;
     match after_us {
-        Some(us) => format!("noticed after {} by `{run}`: {}", duration(*us), said.as_deref().unwrap_or_default()),
-        None => format!("not noticed within {} by `{run}`", duration(*within_us)),
+        Some(us) => format!("detected after {} by `{run}`: {}", duration(*us), said.as_deref().unwrap_or_default()),
+        None => format!("not detected within {} by `{run}`", duration(*within_us)),
     }
 }
 
@@ -50,7 +50,7 @@ pub fn forecasts(score: ForecastScore) -> Option<String> {
 #[must_use]
 pub fn rules(rules: &RulesChecked) -> String {
     let RulesChecked { checks, covered, members } = rules;
-    format!("{} checks of the reports of {covered} of {members} nodes", grouped(*checks))
+    format!("{} checks covering {covered} of {members} nodes", grouped(*checks))
 }
 
 /// How much of a guess came true, in a sentence.
@@ -58,7 +58,7 @@ pub fn rules(rules: &RulesChecked) -> String {
 pub fn guess(guess: &GuessReport) -> String {
     let right = guess.judged.iter().filter(|ruled| ruled.ruling == Ruling::Held).count();
     let score = match guess.judged.len() {
-        0 => "not judged".to_owned(),
+        0 => "not checked".to_owned(),
         all => format!("{right} of {all} came true"),
     };
     format!("{} {} ({score})", guess.question, guess.answer)
@@ -83,7 +83,7 @@ fn step(lines: &mut Vec<String>, step: &StepReport) {
     ruled(lines, &step.expect);
     ruled(lines, &step.after);
     lines.extend(step.worst.iter().map(|worst| format!("    worst    {worst}")));
-    lines.extend(step.figures.iter().map(|range| format!("    figure   {}: {}", range.figure, range.text)));
+    lines.extend(step.figures.iter().map(|range| format!("    metric   {}: {}", range.figure, range.text)));
     if let Some(parts) = &step.outage {
         lines.push(format!("    outage   {}", outage(parts)));
     } else if let Some(us @ 1..) = step.longest_outage_us {
@@ -148,7 +148,7 @@ pub fn drill(report: &DrillReport) -> String {
             clients.ok, clients.failed, clients.unknown
         ));
     }
-    lines.extend(report.rules.iter().map(|checked| format!("  rules of Raft: {}", rules(checked))));
+    lines.extend(report.rules.iter().map(|checked| format!("  safety: {}", rules(checked))));
     lines.extend(report.notes.iter().map(|note| format!("  note: {note}")));
     lines.extend(report.advice.iter().map(|advice| format!("  advice: {} ({})", advice.advice, advice.evidence)));
     lines.join("\n")

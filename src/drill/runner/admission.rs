@@ -27,13 +27,13 @@ pub(super) fn refused<T>(why: impl Into<String>) -> Result<T, Finding> {
 /// Somebody else's faults would spoil the drill, and the drill theirs.
 fn no_faults(view: &ClusterView) -> Result<(), Finding> {
     if let Some(fault) = view.faults.first() {
-        let by = fault.by.as_ref().map_or_else(String::new, |by| format!(" by {by}"));
-        return refused(format!("a fault is in force already{by}: {}; heal it first", fault.text));
+        let by = fault.by.as_ref().map_or_else(String::new, |by| format!(" (injected by {by})"));
+        return refused(format!("a fault is already active{by}: {}; heal it first", fault.text));
     }
     let is_gone =
         |state: &RunState| matches!(state, RunState::Paused | RunState::Crashed { .. } | RunState::Halted { .. });
     match view.nodes.iter().find(|node| is_gone(&node.run_state)) {
-        Some(node) => refused(format!("{} is {}: mend that first", node.id, node.run_state.name())),
+        Some(node) => refused(format!("{} is {}: fix that first", node.id, node.run_state.name())),
         None => Ok(()),
     }
 }
@@ -49,7 +49,7 @@ fn known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
     for text in drill.steps.iter().flat_map(|step| &step.faults) {
         if let Some(node) = named(text).iter().find(|node| !is_there(node)) {
             let nodes: Vec<_> = view.nodes.iter().map(|node| node.id.to_string()).collect();
-            return refused(format!("`{text}` names {node}, and the nodes are {}", nodes.join(" ")));
+            return refused(format!("`{text}` refers to {node}, but the nodes are {}", nodes.join(" ")));
         }
     }
     Ok(())
@@ -87,7 +87,7 @@ fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabil
         return Some(format!("is not supported in drills on {}", view.engine.name));
     }
     let undo = if impact::is_fault(operation) { impact::undo_all(operation) } else { Vec::new() };
-    let mut needed = [(operation, "done")].into_iter().chain(undo.iter().map(|undo| (undo, "taken back")));
+    let mut needed = [(operation, "done")].into_iter().chain(undo.iter().map(|undo| (undo, "undone")));
     needed.find_map(|(needed, what)| match policy::can(needed, capabilities) {
         Can::Yes => None,
         Can::No(why) if capabilities.is_own => Some(format!("cannot be {what} here: {why}")),
@@ -106,18 +106,19 @@ impl Runner<'_> {
         let view = self.hand.now();
         let Drill { nodes_min, cluster, .. } = self.drill;
         if !is_reached(&view) {
-            return Err(Finding::new(DrillVerdict::Inconclusive, "no node answers"));
+            return Err(Finding::new(DrillVerdict::Inconclusive, "no node is responding"));
         }
         if (view.nodes.len() as u64) < *nodes_min {
-            return refused(format!("it takes {nodes_min} nodes, and here are {}", view.nodes.len()));
+            return refused(format!("the drill needs {nodes_min} nodes, but the cluster has {}", view.nodes.len()));
         }
         if let Some(cluster) = cluster.as_ref().filter(|cluster| **cluster != view.name) {
-            return refused(format!("it may run on the cluster `{cluster}` alone, and this is `{}`", view.name));
+            return refused(format!("the drill is restricted to the cluster `{cluster}`, but this is `{}`", view.name));
         }
         let needs_clients = self.drill.probes.is_empty() || self.drill.conditions().any(|it| it.figure.is_of_clients());
         if self.drill.clients == 0 && needs_clients {
             return refused(format!(
-                "the clients of a drill use the key-value store, and here runs `{}`: judge it with a [probe], and without conditions on writes, reads or latency",
+                "drill clients need the key-value store, but this cluster runs `{}`: use a [probe] and remove \
+                 conditions on writes, reads and latency",
                 self.hand.commands.name()
             ));
         }
@@ -135,14 +136,14 @@ impl Runner<'_> {
         if view.pace != Pace::REAL
             && let Can::No(why) = self.hand.capabilities.pace
         {
-            return refused(format!("drills measure in real time, and this cluster runs at {}: {why}", view.pace));
+            return refused(format!("drills measure in real time, but this cluster is running at {}: {why}", view.pace));
         }
         if self.drill.alert.is_some() && view.session.hosting == Hosting::InProcess {
-            return refused("monitoring cannot see a cluster in this process: add --processes, or leave [alert] out");
+            return refused("monitoring cannot reach a cluster in this process: add --processes, or remove [alert]");
         }
         if !self.drill.probes.is_empty() && view.session.hosting == Hosting::InProcess {
             return refused(
-                "probes cannot reach a cluster in this process: add --processes, or name a running cluster",
+                "probes cannot reach a cluster in this process: add --processes, or use a running cluster",
             );
         }
         if let Err(finding) = no_faults(&view) {
@@ -161,7 +162,7 @@ impl Runner<'_> {
         let typed = match &self.settings.confirmed_name {
             _ if !self.settings.is_production => return Ok(()),
             None if self.settings.lines.is_some() => {
-                self.line(&format!("this cluster is in production: type its name, {name}, to go on")).await?
+                self.line(&format!("this cluster is in production: type its name, {name}, to continue")).await?
             }
             given => given.clone().unwrap_or_default(),
         };
@@ -217,7 +218,7 @@ impl Runner<'_> {
         let StepFault::Operation(operation) = fault else { return Ok(()) };
         if self.settings.hooks.covers(operation) {
             if insight::spare(view) == 0 {
-                return refused(format!("`{text}` needs a voter to spare, and the cluster has none"));
+                return refused(format!("`{text}` needs a spare voter, but the cluster has none"));
             }
         } else if let Some(why) = unsupported(operation, view, &self.hand.capabilities) {
             return refused(format!("`{text}` {why}"));
@@ -228,7 +229,7 @@ impl Runner<'_> {
         {
             let how_long =
                 if super::members::reverse(change).is_some() { "until the drill ends" } else { "permanently" };
-            return refused(format!("`{text}` changes the members {how_long}. Add --yes to do it"));
+            return refused(format!("`{text}` changes the membership {how_long}. Add --yes to proceed"));
         }
         let Some(impact) = impact::of(view, operation) else { return Ok(()) };
         if impact.quorum && never(LOSE_QUORUM) || impact.leader && never(LOSE_LEADER) {
@@ -240,7 +241,7 @@ impl Runner<'_> {
         if view.session.hosting == Hosting::Attached && !impact.is_mild() && !self.settings.confirmed {
             let (object, count) = (impact.object, impact.count);
             return refused(format!(
-                "`{text}` affects {object}; {count}. {}. Add --yes to do it",
+                "`{text}` affects {object}; {count}. {}. Add --yes to proceed",
                 insight::expected(view, operation)
             ));
         }

@@ -66,7 +66,7 @@ impl Runner<'_> {
         {
             Ok(CommandResult::Succeeded) => return Ok(()),
             Ok(CommandResult::Failed(said) | CommandResult::CannotRun(said)) => said,
-            Err(_) => "it does not end".to_owned(),
+            Err(_) => "the command timed out".to_owned(),
         };
         let why = format!("`{}` reports an error before the first fault: {said}", one_line(&alert.run));
         Err(Finding::new(DrillVerdict::Inconclusive, why))
@@ -77,7 +77,7 @@ impl Runner<'_> {
         let Some(mut alert) = self.drill.alert.clone() else { return Ok(()) };
         alert.within_us = alert.within_us.max(CLEARS_US_MIN);
         let why = format!(
-            "`{}` still reports an error {} after the faults ended",
+            "`{}` still reports an error {} after the faults were healed",
             one_line(&alert.run),
             duration(alert.within_us)
         );
@@ -103,7 +103,7 @@ impl Runner<'_> {
         match &self.report.alert {
             Some(AlertReport { run, within_us, after_us: None, .. }) => {
                 let why =
-                    format!("monitoring did not notice within {}: `{run}` reported no error", duration(*within_us));
+                    format!("monitoring did not detect the fault within {}: `{run}` reported no error", duration(*within_us));
                 Err(Finding::new(DrillVerdict::Broke, why))
             }
             _ => self.alert_clears().await,

@@ -70,7 +70,7 @@ impl Bystanders {
         };
         let is_silent = |node| matches!(insight::presence(view, node), Presence::Silent { .. });
         if let Some(node) = nodes().find(|node| node.is_stale() || should_hear(node.id) && is_silent(node)) {
-            return Some((format!("{} stopped answering, which is not part of the drill", node.id), SILENT_US));
+            return Some((format!("{} stopped responding, which is not part of the drill", node.id), SILENT_US));
         }
         let limit_us = (election_timeout_us(view)? * ELECTION_TIMEOUTS).max(2 * SILENT_US);
         (self.keeps_majority && leader.is_none()).then(|| {

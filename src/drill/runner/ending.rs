@@ -50,7 +50,7 @@ impl Runner<'_> {
         {
             let context = self.settings.hooks.journal.file_stem().unwrap_or_default().display();
             self.undo_failure = Some(format!(
-                "the fault may still be in force: {why}. `raft-tui drill undo --context {context}` tries again"
+                "the fault may still be active: {why}. Retry with `raft-tui drill undo --context {context}`"
             ));
         }
         let mut undo = std::mem::take(&mut self.undo);
@@ -68,7 +68,7 @@ impl Runner<'_> {
             } else {
                 self.report
                     .notes
-                    .push(format!("`{what}` was not done: {}; faults end with this session", said(&asked)));
+                    .push(format!("`{what}` failed: {}; faults expire when this session closes", said(&asked)));
             }
         }
         self.outdate_probes();
@@ -84,7 +84,7 @@ impl Runner<'_> {
         claims: &[FaultClaim],
         measured: &Measured,
     ) -> Result<Option<FaultProof>, Finding> {
-        self.doing("looks whether its faults are over");
+        self.doing("verifying that the faults are healed");
         let unseen: Vec<_> = claims.iter().filter(|claim| claim.ends_unseen()).collect();
         let until_us = self.now_us() + OVER_WITHIN_US;
         while !unseen.is_empty() {
@@ -105,7 +105,7 @@ impl Runner<'_> {
             };
             let Some(why) = unseen.iter().find_map(|claim| claim.remains(&after)) else { break };
             if self.now_us() >= until_us {
-                let evidence = format!("it was taken back, and did not end: {why}");
+                let evidence = format!("the fault persisted after it was undone: {why}");
                 return Ok(Some(FaultProof { proved: false, evidence }));
             }
         }
@@ -129,8 +129,8 @@ impl Runner<'_> {
         let runs = self.run_again(&begun.claims).await?;
         match self.ended(&FaultClaim::merged(begun.claims), &before).await? {
             Some(remains) => self.report.notes.push(format!("`{faults}`: {}", remains.evidence)),
-            None if runs => self.tell(&format!("over: {faults}")),
-            None => self.report.notes.push(format!("`{faults}`: it was taken back, and not all nodes run again")),
+            None if runs => self.tell(&format!("healed: {faults}")),
+            None => self.report.notes.push(format!("`{faults}` was undone, but some nodes are still not running")),
         }
         Ok(())
     }
@@ -157,7 +157,7 @@ impl Runner<'_> {
             return Finding::new(DrillVerdict::Held, "");
         }
         let (within, why) = (duration(within_us), self.failed(&self.report.steady_after));
-        let sentence = format!("the cluster was not steady again within {within}: {why}");
+        let sentence = format!("the cluster did not return to steady state within {within}: {why}");
         if self.interrupted || self.was_disturbed {
             // Nobody waited for long enough to say more.
             self.report.notes.push(sentence);

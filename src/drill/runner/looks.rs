@@ -223,7 +223,7 @@ impl Runner<'_> {
     /// Adds an operation of the drill to its recording, where `export --script` finds it.
     pub(super) fn record_operation(&self, text: &str, before: &ClusterView) {
         let Some(recorder) = &self.settings.recorder else { return };
-        let line = format!("$ {text}: done by the drill");
+        let line = format!("$ {text}: run by the drill");
         let record = Record::Answer { at_us: before.now_us + 1, line, is_good: true, is_milestone: false };
         lock(recorder).record(self.now_us() / 1_000, record);
     }
@@ -276,13 +276,13 @@ impl Runner<'_> {
             return Err(Finding::new(DrillVerdict::Violated, evidence));
         }
         if self.hand.view.has_changed().is_err() {
-            return aborted("the session has ended".to_owned());
+            return aborted("the session was closed".to_owned());
         }
         if self.closes {
             return Ok(());
         }
         if let Some(name) = self.lock.as_ref().and_then(DrillLock::taken_by) {
-            return aborted(format!("the drill `{name}` has taken the cluster over"));
+            return aborted(format!("the drill `{name}` has taken over the cluster"));
         }
         if let Some(what) = self.bystanders.as_mut().and_then(|bystanders| bystanders.failure(&self.hand.now(), at_us))
         {
@@ -295,10 +295,10 @@ impl Runner<'_> {
             return aborted(format!("abort_if `{}`: {}", ruled.condition, ruled.seen));
         }
         if at_us.saturating_sub(self.waited_us) > self.drill.time_box_us {
-            return aborted(format!("the time box of {} is over", duration(self.drill.time_box_us)));
+            return aborted(format!("the time limit of {} (`time_box`) expired", duration(self.drill.time_box_us)));
         }
         if self.interrupted {
-            return aborted("it was interrupted".to_owned());
+            return aborted("the drill was interrupted".to_owned());
         }
         Ok(())
     }
@@ -330,7 +330,7 @@ impl Runner<'_> {
         let text = match leader {
             Some((leader, Some(term))) => format!("{leader} leads term {term}"),
             Some((leader, None)) => format!("{leader} leads"),
-            None => "no leader that a majority follows".to_owned(),
+            None => "no leader with a majority".to_owned(),
         };
         self.tell(&text);
     }

@@ -38,7 +38,7 @@ impl Runner<'_> {
                 return self
                     .report
                     .notes
-                    .push(format!("`member {change}` cannot be undone, so the members stay as they are now"));
+                    .push(format!("`member {change}` cannot be undone, so the membership change remains"));
             };
             if !restores(&undo, &self.before.members, &self.hand.status(self.settings.patience).await.members) {
                 continue;
@@ -50,7 +50,7 @@ impl Runner<'_> {
             } else {
                 self.report
                     .notes
-                    .push(format!("the members are not as before: run `raft-tui ctl {text}` ({})", said(&asked)));
+                    .push(format!("the membership was not restored: run `raft-tui ctl {text}` ({})", said(&asked)));
             }
         }
     }

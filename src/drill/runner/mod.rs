@@ -231,7 +231,7 @@ impl Runner<'_> {
         (self.report.hosting, self.report.nodes) = (view.session.hosting.name(), view.nodes.len());
         let unix_us = view.unix_us;
         self.report.at = (unix_us > 0).then(|| utc(Duration::from_micros(unix_us)));
-        self.doing("looks whether it can be done here");
+        self.doing("checking prerequisites");
         self.admit().await?;
         self.was_armed = self.hand.now().session.mode.allows(self.access);
         let arming = self.hand.arm(self.access, &self.settings.reason, self.settings.patience).await;
@@ -243,7 +243,7 @@ impl Runner<'_> {
             self.clients.start(self.drill.clients);
         }
         self.start_probes();
-        self.doing("waits until the cluster is steady");
+        self.doing("waiting for steady state");
         let early = |it: Finding| Finding::new(it.verdict, format!("{}, before any fault", it.why));
         let (is_steady, ruled) = self.steady(STEADY_WITHIN_US).await.map_err(early)?;
         self.report.steady_before = ruled;
@@ -252,7 +252,7 @@ impl Runner<'_> {
                 format!("the cluster was not steady before the drill: {}", self.failed(&self.report.steady_before));
             return Err(Finding::new(DrillVerdict::Inconclusive, why));
         }
-        self.doing("measures how the cluster is without a fault");
+        self.doing("measuring the baseline");
         self.baseline().await?;
         // Disks and nodes as they are under this load, for advice.
         self.before = Arc::new(without_earlier_losses(&self.before, &*self.hand.status(self.settings.patience).await));
@@ -311,8 +311,8 @@ impl Runner<'_> {
         if !keys.is_empty() {
             let count = counted(keys.len(), "key", "keys");
             let left = clients::remove(&self.hand, keys).await;
-            let now = if left == 0 { "removed now".to_owned() } else { format!("{left} could not be removed") };
-            self.report.notes.push(format!("the drill `{name}` was interrupted and had left {count}: {now}"));
+            let now = if left == 0 { "now removed".to_owned() } else { format!("{left} could not be removed") };
+            self.report.notes.push(format!("the drill `{name}` was interrupted and left {count} behind: {now}"));
         }
         Ok(())
     }
@@ -321,7 +321,7 @@ impl Runner<'_> {
     fn failed(&self, ruled: &[Ruled]) -> String {
         let wrong = ruled.iter().filter(|ruled| ruled.ruling != super::watch::Ruling::Held);
         let said: Vec<_> = wrong.map(|ruled| format!("`{}` ({})", ruled.condition, ruled.seen)).collect();
-        let list = if said.is_empty() { "not all at the same time".to_owned() } else { said.join(", ") };
+        let list = if said.is_empty() { "the conditions never all held at the same time".to_owned() } else { said.join(", ") };
         format!("{list}; {}", insight::summary(&self.hand.now()))
     }
 
@@ -380,7 +380,7 @@ impl Runner<'_> {
         self.take_back().await;
         self.restore_members().await;
         self.report_alert().await;
-        self.doing("looks whether the cluster is as before, and judges what clients saw");
+        self.doing("checking recovery and the client history");
         let mut finding = match went {
             Ok(()) => Finding::new(DrillVerdict::Held, self.drill.hypothesis.clone()),
             Err(finding) => finding,
@@ -457,14 +457,14 @@ impl Runner<'_> {
             Judged::Linearizable(0) => {}
             Judged::Linearizable(keys) => {
                 let keys = counted(keys, "key", "keys");
-                self.report.notes.push(format!("linearizability of {keys} took too long to judge"));
+                self.report.notes.push(format!("the linearizability check timed out for {keys}"));
             }
         }
         if totals.lost_writes > 0 {
-            return violated(format!("{} acknowledged writes are gone", totals.lost_writes));
+            return violated(format!("{} acknowledged writes were lost", totals.lost_writes));
         }
         if totals.stale_reads > 0 {
-            return violated(format!("{} reads missed a write that was acknowledged before", totals.stale_reads));
+            return violated(format!("{} reads missed a previously acknowledged write", totals.stale_reads));
         }
         if totals.ok < WRITES_MIN {
             return Finding::new(DrillVerdict::Inconclusive, format!("only {} operations succeeded", totals.ok));
@@ -482,7 +482,7 @@ impl Runner<'_> {
         match self.hand.ask(wait, None).await {
             AskResult::Answered(Answer::Done(_)) => fine,
             asked => {
-                let why = format!("the nodes do not come to the same state: {}", said(&asked));
+                let why = format!("the nodes did not converge: {}", said(&asked));
                 Finding::new(DrillVerdict::Broke, why)
             }
         }
@@ -493,7 +493,7 @@ impl Runner<'_> {
 fn said(asked: &AskResult) -> String {
     match asked {
         AskResult::Answered(answer) => crate::model::narrate::answer(answer),
-        AskResult::NoAnswer => "it was not answered in time".to_owned(),
-        AskResult::NotTaken => "the cluster has ended".to_owned(),
+        AskResult::NoAnswer => "the request timed out".to_owned(),
+        AskResult::NotTaken => "the cluster has stopped".to_owned(),
     }
 }

@@ -19,7 +19,7 @@ use crate::model::{Hosting, Operation};
 use crate::util::text::sanitize_str;
 
 /// Why a step that waits for somebody cannot begin.
-pub(super) const NO_TERMINAL: &str = "it waits for Enter, and there is no terminal";
+pub(super) const NO_TERMINAL: &str = "the drill waits for Enter, but there is no terminal";
 
 /// What stands between two parts of a guess.
 const BETWEEN: [char; 2] = [';', ','];
@@ -71,7 +71,7 @@ impl Runner<'_> {
         let guess = match self.settings.guess.clone() {
             Some(guess) => guess,
             None if self.settings.lines.is_none() => {
-                self.report.notes.push("nobody was asked for a guess: there is no terminal, and no --guess".to_owned());
+                self.report.notes.push("skipped the guess: there is no terminal and no --guess".to_owned());
                 return Ok(());
             }
             None => self.line(&question).await?,

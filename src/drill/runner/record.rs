@@ -55,7 +55,7 @@ impl Recorder {
         let range = |(of, range): (FigureOf, Option<[Value; 3]>)| {
             let unit = of.figure.unit();
             let text = range.map_or_else(
-                || "not known".to_owned(),
+                || "unknown".to_owned(),
                 |[lowest, highest, last]| {
                     let [lowest, highest, last] = [lowest, highest, last].map(|value| value.shown(unit));
                     if lowest == highest { last } else { format!("{lowest} to {highest}, {last} at the end") }

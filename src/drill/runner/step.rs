@@ -65,7 +65,7 @@ impl Meanwhile {
             let answer = self.answers.recv().await;
             let is_done = matches!(&answer, Some(AskResult::Answered(answer)) if answer.is_good());
             let ruling = if is_done { Ruling::Held } else { Ruling::Failed };
-            let seen = answer.map_or_else(|| "not done in time".to_owned(), |answer| said(&answer));
+            let seen = answer.map_or_else(|| "not finished in time".to_owned(), |answer| said(&answer));
             all.push(Ruled { condition: text.clone(), ruling, seen, after_us: None });
         }
         all
@@ -127,7 +127,7 @@ impl Runner<'_> {
         self.judge_guess();
         self.take_back().await;
         self.progress.faults.clear();
-        self.tell(&format!("over: {}", faults.texts.join("; ")));
+        self.tell(&format!("healed: {}", faults.texts.join("; ")));
         let after = self.afterwards(step, &faults).await?;
         measured.after = read(&*self.measure().await?);
         let mut proofs: Vec<_> = faults.claims.iter().map(|claim| claim.judge(&measured)).collect();
@@ -143,7 +143,7 @@ impl Runner<'_> {
     /// Waits until the step is to begin.
     async fn moment(&mut self, step: &Step) -> Result<(), Finding> {
         if step.manual {
-            self.line(&format!("press Enter to go on: {}", step.note)).await?;
+            self.line(&format!("press Enter to continue: {}", step.note)).await?;
         }
         match step.start {
             Start::Now => Ok(()),
@@ -155,7 +155,7 @@ impl Runner<'_> {
                 if when[0].has_held() {
                     return Ok(());
                 }
-                let why = format!("its moment `{condition}` did not come");
+                let why = format!("the start condition `{condition}` was never met");
                 Err(Finding::new(DrillVerdict::Inconclusive, why))
             }
         }
@@ -169,7 +169,7 @@ impl Runner<'_> {
             let asked = self.looking(hand.ask(operation, None)).await?;
             let good = matches!(&asked, AskResult::Answered(answer) if answer.is_good());
             if !good {
-                let why = format!("`{text}` was not done: {}", said(&asked));
+                let why = format!("`{text}` failed: {}", said(&asked));
                 return Err(Finding::new(DrillVerdict::Inconclusive, why));
             }
             self.record_operation(&text, &hand.now());
@@ -299,7 +299,7 @@ impl Runner<'_> {
                 Err(refused(format!("`{text}`: {why}")))
             }
             asked => {
-                let why = format!("`{text}` was not put in force: {}", said(&asked));
+                let why = format!("`{text}` could not be injected: {}", said(&asked));
                 Err(Finding::new(DrillVerdict::Inconclusive, why))
             }
         }
@@ -326,11 +326,11 @@ impl Runner<'_> {
     ) -> StepReport {
         let first = |ruling: Ruling| expect.iter().chain(&after).find(|ruled| ruled.ruling == ruling);
         let (verdict, reason) = if !proof.proved {
-            (DrillVerdict::Inconclusive, format!("the fault was not proved: {}", proof.evidence))
+            (DrillVerdict::Inconclusive, format!("the fault could not be verified: {}", proof.evidence))
         } else if let Some(ruled) = first(Ruling::Failed) {
-            (DrillVerdict::Broke, format!("expected `{}`, and it was {}", ruled.condition, ruled.seen))
+            (DrillVerdict::Broke, format!("expected `{}`, but got {}", ruled.condition, ruled.seen))
         } else if let Some(ruled) = first(Ruling::Unknown) {
-            (DrillVerdict::Inconclusive, format!("`{}` could not be judged", ruled.condition))
+            (DrillVerdict::Inconclusive, format!("`{}` could not be evaluated", ruled.condition))
         } else {
             (DrillVerdict::Held, "as expected".to_owned())
         };

@@ -55,7 +55,7 @@ impl Cast {
         replace_braces(text, |name| {
             if !["leader", "term"].contains(&name) && !matches!(sample.node(name), Ok(Some(_))) {
                 wrong =
-                    Some(format!("{{{name}}} stands for nothing: there are {{s1}} to {{s9}}, {{leader}} and {{term}}"));
+                    Some(format!("{{{name}}} is not a valid placeholder: use {{s1}} to {{s9}}, {{leader}} or {{term}}"));
             }
             String::new()
         });

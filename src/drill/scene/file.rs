@@ -126,7 +126,7 @@ fn wrong<T>(at: usize, why: impl Into<String>) -> Read<T> {
 fn sentence(text: &Text) -> Read<String> {
     let (at, line) = (text.span().start, text.get_ref().split_whitespace().collect::<Vec<_>>().join(" "));
     if line.is_empty() || line != sanitize_str(&line) {
-        return wrong(at, "a sentence is missing, or has signs that cannot be shown");
+        return wrong(at, "the text is empty or contains unprintable characters");
     }
     Cast::check_sentence(&line).or_else(|why| wrong(at, why))?;
     Ok(line)
@@ -139,7 +139,7 @@ fn operation(text: &Text) -> Read<String> {
     let filled = filled.or_else(|why| wrong(at, why.0))?;
     match Grammar::default().parse(&filled) {
         Ok(Operation::Quit | Operation::Arm { .. } | Operation::Disarm) => {
-            wrong(at, format!("`{}` has no place in a scene", sanitize_str(text.get_ref())))
+            wrong(at, format!("`{}` is not allowed in a scene", sanitize_str(text.get_ref())))
         }
         Ok(_) => Ok(text.get_ref().clone()),
         Err(error) => wrong(at, error.sentence),
@@ -152,10 +152,10 @@ fn condition(text: &Text) -> Read<String> {
     let filled = Cast::sample().fill(text.get_ref()).or_else(|why| wrong(at, why.0))?;
     let condition: DrillCondition = filled.parse().or_else(|why: ConditionError| wrong(at, why.0))?;
     if condition.figure.is_of_clients() || condition.whom == Some(Whom::Target) {
-        return wrong(at, format!("`{condition}` speaks of a drill's clients or fault: a scene has none"));
+        return wrong(at, format!("`{condition}` refers to a drill's clients or fault, which scenes do not have"));
     }
     if matches!(condition.timing, HoldTime::Within(_) | HoldTime::Always) {
-        return wrong(at, format!("`{condition}`: a scene waits as long as it takes: leave the end out"));
+        return wrong(at, format!("`{condition}`: scenes do not support `within` or `always`: remove the time qualifier"));
     }
     Ok(text.get_ref().clone())
 }
@@ -163,17 +163,17 @@ fn condition(text: &Text) -> Read<String> {
 fn question(table: &StepTable) -> Read<Option<AudienceQuestion>> {
     let Some(ask) = &table.ask else {
         let stray = table.holds.as_ref().map(Spanned::span).or_else(|| Some(table.said.as_ref()?.span()));
-        return stray.map_or(Ok(None), |span| wrong(span.start, "an answer without a question: write ask = \"…?\""));
+        return stray.map_or(Ok(None), |span| wrong(span.start, "an answer needs a question: write ask = \"…?\""));
     };
     let answer = match (&table.holds, &table.said) {
         (None, None) => RightAnswer::Leader,
         (Some(holds), None) => RightAnswer::Holds(condition(holds)?),
         (None, Some(said)) if (2..=9).contains(&said.get_ref().len()) => RightAnswer::Said(said.get_ref().clone()),
-        (None, Some(said)) => return wrong(said.span().start, "there are two to nine answers to choose from"),
-        (Some(holds), Some(_)) => return wrong(holds.span().start, "a question has `holds` or `said`, not both"),
+        (None, Some(said)) => return wrong(said.span().start, "`said` must list two to nine answers"),
+        (Some(holds), Some(_)) => return wrong(holds.span().start, "a question can have `holds` or `said`, not both"),
     };
     if matches!(answer, RightAnswer::Said(_)) && table.run.is_empty() {
-        return wrong(ask.span().start, "`said` looks into the answer to the last operation of `run`: write one");
+        return wrong(ask.span().start, "`said` checks the response to the last operation in `run`: add an operation");
     }
     Ok(Some(AudienceQuestion { text: sentence(ask)?, answer }))
 }
@@ -218,11 +218,11 @@ pub fn parse(text: &str) -> Result<Scene, DrillFileError> {
     let SceneFile { scene, step: steps } = toml::from_str(text)?;
     let title = sentence(&scene.title)?;
     if steps.is_empty() {
-        return wrong(scene.title.span().start, "a scene without a [[step]] shows nothing: write one with `say`");
+        return wrong(scene.title.span().start, "a scene needs at least one [[step]]: add one with `say`");
     }
     let nodes_min = scene.nodes.map_or(Ok(3), |nodes| match *nodes.get_ref() {
         count @ 1..=9 => Ok(count),
-        _ => wrong(nodes.span().start, "a scene takes 1 to 9 nodes at least"),
+        _ => wrong(nodes.span().start, "`nodes` must be from 1 to 9"),
     })?;
     Ok(Scene {
         title,

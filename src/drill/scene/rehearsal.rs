@@ -46,7 +46,7 @@ pub async fn rehearse(mut session: Session, scenes: Arc<Vec<Scene>>) -> Result<S
             let sent = session.operations.send(Request::new(next_id, operation)).await;
             next_id += 1;
             if sent.is_err() {
-                show.trouble = Some(String::from("the cluster has ended"));
+                show.trouble = Some(String::from("the cluster has stopped"));
             }
         }
         let is_done = show.is_ready() && !show.asks();

@@ -233,7 +233,7 @@ impl Show {
             (self.asked_us, self.has_paused) = (None, false);
             let needed = self.scene().map_or(0, |scene| scene.nodes_min);
             if self.cast.0.len() < needed {
-                self.trouble = Some(format!("this scene takes {needed} nodes: start with --nodes {needed}"));
+                self.trouble = Some(format!("this scene needs {needed} nodes: start with --nodes {needed}"));
                 (self.phase, self.step) = (Phase::Done, self.scene().map_or(0, |scene| scene.steps.len() - 1));
                 return None;
             }
@@ -361,7 +361,7 @@ impl Show {
             Phase::Done => self.go_on(view)?,
             Phase::Preparing | Phase::Running(_) | Phase::Waiting(..) | Phase::Pausing if !self.insists => {
                 self.insists = true;
-                return Err(format!("not yet: {}; press it again to go on", self.waiting(view)));
+                return Err(format!("not yet: {}; press again to continue", self.waiting(view)));
             }
             Phase::Preparing => {
                 self.cast = Cast::of(view);
@@ -408,18 +408,18 @@ impl Show {
     #[must_use]
     pub fn waiting(&self, view: &ClusterView) -> String {
         match &self.phase {
-            Phase::Preparing => String::from("all nodes come back first"),
-            Phase::Asking => String::from("the audience is asked"),
-            Phase::Running(_) | Phase::Pausing => String::from("the cluster has not answered"),
+            Phase::Preparing => String::from("waiting for all nodes"),
+            Phase::Asking => String::from("waiting for the audience"),
+            Phase::Running(_) | Phase::Pausing => String::from("waiting for a response"),
             Phase::Waiting(_, watches) => {
                 let missing = watches.iter().map(ConditionWatch::live).filter(|live| !live.is_true);
                 let missing: Vec<_> = missing.map(|live| live.condition).collect();
                 match self.false_fact(view).filter(|_| missing.is_empty()) {
                     Some(fact) => format!("this fact is not true: {fact}"),
-                    None => format!("it waits for {}", missing.join(", ")),
+                    None => format!("waiting for {}", missing.join(", ")),
                 }
             }
-            Phase::Done => String::from("it has happened"),
+            Phase::Done => String::from("the step is complete"),
         }
     }
 

@@ -64,7 +64,7 @@ impl HistoryFile {
     /// Records operations without an answer as unknown, and closes the file.
     pub fn close(&mut self) -> anyhow::Result<()> {
         let now = self.now();
-        for record in self.recorder.close(now, "the load ended before the answer") {
+        for record in self.recorder.close(now, "the load stopped before the response arrived") {
             self.write(&record);
         }
         let written = self.failed.take().map_or_else(|| self.file.flush(), Err);

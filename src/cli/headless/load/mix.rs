@@ -47,7 +47,7 @@ impl FromStr for Mix {
         let wrong = |part: &str| {
             let names = NAMES.join(", ");
             ValueError(format!(
-                "`{}` is not part of a mix: write set=50,get=50 with any of {names}",
+                "`{}` is not a valid mix entry: write set=50,get=50 with any of {names}",
                 sanitize_str(part)
             ))
         };

@@ -41,7 +41,7 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui load --rate 500/s --mix set=20,get=80 --history history.jsonl
   raft-tui load --endpoints lab:5 --json
 
-Latency is measured from the moment an operation was due. Ctrl-C stops early.";
+Latency is measured from each operation's scheduled start. Ctrl-C stops early.";
 
 /// How long operations in flight may take after the load has stopped.
 const LAST_ANSWERS: Duration = Duration::from_secs(2);
@@ -57,11 +57,11 @@ pub struct LoadArguments {
     #[arg(long, value_name = "COUNT", default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub clients: u64,
 
-    /// Operations per second of all clients together; max: no limit
+    /// Total operations per second, or `max` for no limit
     #[arg(long, value_name = "RATE/s|max", default_value = "max", value_parser = rate)]
     pub rate: TargetRate,
 
-    /// Duration of the load
+    /// How long to run
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = time)]
     pub duration: Duration,
 
@@ -73,11 +73,11 @@ pub struct LoadArguments {
     #[arg(long, value_name = "BYTES", default_value_t = 64, value_parser = value_size)]
     pub value_size: u64,
 
-    /// Shares of the operations
+    /// Relative weight of each operation
     #[arg(long, value_name = "PARTS", default_value = mix::DEFAULT)]
     pub mix: Mix,
 
-    /// Record what clients saw, for a linearizability checker; keys are replaced after 400 operations
+    /// Record the client history for a linearizability checker; keys rotate after 400 operations
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
 
@@ -180,7 +180,8 @@ fn other_machine(
     }
     anyhow::ensure!(
         arguments.history.is_none() && arguments.mix == Mix::default(),
-        "--mix and --history work only with the key-value store, but this cluster runs the machine `{}`: omit them",
+        "--mix and --history work only with the key-value store, but this cluster runs the state machine \
+         `{}`: omit them",
         sanitize_str(commands.name())
     );
     Ok(Some(commands))

@@ -32,7 +32,7 @@ pub struct Tally {
 impl Tally {
     /// An empty one.
     pub fn new() -> anyhow::Result<Self> {
-        let empty = || Histogram::new_with_bounds(1, LATENCY_MAX_US, 3).context("making histograms");
+        let empty = || Histogram::new_with_bounds(1, LATENCY_MAX_US, 3).context("creating histograms");
         Ok(Self { writes: empty()?, reads: empty()?, failed: 0, unknown: 0, example: None })
     }
 
@@ -86,8 +86,8 @@ impl Tally {
         let seconds = took.as_secs_f64();
         let rate = Self::per_second(self.ok(), took);
         let mut lines = vec![
-            format!("{clients} {of}, {seconds:.1} s{early}: {rate:.1} operations a second"),
-            row("", "count", "a second", PERCENTILES.map(|(name, _)| name.to_owned()), "max"),
+            format!("{clients} {of}, {seconds:.1} s{early}: {rate:.1} operations per second"),
+            row("", "count", "ops/s", PERCENTILES.map(|(name, _)| name.to_owned()), "max"),
         ];
         for (name, latencies) in [("writes", &self.writes), ("reads", &self.reads)] {
             let shown = |us| if latencies.is_empty() { "-".to_owned() } else { latency(us) };
