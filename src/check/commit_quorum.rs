@@ -50,6 +50,6 @@ pub(super) fn counts_what_is_there(
         return Ok(());
     }
     broken(Property::CommitOnQuorum, || {
-        format!("{leader} counts the log of {peer} up to {counted}, but it came back with {there}")
+        format!("{leader} counts the log of {peer} up to {counted}, but it restarted with {there}")
     })
 }

@@ -17,7 +17,7 @@ pub(super) fn check(cluster: &ClusterModel, node: NodeId, before: &LogModel, fro
     let commit = cluster.node(node).commit;
     if from <= commit && after.at(commit) != before.at(commit) {
         return broken(Property::CommittedImmutable, || {
-            format!("{node} truncates its log from {from} on, but its commit index is {commit}")
+            format!("{node} truncates its log starting at {from}, but its commit index is {commit}")
         });
     }
     // Several messages may have arrived in one turn: the entry in the same place shows the leader's term.

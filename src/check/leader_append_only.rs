@@ -12,7 +12,7 @@ pub(super) fn check(node: &NodeModel, id: NodeId, led_before: bool, status: &Sta
     // It led this term before the turn and still does, so it truncated its own log.
     if led_before && status.role == Role::Leader && node.leads == Some(status.hard_state.current_term) {
         return broken(Property::LeaderAppendOnly, || {
-            format!("{id} leads term {} and truncates its log from {from} on", status.hard_state.current_term)
+            format!("{id} leads term {} and truncates its log starting at {from}", status.hard_state.current_term)
         });
     }
     Ok(())

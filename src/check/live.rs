@@ -98,17 +98,17 @@ impl SafetyRule {
     #[must_use]
     pub const fn meaning(self) -> &'static str {
         match self {
-            Self::ElectionSafety => "a term has at most one leader, and a voter one vote",
+            Self::ElectionSafety => "each term has at most one leader and one vote per voter",
             Self::LeaderAppendOnly => "leaders only append to their logs",
-            Self::LogMatching => "logs with an equal entry are equal up to it",
+            Self::LogMatching => "logs that share an entry are identical up to it",
             Self::LeaderCompleteness => "new leaders have all committed entries",
             Self::StateMachineSafety => "all nodes commit the same entries",
             Self::EqualStates => "after the same entry, all nodes have the same state",
-            Self::Monotonic => "terms, commit and applied indexes never fall",
+            Self::Monotonic => "terms, commit and applied indexes never decrease",
             Self::Promise => "nodes acknowledge only what is on their disks",
-            Self::Durability => "no write is lost that this console was told of",
+            Self::Durability => "no write acknowledged to this console is lost",
             Self::Linearizability => "clients of this console see each other's writes in order",
-            Self::OwnChecks => "no node has stopped because a rule was broken",
+            Self::OwnChecks => "no node has halted on a safety violation",
         }
     }
 
@@ -457,7 +457,7 @@ impl LiveJudge {
             let other = self.chains.told((entry.index, entry.term), *chain, id, Digest::eq);
             let checked = other.map_or(Ok(()), |(_, other)| {
                 broken(Property::LogMatching, || {
-                    format!("{id} and {other} both have the entry {entry}, and not the same log up to it (§5.3)")
+                    format!("{id} and {other} both have the entry {entry}, but their logs differ before it (§5.3)")
                 })
             });
             self.note(SafetyRule::LogMatching, id, checked);
@@ -503,7 +503,7 @@ impl LiveJudge {
             broken(Property::Durability, || {
                 let id = status.id;
                 format!(
-                    "a client was told that entry {index} of term {term} is applied, and {id} has one of term {here}"
+                    "entry {index} of term {term} was acknowledged to a client, but {id} has term {here} at that index"
                 )
             })
         });
@@ -526,7 +526,7 @@ impl LiveJudge {
             }
             EventKind::StateDisputed { index } => {
                 let differs = broken(Property::StateMachineSafety, || {
-                    format!("after entry {index}, the state of {node} is not that of its leader (§5.4.3)")
+                    format!("after entry {index}, the state of {node} differs from its leader's (§5.4.3)")
                 });
                 self.note(SafetyRule::EqualStates, node, differs);
             }
@@ -627,7 +627,7 @@ impl LiveJudge {
                         && is_polled
                         && !matches!(rule, SafetyRule::ElectionSafety | SafetyRule::Monotonic) =>
                 {
-                    SafetyVerdict::Unknown { why: "these members do not report what it takes to check this".to_owned() }
+                    SafetyVerdict::Unknown { why: "these members do not report enough data to check this".to_owned() }
                 }
                 (None, _) if checks == 0 => SafetyVerdict::Unknown { why: nothing_yet(rule).to_owned() },
                 (None, _) => SafetyVerdict::Ok,
@@ -642,10 +642,10 @@ impl LiveJudge {
 const fn nothing_yet(rule: SafetyRule) -> &'static str {
     match rule {
         SafetyRule::ElectionSafety | SafetyRule::LeaderAppendOnly => "no leader yet",
-        SafetyRule::LeaderCompleteness => "no change of leaders yet",
+        SafetyRule::LeaderCompleteness => "no leader change yet",
         SafetyRule::Promise => "no follower has acknowledged anything yet",
-        SafetyRule::Durability => "no write of this console yet",
-        SafetyRule::Linearizability => "no write or read of this console yet",
+        SafetyRule::Durability => "no writes from this console yet",
+        SafetyRule::Linearizability => "no reads or writes from this console yet",
         SafetyRule::LogMatching
         | SafetyRule::StateMachineSafety
         | SafetyRule::EqualStates
@@ -655,7 +655,7 @@ const fn nothing_yet(rule: SafetyRule) -> &'static str {
 }
 
 fn stopped(node: NodeId, why: &str) -> CheckResult {
-    broken(Property::Evidence, || format!("{node} has stopped itself: {why}"))
+    broken(Property::Evidence, || format!("{node} halted: {why}"))
 }
 
 fn states_differ(one: NodeId, other: NodeId, after: Index) -> CheckResult {

@@ -70,7 +70,7 @@ impl LogModel {
         }
         if let Some(first) = write.first {
             if first != self.last_index().next() {
-                return Err(format!("entries from {first} on do not follow the last entry {}", self.last()));
+                return Err(format!("entries starting at {first} do not follow the last entry {}", self.last()));
             }
             self.entries.extend(&write.entries);
         }

@@ -125,7 +125,7 @@ impl SessionModel {
     pub(crate) fn check_not_applied(&self, stamp: Stamp, applied: Index) -> CheckResult {
         match self.open.get(&stamp.session).and_then(|session| session.acted.get(&stamp.number)) {
             Some((at, _)) if *at <= applied => {
-                broken(Property::ExactlyOnce, || format!("{stamp:?} is reported as not applied, but acted at {at}"))
+                broken(Property::ExactlyOnce, || format!("{stamp:?} is reported as not applied, but took effect at {at}"))
             }
             _ => Ok(()),
         }
@@ -139,7 +139,7 @@ impl SessionModel {
             return Ok(());
         }
         broken(Property::ExactlyOnce, || {
-            format!("operation {operation} was answered by entry {} and then, otherwise, by {position}", first.0)
+            format!("operation {operation} got one reply from entry {} and a different one from {position}", first.0)
         })
     }
 }

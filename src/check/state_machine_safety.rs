@@ -43,7 +43,7 @@ pub(super) fn applied(
     match committed_command(cluster, index) {
         Some(known) if known == command => Ok(()),
         None if is_repeated(cluster, index) => broken(Property::ExactlyOnce, || {
-            format!("{node} applies {index}, whose command acted before or came too late for its session")
+            format!("{node} applies {index}, whose command was already applied or came too late for its session")
         }),
         _ => broken(Property::StateMachineSafety, || {
             format!("{node} applies a command at {index} that is not committed there")

@@ -76,10 +76,10 @@ struct Elected {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnreadableLine {
     /// It is not one of a trace.
-    #[error("it is not a line of a trace: {0}; name only files that were written with --trace")]
+    #[error("it is not a valid trace line: {0}; pass only files that were written with --trace")]
     Format(String),
     /// A line before it is missing, though the node did not say so.
-    #[error("it is number {found} of {node}, and number {wanted} is missing")]
+    #[error("it is event number {found} of {node}, but number {wanted} is missing")]
     Missing {
         node: String,
         /// Which one should be here.
@@ -88,7 +88,8 @@ pub enum UnreadableLine {
         found: u64,
     },
     /// The node started earlier than what was read before.
-    #[error("{0} started earlier than in what was read before: name the files of one cluster, each once")]
+    #[error("this run of {0} is older than one that was already read: pass the files of one cluster, each \
+     only once")]
     Order(String),
 }
 
@@ -130,7 +131,7 @@ impl TraceJudge {
 
     /// The next line of the file; an error is a broken rule.
     pub fn line(&mut self, text: &str) -> Result<CheckResult, UnreadableLine> {
-        let incomplete = || "a field is missing, or has another form".to_owned();
+        let incomplete = || "a field is missing or has the wrong type".to_owned();
         let line: ReadLine = serde_json::from_str(text).map_err(|error| {
             let is_other = error.is_data() && text.trim_start().starts_with('{');
             UnreadableLine::Format(if is_other { incomplete() } else { no_object(&error) })
@@ -202,7 +203,7 @@ impl TraceJudge {
         };
         broken(Property::StateMachineSafety, || {
             let (one, two) = (term, first.term);
-            format!("{name} applies entry {} of term {one}, and {other} another one of term {two} (§5.4.3)", line.i)
+            format!("{name} applies entry {} of term {one}, but {other} applies one of term {two} (§5.4.3)", line.i)
         })
     }
 
@@ -211,13 +212,13 @@ impl TraceJudge {
         match (line.ev.as_str(), &line.h) {
             ("append", Some(hash)) if self.hashes.told((line.i, line.et), hash.clone(), (), String::eq).is_some() => {
                 return broken(Property::LogMatching, || {
-                    format!("{name} has another entry {} of term {} than others have (§5.3)", line.i, line.et)
+                    format!("on {name}, entry {} of term {} differs from the same entry on other nodes (§5.3)", line.i, line.et)
                 });
             }
             ("snapshot", Some(digest)) => {
                 if let Some((_, other)) = self.digests.told(line.i, digest.clone(), name.to_owned(), String::eq) {
                     return broken(Property::StateMachineSafety, || {
-                        format!("after entry {} the state of {name} is not that of {other} (§5.4.3)", line.i)
+                        format!("after entry {} the state of {name} differs from that of {other} (§5.4.3)", line.i)
                     });
                 }
             }
@@ -253,7 +254,7 @@ impl Node {
         }
         if line.last < self.durable && !line.quarantined {
             return broken(Property::Durability, || {
-                format!("{name} starts with a log up to {}, and {} was durable (§5.3)", line.last, self.durable)
+                format!("{name} starts with a log up to {}, but {} was durable (§5.3)", line.last, self.durable)
             });
         }
         let mut log = OrdMap::new();
@@ -311,7 +312,7 @@ impl Node {
         }
         if !self.log.get(&index).is_some_and(|known| known.fits(entry)) {
             return broken(Property::StateMachineSafety, || {
-                format!("{name} applies another entry {index} than it has in its log (§5.3)")
+                format!("{name} applies an entry {index} that differs from the one in its log (§5.3)")
             });
         }
         self.applied = index;
@@ -331,7 +332,7 @@ impl Node {
                 let from = line.from_index().unwrap_or_default();
                 if from <= self.commit {
                     return broken(Property::CommittedImmutable, || {
-                        format!("{name} removes entries from {from} on, and {} is committed (§5.3)", self.commit)
+                        format!("{name} removes entries starting at {from}, but {} is committed (§5.3)", self.commit)
                     });
                 }
                 self.log = self.log.split(&from).0;
@@ -339,7 +340,7 @@ impl Node {
             }
             "durable" | "commit" if index > last => {
                 return broken(Property::Order, || {
-                    format!("{name} has entries up to {last}, and {index} is {}", line.ev)
+                    format!("{name} has entries up to {last}, but reports {index} as {}", line.ev)
                 });
             }
             "durable" => self.durable = self.durable.max(index),

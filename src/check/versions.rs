@@ -25,7 +25,7 @@ pub(super) fn check(
         if let Some(node) = members.members().into_iter().find(cannot) {
             return broken(Property::Versions, || {
                 let (at, version) = (entry.position(), entry.version());
-                format!("{id} writes entry {at}, which takes version {version} to read, and {node} does not read it")
+                format!("{id} writes entry {at}, which requires version {version}, but {node} does not support it")
             });
         }
     }

@@ -197,6 +197,6 @@ fn words(effect: &KeyEffect) -> String {
         KeyEffect::Set(value) => format!("a write of {}", shown(Some(value))),
         KeyEffect::Delete(_) => "a deletion".to_owned(),
         KeyEffect::Cas { .. } => "a compare-and-swap".to_owned(),
-        KeyEffect::Incr { .. } => "an addition".to_owned(),
+        KeyEffect::Incr { .. } => "an increment".to_owned(),
     }
 }

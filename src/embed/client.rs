@@ -69,13 +69,13 @@ pub enum SubmitError {
     NotApplied(String),
     /// The command may have been applied, may be applied later, or never. Read before you submit it again, or use commands
     /// that do no harm when they are applied twice.
-    #[error("it is unknown whether the command is applied: {0}; read before you submit it again")]
+    #[error("it is unknown whether the command was applied: {0}; check with a read before you submit it again")]
     Unknown(String),
 }
 
 /// Why a query was not answered. It is always safe to read again.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not read: {0}; it is safe to read again")]
+#[error("read failed: {0}; it is safe to read again")]
 pub struct ReadError(String);
 
 /// Why a client cannot connect. The message says what to try.
@@ -112,8 +112,8 @@ impl Client {
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Unknown { why }, .. }) => {
                 Err(SubmitError::Unknown(why.into_owned()))
             }
-            AskResult::NoAnswer => Err(SubmitError::Unknown("the cluster ended before it answered".to_owned())),
-            AskResult::NotTaken => Err(SubmitError::NotApplied("the cluster has ended".to_owned())),
+            AskResult::NoAnswer => Err(SubmitError::Unknown("the cluster stopped before it responded".to_owned())),
+            AskResult::NotTaken => Err(SubmitError::NotApplied("the cluster has stopped".to_owned())),
             AskResult::Answered(answer) => Err(SubmitError::NotApplied(why(&answer))),
         }
     }
@@ -140,7 +140,7 @@ impl Client {
         match self.session.ask(Operation::Read { query, via: None, level }, None).await {
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. }) => Ok(reply),
             AskResult::Answered(answer) => Err(ReadError(why(&answer))),
-            AskResult::NoAnswer | AskResult::NotTaken => Err(ReadError("the cluster has ended".to_owned())),
+            AskResult::NoAnswer | AskResult::NotTaken => Err(ReadError("the cluster has stopped".to_owned())),
         }
     }
 
@@ -148,11 +148,11 @@ impl Client {
     async fn arm(&self) -> Result<(), String> {
         let duration_us = ARM_FOR.as_micros() as u64;
         let operation =
-            Operation::Arm { access: Access::Operator, duration_us, reason: "a program's client".to_owned() };
+            Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };
         match self.session.ask(operation, Some(ARM_WITHIN)).await {
             AskResult::Answered(Answer::Done(_)) => Ok(()),
             AskResult::Answered(answer) => Err(why(&answer)),
-            AskResult::NoAnswer | AskResult::NotTaken => Err("the cluster did not answer in time".to_owned()),
+            AskResult::NoAnswer | AskResult::NotTaken => Err("the cluster did not respond in time".to_owned()),
         }
     }
 }
@@ -175,7 +175,7 @@ pub(super) fn why(answer: &Answer) -> String {
 
 /// Connects a [`Client`] with a token or encryption.
 #[derive(Clone, Debug)]
-#[must_use = "nothing is connected before `connect`"]
+#[must_use = "the builder does nothing until you call `connect`"]
 pub struct ClientBuilder {
     addresses: Vec<String>,
     client_timeout: Duration,
@@ -218,7 +218,7 @@ impl ClientBuilder {
         if let Some(file) = &self.token_file {
             let tokens = Tokens::read(file).map_err(|error| wrong(&error))?;
             let holder = tokens.for_access(Access::Operator).ok_or_else(|| {
-                ConnectError(format!("no token in {} allows operator access; name another file", file.display()))
+                ConnectError(format!("no token in {} allows operator access; use another token file", file.display()))
             })?;
             spec.name.clone_from(&holder.name);
             spec.token = Some(Arc::new(holder.token.clone()));

@@ -71,10 +71,10 @@ pub enum OperationError {
     #[error("timed out: {0}")]
     TimedOut(String),
     /// A node stopped by itself: its disk failed, or a rule of Raft was broken.
-    #[error("a node stopped by itself: {0}; the log (`tracing`) says why")]
+    #[error("a node halted: {0}; see the log (`tracing`) for the cause")]
     Halted(String),
     /// The cluster has ended.
-    #[error("the cluster has ended; start another one")]
+    #[error("the cluster has stopped; start another one")]
     Ended,
 }
 
@@ -162,7 +162,7 @@ impl Cluster {
 
 /// Starts a [`Cluster`].
 #[derive(Clone)]
-#[must_use = "nothing runs before `start`"]
+#[must_use = "the builder does nothing until you call `start`"]
 pub struct ClusterBuilder {
     spec: Spec,
 }

@@ -99,7 +99,7 @@ impl Server {
 
 /// Starts a [`Server`]. Its methods are the flags of `raft-tui node`.
 #[derive(Clone)]
-#[must_use = "nothing runs before `start` or `serve`"]
+#[must_use = "the builder does nothing until you call `start` or `serve`"]
 pub struct ServerBuilder {
     id: Option<u64>,
     cluster: String,
@@ -221,10 +221,10 @@ impl ServerBuilder {
         }
         let listen = self.listen.or_else(|| self.peers.get(&id).cloned()).unwrap_or_default();
         if id.0 == 0 || self.peers.contains_key(&NodeId(0)) {
-            return Err(NodeError::Settings("0 is not an id: nodes count from 1".to_owned()));
+            return Err(NodeError::Settings("0 is not a valid node id: ids start at 1".to_owned()));
         }
         if self.snapshot_entries == 0 {
-            return Err(NodeError::Settings("snapshot_entries() takes at least 1".to_owned()));
+            return Err(NodeError::Settings("snapshot_entries() must be at least 1".to_owned()));
         }
         for address in self.peers.values().chain([&listen, &self.control]) {
             address::check(address, Purpose::Listen).map_err(|error| NodeError::Settings(error.to_string()))?;

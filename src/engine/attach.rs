@@ -140,9 +140,11 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     spec.look_up().await;
     let (dial, hub) = spec.split();
     let advice = if spec.engine.is_some() {
-        "Check that a member runs there, and that this is its client address. List several members, in case one is down"
+        "Check that a member is running there, and that this is its client address. List several \
+         members, in case one is down"
     } else {
-        "Check that one runs there, and that this is its control address. For etcd, write etcd://HOST:PORT"
+        "Check that a node is running there, and that this is its control address. For etcd, use \
+         etcd://HOST:PORT"
     };
     let engine = spec.engine.map_or_else(EngineInfo::native, |engine| engine.info);
     let launcher =
@@ -196,6 +198,6 @@ impl Launcher for Elsewhere {
     }
 
     fn end(&mut self) -> BoxFuture<'_, String> {
-        Box::pin(std::future::ready("left the cluster as it is; the faults of this console are healed".to_owned()))
+        Box::pin(std::future::ready("detached from the cluster; faults injected by this console are healed".to_owned()))
     }
 }

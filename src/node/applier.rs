@@ -137,9 +137,9 @@ fn outcome_in_session(position: LogPosition, became: InSession) -> (ClientOutcom
         InSession::Applied { command, reply } => return (applied_at(position, reply), Some(command)),
         InSession::Repeated(KeptReply { index, term, reply }) => applied_at(LogPosition::new(index, term), reply),
         InSession::Expired => ClientOutcome::SessionExpired,
-        InSession::Forgotten => ClientOutcome::Unknown { why: "its reply is not kept any more".into() },
+        InSession::Forgotten => ClientOutcome::Unknown { why: "its reply is no longer cached".into() },
         InSession::TooMany => {
-            ClientOutcome::NotApplied { why: "too many commands of this session are unanswered".into() }
+            ClientOutcome::NotApplied { why: "this session has too many pending commands".into() }
         }
     };
     (outcome, None)

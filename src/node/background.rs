@@ -74,7 +74,7 @@ impl Background {
             match thread.spawn(work) {
                 Ok(thread) => self.machine = Some((queue, thread)),
                 Err(error) => {
-                    let _ = self.done.send(Job::Panicked(format!("there is no thread for it: {error}")));
+                    let _ = self.done.send(Job::Panicked(format!("cannot start a thread: {error}")));
                 }
             }
         }

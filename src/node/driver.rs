@@ -127,7 +127,7 @@ async fn run_node<A: AnswerTo>(
     let writer = match Writer::start(name, spec.open, spec.disk_faults, answers) {
         Ok(writer) => writer,
         Err(error) => {
-            return Ended::Halted { why: format!("no thread for the disk: {error}"), trouble: Trouble::Disk };
+            return Ended::Halted { why: format!("cannot start the disk thread: {error}"), trouble: Trouble::Disk };
         }
     };
     let opened = match Opened::wait_for(&mut disk, &mut stopped, &spec.options, spec.remembered, &spec.machine).await {
@@ -538,7 +538,7 @@ impl<A: AnswerTo> Driver<A> {
                 (self.writer.crash(), TraceRecord::Crash { why: Some(why.clone()) }, Ended::Halted { why, trouble })
             }
             End::DiskDead => {
-                let why = "its disk has not answered for 20 s; check the disk, then restart the node".to_owned();
+                let why = "its disk has not responded for 20 s; check the disk, then restart the node".to_owned();
                 let record = TraceRecord::Crash { why: Some(why.clone()) };
                 (self.writer.crash(), record, Ended::Halted { why, trouble: Trouble::Disk })
             }

@@ -40,7 +40,7 @@ impl Opened {
             Some(DiskAnswer::Opened(loaded, snapshots, committed)) => (loaded, snapshots, committed),
             Some(DiskAnswer::Failed(error)) => return Err(halted_by(&error)),
             Some(DiskAnswer::Persisted { .. }) | None => {
-                return Err(Ended::Halted { why: "the writer thread ended".into(), trouble: Trouble::Violation });
+                return Err(Ended::Halted { why: "the writer thread exited".into(), trouble: Trouble::Violation });
             }
         };
         let Loaded { recovered, mut notes, store } = *loaded;
@@ -48,7 +48,8 @@ impl Opened {
             if recovered.configuration(&options.configuration).voters() == [options.id] && !remembered.has_met_peers {
                 return Err(Ended::Halted {
                     why: format!(
-                        "{why}; in a cluster of one, no other node can restore the log: restore a backup, or a copy of the folder"
+                        "{why}; in a single-node cluster, no other node can restore the log: restore a backup or a copy \
+                         of the data directory"
                     ),
                     trouble: Trouble::Corrupt,
                 });

@@ -148,12 +148,12 @@ impl WaitingClients {
                             self.commands.remove((position.index, position.term));
                             ClientOutcome::UNCONFIRMED.into()
                         }
-                        None => "no answer in time".into(),
+                        None => "no response in time".into(),
                     };
                     mutant!("M49", ClientOutcome::Unknown { why }, ClientOutcome::NotApplied { why })
                 }
                 Wait::Query(_) => ClientOutcome::ReadFailed { why: "no majority confirmed the leader in time".into() },
-                Wait::Asked => ClientOutcome::ReadFailed { why: "the state machine had no time to answer".into() },
+                Wait::Asked => ClientOutcome::ReadFailed { why: "the state machine did not respond in time".into() },
             };
             answer(ticket, outcome);
         }

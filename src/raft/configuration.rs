@@ -99,7 +99,7 @@ pub enum ChangeRefusal {
     #[error("that changes nothing")]
     Nothing,
     /// The new member's id was used before.
-    #[error("ids are never used again: a new member gets {next} or a higher one")]
+    #[error("ids cannot be reused: a new member needs {next} or higher")]
     UsedId {
         /// Lowest id that is free.
         next: NodeId,
@@ -108,16 +108,16 @@ pub enum ChangeRefusal {
     #[error("{0} is not a member")]
     NotAMember(NodeId),
     /// Somebody is a voter already.
-    #[error("{0} is a voter already")]
+    #[error("{0} is already a voter")]
     IsVoter(NodeId),
     /// Somebody is a learner already.
-    #[error("{0} is a learner already")]
+    #[error("{0} is already a learner")]
     IsLearner(NodeId),
     /// Nobody could elect a leader.
     #[error("no voter would be left")]
     NoVoters,
     /// The address is too long.
-    #[error("an address has at most {ADDRESS_BYTES_MAX} bytes")]
+    #[error("an address can be at most {ADDRESS_BYTES_MAX} bytes long")]
     Address,
     /// Only one change can be under way.
     #[error("another change of the members is under way: wait until it is complete")]
@@ -129,21 +129,22 @@ pub enum ChangeRefusal {
     #[error("the leader has just been elected: try again")]
     NotReady,
     /// The members are not those that the request was made for.
-    #[error("the members have changed since, with entry {now}: look at them and decide again")]
+    #[error("the membership has since changed, at entry {now}: review the members and try again")]
     Changed {
         /// Index of the configuration in force.
         now: Index,
     },
     /// A learner that is to be promoted does not answer.
-    #[error("{0} does not answer, so it cannot become a voter")]
+    #[error("{0} is not responding, so it cannot become a voter")]
     Silent(NodeId),
     /// A member may not read entries with other members.
     #[error(
-        "{0} is not connected, or runs an older version that cannot follow: start it, upgrade it, or remove it first"
+        "{0} is not connected, or runs an older version without membership changes: start it, upgrade \
+         it, or remove it first"
     )]
     Unread(NodeId),
     /// A learner that is to be promoted receives the log too slowly.
-    #[error("{node} is still behind in round {rounds} of catching up, so it cannot become a voter")]
+    #[error("{node} is still behind in catch-up round {rounds}, so it cannot become a voter")]
     Behind {
         /// The learner.
         node: NodeId,

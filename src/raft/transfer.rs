@@ -26,22 +26,22 @@ const WRITES: Ticks = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum TransferError {
     /// Only the leader can hand over.
-    #[error("this node does not lead")]
+    #[error("this node is not the leader")]
     NotLeader {
         /// The leader, if it is known.
         leader: Option<NodeId>,
     },
     /// It leads already.
-    #[error("{0} leads already")]
+    #[error("{0} is already the leader")]
     LeadsAlready(NodeId),
     /// One transfer at a time.
-    #[error("leadership is being transferred to {0} already")]
+    #[error("leadership is already being transferred to {0}")]
     UnderWay(NodeId),
     /// Only voters can lead.
     #[error("{0} is not a voter")]
     NotAVoter(NodeId),
     /// The leader has not heard from it for an election timeout.
-    #[error("{0} does not answer the leader")]
+    #[error("{0} is not responding to the leader")]
     NotInContact(NodeId),
     /// It may have lost a part of its log, or its state differs from the leader's.
     #[error("{0} is in quarantine, or its state differs from the leader's")]
@@ -53,10 +53,10 @@ pub enum TransferError {
     #[error("{0} is too far behind")]
     Behind(NodeId),
     /// No other voter could lead.
-    #[error("no other node could lead now")]
+    #[error("no other node can take over as leader right now")]
     Nobody,
     /// It did not win an election in time. It may still do so.
-    #[error("{0} has not taken over in time")]
+    #[error("{0} did not take over in time")]
     TookTooLong(NodeId),
 }
 

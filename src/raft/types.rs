@@ -36,7 +36,7 @@ pub fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
 
 /// A text that is not a node id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a node: write n1 or 1, counting from 1")]
+#[error("`{0}` is not a node id: use a form such as n1 or 1; ids start at 1")]
 pub struct InvalidNodeId(pub String);
 
 impl FromStr for NodeId {

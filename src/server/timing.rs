@@ -41,8 +41,8 @@ impl Timing {
         let heartbeat_ticks = ticks(heartbeat_us, self.heartbeat_ticks)?;
         if election_timeout_ticks < HEARTBEATS_MIN * heartbeat_ticks {
             return Err(format!(
-                "an election timeout of {}ms is too short for heartbeats every {}ms: it must be three times as long, so \
-                 that a lost heartbeat does not cost the leader",
+                "an election timeout of {}ms is too short for heartbeats every {}ms: it must be at least three \
+                 times as long, so that one lost heartbeat does not trigger an election",
                 election_timeout_ticks * 10,
                 heartbeat_ticks * 10
             ));

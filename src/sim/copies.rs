@@ -179,7 +179,7 @@ impl World<'_> {
         self.crash_for(host, true, Some(down_us))?;
         let Some(copies) = &mut self.copies else { return Ok(()) };
         self.hosts[host].restore_disk(copies.replace());
-        let what = if copies.is_wiped { "an empty folder" } else { "an older copy of its folder" };
+        let what = if copies.is_wiped { "an empty data directory" } else { "an older copy of its data directory" };
         self.trace.line(self.now_us, || format!("{} starts again on {what}", Self::id(host)));
         Ok(())
     }

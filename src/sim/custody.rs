@@ -110,10 +110,10 @@ impl DrivenWorld {
     pub fn campaign(&mut self, node: NodeId) -> Result<(), &'static str> {
         let host = node.0 as usize - 1;
         match self.standing(node).map(|standing| standing.role) {
-            None => return Err("does not run"),
+            None => return Err("is not running"),
             Some(_) if self.world.hosts[host].is_paused() => return Err("is paused"),
-            Some(Role::Leader) => return Err("leads, and waits for no leader"),
-            Some(Role::PreCandidate | Role::Candidate) => return Err("asks for votes already"),
+            Some(Role::Leader) => return Err("is the leader, so it has no election timer"),
+            Some(Role::PreCandidate | Role::Candidate) => return Err("is already campaigning"),
             Some(Role::Follower) => {}
         }
         let longest = self.world.plan.options.longest_election_timeout_after(u32::MAX);
@@ -124,7 +124,7 @@ impl DrivenWorld {
                 return Ok(());
             }
         }
-        Err("does not ask for votes: it has none itself, or may not lead now")
+        Err("cannot campaign: it is not a voter, or is not eligible to lead right now")
     }
 
     fn custody<T>(&mut self, ask: impl FnOnce(&mut Custody) -> T) -> Option<T> {

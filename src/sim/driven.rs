@@ -338,7 +338,7 @@ impl DrivenWorld {
             && let Err(why) = KvCommand::decode(command)
         {
             // The judge could not follow it.
-            let why = format!("it is no command of the simulated machine: {why}").into();
+            let why = format!("it is not a valid command for the simulated state machine: {why}").into();
             self.world.tell_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { why }));
             return Some(ticket);
         }
@@ -404,7 +404,7 @@ impl DrivenWorld {
     pub fn flip_byte(&mut self, node: NodeId, in_snapshot: bool) -> Result<String, String> {
         let host = place(node);
         if !self.world.may_damage(host) {
-            return Err("as many disks are damaged already as the others can make up for".to_owned());
+            return Err("the cluster cannot tolerate another damaged disk".to_owned());
         }
         let disk = self.world.hosts[host].disk.clone();
         let flipped = if in_snapshot { disk.flip_snapshot_byte()? } else { disk.flip_log_byte()? };

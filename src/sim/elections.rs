@@ -59,16 +59,17 @@ impl ElectionSetting {
         let Self { nodes, failed, latency_us, timeout_us, tick_us, .. } = *self;
         let is_whole = |us: u64| tick_us > 0 && us > 0 && us.is_multiple_of(tick_us);
         if latency_us.0 > latency_us.1 || timeout_us.0 > timeout_us.1 {
-            return Err("a range goes from the lower to the higher time, for example 150ms-300ms".into());
+            return Err("a range must start with the lower time, for example 150ms-300ms".into());
         }
         if !is_whole(timeout_us.0) || !is_whole(timeout_us.1) {
-            return Err("election timeouts are multiples of a tick: give a smaller one with --tick".into());
+            return Err("election timeouts must be multiples of a tick: set a smaller tick with --tick".into());
         }
         if timeout_us.0 < 2 * tick_us {
-            return Err("heartbeats come after half of the shortest election timeout, which must be two ticks".into());
+            return Err("the shortest election timeout must be at least two ticks, because the heartbeat interval is \
+             half of it".into());
         }
         if failed == 0 || nodes.saturating_sub(failed) <= nodes / 2 {
-            return Err(format!("{failed} of {nodes} nodes cannot fail: the leader does, and a majority must be left"));
+            return Err(format!("cannot fail {failed} of {nodes} nodes: at least the leader must fail, and a majority must remain"));
         }
         Ok(())
     }

@@ -100,7 +100,7 @@ impl World<'_> {
         self.net.set_rules(rules);
         self.trace.line(self.now_us, || {
             let names: Vec<String> = outsiders.iter().map(|host| Self::id(*host).to_string()).collect();
-            format!("{} no longer hear their leader{}", names.join(" "), if deaf { ", nor anybody" } else { "" })
+            format!("{} no longer receive from their leader{}", names.join(" "), if deaf { ", or from any other node" } else { "" })
         });
         self.healing.trial = Some(Trial::Outsiders { leader, term, until_us: self.trial_ends_us() });
         true
@@ -153,7 +153,7 @@ impl World<'_> {
                 if self.hosts[leader].leads() != Some(term) {
                     broken(Property::Liveness, || {
                         format!(
-                            "{} led {term}, and a majority heard it; members that did not hear it have deposed it",
+                            "{} led {term} and could reach a majority, but members that it could not reach have deposed it",
                             Self::id(leader)
                         )
                     })?;
@@ -169,7 +169,7 @@ impl World<'_> {
                 if self.now_us >= until_us {
                     broken(Property::Detection, || {
                         format!(
-                            "the {what} of {} is damaged, and nobody has noticed, or nothing was done",
+                            "the {what} of {} is damaged, but the damage was not detected or not handled",
                             Self::id(host)
                         )
                     })?;

@@ -118,7 +118,7 @@ impl BackupWriter {
         let Self { path, mut file, hash, size_bytes } = self;
         let corrupt = |why: String| StorageError::Corrupt { path: path.clone(), why };
         if (size_bytes, Digest(hash.digest128())) != (covers.size_bytes, covers.checksum) {
-            return Err(corrupt("what arrived is not what the node sent; take it again".to_owned()));
+            return Err(corrupt("the received data differs from what the node sent; take the backup again".to_owned()));
         }
         let written = Written { label, snapshot: snapshot_to_bytes(&covers).map_err(corrupt)? };
         let bytes = codec::encode(&written).map_err(|error| corrupt(error.to_string()))?;
@@ -144,7 +144,7 @@ impl Backup {
         let corrupt = |why: String| StorageError::Corrupt { path: path.to_owned(), why };
         if backup.covers.size_bytes != length {
             let wanted = backup.covers.size_bytes;
-            return Err(corrupt(format!("it has {length} bytes of state, and had {wanted} when it was taken")));
+            return Err(corrupt(format!("it has {length} bytes of state, but had {wanted} when it was taken")));
         }
         let mut hash = Xxh3::new();
         let mut body = backup.body()?;
@@ -168,10 +168,10 @@ impl Backup {
         let mut head = [0; HEAD_BYTES as usize];
         let read = file.take(HEAD_BYTES).read(&mut head).doing("reading", path)?;
         if read < head.len() || head[..8] != MAGIC {
-            return Err(corrupt("it does not begin as a backup of raft-tui does; is it the right file?"));
+            return Err(corrupt("it does not have a raft-tui backup header; is it the right file?"));
         }
         let oldest_reader = u32::from_le_bytes([head[12], head[13], head[14], head[15]]);
-        let cut = || corrupt("its end is missing or not what was written; use another copy");
+        let cut = || corrupt("it is truncated, or its trailer is corrupt; use another copy");
         let body_and_label = size.checked_sub(HEAD_BYTES + TAIL_BYTES).ok_or_else(cut)?;
         let mut tail = [0; TAIL_BYTES as usize];
         file.seek(SeekFrom::Start(HEAD_BYTES + body_and_label)).doing("reading", path)?;

@@ -86,7 +86,7 @@ impl FaultHandle {
             sleep(STALL_POLL);
             let mut shared = self.lock();
             if shared.abandoned {
-                let why = format!("{request:?} was given up because the disk does not answer");
+                let why = format!("{request:?} timed out: the disk is not responding");
                 return Err((StorageError::Injected(why), Survival::Lost));
             }
             if !shared.faults.is_stalled() {

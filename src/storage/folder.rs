@@ -57,7 +57,7 @@ impl Folder {
         // A symbolic link to a folder is that folder.
         match fs::metadata(&self.path) {
             Ok(meta) if meta.is_dir() => self.refuse_foreign()?,
-            Ok(_) => return Err(StorageError::Foreign { path: self.path.clone(), why: "it is not a folder".into() }),
+            Ok(_) => return Err(StorageError::Foreign { path: self.path.clone(), why: "it is not a directory".into() }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 DirBuilder::new().mode(0o700).create(&self.path).doing("making", &self.path)?;
                 let parent = durable::parent(&self.path);
@@ -116,11 +116,11 @@ impl Folder {
             None => Ok(()),
             Some(Ok(name)) => Err(StorageError::Amnesia {
                 path: self.fence.clone(),
-                why: format!("the fence is missing while `{name}` is there"),
+                why: format!("the fence is missing although `{name}` exists"),
             }),
             Some(Err(name)) => Err(StorageError::Foreign {
                 path: self.path.clone(),
-                why: format!("it holds `{name}` and has no fence"),
+                why: format!("it contains `{name}` but no fence file"),
             }),
         }
     }

@@ -71,7 +71,7 @@ pub fn found(
     options: FjallOptions,
 ) -> Result<(), StorageError> {
     if !is_free(path) {
-        let source = io::Error::new(io::ErrorKind::AlreadyExists, "it is not empty; choose a new folder");
+        let source = io::Error::new(io::ErrorKind::AlreadyExists, "it is not empty; choose a new directory");
         return Err(StorageError::Io { doing: "making a node in", path: path.to_owned(), source });
     }
     let aside = path.join(ASIDE);
@@ -131,7 +131,7 @@ impl FolderCopy {
 impl Drop for FolderCopy {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.path) {
-            tracing::warn!(%error, path = %self.path.display(), "a copy was not removed");
+            tracing::warn!(%error, path = %self.path.display(), "cannot remove a temporary copy");
         }
         if self.is_new {
             // Fails if a node was founded there.

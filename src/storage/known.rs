@@ -196,8 +196,9 @@ fn read(bytes: &[u8], path: &Path) -> Result<Record, StorageError> {
     let corrupt = |why: &str| StorageError::Corrupt {
         path: path.to_owned(),
         why: format!(
-            "{why}; restore it from a backup, or remove it while the node is stopped: the node then accepts its peers \
-             anew, so make sure first that no peer has lost its disk or runs twice"
+            "{why}; restore it from a backup, or remove it while the node is stopped: the node then trusts \
+             whichever store each peer presents, so first make sure that no peer has lost its disk or is \
+             running twice"
         ),
     };
     let Some((magic, rest)) = bytes.split_first_chunk::<8>() else { return Err(corrupt("it is too short")) };

@@ -207,13 +207,13 @@ pub enum StorageError {
         needed_bytes: u64,
     },
     /// Another process, or another store in this one, has the folder open.
-    #[error("{path} is in use by another process; stop it, or choose another folder with --data-dir")]
+    #[error("{path} is in use by another process; stop it, or choose another directory with --data-dir")]
     Locked {
         /// The node's folder.
         path: PathBuf,
     },
     /// The folder was not made by this program.
-    #[error("{path} is not a data folder of raft-tui: {why}; nothing was changed")]
+    #[error("{path} is not a raft-tui data directory: {why}; nothing was changed")]
     Foreign {
         /// The folder.
         path: PathBuf,
@@ -233,7 +233,8 @@ pub enum StorageError {
     /// The folder belongs to a cluster of other members. A node that counts another majority than its peers could lead beside
     /// their leader.
     #[error(
-        "{path} belongs to a cluster of {found}, but this start names {wanted}: pass the members that it started with, or its current ones, with --peers"
+        "{path} belongs to a cluster of {found}, but the node was started with {wanted}: pass the \
+         cluster's initial or current members with --peers"
     )]
     OtherMembers {
         /// The file that knows its members.
@@ -245,7 +246,8 @@ pub enum StorageError {
     },
     /// The folder has less than the node had in it.
     #[error(
-        "{path} {why}; the node must not vote without what it has promised since: restore its newest folder, or start a new cluster in another folder; nothing was changed"
+        "{path} {why}; the node cannot vote safely without its later votes and entries: restore its \
+         latest data directory, or start a new cluster in another directory; nothing was changed"
     )]
     Outdated {
         /// The folder.
@@ -254,7 +256,8 @@ pub enum StorageError {
         why: String,
     },
     /// A newer version of this program wrote the file.
-    #[error("{path} has format {found}, this program reads up to {supported}; nothing was changed")]
+    #[error("{path} has format {found}, but this version of raft-tui supports formats up to {supported}; \
+     nothing was changed")]
     NewerFormat {
         /// The file.
         path: PathBuf,
@@ -264,7 +267,7 @@ pub enum StorageError {
         supported: u32,
     },
     /// A newer version of this program wrote something that this one does not know.
-    #[error("{path} was written by a newer version of this program ({why}); use that version")]
+    #[error("{path} was written by a newer version of raft-tui ({why}); use that version")]
     NewerData {
         /// The database.
         path: PathBuf,
@@ -273,7 +276,8 @@ pub enum StorageError {
     },
     /// Term and vote are lost: the node must never vote again under its id.
     #[error(
-        "{path}: the vote of this node is lost ({why}); it must not vote again under its id: remove its folder and the node, and add a new one"
+        "{path}: the vote of this node is lost ({why}); it must not vote again under its id: remove the \
+         node from the cluster, delete its data directory, and add a new node"
     )]
     Amnesia {
         /// The fence.
@@ -293,6 +297,6 @@ pub enum StorageError {
     #[error("injected fault: {0}")]
     Injected(String),
     /// The store failed before, and is not used any more.
-    #[error("the store failed before: {0}")]
+    #[error("the store is unusable after an earlier failure: {0}")]
     Poisoned(String),
 }

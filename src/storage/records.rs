@@ -128,7 +128,7 @@ pub(super) fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable>
 
 fn unseal_up_to<T: DeserializeOwned>(newest: u8, bytes: &[u8]) -> Result<T, Unreadable> {
     let (version, rest) = bytes.split_first().ok_or("an empty record")?;
-    let (checksum, payload) = rest.split_at_checked(8).ok_or("a cut record")?;
+    let (checksum, payload) = rest.split_at_checked(8).ok_or("a truncated record")?;
     if xxh3_64(payload).to_le_bytes() != *checksum {
         return Err("a record whose checksum does not match".into());
     }

@@ -126,10 +126,10 @@ fn unfit(database: &Path) -> Result<Option<String>, StorageError> {
             continue;
         }
         if !found.path().join("current").is_file() {
-            return Ok(Some(format!("keyspace folder `{name}` of the database is damaged")));
+            return Ok(Some(format!("keyspace directory `{name}` of the database is damaged")));
         }
         if !manifest_is_sound(&found.path())? {
-            return Ok(Some(format!("the manifest of keyspace folder `{name}` of the database is damaged")));
+            return Ok(Some(format!("the manifest of keyspace directory `{name}` of the database is damaged")));
         }
     }
     Ok(None)

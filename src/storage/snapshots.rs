@@ -76,7 +76,7 @@ impl SnapshotFiles {
         }
         let fits = |file: &&mut Incoming| (file.last, file.size_bytes) == (piece.last, piece.offset);
         let Some(file) = incoming.as_mut().filter(fits) else {
-            let why = format!("a piece from byte {} on does not continue what is here", piece.offset);
+            let why = format!("the chunk at offset {} does not follow the data received so far", piece.offset);
             return Err(StorageError::Corrupt { path: self.path(piece.last), why });
         };
         file.handle.write_at(file.size_bytes, &piece.bytes).doing("writing", &file.temporary)?;
@@ -109,7 +109,7 @@ impl SnapshotFiles {
                 return Ok(());
             }
             let (path, checksum) = (self.path(meta.last), hash.digest());
-            let announced = format!("{} bytes with {} were announced", meta.size_bytes, meta.checksum);
+            let announced = format!("expected {} bytes with checksum {}", meta.size_bytes, meta.checksum);
             let why = format!("the body has {size_bytes} bytes with checksum {checksum}; {announced}");
             return Err(StorageError::Corrupt { path, why });
         }

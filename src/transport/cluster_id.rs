@@ -51,11 +51,12 @@ pub const fn allows_faults(id: u128) -> bool {
 pub const fn difference(one: u128, other: u128) -> &'static str {
     let different = one ^ other;
     if different >> 64 != 0 {
-        "their first starts had a different --cluster, or were separate clusters from the beginning"
+        "they were bootstrapped with different --cluster names, or as separate clusters"
     } else if different > 1 {
-        "their first starts named different members with --peers, or one of them goes on from a backup or a survivor"
+        "they were bootstrapped with different members in --peers, or one of them was restored from a \
+         backup or recovered from a surviving node"
     } else {
-        "only one of them was given --chaos at its first start"
+        "only one of them was bootstrapped with --chaos"
     }
 }
 

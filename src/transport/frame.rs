@@ -43,10 +43,10 @@ pub enum FrameError {
     #[error("{0}")]
     Wire(#[source] io::Error),
     /// The other side speaks TLS, this one does not.
-    #[error("the other side speaks TLS")]
+    #[error("the other side uses TLS")]
     Tls,
     /// This side speaks TLS, the other one does not.
-    #[error("the other side speaks no TLS")]
+    #[error("the other side does not use TLS")]
     NoTls,
     /// The checksum is wrong: the bytes were altered on their way, or are not a frame of this program.
     #[error("a frame of {bytes} bytes has a wrong checksum")]
@@ -55,7 +55,7 @@ pub enum FrameError {
         bytes: usize,
     },
     /// The bytes are not the expected value.
-    #[error("a frame that cannot be decoded: {0}")]
+    #[error("cannot decode a frame: {0}")]
     Value(#[from] CodecError),
     /// The value does not fit into a frame.
     #[error("a value of {bytes} bytes does not fit into a frame of {max}")]

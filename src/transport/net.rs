@@ -120,7 +120,7 @@ impl Listener for Bound {
 pub fn instead_of(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => "choose a free port",
-        io::ErrorKind::PermissionDenied => "choose a port from 1024 on",
+        io::ErrorKind::PermissionDenied => "choose port 1024 or higher",
         _ => "choose an address of this machine",
     }
 }

@@ -53,7 +53,7 @@ impl Renewal {
             tracing::info!("certificates were renewed: new connections use them");
         }
         let unusable =
-            |why| format!("the changed certificate files are not used, the previous ones stay in force: {why}");
+            |why| format!("cannot use the changed certificate files, so the previous ones remain in use: {why}");
         let unusable = renewed.err().map(|why| sanitize_str(&unusable(why)));
         let expiring = self.tls.endings(now);
         let mut alarms = lock(&self.alarms);

@@ -70,7 +70,7 @@ pub enum TlsError {
         why: &'static str,
     },
     /// Certificate and key cannot be used together.
-    #[error("{cert} with {key}: {why}; name a certificate and the key that belongs to it")]
+    #[error("{cert} with {key}: {why}; pass a certificate and its matching key")]
     Unfit {
         /// The file of the certificate.
         cert: PathBuf,
@@ -94,7 +94,8 @@ pub enum TlsError {
     Defective { cert: PathBuf, why: &'static str },
     /// The certificate belongs to another node.
     #[error(
-        "{cert} is not the certificate of {node}: it needs the subjectAltName DNS:{node}.{DOMAIN}, and has the DNS names: {names}"
+        "{cert} is not the certificate of {node}: it needs the subjectAltName DNS:{node}.{DOMAIN}, but \
+         has the DNS names: {names}"
     )]
     Another {
         names: String,
@@ -167,7 +168,7 @@ impl Distrust {
                 CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
                     "lacks a key usage: issue it with extendedKeyUsage = serverAuth, clientAuth"
                 }
-                _ => "is not valid: make a new one for that node",
+                _ => "is not valid: issue a new one for that node",
             })),
             rustls::Error::AlertReceived(alert) => match alert {
                 AlertDescription::CertificateExpired => Some(Self::OfOurs("it has expired: renew it")),
@@ -297,7 +298,7 @@ impl Tls {
         let material = self.material();
         let (Files::Node(files), Some(own)) = (&self.files, &material.own) else { return Vec::new() };
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let cert = "put a renewed certificate there, with its key: it is used without a restart";
+        let cert = "replace it and its key with renewed ones: they are reloaded without a restart";
         let ca =
             "add the certificate of a new CA to that file on all nodes, then renew the nodes' certificates with it";
         let warn = |ends: Option<Ends>, file, remedy| ends?.warning(file, now, remedy);
@@ -574,7 +575,7 @@ fn roots(path: &Path, certificates: &[CertificateDer<'static>]) -> Result<RootCe
 
 fn name(shown: Option<&[CertificateDer<'static>]>) -> io::Result<PeerName> {
     let first =
-        shown.and_then(<[_]>::first).ok_or_else(|| io::Error::other("the other side has shown no certificate"))?;
+        shown.and_then(<[_]>::first).ok_or_else(|| io::Error::other("the other side did not present a certificate"))?;
     Ok(PeerName { certificate: first.clone() })
 }
 

@@ -161,7 +161,7 @@ impl HistoryEvent {
     pub fn of_reply(reply: &[u8], term: Option<Term>, index: Option<Index>) -> Self {
         match KvReply::decode(reply) {
             Ok(reply) => Self::answered(&reply, term, index),
-            Err(_) => Self::Info { why: "the reply is not one of the key-value store".to_owned() },
+            Err(_) => Self::Info { why: "the reply is not a valid key-value reply".to_owned() },
         }
     }
 
@@ -174,7 +174,7 @@ impl HistoryEvent {
             KvReply::Swapped { swapped, .. } => CallResult::Yes(*swapped),
             KvReply::Number(number) => CallResult::Number(*number),
             KvReply::Value(value) => CallResult::Value(value.clone()),
-            KvReply::Entries(..) => return Self::Fail { why: "this format has no list".to_owned() },
+            KvReply::Entries(..) => return Self::Fail { why: "this format does not support LIST".to_owned() },
             KvReply::Error(why) => return Self::Fail { why: why.clone() },
         };
         Self::Ok { result, term, index }

@@ -171,7 +171,7 @@ fn nodes(cores: &mut Option<Cores<Recorder>>, fields: &mut Fields) -> Answered {
         return Err(CommandError::UnknownNode { id: *unknown, last: NodeId(count) });
     }
     if voters.is_empty() {
-        return Err(invalid("voters", "[]", "a list of one node or more, such as [\"n1\",\"n2\"]"));
+        return Err(invalid("voters", "[]", "a list of one or more nodes, such as [\"n1\",\"n2\"]"));
     }
     let configuration = Configuration::new(voters);
     let options = options(fields, Options::new(NodeId(1), configuration.clone()))?;
@@ -192,7 +192,7 @@ fn nodes(cores: &mut Option<Cores<Recorder>>, fields: &mut Fields) -> Answered {
 
 /// The options of all nodes, but for their names.
 fn options(fields: &mut Fields, default: Options) -> Result<Options, CommandError> {
-    let wanted = "the shortest and the longest election timeout in ticks, both from 1 on, such as [10,20]";
+    let wanted = "the minimum and maximum election timeout in ticks, both at least 1, such as [10,20]";
     let range = fields.read("election_timeout_ticks", wanted, |value| {
         let [shortest, longest] = value.as_array()?.as_slice() else { return None };
         let range = (number(shortest)?, number(longest)?);
@@ -202,7 +202,7 @@ fn options(fields: &mut Fields, default: Options) -> Result<Options, CommandErro
         return Err(CommandError::ConflictingFields("election", "election_timeout_ticks"));
     }
     let mut positive = |name, default: u64| {
-        let value = fields.count(name, u64::from(u32::MAX), "a whole number from 1 on")?;
+        let value = fields.count(name, u64::from(u32::MAX), "a positive integer")?;
         Ok::<u64, CommandError>(value.unwrap_or(default))
     };
     let election = positive("election", default.election_timeout_ticks)?;
@@ -225,7 +225,8 @@ fn options(fields: &mut Fields, default: Options) -> Result<Options, CommandErro
 
 fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     let id = known(cores, fields)?;
-    let wanted = "the term of each entry from index 1 on, such as [1,1,2]: above 0, never falling, 10,000 at most";
+    let wanted = "the term of each entry starting at index 1, such as [1,1,2]: positive, non-decreasing, at most \
+     10,000 entries";
     let terms: Vec<u64> = fields.need("terms", wanted, |value| {
         let terms: Vec<u64> = value.as_array()?.iter().map(number).collect::<Option<_>>()?;
         (terms.is_sorted() && terms.first() != Some(&0) && terms.len() <= ENTRIES_MAX).then_some(terms)
@@ -380,7 +381,7 @@ fn snapshot(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
 /// Takes the snapshot after which exactly the entries up to `to` leave the log.
 fn compact(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     let id = running(cores, fields)?;
-    let to = fields.need("to", "the last index that leaves the log", number)?;
+    let to = fields.need("to", "the last index to remove from the log", number)?;
     let keep = cores.node(id).options.keep_entries;
     take_snapshot(cores, id, Index(to.saturating_add(keep)))
 }

@@ -9,17 +9,17 @@ use crate::raft::{Index, NodeId};
 /// An error in a command, or in what it was asked of.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CommandError {
-    #[error("{0}; write one command a line, such as {{\"cmd\":\"nodes\",\"n\":3}}")]
+    #[error("{0}; write one command per line, such as {{\"cmd\":\"nodes\",\"n\":3}}")]
     NotAnObject(String),
     #[error("the field `cmd` is missing; the commands are {}", commands::NAMES.join(", "))]
     NoCommand,
     #[error("there is no command `{0}`; the commands are {names}", names = commands::NAMES.join(", "))]
     UnknownCommand(String),
-    #[error("the field `{field}` is missing; it is {wanted}")]
+    #[error("the field `{field}` is missing; it should be {wanted}")]
     MissingField { field: &'static str, wanted: &'static str },
     #[error("the field `{field}` is {value}; it should be {wanted}")]
     InvalidValue { field: &'static str, value: String, wanted: &'static str },
-    #[error("`{0}` and `{1}` exclude each other; omit one of them")]
+    #[error("`{0}` and `{1}` are mutually exclusive; omit one of them")]
     ConflictingFields(&'static str, &'static str),
     #[error("there are no nodes yet; begin with {{\"cmd\":\"nodes\",\"n\":3}}")]
     NoNodes,
@@ -27,9 +27,9 @@ pub(super) enum CommandError {
     UnknownNode { id: NodeId, last: NodeId },
     #[error("{0} has crashed; restart it first")]
     NodeCrashed(NodeId),
-    #[error("{id} has halted and takes part in nothing: {why}; give it another log with `log`")]
+    #[error("{id} has halted: {why}; give it another log with `log`")]
     NodeHalted { id: NodeId, why: String },
-    #[error("{0} leads already; let another node campaign, or crash it first")]
+    #[error("{0} is already the leader; let another node campaign, or crash it first")]
     AlreadyLeader(NodeId),
     #[error("{0} is not a voter; let a voter campaign, or make it one with `conf`")]
     NotAVoter(NodeId),
@@ -40,10 +40,10 @@ pub(super) enum CommandError {
     #[error("{id} already has a snapshot up to {snapshot}; apply more first, or choose a higher index")]
     SnapshotExists { id: NodeId, snapshot: Index },
     #[error(
-        "the commands of {0} take more than 64 MiB, which is the most that a snapshot holds; start anew with `nodes`"
+        "the commands of {0} exceed the snapshot limit of 64 MiB; start over with `nodes`"
     )]
     SnapshotTooLarge(NodeId),
-    #[error("the nodes still send after {0} messages; deliver them by `deliver` to see what they say")]
+    #[error("the nodes are still sending after {0} messages; use `deliver` to inspect them")]
     NotStable(usize),
 }
 

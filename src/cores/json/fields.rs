@@ -64,7 +64,7 @@ impl Fields {
     }
 
     pub(super) fn number(&mut self, field: &'static str) -> Result<Option<u64>, CommandError> {
-        self.read(field, "a whole number from 0 on", number)
+        self.read(field, "a non-negative integer", number)
     }
 
     /// A number from 1 to `max`.
@@ -84,7 +84,7 @@ impl Fields {
 
     /// One type of message, or a list of types.
     pub(super) fn kinds(&mut self, field: &'static str) -> Result<Option<Vec<MessageKind>>, CommandError> {
-        self.read(field, "a type of message such as \"AppendEntries\", or a list of types", |value| {
+        self.read(field, "a message type such as \"AppendEntries\", or a list of types", |value| {
             one_or_many(value, |value| {
                 let word = value.as_str()?;
                 MessageKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(word))

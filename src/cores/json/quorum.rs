@@ -37,7 +37,7 @@ fn committed(halves: &[Configuration], fields: &mut Fields) -> Result<Index, Com
 }
 
 fn vote_result(halves: &[Configuration], fields: &mut Fields) -> Result<&'static str, CommandError> {
-    let wanted = "true or false for each node that has answered, such as {\"1\":true}";
+    let wanted = "true or false for each node that has responded, such as {\"1\":true}";
     let votes = fields.read("votes", wanted, |value| by_node(value, Value::as_bool))?.unwrap_or_default();
     let is_won = halves.iter().all(|half| half.is_majority(|voter| votes.get(&voter) == Some(&true)));
     // Lost when even the missing answers could not make a majority.

@@ -48,7 +48,8 @@ const FAILED_PRECONDITION: u32 = 9;
 pub(super) const UNAUTHENTICATED: u32 = 16;
 
 const IF_SILENT: &str =
-    ": it is frozen or, if no member leads, waits for a majority after a restart (--metrics-port shows which)";
+    ": it is frozen or, if there is no leader, waiting for a majority after a restart \
+     (--metrics-port shows which)";
 
 /// What the calls to all members share.
 pub(super) struct Cluster {
@@ -331,7 +332,7 @@ impl Call {
         }
         // Members that share a host cannot share the other port.
         if member.id.borrow().as_ref().zip(reading.member.as_ref()).is_some_and(|(known, id)| known != id) {
-            return Err(SourceError::new(ConnectFailure::Other, "another member answers on that port").lasting());
+            return Err(SourceError::new(ConnectFailure::Other, "a different member responded on that port").lasting());
         }
         if reading.version.is_some() {
             member.version.send_replace(reading.version.clone());

@@ -35,7 +35,7 @@ use crate::util::text::{clip, sanitize};
 const CAPABILITIES: Capabilities = Capabilities {
     restart: Can::Yes,
     pause: Can::Yes,
-    links: if cfg!(target_os = "linux") { Can::Yes } else { Can::No("faults on the links of etcd need Linux") },
+    links: if cfg!(target_os = "linux") { Can::Yes } else { Can::No("link faults on etcd require Linux") },
     clock: Can::No("etcd runs in real time; `pause` freezes a member"),
     pace: Can::No("etcd runs in real time; a longer --election-timeout slows elections down"),
     disks: Can::No("the disks and clocks of etcd cannot be changed from outside"),
@@ -131,7 +131,7 @@ impl LocalEtcdSpec {
         }
         let why = match self.command().arg("--version").output() {
             Ok(output) if output.stdout.starts_with(b"etcd Version: 3.") => return Ok(()),
-            Ok(_) => "its --version is not that of etcd 3".to_owned(),
+            Ok(_) => "its --version does not report etcd 3".to_owned(),
             Err(error) => error.to_string(),
         };
         Err(format!(
@@ -221,7 +221,7 @@ impl Launcher for LocalEtcd {
     }
 
     fn origin(&self) -> Origin {
-        let data_dir = format!("{} (removed at the end)", self.directory.path().display());
+        let data_dir = format!("{} (removed on exit)", self.directory.path().display());
         Origin { name: "etcd".into(), hosting: Hosting::Processes, seed: self.spec.seed, data_dir }
     }
 
@@ -253,7 +253,7 @@ impl Launcher for LocalEtcd {
                 log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
             let last = last.map(|line| format!(": {}", clip(&sanitize(line), 300))).unwrap_or_default();
             (process.child, process.state) =
-                (None, Some(RunState::Halted { why: format!("etcd ended with {status}{last}") }));
+                (None, Some(RunState::Halted { why: format!("etcd exited with {status}{last}") }));
             Some((*id, String::new()))
         });
         ended.collect()

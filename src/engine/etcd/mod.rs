@@ -71,8 +71,9 @@ fn info(tls: bool) -> EngineInfo {
         ),
         Procedure::new(
             Repair::Recover,
-            "copy member/snap/db from the data directory of {node}, which has the highest commit index of those that answer, \
-             and restore a new cluster from it with `etcdutl snapshot restore --skip-hash-check`. Writes that had not reached {node} are lost",
+            "copy member/snap/db from the data directory of {node}, which has the highest commit index of \
+             the reachable members, and restore a new cluster from it with `etcdutl snapshot restore \
+             --skip-hash-check`. Writes that had not reached {node} are lost",
             None,
         ),
         Procedure::new(
@@ -83,7 +84,7 @@ fn info(tls: bool) -> EngineInfo {
         ),
         Procedure::new(
             Repair::ClearAlarm,
-            "all databases have room again, so clear the alarm",
+            "all databases are below their quota again, so clear the alarm",
             Some(&etcdctl("{address}", "alarm disarm")),
         ),
         Procedure::new(

@@ -142,7 +142,7 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
 
 fn answered_by(header: Option<ResponseHeader>) -> Result<SourceReading, SourceError> {
     let header =
-        header.filter(|header| header.member_id != 0).ok_or_else(|| SourceError::malformed("it names no member"))?;
+        header.filter(|header| header.member_id != 0).ok_or_else(|| SourceError::malformed("it has no member id"))?;
     Ok(SourceReading {
         member: id(header.member_id),
         cluster: Some(header.cluster_id.into()),

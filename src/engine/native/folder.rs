@@ -147,7 +147,7 @@ impl Folder {
     #[must_use]
     pub fn shown(&self) -> String {
         let path = self.path.display();
-        if self.temporary.is_some() { format!("{path} (removed at the end)") } else { path.to_string() }
+        if self.temporary.is_some() { format!("{path} (removed on exit)") } else { path.to_string() }
     }
 
     /// The ports that its processes have, if it ever had processes.
@@ -235,7 +235,7 @@ impl Folder {
         }
         let cluster_id = u128::from_str_radix(&toml.cluster_id, 16).map_err(|_| ClusterError::Unreadable {
             path: file.clone(),
-            why: format!("cluster_id `{}` is no hexadecimal number; {RESTORE}", sanitize_str(&toml.cluster_id)),
+            why: format!("cluster_id `{}` is not a valid hexadecimal number; {RESTORE}", sanitize_str(&toml.cluster_id)),
         })?;
         let stores = Arc::new(KnownStores::open(&path)?);
         let had_processes = Ports::read(&path)?.is_some_and(|ports| ports.bootstrapped);

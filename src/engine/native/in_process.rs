@@ -50,7 +50,7 @@ pub const NOT_SIMULATED: Can = Can::No("only a simulated cluster can do that: ra
 pub const CAPABILITIES: Capabilities = Capabilities {
     crash: Can::Yes,
     restart: Can::Yes,
-    pause: Can::No("nodes in this process cannot be paused one by one: stop the clock, or start with --processes"),
+    pause: Can::No("nodes in this process cannot be paused individually: stop the clock, or start with --processes"),
     links: Can::Yes,
     clock: Can::Yes,
     pace: Can::Yes,
@@ -532,7 +532,7 @@ impl Launcher for Tasks {
     fn add(&mut self, node: NodeId) -> Result<Option<String>, String> {
         if !self.nodes.contains_key(&node) {
             if self.nodes.len() as u64 >= NODES_MAX {
-                return Err(format!("this process runs {NODES_MAX} nodes at most: remove one first"));
+                return Err(format!("this process can run at most {NODES_MAX} nodes: remove one first"));
             }
             self.make(node);
             self.start(node);

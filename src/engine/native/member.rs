@@ -360,7 +360,7 @@ impl ControlPort for Direct {
             (RunState::Running, Some(_)) => ConnectionState::Live,
             (RunState::Running | RunState::Starting, _) => ConnectionState::Connecting,
             _ => ConnectionState::Lost {
-                why: "it does not run".into(),
+                why: "it is not running".into(),
                 failure: Some(ConnectFailure::Other),
                 since: self.opened,
                 refused: false,

@@ -204,7 +204,7 @@ impl Channel {
         let deadline = Instant::now() + within;
         let silent = SourceError::new(
             ConnectFailure::NoAnswer,
-            format!("connected, but no answer within {} s{}", within.as_secs(), self.if_silent),
+            format!("connected, but no response within {} s{}", within.as_secs(), self.if_silent),
         );
         // After any failure the connection is dropped, because it may be in the middle of a reply.
         let mut open = match self.open.take().filter(|open| !open.sender.is_closed()) {

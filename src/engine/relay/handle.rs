@@ -13,7 +13,7 @@ use crate::session::member::{
 };
 use crate::util::sync::lock;
 
-const ONLY_CUTS_AND_DELAYS: &str = "the links of this cluster can only be cut or delayed, for all messages alike";
+const ONLY_CUTS_AND_DELAYS: &str = "the links of this cluster can only be cut or delayed, and not by message type";
 
 struct Relayed {
     member: Arc<dyn NodeHandle>,

@@ -482,7 +482,7 @@ impl FromStr for KvCommand {
             }
             _ => {
                 let delta = sentence.optional("a delta");
-                let number = |word| sentence.number(word, "whole number of 64 bits");
+                let number = |word| sentence.number(word, "64-bit integer");
                 Self::Incr { key, delta: delta.map(number).transpose()?.unwrap_or(1) }
             }
         };

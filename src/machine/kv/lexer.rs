@@ -124,7 +124,7 @@ fn escape(chars: &mut std::str::Chars<'_>, bytes: &mut Vec<u8>) -> Result<(), St
             let number = inner.filter(|(digits, _)| digits.bytes().all(|b| b.is_ascii_hexdigit()));
             let found = number.and_then(|(digits, rest)| Some((u32::from_str_radix(digits, 16).ok()?, rest)));
             let Some((c, rest)) = found.and_then(|(number, rest)| Some((char::from_u32(number)?, rest))) else {
-                return Err("has \\u without a character's number in braces after it, as in \\u{1f980}".to_owned());
+                return Err("has \\u without a code point in braces after it, as in \\u{1f980}".to_owned());
             };
             *chars = rest.chars();
             bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());

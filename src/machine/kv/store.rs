@@ -182,7 +182,7 @@ fn read(body: &mut dyn Read) -> io::Result<KvStore> {
     let mut body = BufReader::with_capacity(64 << 10, body);
     let [version] = array(&mut body)?;
     if version != FORMAT_VERSION {
-        return Err(damaged(format!("snapshot of format {version}, this store reads format {FORMAT_VERSION}")));
+        return Err(damaged(format!("the snapshot has format {version}, but this store reads format {FORMAT_VERSION}")));
     }
     // No memory is reserved for the count, which may be wrong: entries are read one by one, while there are bytes.
     let count = u64::from_le_bytes(array(&mut body)?);
@@ -192,7 +192,7 @@ fn read(body: &mut dyn Read) -> io::Result<KvStore> {
         read_part(&mut body, "key", KEY_MAX, &mut key)?;
         read_part(&mut body, "value", VALUE_MAX, &mut value)?;
         if number > 0 && previous >= key {
-            return Err(damaged(format!("key {number} of the snapshot is twice there or out of order")));
+            return Err(damaged(format!("key {number} of the snapshot is duplicated or out of order")));
         }
         entries.push(&key, &value);
         digest = digest.wrapping_add(fingerprint(&key, &value));

@@ -127,8 +127,8 @@ impl PendingReply {
         }
         let why = match &self.heard.borrow().connection {
             ConnectionState::Lost { why, .. } => why.clone(),
-            ConnectionState::Connecting => "the node was not reached in time".into(),
-            ConnectionState::Live => "the node did not answer in time".into(),
+            ConnectionState::Connecting => "timed out connecting to the node".into(),
+            ConnectionState::Live => "the node did not respond in time".into(),
         };
         Err(RequestError { maybe_acted: self.sent.load(Ordering::SeqCst), why })
     }

@@ -217,7 +217,7 @@ impl ConnectionTask {
             Ok(connection)
         });
         let connection = welcomed.await.unwrap_or_else(|_| {
-            Err(ConnectError::lost("connected, but no answer within 2 s").because(ConnectFailure::NoAnswer))
+            Err(ConnectError::lost("connected, but no response within 2 s").because(ConnectFailure::NoAnswer))
         })?;
         let welcome = Arc::clone(&connection.welcome);
         self.heard.send_modify(|heard| {
@@ -231,7 +231,7 @@ impl ConnectionTask {
     /// Nobody listens there: the incarnation that was asked is over, and no other can answer for it.
     fn give_up_sent(&mut self) {
         for (_, open) in self.open.extract_if(.., |_, open| open.sent_to.is_some()) {
-            let why = "the node is gone and did not answer".into();
+            let why = "the connection to the node was lost before it responded".into();
             // Who asked may have gone.
             let _ = open.asked.answer.send(Err(RequestError { maybe_acted: true, why }));
         }
@@ -252,7 +252,7 @@ impl ConnectionTask {
             nonce,
         };
         let closed =
-            || ConnectError::lost("it closed the connection at once: is this the right port, and does it need TLS?");
+            || ConnectError::lost("it closed the connection immediately: check the port, and whether it requires TLS");
         writer.send(&hello).await?;
         let (node_nonce, proof_wanted) = match reader.next().await?.ok_or_else(closed)? {
             Challenge::Prove { version, .. } if version < VERSIONS.0 || version > VERSIONS.1 => {
@@ -365,7 +365,7 @@ impl ConnectionTask {
         self.follow(writer).await?;
         let elsewhere = |_: &u64, open: &mut Open| open.sent_to.is_some_and(|sent_to| sent_to != incarnation);
         for (_, open) in self.open.extract_if(.., elsewhere) {
-            let why = "the node restarted before it answered".into();
+            let why = "the node restarted before it responded".into();
             // Who asked may have gone.
             let _ = open.asked.answer.send(Err(RequestError { maybe_acted: true, why }));
         }
@@ -420,7 +420,7 @@ impl ConnectionTask {
         }
         if request.since() > self.version {
             if let Some(open) = self.open.remove(&number) {
-                let why = String::from("this node runs an older version of raft-tui, which does not know that");
+                let why = String::from("this node runs an older version of raft-tui that does not support this request");
                 let _ = open.asked.answer.send(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, why }));
             }
             return Ok(());
@@ -436,7 +436,7 @@ impl ConnectionTask {
         match fed {
             Ok(Err(FrameError::TooLong { bytes, max })) => {
                 if let Some(open) = self.open.remove(&number) {
-                    let why = format!("the request has {bytes} bytes, and at most {max} are allowed");
+                    let why = format!("the request is {bytes} bytes; the limit is {max}");
                     let _ = open.asked.answer.send(Err(RequestError { maybe_acted: false, why }));
                 }
                 Ok(())

@@ -138,7 +138,7 @@ impl Journal {
     #[must_use]
     pub fn alarm(&self) -> Option<String> {
         let why = lock(&self.trouble).clone()?;
-        Some(format!("the journal of milestones cannot be written ({why}): later consoles will miss what happens now"))
+        Some(format!("cannot write the milestone journal ({why}): consoles that attach later will miss current events"))
     }
 
     /// Waits until everything is written.
@@ -196,7 +196,7 @@ impl Writer {
         let Some(last) = run.first().filter(|_| !run.iter().any(|entry| entry.last)) else { return };
         let since = utc(Duration::from_micros(last.unix_us));
         let note = format!(
-            "its run before this one ended without notice, some time after {since}: it was killed or lost power"
+            "its previous run stopped unexpectedly some time after {since}: it was killed or lost power"
         );
         self.write(SystemTime::now(), 0, ClusterEventKind::Note { node: self.node, note }, false);
     }
@@ -223,7 +223,7 @@ impl Writer {
                 self.half = None;
                 self.missing.fetch_add(missing + 1, Ordering::Relaxed);
                 self.rests_until = Some(Instant::now() + REST);
-                tracing::warn!(node = %self.node, %error, "the journal of milestones cannot be written");
+                tracing::warn!(node = %self.node, %error, "cannot write the milestone journal");
                 *lock(&self.trouble) = Some(error.to_string());
             }
         }

@@ -64,21 +64,23 @@ pub struct Lease {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LeaseError {
     /// No time, or too much.
-    #[error("a fault lasts from 1 ms to 10 minutes: use a shorter time, and renew it as long as you need it")]
+    #[error("a fault must last from 1 ms to 10 minutes: use a shorter duration and renew it as needed")]
     Time,
     /// The session has many already.
-    #[error("this session has {FAULTS_MAX} faults in force already: heal one first")]
+    #[error("this session already has {FAULTS_MAX} active faults: heal one first")]
     TooMany,
     /// All sessions together have many already.
-    #[error("{ALL_FAULTS_MAX} faults are in force on this node already: heal one first")]
+    #[error("this node already has {ALL_FAULTS_MAX} active faults: heal one first")]
     TooManyInAll,
     /// It says nothing, or too much.
     #[error(
-        "a fault has 1 to {RULES_MAX} rules, or is one of a disk or a clock; its text has {TEXT_BYTES_MAX} bytes at most"
+        "a fault must have 1 to {RULES_MAX} link rules, or be a disk or clock fault; its text is limited \
+         to {TEXT_BYTES_MAX} bytes"
     )]
     Size,
     /// A number out of bounds.
-    #[error("a delay is at most one minute, a probability at most 100%, a clock 10 times as fast or slow as usual")]
+    #[error("value out of range: the limits are one minute for a delay, 100% for a probability, and 10 times \
+     faster or slower for a clock")]
     Bounds,
     /// A node that is none.
     #[error("there is no {0} in this cluster")]

@@ -101,17 +101,18 @@ pub enum Challenge {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
     /// Not this protocol at all.
-    #[error("this is not a console; is this the right port?")]
+    #[error("the client is not a raft-tui console: check the port")]
     NotAConsole,
     /// No version in common.
-    #[error("no version in common: use a raft-tui of the same release")]
+    #[error("no protocol version in common: use the same raft-tui release as the node")]
     Version,
     /// The token does not allow it.
     #[error("the token is unknown, was revoked, or does not allow that access; pass another one with --token-file")]
     NotAllowed,
     /// Faults are not allowed in this cluster, or not on this node.
     #[error(
-        "fault injection is off: it takes a cluster bootstrapped with --chaos and a node started with --enable-chaos"
+        "fault injection is off: it requires a cluster bootstrapped with --chaos and a node started with \
+         --enable-chaos"
     )]
     ChaosDisabled,
     #[error("too many consoles are connected; close one")]

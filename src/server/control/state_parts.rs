@@ -21,13 +21,13 @@ pub const ALARM_KINDS_PART: u8 = 22;
 /// Why changes cannot be applied; the state is of no use any more.
 #[derive(Debug, thiserror::Error)]
 pub enum StatePartError {
-    #[error("part {0} of a state is not known: use a raft-tui of the same release")]
+    #[error("unknown state part {0}: use the same raft-tui release as the node")]
     NoSuchPart(u8),
     /// The part is of a report that this state does not have, or the other way round.
-    #[error("part {0} belongs to another start of the node")]
+    #[error("state part {0} belongs to a different run of the node")]
     OtherReport(u8),
     /// The bytes of a part are none.
-    #[error("part {part} of a state cannot be understood: {source}")]
+    #[error("cannot decode state part {part}: {source}")]
     Bytes {
         part: u8,
         #[source]

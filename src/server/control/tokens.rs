@@ -144,7 +144,7 @@ pub enum TokenError {
         why: &'static str,
     },
     /// A line is no token.
-    #[error("{path}:{line}: {why}; a line is `ACCESS NAME HEX64`, as `raft-tui token` prints it")]
+    #[error("{path}:{line}: {why}; each line must be `ACCESS NAME HEX64`, as printed by `raft-tui token`")]
     Line {
         path: PathBuf,
         line: usize,
@@ -152,7 +152,7 @@ pub enum TokenError {
         why: String,
     },
     /// There is no telling two holders of one name apart.
-    #[error("the token file {path} has a token for {name} already: choose another name, or remove that line first")]
+    #[error("the token file {path} already has a token for {name}: choose another name, or remove that line first")]
     Taken { path: PathBuf, name: String },
     /// It holds none, or far too many.
     #[error("the token file {path} holds {count} tokens; it must hold 1 to {TOKENS_MAX}")]

@@ -93,8 +93,8 @@ fn own_report(own: &mut OwnReport) -> Result<(), TooMuch> {
     at_most(&own.status.terms, TERMS_MAX, "terms")?;
     at_most(own.traffic.as_ref().map_or(&[], |traffic| &traffic.peers), MEMBERS_MAX, "peers")?;
     at_most(&own.notes, LIST_MAX, "notes")?;
-    at_most(&own.facts.marks, LIST_MAX, "marks of the log")?;
-    at_most(&own.metrics.messages_by_kind, LIST_MAX, "kinds of messages")?;
+    at_most(&own.facts.marks, LIST_MAX, "log marks")?;
+    at_most(&own.metrics.messages_by_kind, LIST_MAX, "message types")?;
     let recent = &own.metrics.recent;
     at_most(&recent.refused, LIST_MAX, "votes")?;
     at_most(&recent.led, LIST_MAX, "terms")?;

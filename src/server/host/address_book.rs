@@ -51,7 +51,7 @@ impl AddressBook {
         // The disk may be slow.
         tokio::task::spawn_blocking(move || {
             if let Err(error) = durable::replace(&path, durable::PRIVATE, lines.concat().as_bytes()) {
-                tracing::warn!(%error, "the addresses of the other members were not written down");
+                tracing::warn!(%error, "cannot save the addresses of the other members");
             }
         });
     }

@@ -47,7 +47,7 @@ async fn ask_all(net: &dyn Net, tls: Option<&Tls>, spec: &HostSpec) -> Result<u1
                 }
                 Ok(cluster) if cluster_id::has_name(cluster, &spec.cluster) => return Ok(cluster),
                 Ok(_) => {
-                    let why = format!("the node at {address} is not one of cluster {}", spec.cluster);
+                    let why = format!("the node at {address} does not belong to cluster {}", spec.cluster);
                     return Err(HostError::Members(format!("{why}: check --join and --cluster")));
                 }
                 Err(NotTold::Refused(why)) => return Err(HostError::Members(why)),

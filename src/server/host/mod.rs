@@ -164,7 +164,8 @@ pub enum HostError {
     Members(String),
     /// It would be open to everybody.
     #[error(
-        "{address} can be reached from other machines, but {missing}: pass --tls-ca, --tls-cert, --tls-key and --token-file, or listen on 127.0.0.1 (--insecure-i-know lets everyone in)"
+        "{address} can be reached from other machines, but {missing}: pass --tls-ca, --tls-cert, \
+         --tls-key and --token-file, or listen on 127.0.0.1 (--insecure-i-know allows anyone to connect)"
     )]
     Open {
         /// Where it would listen.
@@ -180,17 +181,18 @@ pub enum HostError {
     },
     /// There is no node in the folder.
     #[error(
-        "{path} holds no node: pass --bootstrap to create a new one there. If this node was a member before, its data is lost and it must not return under its old id"
+        "{path} contains no node data: pass --bootstrap to create a new node there. If this node was a \
+         member before, its data is lost and it must not rejoin under its old id"
     )]
     NotBootstrapped { path: PathBuf },
     /// No node of the cluster that it is to join answers.
-    #[error("no node to join answers: {why}; check --join, and that the nodes run")]
+    #[error("cannot reach any node to join: {why}; check --join, and that those nodes are running")]
     NobodyToJoin {
         /// What became of each attempt.
         why: String,
     },
     /// The folder is that of a node of another cluster.
-    #[error("{path} belongs to another cluster than {name}: check --cluster and --data-dir; nothing was changed")]
+    #[error("{path} does not belong to cluster {name}: check --cluster and --data-dir; nothing was changed")]
     OtherCluster {
         path: PathBuf,
         /// Name of the cluster that was asked for.
@@ -462,7 +464,7 @@ async fn opened(handle: &mut driver::Handle<Asker>, node: &HostedNode, peers: &P
     };
     Err(match end_of(ended) {
         Ended::Halted { why, trouble } => HostError::Halted { why, trouble },
-        Ended::Stopped => HostError::Halted { why: "the node ended".into(), trouble: Trouble::Violation },
+        Ended::Stopped => HostError::Halted { why: "the node stopped".into(), trouble: Trouble::Violation },
     })
 }
 

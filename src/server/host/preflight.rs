@@ -56,7 +56,7 @@ pub(super) fn check_version(data_dir: &Path, wire: u16, members: &Configuration)
     if members.version() <= wire {
         return Ok(());
     }
-    let why = format!("its log takes version {} of the wire, and --wire-version is {wire}", members.version());
+    let why = format!("its log requires peer protocol version {}, but --wire-version is {wire}", members.version());
     Err(StorageError::NewerData { path: data_dir.to_owned(), why })
 }
 
@@ -79,7 +79,7 @@ pub(super) fn check_members(spec: &HostSpec) -> Result<(), HostError> {
     let wrong = |why: String| Err(HostError::Members(why));
     if !spec.peers.is_empty() && !spec.peers.contains_key(&spec.id) {
         return wrong(format!(
-            "--peers does not include {}: list all members, this node too, as 1=host:port,2=…",
+            "--peers does not include {}: list all members, including this node, as 1=host:port,2=…",
             spec.id
         ));
     }
@@ -87,7 +87,7 @@ pub(super) fn check_members(spec: &HostSpec) -> Result<(), HostError> {
         return wrong(format!("peers and consoles cannot both use {}: use another port with --control", spec.listen));
     }
     if spec.peers.len() > MEMBERS_MAX {
-        return wrong(format!("{} members are too many: the limit is {MEMBERS_MAX}", spec.peers.len()));
+        return wrong(format!("too many members ({}): the limit is {MEMBERS_MAX}", spec.peers.len()));
     }
     Ok(())
 }
@@ -111,7 +111,7 @@ pub(super) fn check_doors(spec: &HostSpec) -> Result<bool, HostError> {
 pub(super) fn note_removal(data_dir: &Path, why: &str) {
     if let Err(error) = durable::replace(&data_dir.join(REMOVED), durable::PRIVATE, why.as_bytes()) {
         // Started again, it has to ask its peers.
-        tracing::warn!(%error, "the folder does not say that its node was removed");
+        tracing::warn!(%error, "cannot record the node's removal in its data directory");
     }
 }
 
@@ -174,7 +174,7 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
 }
 
 pub(super) fn cannot_create(path: &Path, error: &io::Error) -> HostError {
-    folder(path, format!("cannot be made: {error}; choose another --data-dir"))
+    folder(path, format!("cannot be created: {error}; choose another --data-dir"))
 }
 
 /// Refuses a monitoring port that other machines could read without TLS. Returns whether it needs TLS.
@@ -215,7 +215,7 @@ pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
             Err(folder(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, spec.id)))
         }
         None if path.is_dir() && !holds_nothing(path) && !holds_node(path) => {
-            Err(folder(path, "holds other files: choose an empty directory with --data-dir".into()))
+            Err(folder(path, "contains other files: choose an empty directory with --data-dir".into()))
         }
         _ => settle(spec).map(drop),
     }
@@ -237,12 +237,12 @@ pub(super) fn check_folder(path: &Path) -> Result<(), HostError> {
         Ok(meta) => meta,
         Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => return Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(folder(path, "is a symbolic link to nothing: make the folder that it names".into()));
+            return Err(folder(path, "is a dangling symbolic link: create its target directory".into()));
         }
         Err(error) => return Err(folder(path, format!("cannot be read: {error}"))),
     };
     if !meta.is_dir() {
-        return Err(folder(path, "is not a folder: choose another --data-dir".into()));
+        return Err(folder(path, "is not a directory: choose another --data-dir".into()));
     }
     if meta.mode() & 0o002 != 0 {
         return Err(folder(
@@ -258,7 +258,7 @@ pub(super) fn check_folder(path: &Path) -> Result<(), HostError> {
 
 /// The end of this process as if it were killed: nothing is closed, nothing is written, no core is dumped.
 pub(super) fn kill_ourselves() -> ! {
-    tracing::warn!("crashing on request of a console");
+    tracing::warn!("crashing at the request of a console");
     // Should the system not kill us, this ends us as abruptly.
     let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
     std::process::exit(137)

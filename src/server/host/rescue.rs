@@ -45,7 +45,7 @@ pub fn read_backup(file: &Path) -> Result<Backup, HostError> {
 pub fn restore(backup: &Backup, wanted: &Restoration) -> Result<(), HostError> {
     let Restoration { data_dir, id, members, cluster } = wanted;
     if !members.contains(id) {
-        return Err(HostError::Members(format!("--members does not include {id}: list all members, this one too")));
+        return Err(HostError::Members(format!("--members does not include {id}: list all members, including this one")));
     }
     let members = Configuration::new(members.iter().copied());
     let name = cluster.as_ref().unwrap_or(&backup.label.name);
@@ -71,7 +71,7 @@ fn check_free(path: &Path) -> Result<(), HostError> {
     }
     Err(HostError::Folder {
         path: path.to_owned(),
-        why: "is not empty: choose a new folder; nothing was changed".into(),
+        why: "is not empty: choose a new directory; nothing was changed".into(),
     })
 }
 
@@ -118,7 +118,7 @@ impl Survivor {
         preflight::check_folder(data_dir)?;
         let record = preflight::record(data_dir).ok_or_else(|| HostError::Folder {
             path: data_dir.to_owned(),
-            why: "holds no node: name the folder of the survivor with --data-dir".into(),
+            why: "contains no node data: pass the surviving node's directory with --data-dir".into(),
         })?;
         check_free(to)?;
         let copy = FolderCopy::new(data_dir, to)?;
@@ -132,7 +132,7 @@ impl Survivor {
             Some(why) if survivor.last() == LogPosition::ZERO => {
                 let path = data_dir.display();
                 let why =
-                    format!("nothing of the state in {path} can be read: {why}; try another node, or restore a backup");
+                    format!("cannot read any state from {path}: {why}; try another node, or restore a backup");
                 Err(HostError::Halted { why, trouble: Trouble::Corrupt })
             }
             _ => Ok(survivor),
@@ -161,7 +161,7 @@ impl Survivor {
     /// Why it may lack even what it had once, a sentence each.
     #[must_use]
     pub fn doubts(&self) -> Vec<String> {
-        let removed = || "it was removed from its cluster, and lacks everything since then".to_owned();
+        let removed = || "it was removed from its cluster, and is missing all later writes".to_owned();
         let damaged = |why: &String| format!("its log was damaged ({why}), and only a part of it is left");
         self.recovered.quarantine.iter().map(damaged).chain(self.was_removed.then(removed)).collect()
     }
@@ -171,7 +171,7 @@ impl Survivor {
     pub fn found(self, name: Option<&str>) -> Result<(), HostError> {
         let (id, members, last) = (self.id(), self.members(), self.last());
         if members.members().is_empty() {
-            let why = format!("{id} has never been a member of its cluster, so there is nothing to save");
+            let why = format!("{id} has never been a member of its cluster, so there is nothing to recover");
             return Err(HostError::Members(why));
         }
         // The copy comes first, so that it goes last.

@@ -262,7 +262,7 @@ impl HostedNode {
     pub(crate) fn tell_notes(&self) {
         let node = self.spec.id;
         for note in self.report().iter().flat_map(|report| report.notes.iter()) {
-            tracing::warn!(%node, %note, "found at opening");
+            tracing::warn!(%node, %note, "found while opening the store");
             self.tell(ClusterEventKind::Note { node, note: note.clone() });
         }
     }
@@ -294,7 +294,7 @@ impl HostedNode {
                 self.events.tell(at_us, ClusterEventKind::Applied { node, index, after, command });
             }
             Observed::SlowWrite { node, at_us, took_us } => {
-                let note = format!("its disk took {} for a write", duration(took_us));
+                let note = format!("a disk write took {}", duration(took_us));
                 self.events.write_down(at_us, ClusterEventKind::Note { node, note }, false);
             }
             Observed::Event { .. } | Observed::Applied { .. } => {}
@@ -303,7 +303,7 @@ impl HostedNode {
 
     /// The journal says that the present run of the node ends because somebody wished it.
     pub(crate) fn write_down_end(&self) {
-        let what = ClusterEventKind::Note { node: self.spec.id, note: "it ends, as it was asked to".into() };
+        let what = ClusterEventKind::Note { node: self.spec.id, note: "it is shutting down on request".into() };
         self.events.write_down(self.spec.clock.now_us(), what, true);
     }
 
@@ -324,7 +324,8 @@ impl HostedNode {
 
     /// What is wrong with this node itself.
     pub(crate) fn own_alarms(&self) -> impl Iterator<Item = Problem> {
-        let text = "INSECURE: open beyond this machine without proof or encryption; restart without --insecure-i-know";
+        let text = "INSECURE: reachable from other machines without authentication or encryption; restart without \
+         --insecure-i-know";
         let insecure = self.spec.insecure.then(|| text.to_owned());
         let of_renewal = self.spec.renewal.iter().flat_map(|renewal| renewal.alarms());
         let of_kind = |kind: AlarmKind| move |text| Problem::own(kind.clone(), text);
@@ -339,7 +340,7 @@ impl HostedNode {
     /// Lets another node lead, if this one does and any other can.
     pub(crate) async fn hand_over(&self) {
         let leads = || self.report().is_some_and(|report| report.status.role == Role::Leader);
-        tracing::info!(node = %self.spec.id, "asked to end");
+        tracing::info!(node = %self.spec.id, "shutdown requested");
         while leads() {
             match self.transfer(None).await {
                 Ok(leader) => return tracing::info!(node = %self.spec.id, %leader, "leadership was handed over"),
@@ -513,7 +514,7 @@ impl NodeService for HostedNode {
 
     fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> BoxFuture<'static, ControlReply> {
         let told = self.ask(ClientRequest::ChangeMembers { changes, decided_on });
-        let gone = || ClientOutcome::Unknown { why: "the node stopped before it answered".into() };
+        let gone = || ClientOutcome::Unknown { why: "the node stopped before it responded".into() };
         Box::pin(async move { ControlReply::Client(told.await.unwrap_or_else(|_| gone())) })
     }
 
@@ -536,7 +537,7 @@ impl NodeService for HostedNode {
     fn freeze(&self) -> BoxFuture<'static, Result<FrozenState, Refused>> {
         let requests = lock(&self.open).as_ref().map(|open| open.requests.clone());
         Box::pin(async move {
-            let gone = || Refused::new(RefusalCode::NotRunning, "the node does not run");
+            let gone = || Refused::new(RefusalCode::NotRunning, "the node is not running");
             let requests = requests.ok_or_else(gone)?;
             let (to, mut state) = mpsc::channel(1);
             // A read waits until the node has applied all that was acknowledged before it; what is read does not matter.
@@ -545,7 +546,7 @@ impl NodeService for HostedNode {
                 let (tell, answered) = oneshot::channel();
                 let asker = Asker::Task(tell);
                 let sent = requests.try_send(PendingRequest { request, asker });
-                sent.map_err(|_| Refused::new(RefusalCode::NotReady, "the node is busy, or does not run"))?;
+                sent.map_err(|_| Refused::new(RefusalCode::NotReady, "the node is busy or not running"))?;
                 match answered.await.map_err(|_| gone())? {
                     ClientOutcome::Value { .. } => {}
                     ClientOutcome::ReadFailed { why } => return Err(Refused::new(RefusalCode::NotReady, why)),
@@ -563,8 +564,8 @@ impl NodeService for HostedNode {
         Box::pin(async move {
             match answered.await {
                 Ok(outcome) => Ok(outcome?),
-                Err(_) if is_sent => Err(Refused::unknown("the node stopped before it answered")),
-                Err(_) => Err(Refused::new(RefusalCode::NotRunning, "the node does not run, or is busy")),
+                Err(_) if is_sent => Err(Refused::unknown("the node stopped before it responded")),
+                Err(_) => Err(Refused::new(RefusalCode::NotRunning, "the node is not running, or is busy")),
             }
         })
     }

@@ -131,7 +131,7 @@ impl Database {
         if first <= last {
             self.0.log(segments::lowest_key(first).0, last.0, &mut |found| {
                 let joined = found.map_err(self::unreadable).and_then(|(key, value)| {
-                    let key = <[u8; 8]>::try_from(key).map_err(|_| "the log has a key that is no index")?;
+                    let key = <[u8; 8]>::try_from(key).map_err(|_| "the log has a key that is not a valid index")?;
                     let key = Index(u64::from_be_bytes(key));
                     segments::join(&mut entries, key, segment_from_bytes(key, value)?, first..=last);
                     Ok(())

@@ -259,7 +259,7 @@ impl FjallStorage {
 impl Storage for FjallStorage {
     fn load(&mut self) -> Result<Loaded, StorageError> {
         self.usable()?;
-        self.loaded.take().ok_or_else(|| StorageError::Poisoned("it was loaded before".to_owned()))
+        self.loaded.take().ok_or_else(|| StorageError::Poisoned("it was already loaded".to_owned()))
     }
 
     fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {

@@ -87,7 +87,7 @@ impl Opening {
         fence.settle()?;
         let mut notes = Vec::new();
         if let Some(slot) = unreadable {
-            notes.push(format!("slot {slot} of the fence was unreadable (a torn write, or rot) and was rewritten"));
+            notes.push(format!("slot {slot} of the fence was unreadable (a torn write or bit rot) and was rewritten"));
         }
         let owner = Owner { cluster: identity.cluster, node: identity.node, store: fence.record().store };
         let mut was_closed = fence.record().clean;
@@ -312,7 +312,7 @@ fn refuse_outdated(files: &dyn Files, folder: &Folder, former: Former) -> Result
     let outdated = |why| Err(StorageError::Outdated { path: folder.path.clone(), why });
     let Some(found) = fence::peek(files, &folder.fence) else {
         return if holds_nothing(&folder.path) {
-            outdated("is empty, but the node had a store there".to_owned())
+            outdated("is empty, but previously held this node's data".to_owned())
         } else {
             Ok(())
         };
@@ -321,7 +321,7 @@ fn refuse_outdated(files: &dyn Files, folder: &Folder, former: Former) -> Result
         return Err(wrong_store(&folder.fence, found.store, store));
     }
     if found.epoch < former.epoch {
-        let why = format!("is an older copy of the node's folder: start {} of {}", found.epoch, former.epoch);
+        let why = format!("is an older copy of the node's data directory: it has epoch {}, but the node reached epoch {}", found.epoch, former.epoch);
         return outdated(why);
     }
     Ok(())

@@ -165,7 +165,7 @@ async fn read(
                 match answered {
                     Ok(Ok(())) => continue,
                     Ok(Err(error)) => return error.to_string(),
-                    Err(_) => return format!("it takes nothing for {WRITE_TIMEOUT:?}"),
+                    Err(_) => return format!("write timed out after {WRITE_TIMEOUT:?}"),
                 }
             }
             Ok(Some(PeerFrame::Addresses(addresses))) => {

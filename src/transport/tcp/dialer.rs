@@ -254,7 +254,7 @@ async fn greet(shared: &Arc<Shared>, local: &Local, peer: &Peer, place: &str) ->
     let wire = match timeout(CONNECT_TIMEOUT, shared.spec.net.dial(place)).await {
         Ok(Ok(wire)) => wire,
         Ok(Err(error)) => return Err(failed(format!("connecting to {place}: {error}"))),
-        Err(_) => return Err(failed(format!("connecting to {place}: no answer in {CONNECT_TIMEOUT:?}"))),
+        Err(_) => return Err(failed(format!("connecting to {place}: no response in {CONNECT_TIMEOUT:?}"))),
     };
     let handshake = timeout(HANDSHAKE_TIMEOUT, async {
         let (wire, name) = match &shared.spec.tls {
@@ -273,7 +273,7 @@ async fn greet(shared: &Arc<Shared>, local: &Local, peer: &Peer, place: &str) ->
         Ok::<_, HandshakeError>(Greeted { place: place.to_owned(), reader, writer, negotiated })
     });
     let Ok(greeted) = handshake.await else {
-        return Err(failed(format!("handshake with {place}: no answer in {HANDSHAKE_TIMEOUT:?}")));
+        return Err(failed(format!("handshake with {place}: no response in {HANDSHAKE_TIMEOUT:?}")));
     };
     match &greeted {
         Ok(_) => {
@@ -377,7 +377,7 @@ async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16
         match written {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return error.to_string(),
-            Err(_) => return format!("it takes nothing for {WRITE_TIMEOUT:?}"),
+            Err(_) => return format!("write timed out after {WRITE_TIMEOUT:?}"),
         }
     }
 }

@@ -45,12 +45,12 @@ impl Exclusion {
         if let Some(alarm) = self.alarm() {
             tracing::warn!("{alarm}");
         } else {
-            tracing::info!("no peer refuses this node's data directory any more");
+            tracing::info!("peers no longer refuse this node's data directory");
         }
         let _alone = self.storing.lock().await;
         let (known, refused_by) = (Arc::clone(&self.known), lock(&self.refused_by).clone());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || known.store_refused_by(&refused_by)).await {
-            tracing::error!("storing which peers refuse this node: {error}");
+            tracing::error!("cannot save the list of peers that refuse this node: {error}");
         }
     }
 

@@ -182,33 +182,36 @@ impl PeerRefusal {
     pub fn of_peer(self, peer: NodeId, place: &str) -> String {
         let at = format!("{peer} at {place}");
         match self {
-            Self::NotAPeer => format!("{place} does not answer like a node: check --peers for {peer}"),
+            Self::NotAPeer => format!("{place} does not speak the peer protocol: check --peers for {peer}"),
             Self::Version { supported: (oldest, newest) } => {
-                format!("{at} supports none of the wire versions {oldest} to {newest}: run compatible releases")
+                format!("{at} supports none of the peer protocol versions {oldest} to {newest}: run compatible releases")
             }
             Self::Cluster => format!(
-                "{at} belongs to another cluster: check --data-dir there and here, and that both first starts had the same \
-                 --cluster, members and --chaos"
+                "{at} belongs to another cluster: check --data-dir on both nodes, and that both were \
+                 bootstrapped with the same --cluster, members and --chaos"
             ),
             Self::WrongNode { here } => format!("{here} is at {place}, where {peer} is expected: check --peers"),
             Self::NotAMember => format!("{at} is not a member of this cluster: check --id and --peers there"),
             Self::Certificate => {
-                format!("the certificate at {place} is not that of {peer}: give each node its own certificate")
+                format!("the certificate at {place} does not belong to {peer}: give each node its own certificate")
             }
-            Self::Replayed => format!("someone at {place} replays an old handshake of {peer}: find out who it is"),
+            Self::Replayed => format!("a client at {place} replayed an old handshake of {peer}: find out what is running at that address"),
             Self::Store => format!(
-                "{at} has a different store than before: its disk was wiped, or it runs on the wrong directory; start it \
-                 on its own one, or use `member replace` (`raft-tui recover` if a majority is wiped)"
+                "{at} has a different store than before: its disk was wiped, or it is using the wrong data \
+                 directory; start it with its own directory, or use `member replace` (`raft-tui recover` if a \
+                 majority is wiped)"
             ),
             Self::OldEpoch { newest } => format!(
-                "{at} runs on an older copy of its folder (a restored backup?), or an old process of it still runs: what it \
-                 promised since its start {newest} is missing there; stop it, and start it on its newest folder only"
+                "{at} is using an older copy of its data directory (a restored backup?), or an old process is \
+                 still running: it is missing its votes and entries since epoch {newest}; stop it, and start it \
+                 only with its latest directory"
             ),
             Self::Duplicate => format!(
-                "two processes run as {peer} on copies of one folder, the last at {place}: stop both, remove the copy, and restart one"
+                "two processes are running as {peer} on copies of one data directory, most recently at {place}: \
+                 stop both, remove the copy, and restart one"
             ),
             Self::NotRemembered => {
-                format!("this node cannot save which store {peer} has: check its disk; the log says what failed")
+                format!("this node cannot save the store id of {peer}: check this node's disk, and its log for the error")
             }
         }
     }
@@ -224,29 +227,33 @@ impl PeerRefusal {
                 )
             }
             Self::Version { supported: (oldest, newest) } => format!(
-                "{at} supports wire versions {oldest} to {newest}, this node {} to {}: run compatible releases",
+                "{at} supports peer protocol versions {oldest} to {newest}, but this node supports {} to {}: run \
+                 compatible releases",
                 VERSIONS.0, VERSIONS.1
             ),
             Self::Cluster | Self::WrongNode { .. } => self.of_peer(peer, place),
-            Self::NotAMember => format!("{at} does not know this node as a member: check --id here and --peers there"),
+            Self::NotAMember => format!("{at} does not recognize this node as a member: check --id here and --peers there"),
             Self::Certificate => {
                 format!("{at} does not accept the certificate of this node: give each node its own certificate")
             }
             Self::Replayed => {
-                format!("{at} takes the handshake of this node for a replay: find out who is in between")
+                format!("{at} rejected this node's handshake as a replay: check what is between the two nodes on the network")
             }
             Self::Store => format!(
-                "{at} remembers a different store of this node: its disk was wiped, or --data-dir is wrong; start it on its \
-                 own directory, or use `member replace` (`raft-tui recover` if a majority is wiped)"
+                "{at} has a different store on record for this node: this node's disk was wiped, or --data-dir \
+                 is wrong; start it with its own directory, or use `member replace` (`raft-tui recover` if a \
+                 majority is wiped)"
             ),
             Self::OldEpoch { newest } => format!(
-                "{at} knows start {newest} of this node, which this folder does not: it is an older copy (a restored \
-                 backup?), and what was promised since is missing; stop this process, and start the node on its newest folder"
+                "{at} has already seen epoch {newest} of this node, so this data directory is an older copy (a \
+                 restored backup?) that is missing later votes and entries; stop this process, and start the \
+                 node with its latest directory"
             ),
             Self::Duplicate => format!(
-                "{at} sees two processes with the identity of this node: stop both, remove the copied folder, and restart one"
+                "{at} sees two processes with the identity of this node: stop both, remove the copied data \
+                 directory, and restart one"
             ),
-            Self::NotRemembered => format!("{at} cannot save which store this node has: check the disk there"),
+            Self::NotRemembered => format!("{at} cannot save the store id of this node: check the disk there"),
         }
     }
 }
@@ -261,16 +268,16 @@ pub enum HandshakeError {
     #[error("the other side closed the connection during the handshake")]
     Closed,
     /// This side refuses the other.
-    #[error("refused here: {0:?}")]
+    #[error("refused by this node: {0:?}")]
     RefusedHere(PeerRefusal),
     /// This side refuses the other, which belongs to the cluster with this id.
-    #[error("refused here: another cluster")]
+    #[error("refused by this node: the peer belongs to another cluster")]
     OtherCluster(u128),
     /// The other side had only asked for the cluster's id, and has got it.
-    #[error("the other side has asked for the cluster's id")]
+    #[error("the other side requested the cluster id")]
     Introduced,
     /// The other side refuses this one.
-    #[error("refused there: {0:?}")]
+    #[error("refused by the peer: {0:?}")]
     RefusedThere(PeerRefusal),
 }
 

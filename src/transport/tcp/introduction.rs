@@ -71,21 +71,22 @@ pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) 
         Ok(Ok(cluster)) => return Ok(cluster),
         Ok(Err(HandshakeError::RefusedThere(refusal))) => match refusal {
             PeerRefusal::Store => {
-                format!("{node} is a member already, or was one: a new node needs an id that was never used")
+                format!("{node} is or was already a member: a new node needs an id that was never used")
             }
-            PeerRefusal::Certificate => format!("the certificate of this node is not that of {node}"),
+            PeerRefusal::Certificate => format!("the certificate of this node does not belong to {node}"),
             PeerRefusal::Version { supported } if supported.1 < MEMBERS_SINCE => {
-                format!("the node at {address} runs a release that no new node can join: upgrade it first")
+                format!("the node at {address} runs a release that does not support joining: upgrade it first")
             }
             _ => format!(
-                "{address} did not answer as a peer: --join takes the peer address of a node (its --listen), not its control address"
+                "{address} did not respond as a peer: --join takes the peer address of a node (its --listen), \
+                 not its control address"
             ),
         },
         Ok(Err(HandshakeError::RefusedHere(_))) => {
-            format!("the node at {address} shows a certificate of another node: give each its own")
+            format!("the node at {address} presented another node's certificate: give each node its own certificate")
         }
         Ok(Err(error)) => return Err(NotTold::NoAnswer(sanitize_str(&format!("{address}: {error}")))),
-        Err(_) => return Err(NotTold::NoAnswer(format!("{address}: no answer in {HANDSHAKE_TIMEOUT:?}"))),
+        Err(_) => return Err(NotTold::NoAnswer(format!("{address}: no response in {HANDSHAKE_TIMEOUT:?}"))),
     };
     Err(NotTold::Refused(why))
 }

@@ -147,7 +147,7 @@ pub trait KnownPeers: Send + Sync + 'static {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KnownPeerError {
     /// Its store is not the one that is remembered.
-    #[error("another store is remembered")]
+    #[error("a different store is on record")]
     OtherStore {
         /// Id of the store that is remembered.
         remembered: u128,
@@ -282,7 +282,7 @@ impl Shared {
     fn meet(self: &Arc<Self>, hello: &PeerHello, host: &str) -> Arc<Peer> {
         let (peer, is_new) = self.roster.meet(hello.from);
         if is_new {
-            tracing::info!("{} at {host} is not known here as a member, and was let in", peer.id);
+            tracing::info!("accepted {} at {host}, which is not in this node's configuration yet", peer.id);
             self.dial(&peer);
         }
         peer
@@ -338,7 +338,7 @@ impl Shared {
             Ok(Ok(())) => Ok(()),
             Ok(Err(KnownPeerError::OtherStore { .. })) => mutant!("M38", Err(PeerRefusal::Store), Ok(())),
             Ok(Err(KnownPeerError::NotSaved(why))) => {
-                tracing::error!("saving the store of {node}: {why}");
+                tracing::error!("cannot save the store id of {node}: {why}");
                 Err(PeerRefusal::NotRemembered)
             }
             Err(_) => Err(PeerRefusal::NotRemembered),
@@ -349,7 +349,7 @@ impl Shared {
     fn note_failed_handshake(&self, error: &HandshakeError, claimed: Option<NodeId>, from: SocketAddr) {
         let place = from.to_string();
         if matches!(error, HandshakeError::Introduced) {
-            return tracing::info!("a new node at {place} was told the id of this cluster");
+            return tracing::info!("sent the cluster id to a new node at {place}");
         }
         let (node, refused_here, refusal) = match (claimed, error) {
             (Some(node), HandshakeError::OtherCluster(_)) => (node, true, &PeerRefusal::Cluster),
@@ -364,7 +364,7 @@ impl Shared {
         let why = match error {
             HandshakeError::OtherCluster(theirs) => {
                 let difference = cluster_id::difference(self.spec.cluster, *theirs);
-                format!("{node} at {place} belongs to another cluster: {difference}; check --data-dir there and here")
+                format!("{node} at {place} belongs to another cluster: {difference}; check --data-dir on both nodes")
             }
             _ if refused_here => refusal.of_peer(node, &place),
             _ => refusal.of_this_node(node, &place),

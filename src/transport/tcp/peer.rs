@@ -491,7 +491,7 @@ impl Peer {
             Some(DialError::Alarm(problem)) => problems.push(problem.clone()),
             Some(DialError::Transient(why)) if errors.one_way >= ONE_WAY_DIALS => {
                 let advice = format!("if it has moved, run `member move {id} HOST:PORT`");
-                let text = format!("{id} reaches this node, but this node does not reach {id} ({why}): {advice}");
+                let text = format!("{id} can reach this node, but this node cannot reach {id} ({why}): {advice}");
                 problems.push(of_peer(AlarmKind::Address, text));
             }
             _ => {}

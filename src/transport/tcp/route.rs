@@ -21,7 +21,7 @@ impl Configured {
         } else {
             ("--peers", "correct --peers on this node".to_owned())
         };
-        format!("{peer} is reached at {used}, not at {} as {source} says ({error}): {advice}", self.address)
+        format!("{peer} is reachable at {used}, not at {} as {source} says ({error}): {advice}", self.address)
     }
 }
 

@@ -29,7 +29,7 @@ impl Step {
     pub(super) async fn execute(&self, survey: &Survey) -> Result<StepResult, EtcdError> {
         let receiver = self.receiver(survey)?;
         let name = &receiver.name;
-        let api = receiver.api.as_ref().ok_or_else(|| EtcdError::Unreachable(format!("{name} does not answer")))?;
+        let api = receiver.api.as_ref().ok_or_else(|| EtcdError::Unreachable(format!("{name} is not responding")))?;
         let about = async |method, id: u64, result| {
             change(api, method, &MemberId { id }).await?;
             survey.member(id).map(|member| format!("{} {result}", member.name))

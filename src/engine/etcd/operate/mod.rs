@@ -137,7 +137,7 @@ impl Administer for Api {
         let moved = async move {
             let (mut operator, plan) =
                 EtcdOperator::plan_on(cluster, &EtcdOperation::Transfer(to.map(|to| to.to_string()))).await?;
-            operator.run(plan.steps.first().ok_or_else(|| EtcdError::Refused("it leads already".into()))?).await
+            operator.run(plan.steps.first().ok_or_else(|| EtcdError::Refused("it is already the leader".into()))?).await
         };
         asked(async {
             match moved.await {

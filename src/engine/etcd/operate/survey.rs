@@ -60,7 +60,7 @@ impl Surveyed {
         let asked = async {
             self.status = api.call("Maintenance/Status", &(), CALL_WITHIN).await.map_err(|error| error.why)?;
             if self.status.header.unwrap_or_default().member_id != self.id {
-                return Err("another member answers at its address".to_owned());
+                return Err("a different member responded at its address".to_owned());
             }
             self.api = Some(api.clone());
             // Success shows that it reaches the leader both ways, and has applied all that was committed.
@@ -71,7 +71,7 @@ impl Surveyed {
                 ..KeyRange::default()
             };
             match api.call::<()>("KV/Range", &read, CALL_WITHIN).await {
-                Err(error) if !error.why.contains("permission denied") => Err(format!("a read fails: {}", error.why)),
+                Err(error) if !error.why.contains("permission denied") => Err(format!("a read failed: {}", error.why)),
                 _ => Ok(()),
             }
         };
@@ -184,7 +184,7 @@ impl Survey {
             })
             .collect();
         Err(EtcdError::Refused(format!(
-            "`{}` does not name one member; the members are {}",
+            "`{}` does not match exactly one member; the members are {}",
             safe(name),
             all.join(", ")
         )))

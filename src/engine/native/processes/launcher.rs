@@ -59,7 +59,7 @@ impl Launcher for Processes {
 
     fn add(&mut self, node: NodeId) -> Result<Option<String>, String> {
         if self.nodes().len() as u64 >= NODES_MAX && !self.supervisor.processes.contains_key(&node) {
-            return Err(format!("a session runs {NODES_MAX} nodes at most: remove one first"));
+            return Err(format!("a session can run at most {NODES_MAX} nodes: remove one first"));
         }
         self.supervisor.add(node).map(Some).map_err(|error| error.to_string())
     }

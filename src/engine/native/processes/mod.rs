@@ -382,7 +382,7 @@ impl Supervisor {
                     Some(signal) = asked.recv() => {
                         let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
                         if let Some(Err(error)) = pid.map(|pid| kill_process(pid, signal)) {
-                            tracing::warn!(%node, %error, "a signal was not taken");
+                            tracing::warn!(%node, %error, "cannot send a signal to the node");
                         }
                         // All of them end: nobody is left to take leadership over.
                         lifeline.take_if(|_| signal == Signal::TERM);
@@ -434,9 +434,9 @@ impl Supervisor {
         let was_removed = host::was_removed(&node_dir(&self.folder.path, *node));
         let code = status.and_then(|status| status.code());
         let how = match (status.and_then(|status| status.signal()), code) {
-            (Some(signal), _) => format!("its process was ended by signal {signal}"),
-            (None, Some(code)) => format!("its process ended with code {code}"),
-            (None, None) => "its process ended".to_owned(),
+            (Some(signal), _) => format!("its process was terminated by signal {signal}"),
+            (None, Some(code)) => format!("its process exited with code {code}"),
+            (None, None) => "its process exited".to_owned(),
         };
         let Some(process) = self.processes.get_mut(node) else { return how };
         process.signals = None;

@@ -246,7 +246,7 @@ impl Inner {
         }
         for MessageLabel { from, to, kind } in self.world.take_kept() {
             if let Some(host) = self.hosts.get(&from) {
-                let note = format!("its {kind} to {to} is kept: write release, release drop or release twice");
+                let note = format!("its {kind} to {to} is being held: use release, release drop or release twice");
                 host.service.tell(ClusterEventKind::Note { node: from, note });
             }
         }
@@ -373,7 +373,7 @@ impl Inner {
             let event = Event { term, cause: Cause::Tick, kind };
             host.service.observed(Observed::Event { node, at_us: self.clock.now_us(), event });
         }
-        let why = format!("the simulation ended, as a rule of Raft was broken: {evidence}");
+        let why = format!("the simulation stopped on a safety violation: {evidence}");
         let is_alive = |host: &Host| matches!(host.service.run_state(), RunState::Starting | RunState::Running);
         let alive = self.hosts.iter().filter(|(_, host)| is_alive(host));
         for node in alive.map(|(node, _)| *node).collect::<Vec<_>>() {

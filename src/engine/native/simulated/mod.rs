@@ -417,7 +417,7 @@ impl Launcher for Simulated {
     fn add(&mut self, node: NodeId) -> Result<Option<String>, String> {
         if !self.nodes().contains(&node) {
             if node.0 > NODES_MAX {
-                return Err(format!("a simulated cluster has at most {NODES_MAX} nodes, with those that were removed"));
+                return Err(format!("a simulated cluster has at most {NODES_MAX} nodes, including removed ones"));
             }
             self.make(node);
             self.shared.lock().start(node);

@@ -57,7 +57,8 @@ impl ServerState {
             Coming::Joined => return,
             Coming::Again(waiter, reply) => return waiter.tell(reply),
             Coming::TooOld(waiter) => {
-                let why = "this request number is too old and its answer is no longer known: check the state before you try again";
+                let why = "this request number is too old and its response was discarded: check the cluster's state before \
+                 you try again";
                 return waiter.tell(ControlReply::Client(ClientOutcome::Unknown { why: why.into() }));
             }
             Coming::New => {}
@@ -114,12 +115,12 @@ impl ServerState {
 
     fn read_journal(self: &Arc<Self>, waiter: Waiter) {
         let Some(part) = self.spec.events.journal() else {
-            let why = "this node has no folder, and keeps no journal".into();
+            let why = "this node has no data directory, so it has no journal".into();
             return waiter.tell(ControlReply::Refused { code: RefusalCode::Unsupported, why });
         };
         // The journal's thread may have too much to write.
         let busy = || {
-            let why = "the journal cannot be read now: ask again".into();
+            let why = "the journal cannot be read right now: try again".into();
             ControlReply::Refused { code: RefusalCode::NotReady, why }
         };
         let reply = async move { part.await.map_or_else(|_| busy(), |part| ControlReply::Journal(Box::new(part))) };
@@ -171,7 +172,7 @@ impl ServerState {
                 }
                 ControlReply::Client(ClientOutcome::NotApplied { why }) => format!("refused: {why}"),
                 ControlReply::Client(ClientOutcome::Unknown { why }) => format!("unknown: {why}"),
-                _ => "refused: this node does not lead".to_owned(),
+                _ => "refused: this node is not the leader".to_owned(),
             };
             state.tell(entry);
             state.settle(session, number, reply);
@@ -214,7 +215,7 @@ impl ServerState {
             }
             Some(_) => Ok(()),
             None => {
-                let why = format!("{} is opening its store; look again", self.spec.id);
+                let why = format!("{} is still opening its store; try again", self.spec.id);
                 Err(Refused::new(RefusalCode::NotRunning, why))
             }
         }
@@ -250,7 +251,7 @@ impl ServerState {
                     tokio::time::sleep(LAST_WORDS).await;
                     node.crash();
                 });
-                Ok(format!("{id} crashes"))
+                Ok(format!("{id} is crashing"))
             }
             // They are not done at once, and do not come here.
             ControlRequest::Submit { .. }
@@ -261,7 +262,7 @@ impl ServerState {
             | ControlRequest::ChangeMembers { .. }
             | ControlRequest::BeginBackup
             | ControlRequest::ReadBackup { .. }
-            | ControlRequest::Journal => Err(Refused::new(RefusalCode::Invalid, "a node cannot do this")),
+            | ControlRequest::Journal => Err(Refused::new(RefusalCode::Invalid, "a node does not support this request")),
         }
     }
 }
@@ -319,16 +320,16 @@ fn forbidden(error: &Forbidden) -> Refused {
 /// What differs from the facts on which something was decided.
 fn changed(id: NodeId, was: Precondition, now: Precondition, leader: Option<NodeId>) -> String {
     if was.epoch != now.epoch {
-        return format!("{id} has restarted since (start {} now): look again before you decide", now.epoch);
+        return format!("{id} has restarted in the meantime (now in epoch {}): check its state and try again", now.epoch);
     }
     let is = match (now.role, leader) {
-        (Role::Leader, _) => "it leads now".to_owned(),
+        (Role::Leader, _) => "it is now the leader".to_owned(),
         (Role::Follower, Some(leader)) => format!("it follows {leader}"),
-        (Role::Follower, None) => "it follows nobody".to_owned(),
-        (Role::PreCandidate | Role::Candidate, _) => "it campaigns".to_owned(),
+        (Role::Follower, None) => "it has no leader".to_owned(),
+        (Role::PreCandidate | Role::Candidate, _) => "it is campaigning".to_owned(),
     };
     let since = match (was.role, now.role) {
-        (Role::Leader, Role::Leader) => format!("leads in term {} and no longer in {}", now.term, was.term),
+        (Role::Leader, Role::Leader) => format!("now leads term {}, not term {}", now.term, was.term),
         (Role::Leader, _) => format!("no longer leads: {is} in term {}", now.term),
         _ => format!("has changed: {is} in term {}", now.term),
     };

@@ -60,7 +60,7 @@ impl ServerState {
             Err(refused) => Err(refused),
         };
         entry.result = match &begun {
-            Ok(BackupPart::Begun { covers, .. }) => format!("begun, up to entry {}", covers.last),
+            Ok(BackupPart::Begun { covers, .. }) => format!("started, up to entry {}", covers.last),
             Ok(_) => "begun".to_owned(),
             Err(refused) => format!("refused: {refused}"),
         };
@@ -76,7 +76,7 @@ impl ServerState {
             .is_some_and(|(whose, stream)| *whose != session && stream.is_read() && self.is_connected(*whose))
         {
             let why =
-                "another backup is being taken from this node: wait until it is done, or ask another node with --via";
+                "another backup of this node is in progress: wait for it to finish, or choose another node with --via";
             return Err(Refused::new(RefusalCode::NotReady, why));
         }
         let (to, coming) = mpsc::channel(PIECES_WAITING);
@@ -86,10 +86,10 @@ impl ServerState {
         let thread = std::thread::Builder::new().name("backup".into());
         let started = thread.spawn(move || {
             if let Err(error) = send(body, &to) {
-                tracing::info!(%error, "a backup was not read to its end");
+                tracing::info!(%error, "a backup download was not completed");
             }
         });
-        started.map_err(|error| Refused::new(RefusalCode::NotReady, format!("no thread for a backup: {error}")))?;
+        started.map_err(|error| Refused::new(RefusalCode::NotReady, format!("cannot start the backup thread: {error}")))?;
         let covers = Box::new(SnapshotMeta {
             last: covers.last,
             chain: covers.chain,
@@ -112,7 +112,7 @@ impl ServerState {
         found.map_or_else(
             || ControlReply::Refused {
                 code: RefusalCode::Invalid,
-                why: "this backup is not there any more: begin again".to_owned(),
+                why: "this backup is no longer available: start a new one".to_owned(),
             },
             ControlReply::Backup,
         )

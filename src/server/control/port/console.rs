@@ -240,10 +240,10 @@ async fn say(writer: &mut FrameWriter, message: FromNode) -> Result<(), FrameErr
         (Err(FrameError::TooLong { .. }), FromNode::Answered { id, reply }) => {
             let reply = match reply {
                 ControlReply::Client(ClientOutcome::Value { .. }) => ControlReply::Client(ClientOutcome::ReadFailed {
-                    why: "the answer is longer than a frame: ask for less".into(),
+                    why: "the response exceeds the frame size limit: request less data".into(),
                 }),
                 _ => ControlReply::Client(ClientOutcome::Unknown {
-                    why: "it was done, but the answer is longer than a frame".into(),
+                    why: "the command was applied, but its response exceeds the frame size limit".into(),
                 }),
             };
             writer.feed(&FromNode::Answered { id, reply }).await

@@ -36,14 +36,14 @@ impl ServerState {
         if !renewed {
             self.tell_faults(format!("{text} (by {})", peer.who));
         }
-        Ok(format!("{text} is in force on {} for {} s", self.spec.id, fault.ttl_ms.div_ceil(1_000)))
+        Ok(format!("{text} is active on {} for {} s", self.spec.id, fault.ttl_ms.div_ceil(1_000)))
     }
 
     /// Takes a fault of the peer's session away.
     pub(super) fn heal_fault(&self, peer: &Peer, fault: u64) -> String {
         let (id, healed) = (self.spec.id, self.lock().leases.heal((peer.session, fault)));
         // It may have ended by itself a moment ago: what is wanted holds.
-        let Some(lease) = healed else { return format!("fault {fault} of this session is not in force on {id}") };
+        let Some(lease) = healed else { return format!("fault {fault} of this session is not active on {id}") };
         self.apply_leases();
         self.tell_faults(format!("healed: {} (by {})", lease.text, peer.who));
         format!("{} is healed on {id}", lease.text)
@@ -55,7 +55,7 @@ impl ServerState {
         self.spec.node.spare_disk();
         self.apply_leases();
         self.tell_faults(format!("heal (by {})", peer.who));
-        format!("all faults are healed on {}, {} of them", self.spec.id, healed.len())
+        format!("all faults are healed on {} ({} in total)", self.spec.id, healed.len())
     }
 
     /// Takes what is done to some links away, whoever does it.
@@ -130,8 +130,8 @@ impl ServerState {
 
     fn lease_ended(&self, (session, _): LeaseId, lease: &Lease, why: LeaseEnd) {
         let why = match why {
-            LeaseEnd::Time => "its time was up",
-            LeaseEnd::Silence => "its console has fallen silent",
+            LeaseEnd::Time => "it expired",
+            LeaseEnd::Silence => "its console stopped responding",
         };
         self.tell_faults(format!("healed: {} of {}: {why}", lease.text, lease.by));
         self.tell(AuditEntry {

@@ -89,7 +89,7 @@ impl LocalConsole {
         let (waiter, reply) = Waiter::local();
         self.server.ask(&self.peer, number, if_unchanged, request, waiter);
         // Whoever waits is told in any case.
-        reply.unwrap_or_else(|_| ControlReply::Client(ClientOutcome::Unknown { why: "the server has ended".into() }))
+        reply.unwrap_or_else(|_| ControlReply::Client(ClientOutcome::Unknown { why: "the server has stopped".into() }))
     }
 
     /// Follows what happens from now on, in this detail.

@@ -191,7 +191,7 @@ impl EventBus {
         if journal.is_none() {
             match Journal::open(node, folder) {
                 Ok(opened) => *journal = Some(opened),
-                Err(error) => tracing::warn!(%node, %error, "no journal of milestones is kept"),
+                Err(error) => tracing::warn!(%node, %error, "the milestone journal is disabled"),
             }
         }
     }

@@ -20,7 +20,7 @@ use crate::server::control::protocol::{ControlReply, FromNode};
 /// Replies that are remembered at a time.
 const AT_ONCE: usize = 256;
 
-const GONE: &str = "the node stopped before it answered";
+const GONE: &str = "the node stopped before it responded";
 
 /// Somebody who waits for one reply.
 pub(super) struct Waiter(Option<Place>);

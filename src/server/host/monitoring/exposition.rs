@@ -156,10 +156,10 @@ impl Collector for Scrape {
         let runs = self.state.run_state == RunState::Running;
         metrics.gauge(
             "running",
-            "1 while the node takes part, 0 while it starts or after it halted",
+            "1 while the node is running, 0 while it is starting or after it has halted",
             u64::from(runs),
         )?;
-        metrics.gauge("alarms", "Problems that the node reports now", self.state.alarms.len() as u64)?;
+        metrics.gauge("alarms", "Number of active alarms on the node", self.state.alarms.len() as u64)?;
         if let Some(own) = self.state.own.as_ref().filter(|_| runs) {
             standing(&mut metrics, own)?;
             log(&mut metrics, own)?;
@@ -181,9 +181,9 @@ impl Collector for Scrape {
             )?;
         }
         if let Some(ends) = self.certificate {
-            let help = "When the first of the node's certificate, its chain and its CA expires";
+            let help = "Earliest expiry time of the node's certificate, its chain and its CA";
             metrics.gauge_of(&Unit::Seconds, "certificate_expiry_timestamp", help, ends.seconds())?;
-            let help = "When that certificate is due for renewal";
+            let help = "Time at which the earliest-expiring certificate is due for renewal";
             metrics.gauge_of(&Unit::Seconds, "certificate_renewal_timestamp", help, ends.renew_at())?;
         }
         if let Some(report) = &self.report {
@@ -198,15 +198,15 @@ fn standing(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     let status = &own.status;
     let members = &status.configuration;
     let leads = status.role == Role::Leader;
-    metrics.gauge("is_leader", "1 if the node leads", u64::from(leads))?;
-    metrics.gauge("has_leader", "1 if the node knows a leader of its term", u64::from(status.leader.is_some()))?;
+    metrics.gauge("is_leader", "1 if the node is the leader", u64::from(leads))?;
+    metrics.gauge("has_leader", "1 if the node knows the leader of its current term", u64::from(status.leader.is_some()))?;
     let is_learner = members.learners().contains(&status.id);
     metrics.gauge("is_learner", "1 if the node is a learner, which has no vote", u64::from(is_learner))?;
     let help = "1 while the log may be incomplete and the node does not count towards a majority";
     metrics.gauge("is_quarantined", help, u64::from(status.quarantined))?;
     metrics.gauge("term", "The latest term that the node has seen", status.hard_state.current_term.0)?;
-    metrics.gauge("voters", "Voters by the newest configuration in its log", members.voters().len() as u64)?;
-    metrics.gauge("learners", "Learners by the newest configuration in its log", members.learners().len() as u64)?;
+    metrics.gauge("voters", "Number of voters in the latest configuration in the log", members.voters().len() as u64)?;
+    metrics.gauge("learners", "Number of learners in the latest configuration in the log", members.learners().len() as u64)?;
     metrics.gauge("is_joint", "1 while voters are being changed", u64::from(members.is_joint()))?;
     metrics.counter("elections", "Elections in which the node was a candidate", own.metrics.elections)
 }
@@ -248,9 +248,9 @@ fn followers(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     let help = "On a leader: how many more voters can fail before writes stop";
     metrics.gauge("tolerated_failures", help, tolerated_failures(own))?;
     let peers = || own.status.peers.iter();
-    let help = "On a leader: last index up to which the log of the follower is equal and durable";
+    let help = "On a leader: highest index that is replicated and durable on the follower";
     metrics.gauges(("peer_match_index", help, None), peers().map(|peer| (peer.id, peer.match_index.0)))?;
-    let help = "On a leader: time since the last message of the follower";
+    let help = "On a leader: time since the last message from the follower";
     let silent = peers().map(|peer| (peer.id, seconds(peer.silent_ticks.saturating_mul(TICK_US))));
     metrics.gauges(("peer_silent", help, Some(&Unit::Seconds)), silent)
 }
@@ -281,10 +281,10 @@ fn traffic(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
 
 fn latencies(metrics: &mut Metrics<'_>, report: &Report) -> fmt::Result {
     let latencies = &report.histograms;
-    metrics.histogram("disk_sync", "How long the disk takes for a group of writes", &latencies.sync)?;
-    metrics.histogram("commit", "On a leader: from a proposal until it is committed", &latencies.commit)?;
-    metrics.histogram("apply", "On a leader: from a proposal until it is applied", &latencies.apply)?;
-    let help = "On a leader: from a heartbeat to the answer of the follower";
+    metrics.histogram("disk_sync", "Time to write and sync a batch of writes", &latencies.sync)?;
+    metrics.histogram("commit", "On a leader: time from proposal to commit", &latencies.commit)?;
+    metrics.histogram("apply", "On a leader: time from proposal to apply", &latencies.apply)?;
+    let help = "On a leader: heartbeat round-trip time";
     metrics.family(("heartbeat_round_trip", help, Some(&Unit::Seconds)), MetricType::Histogram, |mut metric| {
         for (peer, histogram) in &latencies.round_trip {
             buckets(&mut metric.encode_family(&[("peer", peer.to_string())])?, histogram)?;

@@ -109,7 +109,7 @@ impl Server {
             let (wire, place) = match listener.accept().await {
                 Ok((wire, from)) => (wire, open.admit(from.ip())),
                 Err(error) => {
-                    tracing::warn!(%error, "the monitoring port accepts no connection");
+                    tracing::warn!(%error, "cannot accept a connection on the monitoring port");
                     tokio::time::sleep(ACCEPT_AGAIN).await;
                     continue;
                 }
@@ -142,7 +142,7 @@ impl Server {
                 )
                 .await
             } else {
-                let mut refusal = text(StatusCode::UNAUTHORIZED, "show a client certificate, or a token as `Bearer`\n");
+                let mut refusal = text(StatusCode::UNAUTHORIZED, "a client certificate or a `Bearer` token is required\n");
                 refusal.headers_mut().insert(WWW_AUTHENTICATE, hyper::header::HeaderValue::from_static("Bearer"));
                 refusal
             })
@@ -165,7 +165,7 @@ impl Server {
 
     async fn answer(&self, method: &Method, path: &str, format: Format) -> Response<Full<Bytes>> {
         if *method != Method::GET && *method != Method::HEAD {
-            return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is answered\n");
+            return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is supported\n");
         }
         match path {
             "/metrics" => match exposition::text(&self.node, &self.cluster, format) {
@@ -180,7 +180,7 @@ impl Server {
             },
             "/livez" => health(self.lives()),
             "/readyz" => health(self.is_ready().await),
-            _ => text(StatusCode::NOT_FOUND, "there are /metrics, /livez and /readyz\n"),
+            _ => text(StatusCode::NOT_FOUND, "not found: use /metrics, /livez or /readyz\n"),
         }
     }
 
@@ -196,10 +196,10 @@ impl Server {
         let silent = report.made_at.elapsed();
         let unsynced = Duration::from_micros(report.metrics.unsynced_us.unwrap_or(0));
         if silent >= DEAD_AFTER {
-            return Err(format!("the node has not answered for {} s", silent.as_secs()));
+            return Err(format!("the node has not responded for {} s", silent.as_secs()));
         }
         if unsynced >= DEAD_AFTER {
-            return Err(format!("the disk has not answered for {} s", unsynced.as_secs()));
+            return Err(format!("the disk has not responded for {} s", unsynced.as_secs()));
         }
         Ok(())
     }

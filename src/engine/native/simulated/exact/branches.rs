@@ -148,7 +148,7 @@ impl Branches {
     fn go_on(&mut self) -> bool {
         if self.present.run.is_over() && !self.present.run.is_stopped() {
             self.ask(Operation::Stop);
-            self.say("the run of this seed is over, and its judge has found nothing wrong: rewind, or quit".to_owned());
+            self.say("the run of this seed has finished with no violations: rewind or quit".to_owned());
         }
         let Some(breakpoint) = self.breakpoint else { return self.pass(STEP_MS) };
         for _ in 0..STEP_MS {
@@ -159,7 +159,7 @@ impl Branches {
                 self.breakpoint = None;
                 self.present.run.watch_for(None);
                 self.ask(Operation::Stop);
-                self.say(format!("the clock stops: {breakpoint}"));
+                self.say(format!("the clock stopped at a breakpoint: {breakpoint}"));
                 break;
             }
         }
@@ -231,7 +231,7 @@ impl Branches {
 
     fn set_breakpoint(&mut self, breakpoint: Option<Breakpoint>) -> Result<String, String> {
         if let Some(breakpoint) = breakpoint.filter(|breakpoint| self.present.run.is_reached(*breakpoint)) {
-            return Err(format!("{breakpoint} is so already"));
+            return Err(format!("{breakpoint} is already true"));
         }
         self.present.run.watch_for(breakpoint);
         self.breakpoint = breakpoint;
@@ -280,7 +280,7 @@ impl Branches {
         let (asking, waiting) = (self.asking, std::mem::take(&mut self.waiting));
         self.waiting = waiting.iter().copied().filter(|id| *id == asking).collect();
         for id in waiting.into_iter().filter(|id| *id != asking) {
-            let why = "the console went to another branch before it was done".to_owned();
+            let why = "the console switched branches before the operation finished".to_owned();
             self.console.tell(Observation::Answered { id, answer: Answer::TimedOut { why } });
         }
         self.note_scripts();
@@ -294,7 +294,7 @@ impl Branches {
         let found = self.others.iter().position(|branch| branch.name == name);
         found.ok_or_else(|| {
             if self.present.name == name {
-                format!("{name} is the branch that you see")
+                format!("{name} is the current branch")
             } else {
                 format!("there is no branch {name}; {}", self.list())
             }
@@ -304,11 +304,11 @@ impl Branches {
     fn rewind(&mut self, to_us: u64, name: Option<&str>) -> Result<String, String> {
         let now_us = self.present.run.now_us();
         if to_us > now_us {
-            return Err(format!("it is {} now: write an earlier moment", clock(now_us)));
+            return Err(format!("the current time is {}: specify an earlier time", clock(now_us)));
         }
         let is_taken = |name: &str| self.present.name == name || self.others.iter().any(|branch| branch.name == name);
         let name = match name {
-            Some(name) if is_taken(name) => return Err(format!("there is a branch {name} already")),
+            Some(name) if is_taken(name) => return Err(format!("branch {name} already exists")),
             Some(name) => name.to_owned(),
             // One of so many numbers is free.
             None => (2..=BRANCHES_MAX + 3)
@@ -317,11 +317,11 @@ impl Branches {
                 .unwrap_or_default(),
         };
         let run = self.checkpoints.run_at(&self.present.run.asked, Moment::Cluster(to_us));
-        let run = run.ok_or_else(|| "no other cluster can be started".to_owned())?;
+        let run = run.ok_or_else(|| "cannot start another simulated cluster".to_owned())?;
         let left = self.present.name.clone();
         self.see(Branch { name: name.clone(), run });
         Ok(format!(
-            "back at {} on {name}; {left} stays as it was at {}: write compare {left}, or branch {left}",
+            "back at {} on {name}; {left} is kept at {}: use compare {left} or branch {left}",
             clock(self.present.run.now_us()),
             clock(now_us)
         ))
@@ -337,9 +337,9 @@ impl Branches {
         let line = |branch: &Branch| format!("{} at {}", branch.name, clock(branch.run.now_us()));
         let others: Vec<_> = self.others.iter().rev().map(line).collect();
         if others.is_empty() {
-            return format!("there is one branch, {}: rewind makes others", line(&self.present));
+            return format!("there is one branch, {}: use rewind to create another", line(&self.present));
         }
-        format!("you see {}; there are {}", line(&self.present), others.join(", "))
+        format!("current branch: {}; other branches: {}", line(&self.present), others.join(", "))
     }
 
     /// What happened in two runs is the same up to the first difference, number by number.
@@ -357,10 +357,10 @@ impl Branches {
                 (one, other) => {
                     let tell = |branch: &Branch, event: Option<Arc<ClusterEvent>>| {
                         let said = event.map(|event| {
-                            let what = sentence(&event).unwrap_or_else(|| "a node tells something".to_owned());
+                            let what = sentence(&event).unwrap_or_else(|| "a node reports an event".to_owned());
                             format!("at {} {what}", clock(event.at_us))
                         });
-                        format!("on {} {}", branch.name, said.unwrap_or_else(|| "nothing more happened yet".to_owned()))
+                        format!("on {} {}", branch.name, said.unwrap_or_else(|| "nothing more has happened yet".to_owned()))
                     };
                     let same = counted(same, "event is the same", "events are the same");
                     return Ok(format!("{same}; then {}, and {}", tell(here, one), tell(there, other)));

@@ -76,7 +76,7 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
     });
     let thread = thread.map_err(no_thread)?;
     let (first, capabilities, commands) =
-        started.recv().unwrap_or_else(|_| Err(no_thread(std::io::Error::other("it ended at once"))))?;
+        started.recv().unwrap_or_else(|_| Err(no_thread(std::io::Error::other("it exited immediately"))))?;
     shown.send_replace(first);
     let (clients, backups) = (SessionClients::default(), Backups::default());
     let session = Session { operations, observations, view: seen, capabilities, commands, clients, backups };

@@ -132,7 +132,7 @@ impl Run {
         let planned = std::mem::take(&mut lock(&self.shared.inner).planned);
         for (at_us, fault) in planned {
             let number = self.events.back().map_or(0, |last| last.number);
-            let what = ClusterEventKind::Clock { what: format!("a fault of the seed: {fault}") };
+            let what = ClusterEventKind::Clock { what: format!("fault injected by the seed: {fault}") };
             told(Observation::Event(Arc::new(ClusterEvent { number, at_us, what })));
         }
         loop {
@@ -207,20 +207,20 @@ impl Run {
                     Err(format!("there is no {node}"))
                 }
                 SimulationOperation::Campaign(node) => match inner.world.campaign(*node) {
-                    Ok(()) => Ok(format!("the election timeout of {node} ran out")),
+                    Ok(()) => Ok(format!("the election timeout of {node} expired")),
                     Err(why) => Err(format!("{node} {why}")),
                 },
                 SimulationOperation::CrashAfter { node, effects } => {
                     let is_there = inner.hosts.contains_key(node) && inner.world.crash_after(*node, *effects);
                     if is_there {
-                        Ok(format!("{node} ends after {effects} more effects"))
+                        Ok(format!("{node} will crash after {effects} more effects"))
                     } else {
-                        Err(format!("{node} does not run"))
+                        Err(format!("{node} is not running"))
                     }
                 }
                 SimulationOperation::Hold(pattern) => {
                     inner.world.hold_next(*pattern);
-                    Ok(format!("the next message on {pattern} waits until it is released"))
+                    Ok(format!("the next message on {pattern} will be held until it is released"))
                 }
                 SimulationOperation::Release(release) => {
                     let (copies, what) = match release {
@@ -230,14 +230,14 @@ impl Run {
                     };
                     let released = inner.world.release(copies);
                     let said =
-                        released.map(|MessageLabel { from, to, kind }| format!("the {kind} of {from} to {to} {what}"));
-                    said.ok_or_else(|| "no message is kept: write hold n2>n4 type=RequestVote first".to_owned())
+                        released.map(|MessageLabel { from, to, kind }| format!("the {kind} from {from} to {to} {what}"));
+                    said.ok_or_else(|| "no message is being held: hold one first, as in hold n2>n4 type=RequestVote".to_owned())
                 }
                 SimulationOperation::Step
                 | SimulationOperation::Rewind { .. }
                 | SimulationOperation::Branch(_)
                 | SimulationOperation::Compare(_)
-                | SimulationOperation::Break(_) => Err("that is asked of the console's branches".to_owned()),
+                | SimulationOperation::Break(_) => Err("this operation applies to branches, not to a single run".to_owned()),
             };
             inner.settle();
             match done {

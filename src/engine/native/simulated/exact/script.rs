@@ -62,9 +62,9 @@ pub struct RunScript {
 /// Why a text is no script for this program.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RunScriptError {
-    #[error("this is no run: copy the whole line that `raft-tui sim --screen` printed at its end")]
+    #[error("invalid replay string: copy the whole line that `raft-tui sim --screen` printed on exit")]
     Unreadable,
-    #[error("release {0} made this run, and this is {here}: replay it with that release", here = env!("CARGO_PKG_VERSION"))]
+    #[error("this run was recorded by release {0}, but this is {here}: replay it with that release", here = env!("CARGO_PKG_VERSION"))]
     OtherRelease(String),
 }
 
