@@ -1,4 +1,4 @@
-# Runs drills once a day, and keeps the reports: copy it to .github/workflows/drills.yml of your repository.
+# Runs drills nightly and uploads the reports. Copy this file to .github/workflows/drills.yml in your repository.
 name: drills
 
 on:
@@ -16,10 +16,10 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          repository: OWNER/raft-tui # where you get the program from
+          repository: OWNER/raft-tui # the repository to build raft-tui from
           path: raft-tui
       - run: cargo install --path raft-tui --locked
-      # Exit code 0: all held. Others are in docs/guide/drills.md.
+      # Exits with 0 if every drill held. See docs/guide/drills.md for the other exit codes.
       - run: raft-tui drill run quick --processes --report drills
       - if: always()
         uses: actions/upload-artifact@v4
