@@ -25,12 +25,12 @@ fn interval(least_us: u64, most_us: u64) -> String {
 pub fn forecast_without_times(forecast: &Forecast) -> String {
     let can_lead = names(&forecast.can_lead);
     match (forecast.writes, forecast.can_lead.len()) {
-        (ExpectedWrites::GoOn, _) => format!("{can_lead} keeps leading, writes go on"),
+        (ExpectedWrites::GoOn, _) => format!("{can_lead} stays leader, writes continue"),
         (ExpectedWrites::Wait { .. }, 1) => format!("{can_lead} takes over"),
         (ExpectedWrites::Wait { .. }, ..=4) => format!("one of {can_lead} takes over"),
         (ExpectedWrites::Wait { .. }, count) => format!("one of {count} nodes takes over"),
         (ExpectedWrites::Stop, _) => "writes stop: no majority can store them".to_owned(),
-        (ExpectedWrites::Unsure, _) => "cannot tell whether writes will work".to_owned(),
+        (ExpectedWrites::Unsure, _) => "the effect on writes is unknown".to_owned(),
     }
 }
 
@@ -39,7 +39,7 @@ pub fn forecast_without_times(forecast: &Forecast) -> String {
 pub fn forecast_in_short(forecast: &Forecast) -> String {
     let outcome = forecast_without_times(forecast);
     let ExpectedWrites::Wait { least_us, most_us } = forecast.writes else { return outcome };
-    format!("{outcome}, writes wait {}", interval(least_us, most_us))
+    format!("{outcome}, writes pause {}", interval(least_us, most_us))
 }
 
 /// Which entries may be overwritten.
@@ -73,7 +73,7 @@ pub fn sentence(view: &ClusterView, forecast: &Forecast) -> String {
     let said = [
         Some(forecast_in_short(forecast)),
         behind.map(|behind| format!("{behind} left behind")),
-        silent.map(|silent| format!("not known to run: {silent}")),
+        silent.map(|silent| format!("possibly down: {silent}")),
         forecast.at_risk.as_ref().map(risk),
         forecast.remedy.as_ref().map(|remedy| format!("remedy: `{}`", grammar::print(remedy))),
     ];
@@ -89,10 +89,10 @@ pub fn expected(view: &ClusterView, operation: &Operation) -> String {
 
 fn seen(seen: &ObservedOutcome, forecast: &Forecast) -> String {
     match seen.leader {
-        Some((leader, _)) if seen.commits && seen.leader == forecast.leader => format!("{leader} kept leading"),
-        Some((leader, _)) if seen.commits => format!("{leader} took over, writes waited {}", duration(seen.waited_us)),
+        Some((leader, _)) if seen.commits && seen.leader == forecast.leader => format!("{leader} stayed leader"),
+        Some((leader, _)) if seen.commits => format!("{leader} took over, writes paused {}", duration(seen.waited_us)),
         Some((leader, _)) => format!("{leader} led, but writes stopped"),
-        None => "no node led, writes stopped".to_owned(),
+        None => "no leader, writes stopped".to_owned(),
     }
 }
 
@@ -113,19 +113,19 @@ pub fn outcome_in_words(past: &PastForecast) -> String {
         }
         Some(Judgement::Wrong { seen: what, claims }) => {
             let of = match claims.as_slice() {
-                [ForecastClaim::Leader] => " of the leader",
-                [ForecastClaim::Writes] => " of the writes",
+                [ForecastClaim::Leader] => " for the leader",
+                [ForecastClaim::Writes] => " for writes",
                 _ => "",
             };
             format!("the forecast{of} was WRONG: {}; expected: {}", seen(what, forecast), forecast_in_short(forecast))
         }
         Some(Judgement::Undecided(why)) => {
             let why = match why {
-                Undecided::Disturbed => "something else happened meanwhile",
+                Undecided::Disturbed => "another event interfered",
                 Undecided::Unseen => "too few nodes reported",
-                Undecided::Unsure => "it depended on what was slow or silent",
+                Undecided::Unsure => "it depended on a slow or silent node or link",
             };
-            format!("the forecast was not decided: {why}")
+            format!("the forecast was inconclusive: {why}")
         }
     }
 }
@@ -140,6 +140,6 @@ pub fn judged(past: &PastForecast) -> String {
 #[must_use]
 pub fn score_words(score: &Score) -> String {
     let Score { right, wrong, undecided, waits, in_time } = score;
-    let pauses = if *waits == 0 { String::new() } else { format!("; {in_time} of {waits} pauses as long as expected") };
-    format!("{right} right, {wrong} wrong, {undecided} not decided{pauses}")
+    let pauses = if *waits == 0 { String::new() } else { format!("; {in_time} of {waits} pauses in the expected range") };
+    format!("{right} right, {wrong} wrong, {undecided} inconclusive{pauses}")
 }

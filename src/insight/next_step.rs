@@ -103,11 +103,11 @@ impl Evidence<'_> {
                 Some(reach_from_here(self.view.node(*node)?))
             }
             Reason::NotMeasured => {
-                Some(NextStep::say("make the calls available that give no data; `status` lists them"))
+                Some(NextStep::say("enable the API calls that return no data; `status` lists them"))
             }
             Reason::LeadersChange { .. } | Reason::LeadersStepDown { .. } | Reason::SplitVotes { .. } => {
                 of_nodes().or_else(|| self.enable_pre_vote()).or_else(|| {
-                    let causes = "look for pauses, slow disks and packet loss on the nodes that led";
+                    let causes = "look for pauses, slow disks and packet loss on the recent leaders";
                     Some(NextStep::say(format!("{causes}; if there are none, raise the election timeout")))
                 })
             }
@@ -128,7 +128,7 @@ impl Evidence<'_> {
         let nodes = names(missing.iter().map(|(node, _)| node));
         let times_out = |(_, hold): &(NodeId, Hold)| matches!(hold, Hold::Unreachable { failure, .. } if *failure != ConnectFailure::Refused);
         let first = if missing.iter().any(|(_, hold)| *hold == Hold::Halted) {
-            format!("remove the cause of each halt, and start {nodes}")
+            format!("fix the cause of each halt, and start {nodes}")
         } else if missing.iter().any(times_out) {
             format!(
                 "check {nodes} from another machine, since this console may be on the smaller side of a partition, and start or restart them"
@@ -161,7 +161,7 @@ impl Evidence<'_> {
                 return Some(NextStep { command, ..NextStep::say(format!("start {node}, or remove it")) });
             }
             Hold::Paused => format!("resume the process of {node}"),
-            Hold::Halted => format!("remove the cause of the halt on the machine of {node}, and start it again"),
+            Hold::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
             Hold::Unreachable { failure: ConnectFailure::Refused, .. } => {
                 return Some(match self.procedure(Repair::Replace, node).and_then(|replace| replace.command) {
                     Some(command) => NextStep::say(format!(
@@ -171,10 +171,10 @@ impl Evidence<'_> {
                 });
             }
             Hold::Unreachable { failure: ConnectFailure::NoAnswer, .. } => {
-                format!("the process of {node} may be frozen or overloaded: look at it on its machine, and restart it")
+                format!("the process of {node} may be frozen or overloaded: inspect it on its host, and restart it")
             }
             Hold::Unreachable { .. } | Hold::Unheard | Hold::Silent { .. } => {
-                format!("check that {node} runs, and that its machine and the others reach each other")
+                format!("check that {node} is running, and that it and the other nodes can reach each other")
             }
             Hold::Broken { from, to } | Hold::Blocked { from, to } => {
                 format!("check the network and the firewall from {from} to {to}, on their peer ports")
@@ -189,10 +189,10 @@ impl Evidence<'_> {
             }
             Hold::Excluded { kind: AlarmKind::DataDirectory } => return self.procedure(Repair::Replace, node),
             Hold::Excluded { kind: AlarmKind::Address } => return self.procedure(Repair::MoveMember, node),
-            Hold::Excluded { .. } => format!("correct the certificate or the settings of {node}, as its alarm says"),
+            Hold::Excluded { .. } => format!("correct the certificate or the settings of {node}; see its alarm for details"),
             Hold::Disk { .. } | Hold::SlowSync { .. } => return Some(self.relieve_disk(node)),
             Hold::DiskStuck { .. } => format!("check the disk of {node}, and restart {node} if the disk works"),
-            Hold::Restarts { .. } => format!("read the log of {node} to find out why its process ends"),
+            Hold::Restarts { .. } => format!("read the log of {node} to find out why its process keeps exiting"),
             Hold::Late { .. } => format!("check the network of {node} for packet loss, and its machine for overload"),
             Hold::Leaderless | Hold::NotServing => {
                 format!("send clients to the other members, and check the network between {node} and them")
@@ -211,7 +211,7 @@ impl Evidence<'_> {
 
     /// A slow disk delays all writes while its node leads.
     fn relieve_disk(&self, node: NodeId) -> NextStep {
-        let look = format!("find out what slows the disk of {node}, or give it a faster one");
+        let look = format!("find out why the disk of {node} is slow, or use a faster disk");
         let moved = self.leader().filter(|leader| leader.id == node).and_then(|leader| {
             let is_fit = |other: &&NodeView| {
                 !other.is_learner && self.is_able(leader, other.id) && self.disk_trouble(other).is_none()
@@ -246,7 +246,7 @@ impl Evidence<'_> {
         // Nodes know causes that do not show in their Raft state, such as a refused data directory.
         let is_told = |kind: &AlarmKind| matches!(kind, AlarmKind::Halted { .. }) || kind.stops_writes();
         let alarms = self.view.distinct_alarms().into_iter().filter(|alarm| !is_fine && !is_told(&alarm.kind));
-        lines.extend(alarms.map(|alarm| format!("alarm of {}: {}", alarm.node, alarm.text)));
+        lines.extend(alarms.map(|alarm| format!("alarm on {}: {}", alarm.node, alarm.text)));
         if matches!(reason, Reason::Good { .. }) {
             lines.extend(self.unreached(reason).map(|(it, why)| format!("this console cannot reach {}: {why}", it.id)));
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
@@ -289,7 +289,7 @@ impl Evidence<'_> {
             (Hold::Unreachable { silent_us, .. }, RunState::Unreachable { why, .. }) => {
                 let leader = self.leader().zip(*silent_us);
                 let unheard =
-                    leader.map(|(leader, us)| format!("{} has not heard {node} for at least {}", leader.id, age(us)));
+                    leader.map(|(leader, us)| format!("{} has received nothing from {node} for at least {}", leader.id, age(us)));
                 [Some(format!("{node} at {}: {why}", address(it))), unheard]
             }
             (Hold::Broken { from, to } | Hold::Blocked { from, to }, _) => [silence(*from, *to), None],
@@ -309,7 +309,7 @@ impl Evidence<'_> {
             }
             (Hold::NotServing, _) => match &it.vitals.read_probe {
                 Some(ReadProbe::Waiting { for_us }) => {
-                    [Some(format!("a read through {node} has had no answer for {}", age(*for_us))), None]
+                    [Some(format!("a read through {node} has had no response for {}", age(*for_us))), None]
                 }
                 Some(ReadProbe::Failed { why }) => [Some(format!("a read through {node} failed: {why}")), None],
                 Some(ReadProbe::Ok) | None => [None, None],

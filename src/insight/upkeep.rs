@@ -137,7 +137,7 @@ pub fn database_words(database: &DatabaseSize) -> String {
     let in_use = database.in_use_bytes.map_or_else(String::new, |bytes| format!(", {} in use", size(bytes)));
     let left = match (database.left_us(), database.growth) {
         (Some(left_us @ 1..), Some((_, within_us))) => {
-            format!(", full in {} at the growth of the last {}", time_left(left_us), age(within_us))
+            format!(", full in {} at the growth rate of the last {}", time_left(left_us), age(within_us))
         }
         _ => String::new(),
     };

@@ -41,15 +41,15 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
         Some(Hold::Paused) => format!("{names} {are} paused"),
         Some(Hold::Halted) => format!("{names} halted"),
         Some(Hold::Starting) => format!("{names} {are} starting"),
-        Some(Hold::Unheard) => format!("no word from {names}"),
+        Some(Hold::Unheard) => format!("no data from {names}"),
         Some(Hold::Cut { .. }) => links("cut"),
         Some(Hold::Link { rule, .. }) => links(&effect(*rule, is_one)),
-        Some(Hold::Broken { from, to }) if is_one => format!("{to} does not hear {from} (no fault injected)"),
+        Some(Hold::Broken { from, to }) if is_one => format!("{from} cannot reach {to} (no fault injected)"),
         Some(Hold::Broken { .. } | Hold::Blocked { .. }) if let Some(nodes) = all_apart(held) => {
-            format!("nothing passes between any two of {}", crate::raft::names(&nodes))
+            format!("all links between {} are blocked", crate::raft::names(&nodes))
         }
-        Some(Hold::Blocked { from, to }) if is_one => format!("nothing passes from {from} to {to}"),
-        Some(Hold::Blocked { .. }) => links("pass nothing"),
+        Some(Hold::Blocked { from, to }) if is_one => format!("traffic from {from} to {to} is blocked"),
+        Some(Hold::Blocked { .. }) => links("are blocked"),
         Some(
             hold @ (Hold::Unreachable { .. }
             | Hold::Excluded { .. }
@@ -61,7 +61,7 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
             | Hold::Restarts { .. }
             | Hold::Late { .. }),
         ) => symptom(hold, &names, is_one, held.iter().map(|(_, hold)| hold.for_us()).max().unwrap_or(0)),
-        Some(Hold::Broken { .. }) => links("pass nothing (no fault injected)"),
+        Some(Hold::Broken { .. }) => links("are blocked (no fault injected)"),
         Some(Hold::Silent { .. }) => format!("{names} silent for {}", longest()),
         Some(Hold::Quarantined) => format!("{names} {are} in quarantine"),
         Some(Hold::Disk { is_stalled, .. }) => {
@@ -69,7 +69,7 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
             format!("the {} of {names} {are} {state}", if is_one { "disk" } else { "disks" })
         }
         Some(Hold::Snapshot { percent }) => format!("{names} {are} receiving a snapshot ({percent}%)"),
-        Some(Hold::Probing { .. }) => format!("{names}: the leader looks for where the logs agree"),
+        Some(Hold::Probing { .. }) => format!("{names}: the leader is probing for a matching entry"),
         Some(Hold::Window { entries: lacks }) if is_one => {
             format!("{names} lacks {} and must acknowledge earlier ones first", entries(lacks))
         }
@@ -102,19 +102,19 @@ fn symptom(hold: &Hold, names: &str, is_one: bool, us: u64) -> String {
             let how = match failure {
                 ConnectFailure::Refused => "connection refused",
                 ConnectFailure::Timeout => "connection timeout",
-                ConnectFailure::NoAnswer => "connected, but timeout",
+                ConnectFailure::NoAnswer => "connected, but timed out",
                 ConnectFailure::Tls => "TLS error",
                 ConnectFailure::Denied => "access denied",
                 ConnectFailure::Other => "connection failed",
             };
-            format!("{names} {does} not answer ({how})")
+            format!("{names} {does} not respond ({how})")
         }
         Hold::Excluded { kind: AlarmKind::DataDirectory } => {
             format!("the peers of {names} refuse {} data directory, which is empty or a copy", verb("its", "their"))
         }
         Hold::Excluded { kind: AlarmKind::Tls } => format!("TLS fails between {names} and the leader"),
         Hold::Excluded { kind: AlarmKind::Address } => format!("the leader cannot connect to the address of {names}"),
-        Hold::Excluded { .. } => format!("{names} and the leader refuse each other"),
+        Hold::Excluded { .. } => format!("{names} and the leader reject each other's connections"),
         Hold::Isolated { leader } => {
             format!("{names} {} running but cut off from {leader} in both directions", verb("is", "are"))
         }
@@ -191,7 +191,7 @@ fn clause(why: VoteRefusal) -> String {
         VoteRefusal::OldTerm => "is in a newer term".into(),
         VoteRefusal::AlreadyVoted(other) => format!("voted for {other}"),
         VoteRefusal::LogBehind => "has a newer log".into(),
-        VoteRefusal::HearsLeader(leader) => format!("hears {leader}"),
+        VoteRefusal::HearsLeader(leader) => format!("follows {leader}"),
         VoteRefusal::Quarantined => "is in quarantine".into(),
         VoteRefusal::JustStarted => "has just started".into(),
     }
@@ -202,11 +202,11 @@ fn clause(why: VoteRefusal) -> String {
 pub const fn stepped_down(why: StepDownReason) -> &'static str {
     match why {
         StepDownReason::HigherTerm => "another node was in a newer term",
-        StepDownReason::LostQuorum => "no majority answered within an election timeout",
+        StepDownReason::LostQuorum => "no majority responded within an election timeout",
         StepDownReason::DiskStalled => "its disk stalled",
-        StepDownReason::LeaderExists => "another node led",
-        StepDownReason::HandedOver => "it handed over",
-        StepDownReason::NotAVoter => "it is no voter any more",
+        StepDownReason::LeaderExists => "another node was leader",
+        StepDownReason::HandedOver => "it transferred leadership",
+        StepDownReason::NotAVoter => "it is no longer a voter",
     }
 }
 
@@ -222,14 +222,14 @@ impl Reason {
     pub fn brief(&self) -> String {
         let nodes = || names(&self.missing().iter().map(|(node, _)| *node).collect::<Vec<_>>());
         match self {
-            Self::ViewLost { .. } => "no node reports here".into(),
-            Self::Refuses { .. } => "an alarm refuses writes".into(),
-            Self::NotMeasured => "the members do not report enough".into(),
+            Self::ViewLost { .. } => "no node is reporting".into(),
+            Self::Refuses { .. } => "an alarm blocks writes".into(),
+            Self::NotMeasured => "too little data from the members".into(),
             Self::Alone { .. } => "no leader and no majority".into(),
             Self::TooFewRun { half: Half::Whole, run, of, needed, missing }
                 if missing.iter().any(|(_, hold)| matches!(hold, Hold::Unreachable { .. })) =>
             {
-                format!("{run} of {of} voters {} heard, {needed} needed", if *run == 1 { "is" } else { "are" })
+                format!("{run} of {of} voters {} reachable, {needed} needed", if *run == 1 { "is" } else { "are" })
             }
             Self::TooFewRun { half, run, of, needed, .. } => {
                 let who = match half {
@@ -237,9 +237,9 @@ impl Reason {
                     Half::Old => "old voters",
                     Half::New => "new voters",
                 };
-                format!("{run} of {of} {who} run, {needed} needed")
+                format!("{run} of {of} {who} running, {needed} needed")
             }
-            Self::Apart { needed, .. } => format!("no {needed} nodes reach each other"),
+            Self::Apart { needed, .. } => format!("no {needed} nodes are connected"),
             Self::LeaderCutOff { leader, reaches, needed, .. } => {
                 format!("{leader} leads but reaches {reaches} of {needed} needed")
             }
@@ -252,7 +252,7 @@ impl Reason {
             Self::EarlierTerm { index, own, .. } => format!("entry {index} waits for entry {own}"),
             Self::VotesWait { .. } => "no leader, votes wait for slow disks".into(),
             Self::VotesLate { .. } => "no leader, votes are late or lost".into(),
-            Self::NobodyCanWin { .. } => format!("no leader, it takes one of {}", nodes()),
+            Self::NobodyCanWin { .. } => format!("no leader, needs one of {}", nodes()),
             Self::NewestAway { newest, .. } => format!("no leader, {newest} has the newest log"),
             Self::LeadersStepDown { times, .. } => format!("{times} leaders in a row stepped down"),
             Self::SplitVotes { elections } => format!("no leader after {elections} split votes"),
@@ -274,7 +274,7 @@ impl Reason {
         match self {
             Self::Electing { candidate, pre_vote, votes, needed, silent } => {
                 f.write_str(&electing(*candidate, *pre_vote, *votes, *needed))?;
-                if silent.is_empty() { Ok(()) } else { write!(f, ", no answer from {}", names(silent)) }
+                if silent.is_empty() { Ok(()) } else { write!(f, ", no response from {}", names(silent)) }
             }
             Self::VotesRefused { candidate, by, .. } => {
                 let by: Vec<_> = by.iter().map(|(node, why)| format!("{node} ({})", clause(*why))).collect();
@@ -295,9 +295,9 @@ impl Reason {
                 write!(f, "{times} leaders in a row stepped down, the last {leader} in term {term}: {why}")?;
                 if missing.is_empty() { Ok(()) } else { write!(f, "; {}", list(missing)) }
             }
-            Self::VotesWait { missing } => write!(f, "no leader, votes wait: {}", list(missing)),
+            Self::VotesWait { missing } => write!(f, "no leader, votes are delayed: {}", list(missing)),
             Self::NoLeader { unheard } if unheard.is_empty() => f.write_str("no leader, an election is due"),
-            Self::NoLeader { unheard } => write!(f, "no leader, and no word from {}", names(unheard)),
+            Self::NoLeader { unheard } => write!(f, "no leader, and no data from {}", names(unheard)),
             _ => self.fmt_entry(f),
         }
     }
@@ -313,7 +313,7 @@ impl Reason {
             Self::EarlierTerm { index, term, own, have, needed, missing } => {
                 write!(
                     f,
-                    "entry {index} of term {term} counts only with entry {own}, the first of this term (§5.4.2), "
+                    "entry {index} of term {term} commits only with entry {own}, the first of this term (§5.4.2), "
                 )?;
                 write!(f, "which is on {have} of {needed} disks needed{}", more(missing))
             }
@@ -325,13 +325,13 @@ impl Reason {
             }
             Self::Deposed { node, term, leader, newer, from } => {
                 write!(f, "{node} leads term {term} and does not know yet that {leader} leads term {newer}")?;
-                from.map_or(Ok(()), |from| write!(f, "; its entries from {from} on will be replaced"))
+                from.map_or(Ok(()), |from| write!(f, "; its entries starting at {from} will be replaced"))
             }
             Self::TwoLeaders { leader, term, stale } => {
                 write!(f, "{leader} leads term {term}")?;
                 for (node, term, in_us) in stale {
-                    write!(f, "; {node} still thinks that it leads term {term}, cannot commit, and steps down ")?;
-                    if *in_us == 0 { f.write_str("when it hears of it")? } else { write!(f, "within {}", age(*in_us))? }
+                    write!(f, "; {node} still acts as leader of term {term}, cannot commit, and steps down ")?;
+                    if *in_us == 0 { f.write_str("when it sees the newer term")? } else { write!(f, "within {}", age(*in_us))? }
                 }
                 Ok(())
             }
@@ -345,8 +345,8 @@ impl Reason {
             Self::ReadsNeedCommit { leader, term } => {
                 write!(f, "reads wait until {leader} has committed the first entry of term {term} (§8)")
             }
-            Self::ReadsFlow { waiting: 0 } => f.write_str("reads are answered"),
-            Self::ReadsFlow { waiting } => write!(f, "reads are answered, {waiting} under way"),
+            Self::ReadsFlow { waiting: 0 } => f.write_str("reads succeed"),
+            Self::ReadsFlow { waiting } => write!(f, "reads succeed, {waiting} in progress"),
             Self::Busy { leader, bytes, missing } => {
                 write!(
                     f,
@@ -355,11 +355,11 @@ impl Reason {
                     more(missing)
                 )
             }
-            Self::HandsOver { leader, to } => write!(f, "commands wait while {leader} hands over to {to}"),
+            Self::HandsOver { leader, to } => write!(f, "commands wait while {leader} transfers leadership to {to}"),
             Self::MembersChange { index } => {
-                write!(f, "commands are taken; members can change again when entry {index} is committed")
+                write!(f, "commands are accepted; members can change again when entry {index} is committed")
             }
-            Self::NothingRefused => f.write_str("commands are taken"),
+            Self::NothingRefused => f.write_str("commands are accepted"),
             Self::LeadersChange { times, within_us, why, missing } => {
                 write!(f, "leadership moved {times} times in {}", age(*within_us))?;
                 why.map_or(Ok(()), |why| write!(f, ", mostly because {}", stepped_down(why)))?;
@@ -372,21 +372,21 @@ impl Reason {
                     write!(f, "; a member has seen {times} of leader in the {} since it started", age(within_us))
                 })
             }
-            Self::MayFail { spare: 0, critical } if critical.is_empty() => f.write_str("writes do not go through now"),
+            Self::MayFail { spare: 0, critical } if critical.is_empty() => f.write_str("writes are already stalled"),
             Self::MayFail { spare: 0, critical } => write!(f, "writes stop if any of {} fails", names(critical)),
             Self::MayFail { spare, .. } => {
                 write!(f, "{} may fail before writes stop", counted(*spare, "more node", "more nodes"))
             }
             Self::Interrupted { outage, why } => write!(f, "writes stopped {outage}: {why}"),
             Self::NeverInterrupted { for_us } => {
-                write!(f, "writes were not interrupted in the {} for which this command looks", age(*for_us))
+                write!(f, "writes were not interrupted in the {} observed", age(*for_us))
             }
-            Self::LinkOpen { from, to, round_trip_us: None } => write!(f, "{to} hears {from}"),
+            Self::LinkOpen { from, to, round_trip_us: None } => write!(f, "{from} reaches {to}"),
             Self::LinkOpen { from, to, round_trip_us: Some(us) } => {
-                write!(f, "{to} hears {from}, round trip {}", duration(*us))
+                write!(f, "{from} reaches {to}, round trip {}", duration(*us))
             }
             Self::LinkUnknown { from, to } => {
-                write!(f, "it is not known whether {to} hears {from}: no messages were counted on that link")
+                write!(f, "it is unknown whether {from} reaches {to}: no messages were counted on that link")
             }
             Self::LeaderUnheard { leader: Some(leader) } => {
                 write!(f, "{leader} leads but does not report to this console")
@@ -415,7 +415,7 @@ impl fmt::Display for Reason {
                 write!(f, "no node reports to this console ({why}); the cluster may be working")
             }
             Self::OnlyHere { node, why } => {
-                write!(f, "{node} works with the other nodes, but does not answer this console")?;
+                write!(f, "{node} is connected to the other nodes, but does not respond to this console")?;
                 why.as_ref().map_or(Ok(()), |why| write!(f, " ({why})"))
             }
             Self::TooFewRun { missing, .. } => write!(f, "{}{}", self.brief(), more(missing)),
@@ -429,7 +429,7 @@ impl fmt::Display for Reason {
             Self::Alone { nodes } => {
                 write!(
                     f,
-                    "no leader, and no other member is heard by {}, which may be waiting for a majority",
+                    "no leader, and no other member is reachable from {}, which may be waiting for a majority",
                     names(nodes)
                 )
             }
@@ -439,7 +439,7 @@ impl fmt::Display for Reason {
                 let what = [faults.join("; "), sides, list(missing)];
                 let what: Vec<_> = what.into_iter().filter(|part| !part.is_empty()).collect();
                 let colon = if what.is_empty() { "" } else { ": " };
-                write!(f, "no {needed} nodes reach each other{colon}{}", what.join(", "))
+                write!(f, "no {needed} nodes are connected{colon}{}", what.join(", "))
             }
             Self::LeaderCutOff { leader, half, reaches, needed, missing, .. } => {
                 let of = voters(*half);

@@ -315,7 +315,7 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     let lasts = if matches!(operation, Operation::Pause(_)) {
         "until it is resumed (P)"
     } else if then.gone.is_empty() {
-        "until it is healed (H), expires, or this console ends"
+        "until it is healed (H), expires, or this console exits"
     } else if view.session.hosting == Hosting::Attached {
         "until it is restarted on its own machine"
     } else {
@@ -347,8 +347,9 @@ fn of_members(view: &ClusterView, operation: &Operation, change: &MemberOperatio
     Some(Impact {
         line: safe(&grammar::print(operation)),
         object: format!("the members {}", plan.before),
-        count: format!("only {running} of the {voters} voters would run, and a majority is {quorum}"),
-        lasts: "for good: no key takes it back; if the others are lost, only a backup or a survivor is left (docs/operating/backup.md)",
+        count: format!("only {running} of the {voters} voters would be running, and a majority is {quorum}"),
+        lasts: "permanently; if the other voters are lost, you must recover from a backup or a survivor \
+         (docs/operating/backup.md)",
         leader: false,
         quorum: true,
         wants: if cluster.is_empty() { String::from("quorum") } else { cluster },

@@ -77,9 +77,9 @@ impl EntryContent {
     #[must_use]
     pub fn text(&self) -> &str {
         match self {
-            Self::Elected => "Raft's own entry: every leader begins its term with an empty entry",
-            Self::Members => "Raft's own entry: a new configuration of the cluster",
-            Self::NewClient => "Raft's own entry: it registers a client, so that a retried write acts only once",
+            Self::Elected => "internal entry: every leader begins its term with an empty entry",
+            Self::Members => "internal entry: a new cluster configuration",
+            Self::NewClient => "internal entry: it registers a client, so a retried write is applied only once",
             Self::Command { text, .. } => text,
         }
     }

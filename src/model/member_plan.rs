@@ -98,8 +98,9 @@ impl MemberPlan {
         let running = self.after.voters().iter().filter(|voter| runs(**voter)).count();
         let (voters, majority) = (self.after.voters().len(), self.after.majority());
         let why = format!(
-            "only {running} of the {voters} voters would run, and a majority is {majority}: restart some first, or say \
-             `member force {operation}` if they run and only this console does not reach them"
+            "only {running} of the {voters} voters would be running, and a majority is {majority}: restart \
+             some first, or use `member force {operation}` if they are running but unreachable from this \
+             console"
         );
         Err(Refused::new(RefusalCode::NotReady, why))
     }

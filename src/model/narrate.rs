@@ -108,7 +108,7 @@ pub fn sentence(happened: &ClusterEvent) -> Option<String> {
             RunState::Unreachable { why, .. } => {
                 Some(format!("{node} is unreachable and may or may not be running: {}", safe(why)))
             }
-            RunState::Crashed { .. } => Some(format!("{node} crashed: what it had not synced to its disk is lost")),
+            RunState::Crashed { .. } => Some(format!("{node} crashed: any data not synced to disk is lost")),
             RunState::Halted { why } => Some(format!("{node} halts: {}", safe(why))),
         },
         ClusterEventKind::Note { node, note } => Some(format!("{node}: {}", safe(note))),
@@ -126,7 +126,7 @@ pub fn sentence(happened: &ClusterEvent) -> Option<String> {
             | MessageKind::TransferVote
             | MessageKind::InstallSnapshot
             | MessageKind::InstallSnapshotReply => {
-                Some(format!("a fault on {from}>{to} dropped {count} {kind}: {to} never sees it"))
+                Some(format!("a fault on {from}>{to} dropped {count} {kind}"))
             }
             // A cut link loses these many times a second, or at each election timeout.
             MessageKind::PreVote
@@ -199,7 +199,7 @@ pub fn in_vain(happened: &ClusterEvent) -> Option<(NodeId, Term, Vain)> {
 #[must_use]
 pub fn returned(node: NodeId, before: &RunState, now: &RunState) -> Option<String> {
     match (before, now) {
-        (RunState::Unreachable { .. }, RunState::Running) => Some(format!("{node} can be reached again")),
+        (RunState::Unreachable { .. }, RunState::Running) => Some(format!("{node} is reachable again")),
         (RunState::Paused, RunState::Running) => Some(format!("{node} resumes where it was paused")),
         _ => None,
     }
@@ -233,7 +233,7 @@ pub fn who_leads(view: &ClusterView) -> String {
     match (view.leader(), view.unreachable_leader()) {
         (Some(leader), _) => leads(leader.id, leader.term),
         (None, Some((leader, term))) => format!("{} according to its followers", leads(leader, term)),
-        (None, None) => "no node leads".into(),
+        (None, None) => "no leader".into(),
     }
 }
 
@@ -268,9 +268,9 @@ fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, c
             format!("{reply} (read{from}{entry}, after {took})")
         }
         ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why } => format!("not applied: {}", safe(why)),
-        ClientOutcome::NotLeader { .. } => "not applied: the node does not lead".into(),
+        ClientOutcome::NotLeader { .. } => "not applied: the node is not the leader".into(),
         ClientOutcome::Busy { .. } => "not applied: the node is busy".into(),
-        ClientOutcome::Unknown { why } => format!("outcome unknown, it may be applied later or never: {}", safe(why)),
+        ClientOutcome::Unknown { why } => format!("outcome unknown, it may still be applied: {}", safe(why)),
         ClientOutcome::SessionExpired => format!("unknown: {SESSION_EXPIRED}"),
     }
 }
@@ -293,7 +293,7 @@ fn event_sentence(node: NodeId, event: &Event) -> String {
         }
         EventKind::ElectionTimeout { waited_ticks } => {
             format!(
-                "{node} heard no leader for {}: its election timeout expired (§5.2)",
+                "{node} received no heartbeat for {}: its election timeout expired (§5.2)",
                 duration(waited_ticks * TICK_US)
             )
         }
@@ -326,7 +326,7 @@ fn event_sentence(node: NodeId, event: &Event) -> String {
             format!("{node} sends {peer} a snapshot: its log no longer has the entries that {peer} needs (§7)")
         }
         EventKind::PeerRestarted { peer, epoch } => {
-            format!("{node} sees that {peer} has restarted (epoch {epoch}), and asks again how far its log reaches")
+            format!("{node} sees that {peer} has restarted (epoch {epoch}), and probes its log again")
         }
         EventKind::PeerLostData { peer, had, has } => {
             format!("{peer} has lost entries that it had acknowledged to {node}: it had {had} and has {has}")
@@ -345,10 +345,11 @@ fn event_sentence(node: NodeId, event: &Event) -> String {
         }
         EventKind::Quarantined => {
             format!(
-                "{node} may have lost part of its log: it does not campaign or count until a leader has repaired it"
+                "{node} may have lost part of its log: it does not campaign or count toward a majority until a \
+                 leader repairs it"
             )
         }
-        EventKind::QuarantineLeft => format!("{node} has its whole log again: it votes and counts as before"),
+        EventKind::QuarantineLeft => format!("{node} leaves quarantine: its log is complete, so it votes and counts toward a majority again"),
         EventKind::Ignored { from, message, why } => ignored(node, *from, *message, *why),
         kind => rare(node, kind),
     }
@@ -361,18 +362,18 @@ fn rare(node: NodeId, kind: &EventKind) -> String {
             format!("{node} was removed from the cluster by entry {index}: it no longer takes part (thesis 4.2.2)")
         }
         EventKind::SnapshotDamaged { last } => {
-            format!("{node} finds the file of its snapshot at entry {} damaged, and takes a new snapshot", last.index)
+            format!("{node} finds that its snapshot at entry {} is damaged, and takes a new snapshot", last.index)
         }
         EventKind::TransferStarted { to } => {
-            format!("{node} hands leadership over to {to}; new commands wait until it leads (thesis 3.10)")
+            format!("{node} transfers leadership to {to}; new commands wait for the transfer (thesis 3.10)")
         }
-        EventKind::TransferFailed { to } => format!("{node}: {to} has not taken over leadership in time"),
+        EventKind::TransferFailed { to } => format!("{node}: the leadership transfer to {to} timed out"),
         EventKind::StateDisputed { index } => {
             format!(
                 "the state of {node} differs from its leader's after entry {index}: the minority will stop (§5.4.3)"
             )
         }
-        EventKind::Violated { evidence } => format!("{node} stops: a rule of Raft was broken: {}", safe(evidence)),
+        EventKind::Violated { evidence } => format!("{node} stops: safety violation: {}", safe(evidence)),
         kind => safe(&kind.to_string()),
     }
 }
@@ -380,7 +381,7 @@ fn rare(node: NodeId, kind: &EventKind) -> String {
 fn members_changed(node: NodeId, configuration: &Configuration) -> String {
     if configuration.members_since() < configuration.index() {
         let version = configuration.log_version();
-        return format!("{node} now uses entries of version {version}: all members read them");
+        return format!("{node} now uses entries of version {version}: all members support them");
     }
     let list = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let voters = list(configuration.voters());
@@ -413,7 +414,7 @@ fn truncated(node: NodeId, from: Index, to: Index) -> String {
 
 fn ignored(node: NodeId, from: NodeId, message: MessageKind, why: IgnoreReason) -> String {
     let reason = match why {
-        IgnoreReason::NotAMember => format!("{from} is not a member any more"),
+        IgnoreReason::NotAMember => format!("{from} is no longer a member"),
         IgnoreReason::Malformed => "it is malformed".to_owned(),
         IgnoreReason::Corrupt => "its checksum is wrong".to_owned(),
         other => other.to_string(),
@@ -445,16 +446,16 @@ const fn asked_for_a_vote(cause: Cause) -> bool {
 fn stepped_down(node: NodeId, event: &Event, why: StepDownReason) -> String {
     let term = event.term;
     match why {
-        StepDownReason::HigherTerm => format!("{node} steps down: the newer term {term} has begun (§5.1)"),
+        StepDownReason::HigherTerm => format!("{node} steps down: it saw the newer term {term} (§5.1)"),
         StepDownReason::LostQuorum => {
-            format!("{node} steps down: a majority did not answer for an election timeout (thesis 6.2)")
+            format!("{node} steps down: no majority responded within an election timeout (thesis 6.2)")
         }
         StepDownReason::DiskStalled => {
-            format!("{node} steps down: its disk does not respond, and the others are a majority without it")
+            format!("{node} steps down: its disk is not responding, and the other nodes form a majority")
         }
-        StepDownReason::HandedOver => format!("{node} steps down: it has handed leadership over (thesis 3.10)"),
+        StepDownReason::HandedOver => format!("{node} steps down: it has transferred leadership (thesis 3.10)"),
         StepDownReason::NotAVoter => {
-            format!("{node} steps down: it is no longer a voter, and that is committed (thesis 4.2.2)")
+            format!("{node} steps down: it is no longer a voter in the committed configuration (thesis 4.2.2)")
         }
         StepDownReason::LeaderExists => {
             let leader = match event.cause {
@@ -473,9 +474,9 @@ fn refused(node: NodeId, event: &Event, candidate: NodeId, pre: bool, why: VoteR
         VoteRefusal::AlreadyVoted(other) => format!("it has voted for {} in term {term} (§5.2)", self_or(node, other)),
         VoteRefusal::LogBehind => "its own log is newer (§5.4.1)".into(),
         VoteRefusal::HearsLeader(leader) if leader == node => "it is the leader itself (thesis 4.2.3)".into(),
-        VoteRefusal::HearsLeader(leader) => format!("it still hears from its leader {leader} (thesis 4.2.3)"),
+        VoteRefusal::HearsLeader(leader) => format!("it is still in contact with its leader {leader} (thesis 4.2.3)"),
         VoteRefusal::Quarantined => "it may have lost part of its log".into(),
-        VoteRefusal::JustStarted => "it has just started and may have heard a leader before (thesis 6.4.1)".into(),
+        VoteRefusal::JustStarted => "it has just started, and a leader may still hold a lease (thesis 6.4.1)".into(),
     };
     let what = if pre { "pre-vote" } else { "vote" };
     format!("{node} refuses {candidate} its {what}: {reason}")

@@ -153,7 +153,7 @@ pub fn arm(
     now_ms: u64,
 ) -> Result<Armed, Forbidden> {
     if access == Access::Viewer {
-        return Err(Forbidden::Arm("watching needs no arming: arm for operator or chaos".into()));
+        return Err(Forbidden::Arm("viewer access does not require arming: arm for operator or chaos".into()));
     }
     if access == Access::Chaos && !keys.both() {
         return Err(Forbidden::ChaosDisabled);
@@ -174,7 +174,7 @@ pub fn arm(
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Forbidden {
     /// The connection may not.
-    #[error("this takes {needed} access, but the connection has {has}: attach with a token for {needed}")]
+    #[error("this requires {needed} access, but the connection has {has}: attach with a token for {needed}")]
     Access {
         needed: Access,
         /// What the connection has.
@@ -182,11 +182,12 @@ pub enum Forbidden {
     },
     /// Fault injection is off.
     #[error(
-        "fault injection is off: it takes a cluster bootstrapped with --chaos and a node started with --enable-chaos"
+        "fault injection is off: it requires a cluster bootstrapped with --chaos and a node started with \
+         --enable-chaos"
     )]
     ChaosDisabled,
     /// The session has not said why.
-    #[error("arm first and say why: `arm {} 15m REASON`", if *.needed == Access::Chaos { "drill" } else { "operate" })]
+    #[error("arm first and give a reason: `arm {} 15m REASON`", if *.needed == Access::Chaos { "drill" } else { "operate" })]
     NotArmed { needed: Access },
     /// A time or a reason that cannot be.
     #[error("{0}")]

@@ -11,7 +11,7 @@ use crate::node::ClientOutcome;
 use crate::raft::TransferError;
 
 /// What to do where nobody leads.
-pub const NO_LEADER: &str = "no node leads now; `wait leader` waits for one";
+pub const NO_LEADER: &str = "there is no leader; use `wait leader` to wait for one";
 
 /// The kind of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -117,25 +117,25 @@ impl RefusalCode {
     pub const fn meaning(self) -> &'static str {
         match self {
             Self::UnknownNode => "no member has this id",
-            Self::NotRunning => "the node does not run",
-            Self::AlreadyRunning => "the node runs already",
-            Self::Halted => "the node stopped itself: its disk failed or a rule of Raft was broken",
-            Self::NoLeader => "no node leads",
-            Self::Unreachable => "the node does not answer",
+            Self::NotRunning => "the node is not running",
+            Self::AlreadyRunning => "the node is already running",
+            Self::Halted => "the node stopped itself after a disk failure or a safety violation",
+            Self::NoLeader => "there is no leader",
+            Self::Unreachable => "the node is not responding",
             Self::NotArmed => "the session must be armed first",
-            Self::AccessDenied => "the session's access does not allow it",
+            Self::AccessDenied => "the session's access level does not allow the operation",
             Self::ChaosDisabled => "faults cannot be injected into this cluster or node",
-            Self::Changed => "the node has changed since this was decided",
-            Self::Unsupported => "this cluster does not support it",
+            Self::Changed => "the node's state has changed since the operation was planned",
+            Self::Unsupported => "this cluster does not support the operation",
             Self::OutOfBounds => "a value is out of bounds, or too many requests are in progress",
-            Self::Invalid => "the request contradicts itself",
-            Self::NotReady => "it cannot be done now; for example, no other node can lead",
-            Self::NotLeader => "the node that was asked does not lead",
-            Self::Busy => "too many requests wait on the node",
-            Self::NotApplied => "it was not carried out, and never will be: ask again",
-            Self::Rejected => "the state machine refused the command, and changed nothing",
-            Self::Unknown => "it may take effect, or have done so: read before you ask again",
-            Self::TimedOut => "no answer in time: it may take effect, or have done so",
+            Self::Invalid => "the request is invalid",
+            Self::NotReady => "the operation is not possible yet; for example, no other node can become leader",
+            Self::NotLeader => "the node is not the leader",
+            Self::Busy => "the node has too many pending requests",
+            Self::NotApplied => "the request was not applied and never will be: it is safe to retry",
+            Self::Rejected => "the state machine rejected the command and changed nothing",
+            Self::Unknown => "the request may or may not take effect: read before you retry",
+            Self::TimedOut => "the request timed out and may or may not take effect",
         }
     }
 }
@@ -180,9 +180,9 @@ impl From<TransferError> for Refused {
             | TransferError::NeedsSnapshot(_)
             | TransferError::Behind(_)
             | TransferError::Nobody => RefusalCode::NotReady,
-            TransferError::TookTooLong(_) => return Self::unknown(format!("{error}, but it may still do so")),
+            TransferError::TookTooLong(_) => return Self::unknown(format!("{error}, but the transfer may still complete")),
         };
-        Self::new(code, format!("leadership was not handed over: {error}"))
+        Self::new(code, format!("leadership was not transferred: {error}"))
     }
 }
 

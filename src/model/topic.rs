@@ -48,7 +48,8 @@ impl Topic {
         let wrong = || {
             let words = WORDS.map(|(word, _)| word).join(", ");
             ValueError(format!(
-                "why takes nothing, a node, leader, a link (why n1>n2), entry and an index (why entry 132), or one of {words}"
+                "why takes an optional topic: a node, leader, a link (why n1>n2), an entry (why entry 132), or \
+                 one of {words}"
             ))
         };
         if let Some((_, topic)) = WORDS.iter().find(|(word, _)| first.eq_ignore_ascii_case(word) && rest.is_empty()) {

@@ -145,7 +145,7 @@ pub fn size(word: &str) -> Result<u64, ValueError> {
 /// `100kB/s`: bytes a second.
 pub fn bandwidth(word: &str) -> Result<u64, ValueError> {
     let read = word.to_ascii_lowercase().strip_suffix("/s").and_then(|bytes| size(bytes).ok());
-    read.ok_or_else(|| wrong(word, "not a bandwidth: write whole bytes a second, as in 100kB/s, with B, kB, MB or GB"))
+    read.ok_or_else(|| wrong(word, "not a bandwidth: write a whole number of bytes per second, as in 100kB/s, with B, kB, MB or GB"))
 }
 
 /// Writes a size as [`size`] reads it.
@@ -161,7 +161,7 @@ pub fn percent(word: &str) -> Result<u32, ValueError> {
     let read = word.strip_suffix('%').and_then(|number| decimal(number.trim(), 4));
     match read.map(u32::try_from) {
         Some(Ok(ppm)) if ppm <= 1_000_000 => Ok(ppm),
-        Some(_) => Err(wrong(word, "too much: at most 100%")),
+        Some(_) => Err(wrong(word, "too high: at most 100%")),
         None => Err(wrong(word, "not a percentage: write 20% or 0.5%, with at most four decimals")),
     }
 }
@@ -195,7 +195,7 @@ pub fn pace(word: &str) -> Result<(u32, u32), ValueError> {
     }
     match (u32::try_from(over), u32::try_from(under)) {
         (Ok(over), Ok(under)) => Ok((over, under)),
-        _ => Err(wrong(word, "too fine a fraction: write 1/10, 0.5, 2 or real")),
+        _ => Err(wrong(word, "too precise: write 1/10, 0.5, 2 or real")),
     }
 }
 
@@ -245,7 +245,7 @@ fn list(word: &str, part: &str, all: &mut Vec<NodeId>) -> Result<(), ValueError>
         }
         let node = node(item)?;
         if all.contains(&node) {
-            return Err(wrong(word, &format!("naming {node} twice: each node once, as in 1,2/3,4,5")));
+            return Err(wrong(word, &format!("invalid because it names {node} twice: list each node once, as in 1,2/3,4,5")));
         }
         all.push(node);
     }

@@ -40,7 +40,7 @@ pub enum RecordingError {
         "{path} was recorded by raft-tui {program} in format {found}, and this release reads formats 1 to {FORMAT}: open it with that release"
     )]
     OtherFormat { path: PathBuf, program: String, found: u16 },
-    #[error("{path} has nothing that can be read{}", if *is_damaged { ": it is damaged" } else { "" })]
+    #[error("{path} contains no readable data{}", if *is_damaged { ": it is damaged" } else { "" })]
     Empty { path: PathBuf, is_damaged: bool },
 }
 

@@ -53,7 +53,7 @@ impl Traces {
 if error.is_data() { String::from("a field is missing or has the wrong type; a line looks like {\"ev\":\"boot\",\"node\":\"n1\",\"at_us\":0}") } else { crate::util::codec::no_object(&error) }
 })?;
         if line.node.parse::<NodeId>().is_err() {
-            return Err("a node is written n1, counting from 1".to_owned());
+            return Err("invalid node name: expected n1, n2 and so on".to_owned());
         }
         self.lines.push((line, None));
         Ok(())

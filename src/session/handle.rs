@@ -181,7 +181,7 @@ impl SessionHandle {
                     continue;
                 }
                 Ok(Err(refused)) => refused,
-                Err(_) => Refused::new(RefusalCode::Unreachable, "no node was heard in time"),
+                Err(_) => Refused::new(RefusalCode::Unreachable, "no node responded in time"),
             };
             if refused.code != RefusalCode::Unreachable || Instant::now() >= deadline {
                 return AskResult::Answered(refused.into());
@@ -203,7 +203,7 @@ impl SessionHandle {
                 Err(Refused::new(RefusalCode::Invalid, crate::model::narrate::answer(&answer)))
             }
             AskResult::NoAnswer | AskResult::NotTaken => {
-                Err(Refused::new(RefusalCode::Unreachable, "arming was not answered in time"))
+                Err(Refused::new(RefusalCode::Unreachable, "the request to arm timed out"))
             }
         }
     }

@@ -95,7 +95,7 @@ pub trait Launcher: Send + 'static {
     fn flip_byte(&mut self, _node: NodeId, _file: StoredFile) -> Result<String, String> {
         match self.capabilities().files {
             Can::No(why) => Err(why.to_owned()),
-            Can::Yes => Err("its files are not known".to_owned()),
+            Can::Yes => Err("the location of its files is unknown".to_owned()),
         }
     }
 

@@ -26,7 +26,7 @@ use crate::transport::net::BoxFuture;
 
 /// Why nothing can be changed in a cluster whose engine can only be observed.
 pub const READ_ONLY: &str =
-    "this cluster can only be watched: changes need --access operator, and faults need a drill with hooks";
+    "this cluster is read-only: changes need --access operator, and faults need a drill with hooks";
 
 /// Why a session does not change the members of another engine.
 pub const MEMBERS_BY_CTL: &str =
@@ -242,7 +242,7 @@ impl Future for Sent {
 
 impl Asked for Sent {
     fn give_up(&mut self) -> Option<Answered> {
-        Some(Err(RequestError { maybe_acted: true, why: "no answer in time".into() }))
+        Some(Err(RequestError { maybe_acted: true, why: "no response in time".into() }))
     }
 }
 

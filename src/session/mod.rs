@@ -109,7 +109,7 @@ pub enum ClusterError {
         max: u64,
     },
     /// The folder holds another cluster than the one asked for.
-    #[error("{path} holds a cluster of {found} nodes, not of {wanted}: use --nodes {found}, or another --data-dir")]
+    #[error("{path} contains a cluster of {found} nodes, not {wanted}: use --nodes {found}, or another --data-dir")]
     OtherMembers {
         path: PathBuf,
         /// How many members it has.
@@ -126,7 +126,7 @@ pub enum ClusterError {
     #[error("{path} is in use by another raft-tui; stop it, or choose another --data-dir")]
     Locked { path: PathBuf },
     /// The folder is there, but it is no cluster's.
-    #[error("{path} is not empty and holds no cluster; choose an empty or new folder with --data-dir")]
+    #[error("{path} is not empty and does not contain a cluster; choose an empty or new directory with --data-dir")]
     NotOurs { path: PathBuf },
     /// Whoever is on this machine could put something there.
     #[error("anyone can write to {path}: chmod 700 it, or choose another --data-dir")]
@@ -146,10 +146,10 @@ pub enum ClusterError {
     #[error(transparent)]
     Stores(#[from] StorageError),
     /// Processes cannot share memory.
-    #[error("processes keep their logs on disk: omit --memory")]
+    #[error("node processes must keep their logs on disk: omit --memory")]
     MemoryProcesses,
     /// Nobody to attach to.
-    #[error("no node answers at {why}")]
+    #[error("no node is reachable at {why}")]
     NoAnswer {
         /// What went wrong at each address.
         why: String,

@@ -55,10 +55,10 @@ impl OperationOutcome {
             }
             AskResult::Answered(Answer::Done(said)) => Self::Fail { code: RefusalCode::Invalid, why: safe(&said) },
             AskResult::Answered(Answer::Status(_)) => {
-                Self::Fail { code: RefusalCode::Invalid, why: "answered with a status".into() }
+                Self::Fail { code: RefusalCode::Invalid, why: "unexpected status response".into() }
             }
-            AskResult::NoAnswer => Self::Info { code: RefusalCode::TimedOut, why: "no answer in time".into() },
-            AskResult::NotTaken => Self::not_sent("the cluster no longer takes operations"),
+            AskResult::NoAnswer => Self::Info { code: RefusalCode::TimedOut, why: "no response in time".into() },
+            AskResult::NotTaken => Self::not_sent("the cluster no longer accepts operations"),
         }
     }
 
@@ -80,7 +80,7 @@ impl OperationOutcome {
             ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why } => {
                 Self::Fail { code, why: safe(&why) }
             }
-            ClientOutcome::NotLeader { .. } => Self::Fail { code, why: "the node does not lead".into() },
+            ClientOutcome::NotLeader { .. } => Self::Fail { code, why: "the node is not the leader".into() },
             ClientOutcome::Busy { .. } => Self::Fail { code, why: "the node is busy".into() },
         }
     }

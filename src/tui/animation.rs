@@ -64,7 +64,7 @@ pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> 
         events.push(UiEvent::View(session.view.borrow().clone()));
         for effect in events.into_iter().flat_map(|event| update(&mut state, event)) {
             if let Effect::Ask(request) = effect {
-                session.operations.try_send(request).map_err(|_| "the cluster has ended")?;
+                session.operations.try_send(request).map_err(|_| "the cluster has stopped")?;
             }
         }
         tokio::time::sleep(Duration::from_millis(TICK_MS)).await;

@@ -109,7 +109,7 @@ impl Choice {
         match self {
             Self::Disarm => "disarm",
             Self::Heal => "heal all, then quit",
-            Self::Leave => "leave them until they end",
+            Self::Leave => "leave them to expire",
             Self::Cancel => "cancel",
         }
     }

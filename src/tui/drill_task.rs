@@ -54,7 +54,7 @@ impl DrillTask {
         let settings = DrillSettings {
             seed: now >> 20,
             run: now,
-            reason: format!("the console's drill {}", wish.name),
+            reason: format!("drill {}, run from the dashboard", wish.name),
             confirmed: wish.confirmed,
             patience: PATIENCE,
             lines: Some(lines.clone()),
@@ -69,7 +69,7 @@ impl DrillTask {
             let report = run(session, &drill, &settings, &mut |_| (), interrupt).await;
             let (verdict, lines) = (report.verdict, text::brief(&report));
             let suite = SuiteReport::new(wish.name.to_owned(), vec![report]);
-            let folder = write.map_or_else(|| Err("this console keeps no reports".to_owned()), |write| write(&suite));
+            let folder = write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));
             DrillEnd { verdict, lines, folder: folder.map(|folder| folder.display().to_string()) }
         });
         self.running = Some(Running { task, progress, abort, lines });

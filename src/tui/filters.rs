@@ -49,7 +49,7 @@ impl NodeOrder {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Id => "",
-            Self::TroubleFirst => "by trouble",
+            Self::TroubleFirst => "by health",
             Self::Lag => "by lag",
         }
     }

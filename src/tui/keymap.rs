@@ -44,7 +44,7 @@ fn normal(keys: &str) -> Result<String, String> {
     match parts.len() {
         1 | 2 => Ok(parts.join(" ")),
         _ => Err(format!(
-            "`{}` is no key: write one key, or two that are pressed one after the other",
+            "`{}` is not a valid key: write one key or a sequence of two keys",
             sanitize_str(keys)
         )),
     }
@@ -61,13 +61,13 @@ impl Keymap {
                 let names: Vec<_> = TABLE.iter().map(|row| row.name).collect();
                 let meant = nearest(name, &names).map(|meant| format!("did you mean `{meant}`?"));
                 let meant = meant.unwrap_or_else(|| String::from("docs/reference/keys.md lists them"));
-                return Err(wrong(format!("there is no action `{}`: {meant}", sanitize_str(name))));
+                return Err(wrong(format!("unknown action `{}`: {meant}", sanitize_str(name))));
             };
             let keys = keys.iter().map(|keys| normal(keys)).collect::<Result<Vec<_>, _>>().map_err(wrong)?;
             let taken = changed.iter().find_map(|(other, theirs)| {
                 let key = keys.iter().find(|key| theirs.contains(key))?;
                 clash(&TABLE[at], &TABLE[*other])
-                    .then(|| format!("`{key}` is already the key of {}", TABLE[*other].name))
+                    .then(|| format!("`{key}` is already bound to {}", TABLE[*other].name))
             });
             if let Some(why) = taken {
                 return Err(wrong(why));
@@ -95,11 +95,12 @@ impl Keymap {
         bindings.iter().filter(|binding| !row.keys.contains(&binding.as_ref())).find_map(|binding| {
             let keys: Vec<Key> = binding.split(' ').filter_map(|key| key.parse().ok()).collect();
             if let Some(key) = keys.iter().find(|key| !key.can_arrive()) {
-                return Some(format!("terminals cannot send `{key}` as a key of its own: choose another"));
+                return Some(format!("terminals cannot send `{key}` as a distinct key: choose another"));
             }
             if keys.first()?.is_text() && matches!(row.context, Context::Everywhere | Context::Prompt | Context::Form) {
                 return Some(format!(
-                    "{action} also works while you type, where `{binding}` is text: use a key with ctrl or alt"
+                    "{action} is also active in text fields, where `{binding}` is typed as text: use a key with ctrl \
+                     or alt"
                 ));
             }
             self.rows().filter(|(other, _)| clash(row, other)).find_map(|(other, theirs)| {
@@ -110,7 +111,8 @@ impl Keymap {
                     ));
                 }
                 let overlap = theirs.iter().find(|their| continues(their, binding) || continues(binding, their))?;
-                Some(format!("`{binding}` starts like `{overlap}` of {name}, so one of them never works: change one"))
+                Some(format!("`{binding}` overlaps `{overlap}`, which is bound to {name}, so one of them would never work: \
+                 change one"))
             })
         })
     }

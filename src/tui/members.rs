@@ -121,7 +121,7 @@ impl MembersDraft {
                 MemberRow { node: old, now: MemberStatus::Voter, then: MemberStatus::Out },
                 MemberRow { node: new, now: MemberStatus::Out, then: MemberStatus::Voter },
             ] => Ok(Some(MemberOperation::Replace { old: *old, new: *new, address: None })),
-            _ => Err("one change at a time, or a new voter in the place of another: press c to begin again".to_owned()),
+            _ => Err("make one change or replace one voter at a time: press c to start over".to_owned()),
         }
     }
 }

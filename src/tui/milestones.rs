@@ -47,7 +47,7 @@ fn of_node(view: &ClusterView, node: NodeId, event: &Event, dropped: Option<&str
         }
         // A candidate that loses steps down in the same way as a leader.
         EventKind::SteppedDown { why: StepDownReason::HigherTerm } => {
-            format!("{node} becomes a follower: the newer term {} has begun", event.term)
+            format!("{node} becomes a follower: it saw the newer term {}", event.term)
         }
         _ => return None,
     })

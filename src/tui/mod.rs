@@ -388,7 +388,7 @@ impl Window {
     /// Copies what a page says, or a line.
     fn copy(&mut self, what: &Copied) -> Result<(), ExitReason> {
         if !self.options.clipboard {
-            let why = "copying is off: start with --clipboard, if your terminal lets programs copy (OSC 52)";
+            let why = "copying is off: start with --clipboard (the terminal must support OSC 52)";
             update::toast(self.shown_mut(), Tone::Warn, String::from(why));
             return Ok(());
         }
@@ -694,7 +694,7 @@ fn send(session: &Session, request: Request) -> Option<Observation> {
     let (code, why) = match session.operations.try_send(request) {
         Ok(()) => return None,
         Err(TrySendError::Full(_)) => (RefusalCode::OutOfBounds, "too many requests at once: try again in a moment"),
-        Err(TrySendError::Closed(_)) => (RefusalCode::Unreachable, "the cluster has ended: quit with q"),
+        Err(TrySendError::Closed(_)) => (RefusalCode::Unreachable, "the cluster has stopped: press q to quit"),
     };
     Some(Observation::Answered { id, answer: Answer::Refused { code, why: String::from(why) } })
 }

@@ -27,7 +27,7 @@ const AS_IT_WAS: usize = 4;
 /// How long a cluster in slow motion may take to start, in milliseconds.
 const STARTUP_MS: u64 = 8_000;
 
-const NO: Can = Can::No("this is the past: nothing can be changed in it");
+const NO: Can = Can::No("history is read-only");
 
 /// Nothing can be done to what is over.
 pub const CAPABILITIES: Capabilities = Capabilities {

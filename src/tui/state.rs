@@ -93,9 +93,9 @@ impl PromptKind {
         match self {
             Self::Submit => "submit",
             Self::Read => "read",
-            Self::Load => "load, commands a second",
+            Self::Load => "load, writes per second",
             Self::Command => ":",
-            Self::Filter => "show only",
+            Self::Filter => "filter",
         }
     }
 

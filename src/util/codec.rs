@@ -91,8 +91,8 @@ pub const EXACT_MAX: u64 = 1 << 53;
 pub fn no_object(error: &serde_json::Error) -> String {
     match error.classify() {
         // It was read to its end, and is a list or a number.
-        serde_json::error::Category::Data => "no JSON object, but another value".to_owned(),
-        _ => format!("no JSON object from column {} on", error.column()),
+        serde_json::error::Category::Data => "not a JSON object".to_owned(),
+        _ => format!("invalid JSON at column {}", error.column()),
     }
 }
 

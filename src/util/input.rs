@@ -29,7 +29,7 @@ pub const SCRIPT: InputLimit = InputLimit { name: "script", bytes: 64 << 20 };
 pub const RECORDING: InputLimit = InputLimit { name: "recording", bytes: 1 << 30 };
 /// Enough for the largest key and value with every byte escaped.
 pub const COMMAND_LINE: InputLimit = InputLimit { name: "line of commands", bytes: 1 << 20 };
-pub const TRACE_LINE: InputLimit = InputLimit { name: "line of a trace", bytes: 16 << 20 };
+pub const TRACE_LINE: InputLimit = InputLimit { name: "trace line", bytes: 16 << 20 };
 
 /// How much of an overlong line is skipped in search of the next one. An endless line ends the input.
 pub const SKIP_BYTES_MAX: u64 = 64 << 20;

@@ -26,8 +26,8 @@ pub enum Unusable {
     Open(&'static str),
 }
 
-const OPEN: &str = "can be read or written by others: chmod 600 it (or 440, for a group that may only read it; in Kubernetes, set `defaultMode: 0440`), and make a \
-                    new one if others may have read it";
+const OPEN: &str = "can be read or written by others: chmod 600 it (or 440 for read-only group access; in \
+ Kubernetes, set `defaultMode: 0440`), and replace the secret if others may have read it";
 
 impl From<io::Error> for Unusable {
     fn from(error: io::Error) -> Self {

@@ -31,12 +31,12 @@ pub fn mistake(text: &str, error: &toml::de::Error, example: impl Fn(&str) -> Op
     let (about, why) = if found.starts_with("unknown field") {
         let known: Vec<_> = known.iter().map(String::as_str).collect();
         let meant = nearest(&name, &known).map(|meant| format!("did you mean `{meant}`?"));
-        let meant = meant.unwrap_or_else(|| format!("there are {}", known.join(", ")));
-        return (line, sanitize_str(&format!("there is no setting `{name}`: {meant}")));
+        let meant = meant.unwrap_or_else(|| format!("expected one of {}", known.join(", ")));
+        return (line, sanitize_str(&format!("unknown setting `{name}`: {meant}")));
     } else if found.starts_with("missing field") {
         (name.clone(), format!("`{name}` is missing"))
     } else if found.starts_with("unknown variant") {
-        (here.to_owned(), format!("`{here}` is one of {}, not `{name}`", known.join(", ")))
+        (here.to_owned(), format!("`{here}` must be one of {}, not `{name}`", known.join(", ")))
     } else if found.starts_with("invalid type") || found.starts_with("invalid value") {
         (here.to_owned(), format!("`{here}` has the wrong type"))
     } else if found.starts_with("duplicate key") {
@@ -47,7 +47,7 @@ pub fn mistake(text: &str, error: &toml::de::Error, example: impl Fn(&str) -> Op
     } else {
         (here.to_owned(), format!("this line is not valid TOML ({found})"))
     };
-    let as_in = example(&about).or_else(|| example("")).map(|line| format!("; write it as in {line}"));
+    let as_in = example(&about).or_else(|| example("")).map(|line| format!("; for example: {line}"));
     (line, sanitize_str(&(why + &as_in.unwrap_or_default())))
 }
 

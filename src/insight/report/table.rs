@@ -40,15 +40,15 @@ pub fn table(view: &ClusterView) -> Vec<String> {
     notes.extend(held_back(view));
     for stale in view.self_declared_leaders().iter().skip(1) {
         let term = known(stale.term);
-        notes.push(format!("{} still calls itself leader of term {term}: it cannot commit", stale.id));
+        notes.push(format!("{} still claims to be leader of term {term}: it cannot commit", stale.id));
     }
     notes.extend(fault_injection(view));
     notes.extend(view.faults.iter().map(fault));
     notes.extend(view.distinct_alarms().into_iter().map(|alarm| {
         let text = mutant!("M65", safe(&alarm.text), alarm.text.clone());
-        format!("alarm of {}: {text}", alarm.node)
+        format!("alarm on {}: {text}", alarm.node)
     }));
-    notes.extend(view.load.map(|load| format!("load: {} commands a second", load.per_second)));
+    notes.extend(view.load.map(|load| format!("load: {} commands per second", load.per_second)));
     notes.extend(missing_sources(view));
     lines.extend(notes.iter().flat_map(|text| wrapped("  ", text)));
     lines
@@ -85,7 +85,7 @@ fn health(view: &ClusterView) -> Vec<String> {
         view.nodes.iter().filter_map(|node| Some((node.id, node.vitals.database?))).max_by_key(|(_, it)| it.bytes);
     let database = largest.filter(|_| !matches!(why.reason, Reason::Refuses { .. }));
     let database =
-        database.map(|(node, it)| format!("the largest database, of {node}, {}", insight::database_words(&it)));
+        database.map(|(node, it)| format!("the largest database, on {node}, {}", insight::database_words(&it)));
     let next = why.next_step.map(|next| format!("next: {next}"));
     [spare, wrong, next, database, insight::mixed_versions(view)]
         .into_iter()
@@ -140,7 +140,7 @@ fn safety(view: &ClusterView) -> Option<String> {
 fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     let mut notes = Vec::new();
     if let Presence::Silent { for_us } = presence(view, node) {
-        notes.push(format!("silent: its leader has not heard it for {}", age(for_us)));
+        notes.push(format!("silent: no response to its leader for {}", age(for_us)));
     }
     if let Some(why) = why(&node.run_state) {
         let address = node.reach.as_ref().map(|reach| safe(&reach.address)).filter(|address| !address.is_empty());
@@ -153,7 +153,7 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
         );
     }
     if let Some((here, all)) = node.status().and_then(|status| status.receiving) {
-        notes.push(format!("receives a snapshot, {} of {} ({}%)", size(here), size(all), percent(here, all)));
+        notes.push(format!("receiving a snapshot, {} of {} ({}%)", size(here), size(all), percent(here, all)));
     }
     if let Some(age_us) = node.reach.as_ref().and_then(|reach| reach.age_us).filter(|_| node.is_stale()) {
         notes.push(format!("last report {} ago: its numbers may be out of date", age(age_us)));
@@ -166,8 +166,8 @@ fn held_back(view: &ClusterView) -> Option<String> {
     let LogVersion { version, waits_for } = view.leader()?.status()?.log_version;
     let node = waits_for.filter(|_| version < SESSIONS_SINCE)?;
     Some(format!(
-        "{node} is not connected, or runs an older version. Until it is upgraded or removed, no member can be added, and a \
-         command whose leader fails may end unknown"
+        "{node} is not connected, or runs an older version. Until it is upgraded or removed, no member \
+         can be added, and a command's outcome may be unknown if the leader fails"
     ))
 }
 
@@ -188,13 +188,13 @@ fn fault_injection(view: &ClusterView) -> Option<String> {
         let nodes: Vec<_> = view.nodes.iter().filter(is).map(|node| node.id.to_string()).collect();
         (!nodes.is_empty()).then(|| format!("{what} {}", nodes.join(" ")))
     };
-    let nodes = [of(Some(true), "on at"), of(Some(false), "off at"), of(None, "unknown at")];
+    let nodes = [of(Some(true), "enabled on"), of(Some(false), "disabled on"), of(None, "unknown on")];
     let nodes: Vec<_> = nodes.into_iter().flatten().collect();
     let faults = match view.faults.len() {
-        0 => "no fault".to_owned(),
+        0 => "no faults".to_owned(),
         count => counted(count, "fault", "faults"),
     };
-    Some(format!("fault injection is allowed: {}; {faults} in force", nodes.join(", ")))
+    Some(format!("fault injection is allowed: {}; {faults} active", nodes.join(", ")))
 }
 
 /// Lines of at most [`COLUMNS`], broken between words, later ones indented.

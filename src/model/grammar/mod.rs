@@ -135,7 +135,7 @@ impl Grammar {
             "reorder" => words.by_chance(|per_million| LinkRule::Reorder { per_million })?,
             "corrupt" => words.by_chance(|per_million| LinkRule::Corrupt { per_million })?,
             "bandwidth" => {
-                let (links, expected) = (words.links()?, "bytes a second");
+                let (links, expected) = (words.links()?, "bytes per second");
                 let bytes_per_second = words.value(expected, values::bandwidth)?;
                 Operation::Link { links, rule: LinkRule::Bandwidth { bytes_per_second } }
             }
@@ -156,7 +156,7 @@ impl Grammar {
                     (words.target("a node, leader or all")?, words.pace()?);
                 Operation::SkewClock { node, rate: ClockRate { own, cluster } }
             }
-            "flip-byte" => Operation::FlipByte { node: words.node("a node that does not run")?, file: words.file()? },
+            "flip-byte" => Operation::FlipByte { node: words.node("a stopped node")?, file: words.file()? },
             "transfer" => Operation::Transfer(Some(words.node("the new leader")?)),
             "step-down" => Operation::Transfer(None),
             "member" => Operation::Members(words.member()?),
@@ -330,7 +330,7 @@ impl<'a> Words<'a> {
         let at = self.line.len() - self.rest.trim_start().len();
         let before = self.line.get(..at).unwrap_or_default().trim();
         Err(GrammarError {
-            sentence: format!("`{}` is unexpected: nothing follows `{}`", sanitize_str(extra), sanitize_str(before)),
+            sentence: format!("`{}` is unexpected after `{}`", sanitize_str(extra), sanitize_str(before)),
             at,
         })
     }
@@ -341,7 +341,7 @@ impl<'a> Words<'a> {
             format!("the line is empty: expected {expected}, for example `{example}`")
         } else {
             let line = sanitize_str(line);
-            format!("something is missing after `{line}`: expected {expected}, for example `{example}`")
+            format!("missing argument after `{line}`: expected {expected}, for example `{example}`")
         };
         GrammarError { sentence, at: self.line.len() }
     }
@@ -393,7 +393,7 @@ impl<'a> Words<'a> {
 
     fn submit(&mut self) -> Result<Operation, GrammarError> {
         let via = self.via()?;
-        let (text, at) = self.machine("a command of the machine")?;
+        let (text, at) = self.machine("a state machine command")?;
         let command = self.grammar.commands.parse_command(text);
         let command = command.map_err(|sentence| GrammarError { sentence, at })?;
         Ok(Operation::Submit { command, via })
@@ -405,7 +405,7 @@ impl<'a> Words<'a> {
         let named = [Level::Local, Level::Lease].into_iter().find(|level| !is_query && self.take(level.name()));
         let level = named.unwrap_or_default();
         let via = self.via()?;
-        let (text, at) = self.machine("a query of the machine")?;
+        let (text, at) = self.machine("a state machine query")?;
         let query = self.grammar.commands.parse_query(text).map_err(|sentence| GrammarError { sentence, at })?;
         Ok(Operation::Read { query, via, level })
     }
@@ -465,7 +465,7 @@ impl<'a> Words<'a> {
     }
 
     fn links(&mut self) -> Result<Links, GrammarError> {
-        self.value("links: n3>n2, n3<>n2 for both directions, n3 for all of a node's, or all", |word| {
+        self.value("links: n3>n2, n3<>n2 for both directions, n3 for all links of a node, or all", |word| {
             if word.eq_ignore_ascii_case("all") {
                 Ok(Links::All)
             } else if word.contains("<>") {
@@ -484,7 +484,7 @@ impl<'a> Words<'a> {
         let Some(word) = self.next() else { return Ok(None) };
         let names = MessageKind::ALL.map(MessageKind::name);
         let Some((key, name)) = word.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("type")) else {
-            return Err(self.wrong(word, "nothing, or type= and a message, such as type=RequestVoteReply"));
+            return Err(self.wrong(word, "the end of the line, or a message type such as type=RequestVoteReply"));
         };
         if let Some(kind) = MessageKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name)) {
             return Ok(Some(kind));
@@ -506,7 +506,7 @@ impl<'a> Words<'a> {
         })?;
         let jitter_us = match jitter_us {
             Some(jitter_us) => jitter_us,
-            None if self.take("jitter") => self.time("how much longer it may take")?,
+            None if self.take("jitter") => self.time("the maximum extra delay")?,
             None => 0,
         };
         Ok(Operation::Link { links, rule: LinkRule::Delay { delay_us, jitter_us } })
@@ -564,7 +564,7 @@ impl<'a> Words<'a> {
             return Ok(Operation::LoadStop);
         }
         let per_second = self.value("a rate such as 200/s, or stop", values::rate)?;
-        let duration_us = if self.is_empty() { None } else { Some(self.time("how long")?) };
+        let duration_us = if self.is_empty() { None } else { Some(self.time("a duration")?) };
         Ok(Operation::Load { per_second, duration_us })
     }
 
@@ -576,7 +576,7 @@ impl<'a> Words<'a> {
             "converged" => Condition::Converged,
             "applied" => {
                 self.example = "wait applied n3 120";
-                let node = self.node("whose")?;
+                let node = self.node("a node")?;
                 let index = self.need("a log index")?;
                 let digits = index.bytes().all(|byte| byte.is_ascii_digit()).then_some(index);
                 let number = digits.and_then(|digits| digits.parse().ok());
@@ -585,16 +585,16 @@ impl<'a> Words<'a> {
             }
             "down" => {
                 self.example = "wait down n2";
-                Condition::Down(self.node("which node")?)
+                Condition::Down(self.node("a node")?)
             }
             _ => return Err(self.wrong(word, expected)),
         };
         let timeout_us = match self.next() {
             None => WAIT_TIMEOUT_US,
-            Some(word) if word.eq_ignore_ascii_case("timeout") => self.time("at most how long")?,
+            Some(word) if word.eq_ignore_ascii_case("timeout") => self.time("a duration")?,
             Some(word) => {
                 self.example = "wait converged timeout 10s";
-                return Err(self.wrong(word, "nothing, or timeout and a time"));
+                return Err(self.wrong(word, "the end of the line, or timeout and a duration"));
             }
         };
         Ok(Operation::Wait { condition, timeout_us })
@@ -614,7 +614,7 @@ impl<'a> Words<'a> {
             _ => return Err(self.wrong(word, expected)),
         };
         let is_time = |word: &str| word.starts_with(|first: char| first.is_ascii_digit());
-        let duration_us = if self.peek().is_some_and(is_time) { self.time("for how long")? } else { ARM_US };
+        let duration_us = if self.peek().is_some_and(is_time) { self.time("a duration")? } else { ARM_US };
         let reason = self.rest.trim().to_owned();
         self.rest = "";
         Ok(Operation::Arm { access, duration_us, reason })

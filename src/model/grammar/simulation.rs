@@ -19,7 +19,7 @@ impl Words<'_> {
         Ok(match verb {
             "step" => SimulationOperation::Step,
             "rewind" => {
-                let to_us = self.time("a moment of the cluster's time")?;
+                let to_us = self.time("a point in cluster time")?;
                 SimulationOperation::Rewind { to_us, branch: self.branch()? }
             }
             "branch" => SimulationOperation::Branch(self.branch()?),
@@ -41,7 +41,7 @@ impl Words<'_> {
                 SimulationOperation::Release(match word.to_ascii_lowercase().as_str() {
                     "drop" => Release::Drop,
                     "twice" => Release::Twice,
-                    _ => return Err(self.wrong(word, "nothing, drop or twice")),
+                    _ => return Err(self.wrong(word, "drop, twice or the end of the line")),
                 })
             }
             // A word of `VERBS` that is missing here.

@@ -59,12 +59,12 @@ impl AlarmLog {
                 continue;
             }
             self.numbered += 1;
-            told.push((alarm.node, format!("alarm {} begins: {}", self.numbered, alarm.text)));
+            told.push((alarm.node, format!("alarm {} raised: {}", self.numbered, alarm.text)));
             self.known.push((Alarm { number: self.numbered, since_us: now_us, ..alarm }, real_us));
         }
         for (over, _) in self.known.extract_if(.., |(_, seen)| real_us.saturating_sub(*seen) > OVER_AFTER_US) {
             let lasted = crate::util::units::age(now_us.saturating_sub(over.since_us));
-            told.push((over.node, format!("alarm {} is over after {lasted}", over.number)));
+            told.push((over.node, format!("alarm {} cleared after {lasted}", over.number)));
         }
         (self.known.iter().map(|(alarm, _)| alarm.clone()).collect(), told)
     }

@@ -57,7 +57,7 @@ pub enum BackupError {
     #[error("{0}")]
     Refused(Refused),
     /// The file exists, may not be replaced, and is not a backup of the cluster's present state.
-    #[error("the file exists already")]
+    #[error("the file already exists")]
     Exists,
     /// The file cannot be written.
     #[error(transparent)]
@@ -79,10 +79,10 @@ impl Backups {
     /// Writes the state of the cluster to a file.
     pub async fn save(&self, spec: BackupSpec<'_>) -> Result<Backup, BackupError> {
         let Some(Source { clients, hides_values }) = &self.0 else {
-            return Err(Refused::new(RefusalCode::Unsupported, "no backup can be taken of this cluster").into());
+            return Err(Refused::new(RefusalCode::Unsupported, "this cluster does not support backups").into());
         };
         if *hides_values {
-            let why = "a backup holds all values, and this session hides them: use mask_values=false";
+            let why = "a backup contains all values, but this session masks them: use mask_values=false";
             return Err(Refused::new(RefusalCode::AccessDenied, why).into());
         }
         if !spec.replaces && spec.file.symlink_metadata().is_ok() {
@@ -132,8 +132,8 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
     let clock = clients.clock();
     let deadline = clock.now() + spec.within;
     let mut why = match spec.via {
-        Some(node) => Refused::new(RefusalCode::Unreachable, format!("{node} does not answer; `status` says why")),
-        None => Refused::new(RefusalCode::NoLeader, "no leader was found in time; see who runs with `status`"),
+        Some(node) => Refused::new(RefusalCode::Unreachable, format!("{node} is not responding; run `status` for details")),
+        None => Refused::new(RefusalCode::NoLeader, "no leader was found in time; check the nodes with `status`"),
     };
     loop {
         let node = spec.via.or_else(|| clients.leader());
@@ -166,5 +166,5 @@ fn part(node: NodeId, answered: Answered) -> Result<BackupPart, Refused> {
 }
 
 fn unexpected(node: NodeId) -> Refused {
-    Refused::new(RefusalCode::Unsupported, format!("{node} gave an unexpected answer: it may run another version"))
+    Refused::new(RefusalCode::Unsupported, format!("{node} sent an unexpected response: it may be running another version"))
 }

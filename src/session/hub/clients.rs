@@ -203,7 +203,7 @@ impl Clients {
             // No attempt has acted, so the command can be sent again in a new session.
             self.shared.sessions.expired(&numbered);
             if began.deadline.is_over(&*self.shared.clock) {
-                *outcome = ClientOutcome::NotApplied { why: "the client's session was closed, and time is up".into() };
+                *outcome = ClientOutcome::NotApplied { why: "the client's session was closed, and the request timed out".into() };
                 return answer;
             }
         }
@@ -312,7 +312,7 @@ impl Clients {
                 biased;
                 opening = sessions.opening.lock() => opening,
                 () = began.deadline.passed(&*self.shared.clock) => {
-                    let why = "no session could be opened in time; see who runs with status".into();
+                    let why = "no session could be opened in time; check the nodes with `status`".into();
                     let (outcome, took_us) = (ClientOutcome::NotApplied { why }, self.now_us() - began.at_us);
                     return Err(Answer::Client { outcome, node: None, took_us });
                 }
@@ -378,7 +378,7 @@ impl Clients {
                 standing.why = gone.into();
                 return answer(standing.give_up(), via);
             } else if let Some(node) = via {
-                standing.why = format!("{node} does not answer; `status` says why").into();
+                standing.why = format!("{node} is not responding; run `status` for details").into();
             }
             if deadline.is_over(&**clock) {
                 return answer(standing.give_up(), last);
@@ -421,11 +421,11 @@ impl Clients {
                 return answered;
             }
             if deadline.is_long_over(&**clock) {
-                return silent(format!("{node} did not answer in time"));
+                return silent(format!("{node} did not respond in time"));
             }
             if may_move && self.leader().is_some_and(is_new) {
                 if is_repeatable {
-                    return silent(format!("{node} did not answer, and no longer leads"));
+                    return silent(format!("{node} did not respond, and is no longer the leader"));
                 }
                 if let Some(answered) = asked.is_unsent().then(|| asked.give_up()).flatten() {
                     return answered;
@@ -494,7 +494,7 @@ impl<'a> UnderWay<'a> {
 
 impl Drop for UnderWay<'_> {
     fn drop(&mut self) {
-        let outcome = ClientOutcome::Unknown { why: "nobody waited for the answer".into() };
+        let outcome = ClientOutcome::Unknown { why: "the request was canceled before a response arrived".into() };
         self.count(&Answer::Client { outcome, node: None, took_us: 0 });
     }
 }
@@ -566,7 +566,7 @@ impl RequestState {
                 NodeRequest::Translate(_) => Some(RefusalCode::Invalid),
                 _ => None,
             },
-            why: "no leader was found in time; see who runs with status".into(),
+            why: "no leader was found in time; check the nodes with `status`".into(),
             maybe_acted: None,
         }
     }
@@ -587,10 +587,10 @@ impl RequestState {
             Ok(NodeReply::Refused { why, .. }) => ClientOutcome::NotApplied { why: why.into() },
             // No node answers so to a client; whether it acted cannot be known.
             Ok(NodeReply::Done(what)) => {
-                ClientOutcome::Unknown { why: format!("the node answered only: {what}").into() }
+                ClientOutcome::Unknown { why: format!("the node responded without a result: {what}").into() }
             }
             Ok(NodeReply::Backup(_) | NodeReply::Journal(_)) => {
-                ClientOutcome::Unknown { why: "the node answered something else".into() }
+                ClientOutcome::Unknown { why: "the node sent an unexpected response".into() }
             }
             Err(error) if error.maybe_acted && !self.is_read => ClientOutcome::Unknown { why: error.why.into() },
             // Certainly without effect, so a command too may be asked again, as a read that failed.
@@ -621,13 +621,13 @@ impl RequestState {
             | ClientOutcome::SessionExpired
             | ClientOutcome::NotApplied { .. } => return Next::Answer(outcome),
             ClientOutcome::NotLeader { leader: Some(leader) } => {
-                (Some(leader).filter(|leader| *leader != node), format!("{node} does not lead, {leader} does").into())
+                (Some(leader).filter(|leader| *leader != node), format!("{node} is not the leader, {leader} is").into())
             }
             ClientOutcome::NotLeader { leader: None } => {
-                (None, format!("{node} does not lead and knows no leader").into())
+                (None, format!("{node} is not the leader and does not know of one").into())
             }
             ClientOutcome::Busy { uncommitted_bytes } => {
-                (None, format!("{node} is busy: {uncommitted_bytes} bytes wait to be committed or applied").into())
+                (None, format!("{node} is busy: {uncommitted_bytes} bytes are waiting to be committed or applied").into())
             }
             ClientOutcome::ReadFailed { why } => (None, why),
         };

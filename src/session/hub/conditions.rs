@@ -34,7 +34,7 @@ pub(super) fn settle(
         let answer = match holds(wait, view, &fresh) {
             Ok(what) => Answer::Done(what),
             Err(why) if now.saturating_duration_since(wait.started) >= wait.timeout => {
-                Answer::TimedOut { why: format!("not within {} s: {why}", wait.timeout.as_secs_f32()) }
+                Answer::TimedOut { why: format!("condition not met within {} s: {why}", wait.timeout.as_secs_f32()) }
             }
             // What nodes have reported meanwhile may say so.
             Err(_) => match never(wait.condition, view).or_else(|| nobody_has(wait, view, &fresh)) {
@@ -58,7 +58,7 @@ pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused>
     };
     match condition {
         Condition::Leader | Condition::Converged => {
-            view::cannot_lead(view).map(|why| Refused::new(RefusalCode::NoLeader, format!("this cannot happen: {why}")))
+            view::cannot_lead(view).map(|why| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {why}")))
         }
         Condition::Applied { node, index } => is_member(node).or_else(|| {
             // Where nodes run elsewhere, somebody may start it.
@@ -67,7 +67,7 @@ pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused>
             let stands = view.stopped && has < Some(index);
             let stopped = || stands.then(|| "the cluster's clock is stopped: resume it first".to_owned());
             let gone = view::is_gone(view, node).or_else(stopped).filter(|_| own)?;
-            Some(Refused::new(RefusalCode::NotRunning, format!("this cannot happen: {gone}")))
+            Some(Refused::new(RefusalCode::NotRunning, format!("the condition cannot be met: {gone}")))
         }),
         Condition::Down(node) => is_member(node),
     }
@@ -80,7 +80,7 @@ fn nobody_has(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) 
     let reports = young(wait, view, fresh).ok()?;
     let has = |node: &&NodeView| node.last.is_none_or(|last| last.index >= index);
     let why = view::cannot_lead(view).filter(|_| !reports.iter().any(has))?;
-    Some(Refused::new(RefusalCode::NoLeader, format!("this cannot happen: no node has entry {index}, and {why}")))
+    Some(Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: no node has entry {index}, and {why}")))
 }
 
 /// What each node that runs reported after the wait began.
@@ -94,7 +94,7 @@ fn young<'a>(
         match node.run_state {
             RunState::Running if fresh(node.id, wait.started) => reports.push(node),
             RunState::Running | RunState::Starting | RunState::Connecting => {
-                return Err(format!("{} has not reported since", node.id));
+                return Err(format!("{} has not sent a new report yet", node.id));
             }
             RunState::Paused | RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Unreachable { .. } => {}
         }
@@ -140,16 +140,16 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
             match applied {
                 Some(applied) if applied >= index => Ok(format!("{node} has applied {applied}")),
                 Some(applied) => Err(format!("{node} has applied {applied}")),
-                None => Err(format!("{node} does not run")),
+                None => Err(format!("{node} is not running")),
             }
         }
         Condition::Down(node) => match view.node(node).map(|node| &node.run_state) {
             Some(RunState::Crashed { .. }) => Ok(format!("{node} is down")),
             Some(RunState::Halted { why }) => Ok(format!("{node} halted: {why}")),
             Some(RunState::Running | RunState::Starting | RunState::Connecting | RunState::Paused) => {
-                Err(format!("{node} runs"))
+                Err(format!("{node} is running"))
             }
-            Some(RunState::Unreachable { why, .. }) => Err(format!("it is unknown whether {node} runs: {why}")),
+            Some(RunState::Unreachable { why, .. }) => Err(format!("it is unknown whether {node} is running: {why}")),
             None => Err(format!("there is no {node}")),
         },
     }
@@ -159,7 +159,7 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
 fn working_leader<'a>(view: &ClusterView, reports: &[&'a NodeView]) -> Result<&'a NodeView, String> {
     let leaders = reports.iter().copied().filter(|report| report.is_leader());
     let Some(leader) = leaders.max_by_key(|report| report.term) else {
-        return Err("no node leads".into());
+        return Err("there is no leader".into());
     };
     let reaches = |node: NodeId| view.are_connected(leader.id, node);
     let believes =

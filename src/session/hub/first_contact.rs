@@ -32,7 +32,7 @@ impl Hub {
             if refused || nobody && waited > NOBODY_FOR || waited > FIRST_ANSWER_WITHIN {
                 let why = operations::each_once(states.iter().filter_map(|(address, state)| match state {
                     ConnectionState::Lost { why, .. } => Some(((*address).clone(), why.clone())),
-                    ConnectionState::Connecting => Some(((*address).clone(), "no answer".to_owned())),
+                    ConnectionState::Connecting => Some(((*address).clone(), "no response".to_owned())),
                     ConnectionState::Live => None,
                 }));
                 if refused {

@@ -126,11 +126,11 @@ impl Hub {
                 let is_there = |from, to| view.rules_on(from, to).any(|had| is_same_sort(had, rule));
                 ids.iter().any(|from| ids.iter().any(|to| links.covers(*from, *to) && is_there(*from, *to)))
             };
-            let done = format!("there is no {} on {links} any more", what_it_does(rule));
+            let done = format!("removed the {} on {links}", what_it_does(rule));
             return self.end_own(id, changed, there, &Operation::HealLinks(links), done);
         }
         let text = grammar::print(&Operation::Link { links, rule });
-        let done = format!("{text} is in force");
+        let done = format!("{text} is active");
         self.put_links(id, &[(links, rule)], text, Target::All, false, done)
     }
 
@@ -153,8 +153,8 @@ impl Hub {
         let nodes = self.members().targets(target)?;
         let done = match delay_us {
             STALLED_US => format!("the disk of {} is stalled", names(&nodes)),
-            0 => format!("writes of {} take as long as before", names(&nodes)),
-            _ => format!("each write of {} takes {} longer", names(&nodes), exact_duration(delay_us)),
+            0 => format!("disk writes on {} are back to normal speed", names(&nodes)),
+            _ => format!("each disk write on {} takes {} longer", names(&nodes), exact_duration(delay_us)),
         };
         let text = match target {
             Target::All => grammar::print(&Operation::SlowDisk { node: target, delay_us }),
@@ -185,7 +185,7 @@ impl Hub {
     pub(super) fn fail_disk(&mut self, id: OperationId, target: Target) -> Begun {
         let nodes = self.members().targets(target)?;
         self.launcher.expect_halt(&nodes);
-        let done = format!("the next write of {} will fail", names(&nodes));
+        let done = format!("the next disk write on {} will fail", names(&nodes));
         let preconditions = self.preconditions(target, &nodes);
         let asks = nodes.iter().map(|node| (*node, NodeRequest::FailDisk, preconditions.get(node).copied()));
         self.ask_and_answer(id, asks.collect(), done);
@@ -205,10 +205,10 @@ impl Hub {
             };
             let there = self.faults.iter().any(|fault| fault.text.split("; ").any(is_one));
             let list: Vec<_> = nodes.iter().copied().collect();
-            let done = format!("the clock of {} runs as fast as before", names(&list));
+            let done = format!("the clock of {} is back to normal speed", names(&list));
             return self.end_own(id, changed, there, &Operation::Heal, done);
         }
-        let done = format!("{text} is in force");
+        let done = format!("{text} is active");
         let spec = FaultSpec { text, clock_rate: Some(rate), nodes, ..FaultSpec::default() };
         self.put(id, NewFault { spec, target, ends_cuts: false, done })
     }
@@ -216,7 +216,7 @@ impl Hub {
     /// Ends what this session did. What is still `there` although it did nothing is somebody else's, who is not told by a zero.
     fn end_own(&mut self, id: OperationId, changed: Changed, there: bool, heal: &Operation, done: String) -> Begun {
         if there && changed.heal.is_empty() && changed.put.is_empty() {
-            let why = format!("another console put that fault there: `{}` takes it away", grammar::print(heal));
+            let why = format!("another console injected that fault: use `{}` to remove it", grammar::print(heal));
             return Err(Refused::new(RefusalCode::Changed, why));
         }
         Ok(self.apply(id, Vec::new(), changed, done))
@@ -226,7 +226,7 @@ impl Hub {
     pub(super) fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Begun {
         self.members().known(Some(node))?;
         if self.launcher.is_alive(node) {
-            let why = format!("{node} runs, and has its files open: crash it first");
+            let why = format!("{node} is running and has its files open: crash it first");
             return Err(Refused::new(RefusalCode::AlreadyRunning, why));
         }
         let flipped = mutant!("I07", self.launcher.flip_byte(node, file), Ok("nothing was done".to_owned()));
@@ -247,13 +247,13 @@ impl Hub {
             _ if self.capabilities.is_own => (None, String::new()),
             FaultsLast::For(ttl) => (Some(ttl), format!(", for {} s", ttl.as_secs())),
             FaultsLast::Usual => (Some(usual), format!(", for {} s", usual.as_secs())),
-            FaultsLast::WithCommand => (Some(usual), ", until this command ends".to_owned()),
+            FaultsLast::WithCommand => (Some(usual), ", until this command exits".to_owned()),
         };
         let nodes: Vec<_> = spec.nodes.iter().copied().collect();
         let (there, mut away): (Vec<_>, Vec<_>) =
             nodes.iter().copied().partition(|node| self.nodes.live(*node).is_some());
         if there.is_empty() && !self.capabilities.is_own {
-            let why = format!("none of {} answers", names(&nodes));
+            let why = format!("no response from {}", names(&nodes));
             return Err(Refused::new(RefusalCode::Unreachable, why));
         }
         let preconditions = self.preconditions(target, &nodes);
@@ -274,7 +274,7 @@ impl Hub {
             hub.placed(number, &answers);
             let mut done = done + &for_how_long;
             if !away.is_empty() {
-                let when = if own { "gets it when it runs" } else { "does not answer and gets it when it is back" };
+                let when = if own { "will get the fault on restart" } else { "did not respond and will get the fault on reconnecting" };
                 done = format!("{done}; {} {when}", names(&away));
             }
             let now = hub.clock.now();
@@ -313,7 +313,7 @@ impl Hub {
     /// Some nodes have refused a fault: it goes from all.
     fn take_back(&mut self, id: OperationId, number: u64, refused: &Refused, others_took_it: bool) {
         let healed = self.heal_own(&[number]);
-        let others = if others_took_it { "; it is healed on the others again" } else { "" };
+        let others = if others_took_it { "; the fault was undone on the other nodes" } else { "" };
         let refused = Refused::new(refused.code, format!("{}{others}", refused.why));
         self.later(healed, move |hub, _| {
             hub.publish_healed();
@@ -350,7 +350,7 @@ impl Hub {
             let answer = match refused.len() {
                 0 => Answer::Done("all faults are healed".into()),
                 some if some < answers.len() => Answer::Done(format!(
-                    "all faults are healed but on {}; there they end by themselves",
+                    "all faults are healed except on {}; the remaining faults will expire",
                     together(&refused)
                 )),
                 _ => together(&refused).into(),
@@ -400,9 +400,9 @@ const fn what_it_does(rule: LinkRule) -> &'static str {
         LinkRule::Cut { .. } => "cut",
         LinkRule::Delay { .. } => "delay",
         LinkRule::Loss { .. } => "loss",
-        LinkRule::Duplicate { .. } => "duplicate",
+        LinkRule::Duplicate { .. } => "duplication",
         LinkRule::Reorder { .. } => "reordering",
-        LinkRule::Corrupt { .. } => "damage",
+        LinkRule::Corrupt { .. } => "corruption",
         LinkRule::Bandwidth { .. } => "limit",
     }
 }

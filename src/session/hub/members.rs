@@ -46,7 +46,7 @@ impl Hub {
         let moves = |operation: &MemberOperation| matches!(operation, MemberOperation::Move { .. });
         let is_move = moves(operation) || matches!(operation, MemberOperation::Forced(forced) if moves(forced));
         if is_move && self.capabilities.is_own {
-            let why = "the nodes of this cluster are started here, which decides where they are";
+            let why = "this console starts the nodes and assigns their addresses, so you cannot set one";
             return Err(Refused::new(RefusalCode::Unsupported, why));
         }
         let mut plan = MemberPlan::of(&self.published.borrow().clone(), operation)?;
@@ -107,8 +107,8 @@ impl Hub {
             Some(known) => *address = known,
             None if address.is_empty() => {
                 let why = format!(
-                    "say where the others reach it, for example `member add {new} 10.0.0.{}:7001`, and start it there with \
-                     `raft-tui node --join`",
+                    "specify the new node's peer address, for example `member add {new} 10.0.0.{}:7001`, and start \
+                     it on that host with `raft-tui node --join`",
                     new.0
                 );
                 return Err(Refused::new(RefusalCode::Invalid, why));
@@ -125,11 +125,11 @@ fn done(operation: &MemberOperation) -> String {
         MemberOperation::Add { node, learner: true, .. } | MemberOperation::Demote(node) => {
             format!("{node} is a learner now")
         }
-        MemberOperation::Add { node, .. } | MemberOperation::Promote(node) => format!("{node} votes now"),
+        MemberOperation::Add { node, .. } | MemberOperation::Promote(node) => format!("{node} is a voter now"),
         MemberOperation::Remove(node) => format!("{node} is removed"),
-        MemberOperation::Replace { old, new, .. } => format!("{new} has taken the place of {old}"),
+        MemberOperation::Replace { old, new, .. } => format!("{new} has replaced {old}"),
         MemberOperation::Move { node, address } => {
-            format!("the address of {node} is now {address}; `status` shows an alarm if it is not reached there")
+            format!("the address of {node} is now {address}; `status` shows an alarm if it is unreachable there")
         }
         MemberOperation::Forced(operation) => done(operation),
     }
@@ -242,7 +242,7 @@ impl Step {
             biased;
             view = views.wait_for(|view| settled(view, self.now.index()).is_some()) => match view {
                 Ok(view) => settled(&view, self.now.index()).map(|now| self.is_done(now)),
-                Err(_) => Some(Err(Refused::new(RefusalCode::NotRunning, "the console has ended"))),
+                Err(_) => Some(Err(Refused::new(RefusalCode::NotRunning, "the console has exited"))),
             },
             () = clock.sleep_until(until) => None,
         }
@@ -251,7 +251,7 @@ impl Step {
     fn not_yet(&self, view: &ClusterView) -> Refused {
         let (now, wanted) = (&view.members, &self.wanted);
         let why = format!(
-            "the members are {now} and not {wanted} yet; the change may still complete: look again with `status`"
+            "the members are {now} and not {wanted} yet; the change may still complete: check with `status`"
         );
         Refused::unknown(why)
     }

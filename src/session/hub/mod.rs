@@ -337,7 +337,7 @@ impl Hub {
     fn on_tick(&mut self) {
         self.look();
         for (node, note) in self.launcher.poll() {
-            tracing::info!(%node, %note, "a node has ended");
+            tracing::info!(%node, %note, "a node has exited");
             if !note.is_empty() {
                 self.tell(ClusterEventKind::Note { node, note });
             }

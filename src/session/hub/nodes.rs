@@ -245,12 +245,13 @@ impl Nodes {
                 let (address, id) = (&node.address, identity.node);
                 let text = if other == name {
                     format!(
-                        "{address} is {id} of another cluster with the same name ({name}): it is left out; {}",
+                        "{address} is {id} of another cluster with the same name ({name}) and is ignored; {}",
                         cluster_id::difference(*cluster, *its_cluster)
                     )
                 } else {
                     format!(
-                        "{address} is {id} of another cluster ({other}), not of {name}: it is left out; attach to it by itself"
+                        "{address} is {id} of another cluster ({other}), not of {name}, and is ignored; attach to it \
+                         separately"
                     )
                 };
                 foreign.push((place, Alarm::of_kind(identity.node, AlarmKind::Settings, text)));
@@ -438,7 +439,7 @@ impl Nodes {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 let why = match self.labels.get(&id).and_then(|label| label.awaited_at.as_ref()) {
                     Some(address) => format!("it was added with the peer address {address}, and has not joined"),
-                    None => "its address is not known: add it to --endpoints".to_owned(),
+                    None => "its address is unknown: add it to --endpoints".to_owned(),
                 };
                 RunState::Unreachable { since_us: self.since_us(since), why }
             }

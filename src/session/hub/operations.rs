@@ -89,7 +89,7 @@ pub(super) fn refusals(answers: &Answers) -> Vec<(NodeId, Refused)> {
                 Refused::new(RefusalCode::Unreachable, why.clone())
             }
             Ok(NodeReply::Client(ClientOutcome::Unknown { why })) => Refused::unknown(why.clone()),
-            Ok(_) => Refused::new(RefusalCode::Invalid, "it gave an unexpected answer"),
+            Ok(_) => Refused::new(RefusalCode::Invalid, "it sent an unexpected response"),
             Err(error) if error.maybe_acted => Refused::unknown(error.why.clone()),
             Err(error) => Refused::new(RefusalCode::Unreachable, error.why.clone()),
         };
@@ -229,7 +229,7 @@ impl Hub {
             Operation::Simulation(SimulationOperation::Step) => self.begin_step(id),
             // Carried out by whoever holds the simulation.
             Operation::Simulation(_) => {
-                return Err(Refused::new(RefusalCode::Unsupported, "time moves by itself here"));
+                return Err(Refused::new(RefusalCode::Unsupported, "this operation requires a simulated cluster"));
             }
             // Carried out by the hub's loop.
             Operation::Quit => {}
@@ -243,7 +243,7 @@ impl Hub {
             let answer = self.nodes.live(node).map(|live| live.handle.ask(request, if_unchanged, within));
             async move {
                 let gone =
-                    || crate::model::exchange::RequestError { maybe_acted: false, why: "it does not answer".into() };
+                    || crate::model::exchange::RequestError { maybe_acted: false, why: "it is not responding".into() };
                 let answer = match answer {
                     Some(answer) => answer.await,
                     None => Err(gone()),
@@ -284,7 +284,7 @@ impl Hub {
             }
             for node in ids {
                 if !answers.iter().any(|(answered, _)| *answered == node) {
-                    let why = "it has not answered yet, and will be told when it does".into();
+                    let why = "it has not responded yet, and will be updated when it does".into();
                     answers.push((node, Err(crate::model::exchange::RequestError { maybe_acted: true, why })));
                 }
             }
@@ -299,7 +299,7 @@ impl Hub {
             let refused = refusals(&answers);
             let answer = match refused.len() {
                 0 => Answer::Done(done),
-                some if some < answers.len() => Answer::Done(format!("{done}; but not {}", together(&refused))),
+                some if some < answers.len() => Answer::Done(format!("{done}; failed on {}", together(&refused))),
                 _ => together(&refused).into(),
             };
             hub.publish();
@@ -383,7 +383,7 @@ impl Hub {
                 (false, true) => {
                     hub.pending.push(Pending { id, nodes, wanted: Wanted::Gone(now + ANSWER_WITHIN) });
                 }
-                (false, false) => hub.answer(id, Answer::Done(format!("{} crashed; but not {refused}", names(&nodes)))),
+                (false, false) => hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", names(&nodes)))),
             }
         });
         Ok(Progress::Later)
@@ -438,28 +438,28 @@ impl Hub {
                     Answer::Done(format!("{names} crashed"))
                 }
                 Wanted::Gone(until) if now >= until => {
-                    let why = format!("{names} confirmed the crash and still answers");
+                    let why = format!("{names} confirmed the crash but is still responding");
                     Refused::new(RefusalCode::AlreadyRunning, why).into()
                 }
                 // Nothing is heard of it, and its process has ended.
                 Wanted::Down(until) if now >= until && pending.nodes.iter().all(|node| !launcher.is_alive(*node)) => {
                     Answer::Done(format!("{names} crashed"))
                 }
-                Wanted::Down(until) if now >= until => Answer::TimedOut { why: format!("{names} has not ended yet") },
+                Wanted::Down(until) if now >= until => Answer::TimedOut { why: format!("{names} has not exited yet") },
                 Wanted::Down(_) | Wanted::Gone(_) => return true,
                 Wanted::Succeeded(until) | Wanted::PerhapsSucceeded(until) => match nodes.leader() {
                     Some(leader) if !pending.nodes.contains(&leader) => Answer::Done(format!("{leader} leads now")),
                     _ if now < until => return true,
                     _ if pending.wanted == Wanted::PerhapsSucceeded(until) => Answer::TimedOut {
-                        why: format!("nobody has taken over from {names} yet, but that may still happen; see `status`"),
+                        why: format!("no node has taken over from {names} yet, but the transfer may still complete; see `status`"),
                     },
-                    _ => Answer::Done(format!("{names} has handed leadership over")),
+                    _ => Answer::Done(format!("{names} has transferred leadership")),
                 },
                 Wanted::Up(until) => {
                     let failed = states().filter(|(node, _)| !launcher.is_alive(*node));
                     let failed = failed.filter_map(|(node, state)| match state {
                         Some(RunState::Halted { why }) => Some((node, why.clone())),
-                        Some(RunState::Crashed { .. }) => Some((node, "its process ended at once".to_owned())),
+                        Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".to_owned())),
                         _ => None,
                     });
                     if let Some((node, why)) = failed.into_iter().next() {
@@ -470,7 +470,7 @@ impl Hub {
                     } else if now >= until {
                         let slow = states().filter(|(_, state)| *state != Some(&RunState::Running));
                         let slow: Vec<_> = slow.map(|(node, _)| node).collect();
-                        Answer::TimedOut { why: format!("nothing is heard of {} yet: see its log", raft::names(&slow)) }
+                        Answer::TimedOut { why: format!("no response from {} yet: see its log", raft::names(&slow)) }
                     } else {
                         return true;
                     }
@@ -598,7 +598,7 @@ impl Hub {
             let shown = Untrusted::from(reason.as_str()).display_max(200);
             let mut done = format!("armed for {access}, {}: {shown}", units::exact_duration(duration_us));
             if !refused.is_empty() {
-                done = format!("{done}; but not {}", together(&refused));
+                done = format!("{done}; failed on {}", together(&refused));
             }
             hub.armed = Some(Armed { access, until: now + Duration::from_micros(duration_us), reason: shown });
             hub.publish();

@@ -119,7 +119,7 @@ impl Hub {
                 let note = format!("SAFETY VIOLATED, {}: {evidence}", line.rule.name());
                 self.tell(ClusterEventKind::Note { node, note });
             }
-            let text = format!("{evidence}: that cannot be; stop the cluster and keep its disks and logs");
+            let text = format!("{evidence}: this is a safety violation; stop the cluster and keep its disks and logs");
             // It is known by its rule, and never ends.
             view.alarms.push(Alarm {
                 since_us: *at_us,

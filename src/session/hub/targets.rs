@@ -75,7 +75,7 @@ impl Members {
         for node in groups.iter().flatten() {
             self.known(Some(*node))?;
             if !seen.insert(*node) {
-                let why = format!("{node} is in two groups; a node is on one side");
+                let why = format!("{node} is in two groups; list each node once");
                 return Err(Refused::new(RefusalCode::Invalid, why));
             }
         }
@@ -88,7 +88,7 @@ impl Members {
             let has = if self.votes.is_majority(|voter| group.contains(&voter)) { "a majority" } else { "no majority" };
             format!("{} ({has})", names(group))
         };
-        let summary = format!("cut into {}", groups.iter().map(side).collect::<Vec<_>>().join(" | "));
+        let summary = format!("split into {}", groups.iter().map(side).collect::<Vec<_>>().join(" | "));
         Ok(Sides { groups, summary })
     }
 }

@@ -150,7 +150,7 @@ impl Reader<'_> {
     }
 
     fn string<'v>(&self, value: &'v Value<'_>) -> Result<&'v str, ThemeFileError> {
-        value.get_ref().as_str().ok_or_else(|| self.wrong(value.span(), "expected text in quotes"))
+        value.get_ref().as_str().ok_or_else(|| self.wrong(value.span(), "expected a quoted string"))
     }
 
     fn table<'v, 'd>(&self, value: &'v Value<'d>) -> Result<&'v DeTable<'d>, ThemeFileError> {
@@ -164,7 +164,7 @@ impl Reader<'_> {
         }
         ANSI.iter().find(|(name, _)| *name == word).map(|(_, color)| *color).ok_or_else(|| {
             let hint = did_you_mean(word, ANSI.iter().map(|(name, _)| *name));
-            self.wrong(value.span(), format!("unknown terminal colour \"{word}\"{hint}"))
+            self.wrong(value.span(), format!("unknown terminal color \"{word}\"{hint}"))
         })
     }
 
@@ -172,7 +172,7 @@ impl Reader<'_> {
         let word = self.string(value)?;
         if let Some(hex) = word.strip_prefix('#') {
             return parse_hex(hex)
-                .ok_or_else(|| self.wrong(value.span(), format!("\"{word}\" is not a colour: write #rgb or #rrggbb")));
+                .ok_or_else(|| self.wrong(value.span(), format!("\"{word}\" is not a valid color: write #rgb or #rrggbb")));
         }
         if word == "none" {
             return Ok(Color::Reset);
@@ -185,7 +185,7 @@ impl Reader<'_> {
         }
         let names = self.palette.keys().map(String::as_str).chain(ANSI.iter().map(|(name, _)| *name));
         let hint = did_you_mean(word, names);
-        Err(self.wrong(value.span(), format!("unknown colour \"{word}\"{hint}")))
+        Err(self.wrong(value.span(), format!("unknown color \"{word}\"{hint}")))
     }
 
     fn modifiers(&self, value: &Value<'_>) -> Result<Modifier, ThemeFileError> {
@@ -206,7 +206,7 @@ impl Reader<'_> {
 
     fn c256(&self, value: &Value<'_>) -> Result<u8, ThemeFileError> {
         let number = value.get_ref().as_integer().and_then(|number| number.as_str().parse::<u8>().ok());
-        number.ok_or_else(|| self.wrong(value.span(), "c256 is a number from 0 to 255"))
+        number.ok_or_else(|| self.wrong(value.span(), "c256 must be a number from 0 to 255"))
     }
 
     fn slot(&self, value: &Value<'_>) -> Result<SlotStyle, ThemeFileError> {
@@ -342,7 +342,7 @@ impl ThemeFile {
                 "inherits" => self.inherits = Some(reader.string(value)?.to_owned()),
                 "variant" => self.variant = Some(reader.string(value)?.to_owned()),
                 "version" if value.get_ref().as_integer().is_some_and(|number| number.as_str() == "1") => {}
-                "version" => return Err(reader.wrong(value.span(), "this program reads themes of version 1")),
+                "version" => return Err(reader.wrong(value.span(), "only theme version 1 is supported")),
                 _ => {}
             }
         }

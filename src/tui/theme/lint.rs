@@ -43,10 +43,10 @@ pub fn lint(theme: &Theme) -> Vec<String> {
     }
     for (term, fg) in theme.terms().iter().enumerate().filter_map(|(at, style)| Some((at + 1, style.fg.and_then(rgb)?)))
     {
-        judge(&format!("colour {term} of term_cycle"), fg, LEAST.0, &grounds);
+        judge(&format!("color {term} of term_cycle"), fg, LEAST.0, &grounds);
     }
     let slots = MEANINGS.into_iter().chain([Slot::Info]).map(|slot| (slot.name(), theme.style(slot)));
-    let terms = theme.terms().iter().map(|style| ("a colour of term_cycle", *style));
+    let terms = theme.terms().iter().map(|style| ("a color of term_cycle", *style));
     let colors: Vec<_> = slots.chain(terms).map(|(name, style)| (name, style.fg.and_then(rgb))).collect();
     for (at, (one, color)) in colors.iter().enumerate().take(MEANINGS.len()) {
         let is_alike = |other: Option<_>| color.zip(other).is_some_and(|(one, other)| difference(one, other) < ALIKE);

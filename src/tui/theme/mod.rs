@@ -211,7 +211,7 @@ pub const BUILT_IN: &[(&str, &str)] = built_in![
 #[derive(Debug, thiserror::Error)]
 pub enum ThemeError {
     /// No file and no built-in theme has this name.
-    #[error("there is no theme `{name}`{hint}; `raft-tui theme list` lists them")]
+    #[error("unknown theme `{name}`{hint}; run `raft-tui theme list` to see all themes")]
     NotFound {
         /// What was asked for.
         name: String,
@@ -230,7 +230,7 @@ pub enum ThemeError {
     #[error("{0}")]
     ThemeFileError(#[from] file::ThemeFileError),
     /// Themes inherit from each other in a circle, or too deep.
-    #[error("theme `{0}` inherits in a circle, or over more than 8 themes")]
+    #[error("theme `{0}` has an inheritance cycle, or inherits through more than 8 themes")]
     Circle(String),
 }
 

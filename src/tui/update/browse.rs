@@ -131,7 +131,7 @@ fn next_order(state: &mut State) {
 /// Shows or hides the picture of the cluster.
 fn picture(state: &mut State) {
     if crate::tui::state::shown(state).is_some() {
-        return toast(state, Tone::Info, String::from("the table of nodes is on the whole dashboard: press Esc"));
+        return toast(state, Tone::Info, String::from("the node table is on the full dashboard: press Esc"));
     }
     (state.picture, state.flights) = (!state.picture, Flights::default());
     state.is_layout_automatic = false;
@@ -168,7 +168,7 @@ fn selected(state: &State) -> Option<Detail> {
 fn undo(state: &mut State) -> Vec<Effect> {
     let view = state.view.clone();
     let Some(step) = state.undo.pop(&view) else {
-        return toasted(state, "nothing to take back: no fault of this console is in force");
+        return toasted(state, "nothing to undo: you have no active faults");
     };
     // Effects are performed from the last to the first.
     step.operations.into_iter().rev().flat_map(|operation| ask(state, operation)).collect()
@@ -186,7 +186,7 @@ fn pause(state: &mut State) -> Vec<Effect> {
         Some(RunState::Paused) => ask(state, Operation::Unpause(Target::Node(node))),
         // One key for both may not guess.
         Some(RunState::Unreachable { .. }) => {
-            let text = format!("{node} does not answer: type :pause {node} or :unpause {node}");
+            let text = format!("{node} is not responding: type :pause {node} or :unpause {node}");
             toast(state, Tone::Warn, text);
             Vec::new()
         }

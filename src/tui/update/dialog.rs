@@ -22,7 +22,7 @@ const LONGEST: usize = 200;
 pub(super) fn arm(state: &mut State) {
     match state.view.session.mode {
         SessionMode::Own => {
-            toast(state, Tone::Info, String::from("this cluster belongs to the console: there is no need to arm"));
+            toast(state, Tone::Info, String::from("this console started the cluster: there is no need to arm"));
         }
         SessionMode::Observe => match state.view.session.unarmable(Access::Operator) {
             Some(why) => toast(state, Tone::Warn, why),
@@ -199,7 +199,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
     }
     let time = arm.time.value().trim();
     let duration_us = match if time.is_empty() { Ok(ARM_US) } else { values::duration(time) } {
-        Ok(0) => Err(String::from("the time box cannot be zero: write 15m")),
+        Ok(0) => Err(String::from("the duration cannot be zero: try 15m")),
         Ok(us) => Ok(us),
         Err(wrong) => Err(clean(&wrong.to_string())),
     };
@@ -209,7 +209,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
             if state.view.session.unarmable(access).is_some() {
                 // Why not is said above; it has just become so.
                 arm.field = Field::What;
-                arm.error = Some(String::from("this choice is gone: choose again, or press Esc"));
+                arm.error = Some(String::from("no longer available: choose again, or press Esc"));
                 return Vec::new();
             }
             state.mode = InputMode::Browse;
@@ -245,7 +245,7 @@ fn accept_confirm(state: &mut State) -> Vec<Effect> {
         return Vec::new();
     }
     if typed != confirm.impact.wants {
-        confirm.error = Some(format!("that is not {}: type it to go on, or Esc", confirm.impact.wants));
+        confirm.error = Some(format!("type {} to confirm, or press Esc", confirm.impact.wants));
         return Vec::new();
     }
     let (operation, decided, drill) = (confirm.operation.clone(), confirm.impact.clone(), confirm.drill);
@@ -267,7 +267,7 @@ fn decide(state: &mut State, operation: Operation, decided: &Impact, drill: Opti
     if !now.as_ref().is_some_and(same) {
         let now = match now {
             Some(now) if !now.is_mild() => clean(&insight::expected(&state.view, &operation)),
-            Some(_) | None => String::from("it takes neither leader nor quorum now"),
+            Some(_) | None => String::from("leader and quorum are now safe"),
         };
         toast(state, Tone::Warn, format!("the cluster has changed, nothing was done: {now}"));
         return Vec::new();

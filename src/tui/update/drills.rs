@@ -44,7 +44,7 @@ fn go(state: &mut State) -> Vec<Effect> {
             Vec::new()
         }
         Some(run) if run.progress.question.is_some() => vec![Effect::AnswerDrill],
-        Some(_) => toasted(state, "the drill runs: ! ends it, Esc shows the cluster"),
+        Some(_) => toasted(state, "the drill is running: ! stops it, Esc shows the cluster"),
         None if !drills.is_open => {
             drills.is_open = drills.picked().is_some();
             Vec::new()
@@ -64,7 +64,7 @@ fn begin(state: &mut State) -> Vec<Effect> {
     let faults: Vec<_> =
         drill.steps.iter().flat_map(|step| preview(&state.view, &state.capabilities, state.grammar, step)).collect();
     if let Some(why) = faults.iter().find_map(|fault| fault.impossible.clone()) {
-        return toasted(state, &format!("it cannot be done here: {why}"));
+        return toasted(state, &format!("cannot run here: {why}"));
     }
     let worst = faults
         .into_iter()

@@ -88,7 +88,7 @@ fn apply(state: &mut State) -> Vec<Effect> {
     let is_new = matches!(operation, MemberOperation::Add { .. } | MemberOperation::Replace { .. });
     if is_new && state.view.session.hosting == Hosting::Attached {
         write(state, Some(&operation));
-        toast(state, Tone::Info, "add where the others reach the new node: HOST:PORT".to_owned());
+        toast(state, Tone::Info, "add the new node's peer address: HOST:PORT".to_owned());
         return Vec::new();
     }
     state.mode = InputMode::Browse;

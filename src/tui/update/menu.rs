@@ -99,13 +99,13 @@ const NODE_ACTIONS: [(char, BrowseAction); 6] = [
 const NODE_FAULTS: [(char, &str, &str, &str); 10] = [
     ('o', "cut", ">", "cut a link in one direction"),
     ('d', "delay", " 80ms", "delay its messages"),
-    ('l', "loss", " 20%", "lose some of its messages"),
+    ('l', "loss", " 20%", "drop some of its messages"),
     ('u', "duplicate", " 20%", "deliver some of its messages twice"),
     ('e', "reorder", " 20%", "deliver some of its messages out of order"),
     ('b', "bandwidth", " 100kB/s", "limit the bandwidth of its links"),
-    ('k', "skew-clock", " 2", "let its clock run faster or slower"),
+    ('k', "skew-clock", " 2", "speed up or slow down its clock"),
     ('s', "slow-disk", " 50ms", "delay each write to its disk"),
-    ('F', "fill-disk", "", "leave no space on its disk"),
+    ('F', "fill-disk", "", "simulate a full disk"),
     ('f', "fail-disk", "", "fail the next write to its disk"),
 ];
 

@@ -173,13 +173,13 @@ fn run(state: &mut State, row: &'static Row) -> Vec<Effect> {
         (Context::Browse | Context::Everywhere, Some(key)) => perform(state, row.action, key),
         (Context::Partition, _) => super::toasted(state, "that key works in the partition editor: press p first"),
         (Context::Timeline, _) => super::toasted(state, "that key works in the timeline: press g t first"),
-        (Context::Drills, _) => super::toasted(state, "that key works among the drills: press D first"),
+        (Context::Drills, _) => super::toasted(state, "that key works in the drill list: press D first"),
         (Context::Stage, _) => super::toasted(state, "that key works while scenes are shown: raft-tui --present"),
-        (Context::Replay, _) => super::toasted(state, "that key works in the past: press , first"),
+        (Context::Replay, _) => super::toasted(state, "that key works in history: press , first"),
         (Context::Members, _) => super::toasted(state, "that key works in the members editor: press M first"),
         (Context::Prompt, _) => super::toasted(state, "that key works while you type a line: press s or : first"),
         (Context::Choice | Context::Form, _) => {
-            super::toasted(state, "that key works while the console asks something")
+            super::toasted(state, "that key works only in a dialog")
         }
         (Context::Overlay, _) | (_, None) => super::toasted(state, "that key works while the help is open"),
     }

@@ -160,7 +160,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
         state.mode = InputMode::Browse;
         return Vec::new();
     }
-    if kind == PromptKind::Command && line.eq_ignore_ascii_case("help") {
+    if kind == PromptKind::Command && (line == "?" || line.eq_ignore_ascii_case("help")) {
         state.mode = InputMode::Help(Help::default());
         return Vec::new();
     }
@@ -263,7 +263,7 @@ pub(super) fn edit(state: &mut State, key: Key) {
 /// What cannot be seen in a line cannot be checked before Enter either.
 fn cannot_be_seen(hidden: char) -> String {
     let code = u32::from(hidden);
-    format!("U+{code:04X} cannot be seen: write it as \"\\u{{{code:x}}}\", between quotes")
+    format!("U+{code:04X} is invisible: write it as \"\\u{{{code:x}}}\", in quotes")
 }
 
 /// What a key does to a line of text.
@@ -324,6 +324,6 @@ pub(super) fn paste(state: &mut State, text: &str) {
     apply_filter(state);
     if lines > 1 || trimmed.len() > LONG_PASTE {
         let size = trimmed.len();
-        toast(state, Tone::Warn, format!("pasted {lines} lines, {size} bytes, as one line: look before Enter"));
+        toast(state, Tone::Warn, format!("pasted {lines} lines, {size} bytes, as one line: check it first"));
     }
 }

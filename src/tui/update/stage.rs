@@ -13,10 +13,10 @@ use crate::tui::state::State;
 /// `F5` on the main screen: the scenes, where they were left.
 pub(super) fn open(state: &mut State) -> Vec<Effect> {
     if state.view.session.hosting == Hosting::Attached {
-        return toasted(state, "scenes take a cluster of their own: raft-tui --present");
+        return toasted(state, "scenes need their own cluster: run raft-tui --present");
     }
     let Some(stage) = &mut state.stage else {
-        return toasted(state, "scenes are shown by a console that was started for them: raft-tui --present");
+        return toasted(state, "to show scenes, run raft-tui --present");
     };
     stage.is_on = true;
     state.picture = true;
@@ -39,7 +39,7 @@ pub(super) fn act(state: &mut State, action: StageAction, key: Key) -> Vec<Effec
         StageAction::Hold => return ask(state, Operation::Stop),
         StageAction::Leave => {
             stage.is_on = false;
-            toast(state, Tone::Info, String::from("F5 goes on with the scenes"));
+            toast(state, Tone::Info, String::from("F5 resumes the scenes"));
         }
         StageAction::Guess => {
             let Code::Char(digit) = key.code else { return Vec::new() };

@@ -42,7 +42,7 @@ fn look_back(state: &mut State) -> Vec<Effect> {
         return toasted(state, "choose a moment first: ← goes back");
     };
     let Ok(at_us) = u64::try_from(at_us) else {
-        return toasted(state, "that was before this console: only events are known of it");
+        return toasted(state, "only events are available from before this console attached");
     };
     state.mode = InputMode::Browse;
     vec![Effect::Replay(Seek::At(at_us))]
@@ -56,7 +56,7 @@ fn mark(state: &mut State) {
         state.marks.remove(0);
     }
     state.marks.push((state.marks.last().map_or(1, |(number, _)| number + 1), at_us));
-    let when = if at_us < 0 { String::from("before this console") } else { clock(at_us.cast_unsigned()) };
+    let when = if at_us < 0 { String::from("before attaching") } else { clock(at_us.cast_unsigned()) };
     toast(state, Tone::Info, format!("marked: {when}"));
 }
 

@@ -51,12 +51,12 @@ fn verdict(state: &State, theme: &Theme) -> Vec<Span> {
     let rules = &state.view.safety.rules;
     let muted = theme.style(Slot::Muted);
     let Some(line) = rules.iter().find(|line| line.rule == SafetyRule::Linearizability) else {
-        return vec![span("linearizable: not judged yet", muted)];
+        return vec![span("linearizable: not checked yet", muted)];
     };
     let said = match &line.verdict {
         SafetyVerdict::Ok => format!("so far, in {}", checks(line.checks)),
         SafetyVerdict::Violated { evidence, .. } => format!("VIOLATED: {}", clean(evidence)),
-        SafetyVerdict::Unknown { why } => format!("not known: {}", clean(why)),
+        SafetyVerdict::Unknown { why } => format!("unknown: {}", clean(why)),
     };
     vec![span("linearizable: ", muted), span(said, theme.style(safety::slot(&line.verdict)))]
 }
@@ -69,7 +69,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     lines.push(Vec::new());
     let scaled: Vec<&OwnCall> = state.calls.newest().take(SCALED).collect();
     let Some(from_us) = scaled.iter().map(|call| call.from_us).min() else {
-        lines.push(vec![span("no command or read of this console yet: s submits, R reads", muted)]);
+        lines.push(vec![span("no writes or reads yet: s submits, R reads", muted)]);
         return lines;
     };
     let ends = scaled.iter().map(|call| end_us(call).unwrap_or(state.view.now_us));
@@ -85,7 +85,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         ]);
     }
     let scale = format!(
-        "from {} to {}, newest first; ? has no end: it may still be applied. The load is counted, not listed.",
+        "from {} to {}, newest first; ? may still be applied. The load is counted, not listed.",
         clock(from_us),
         clock(to_us)
     );

@@ -53,7 +53,7 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         let content = context.leader.and_then(|leader| leader.content_at(index)).map(EntryContent::text);
         match state.told.command(index).map(|(command, _)| command).or(content) {
             Some(command) => pen.put(command, theme.style(Slot::Text)),
-            None if word == "applied" => pen.put("Raft's own entry, or a command not seen", muted),
+            None if word == "applied" => pen.put("internal entry or unknown command", muted),
             None => pen.put(context.glyphs.unknown, muted),
         };
     }

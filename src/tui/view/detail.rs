@@ -63,7 +63,7 @@ pub(super) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
         None => lines.push(vec![span("no leader: entries are neither sent nor committed", muted)]),
         Some(leader) if leader.own.is_none() => lines.extend(peer_lines(&context, leader).into_iter().skip(1)),
         Some(leader) => {
-            lines.push(vec![span("from the proposal of an entry, in cluster time", muted)]);
+            lines.push(vec![span("latency from proposal, in cluster time", muted)]);
             let metrics = leader.own.as_ref().map(|own| own.metrics.clone()).unwrap_or_default();
             let stages = [
                 ("to its own disk", metrics.durable_latency),
@@ -114,7 +114,7 @@ fn matching(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Line>) -> V
     let found = rows.filter(|row| filters::fits(words, &row.iter().map(text).collect::<String>()));
     lines.extend(found.flatten().cloned());
     if lines.len() == heading {
-        lines.push(vec![span("no row has these words", theme.style(Slot::Muted))]);
+        lines.push(vec![span("no matching rows", theme.style(Slot::Muted))]);
     }
     lines
 }
@@ -153,7 +153,7 @@ fn page(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, Vec<
             None => (String::from("Node"), Vec::new()),
         },
         Detail::Entry(_) | Detail::Clients | Detail::Forecasts(_) if state.view.is_polled() => {
-            let why = "this cluster is only watched: the console reads no entries, and sends no requests or faults";
+            let why = "this cluster is only monitored: the console reads no entries and sends no requests or faults";
             let lines = wrap(why, columns.saturating_sub(4)).into_iter();
             (String::from("Not available"), lines.map(|part| vec![span(part, theme.style(Slot::Muted))]).collect())
         }
@@ -228,14 +228,14 @@ fn why_lines(state: &State, theme: &Theme, columns: u16) -> Vec<Line> {
 fn event_lines(state: &State, theme: &Theme, serial: u64, columns: u16) -> Vec<Line> {
     let muted = theme.style(Slot::Muted);
     let Some(line) = state.events.line(serial) else {
-        return vec![vec![span("this event is no longer kept", muted)]];
+        return vec![vec![span("this event has been discarded", muted)]];
     };
     let mut lines: Vec<Line> =
         wrap(&line.text, columns).into_iter().map(|text| vec![span(text, tone(theme, line.tone))]).collect();
     lines.push(Vec::new());
     let text = theme.style(Slot::Text);
     if line.earlier {
-        let when = format!("{} before this console, as the node's journal says", duration(line.at_us));
+        let when = format!("{} before attaching, from the node's journal", duration(line.at_us));
         lines.push(vec![span(label("when"), muted), span(when, text)]);
     } else {
         lines.push(vec![span(label("when"), muted), span(clock(line.at_us), text)]);
@@ -274,15 +274,15 @@ fn life_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line>
     let why = match &node.run_state {
         RunState::Halted { why } => Some((clean(why), Slot::Bad)),
         RunState::Unreachable { why, .. } => {
-            Some((format!("{}. Whether it runs cannot be known from here", clean(why)), Slot::Warn))
+            Some((format!("{}. It may or may not be running", clean(why)), Slot::Warn))
         }
         RunState::Paused => {
-            let why = "frozen where it stands, as by SIGSTOP: its timers will fire late. P lets it go on";
+            let why = "frozen, as if by SIGSTOP: its timers will fire late. P resumes it";
             Some((String::from(why), Slot::Warn))
         }
         RunState::Running if let Some(age_us) = stale => {
             let role = node.role.map_or("running", Role::name);
-            Some((format!("last report {} ago, as {role}: its state now is not known", age(age_us)), Slot::Warn))
+            Some((format!("last report {} ago, as {role}: its current state is unknown", age(age_us)), Slot::Warn))
         }
         RunState::Connecting | RunState::Starting | RunState::Running | RunState::Crashed { .. } => None,
     };

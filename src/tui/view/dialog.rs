@@ -37,7 +37,7 @@ pub(super) fn line(dialog: &Dialog) -> String {
         Dialog::Arm(_) => String::from("arm: enlarge, or Esc"),
         Dialog::Pick(pick) => match pick.question {
             Question::Disarm => String::from("disarm? Enter, Esc"),
-            Question::Quit => String::from("faults in force: Enter heals, Esc"),
+            Question::Quit => String::from("active faults: Enter heals, Esc"),
         },
         Dialog::Preview(preview) => format!("{}? Enter, Esc", preview.impact.line),
         Dialog::Confirm(confirm) => format!("type {} or Esc", confirm.impact.wants),
@@ -86,7 +86,7 @@ fn draw_arm(state: &State, arm: &Arm, theme: &Theme, area: Rect, buf: &mut Buffe
     let mut lines = Vec::new();
     say(&mut lines, theme, room, "cluster", &clean(&state.view.name), theme.style(Slot::Title));
     let what = match arm.access {
-        Access::Chaos => "inject faults: crash, cut, delay; and all that operate may",
+        Access::Chaos => "submit commands and inject faults: crash, cut, delay",
         Access::Viewer | Access::Operator => "submit commands; no faults",
     };
     say(&mut lines, theme, room, "allows", what, text);
@@ -120,8 +120,8 @@ fn draw_arm(state: &State, arm: &Arm, theme: &Theme, area: Rect, buf: &mut Buffe
     pen.spans(&option("operate", chosen(Access::Operator), true));
     pen.spans(&option("drill", chosen(Access::Chaos), can_drill));
     for (row, which, word, input, hint) in [
-        (1, Field::Reason, "reason", &arm.reason, "why; kept in the audit log of every node"),
-        (2, Field::Time, "time box", &arm.time, "15m"),
+        (1, Field::Reason, "reason", &arm.reason, "recorded in every node's audit log"),
+        (2, Field::Time, "duration", &arm.time, "15m"),
     ] {
         let mut pen = Pen::new(buf, below, row, state);
         if field(&mut pen, which, word) {
@@ -153,14 +153,14 @@ fn draw_pick(state: &State, pick: &Pick, theme: &Theme, area: Rect, buf: &mut Bu
         Question::Disarm => {
             say(&mut lines, theme, room, "cluster", &name, theme.style(Slot::Title));
             say(&mut lines, theme, room, "armed", &header::mode_word(state), text);
-            say(&mut lines, theme, room, "then", "this console only watches; its faults end by themselves", text);
+            say(&mut lines, theme, room, "then", "this console becomes read-only; its faults expire", text);
             "Disarm"
         }
         Question::Quit => {
             say(&mut lines, theme, room, "cluster", &format!("{name}: it keeps running without this console"), text);
             let count = own_faults(&state.view);
             let word = if count == 1 { "fault" } else { "faults" };
-            let what = format!("{count} {word} of this console in force");
+            let what = format!("{count} active {word} from this console");
             say(&mut lines, theme, room, "faults", &what, theme.style(Slot::Warn));
             for fault in state.view.faults.iter().take(4) {
                 say(&mut lines, theme, room, "", &super::health::fault_words(state, fault), text);
@@ -176,8 +176,8 @@ fn draw_pick(state: &State, pick: &Pick, theme: &Theme, area: Rect, buf: &mut Bu
         pen.put(&text, theme.style(if here { Slot::Key } else { Slot::Text })).skip(1);
     }
     let keys = match pick.question {
-        Question::Disarm => "Enter does what is chosen  Esc cancels",
-        Question::Quit => "Enter does what is chosen  Esc cancels  Ctrl-C quits at once",
+        Question::Disarm => "Enter confirms  Esc cancels",
+        Question::Quit => "Enter confirms  Esc cancels  Ctrl-C quits immediately",
     };
     Pen::new(buf, below, 2, state).put(keys, theme.style(Slot::Muted));
 }
@@ -213,9 +213,9 @@ fn facts(
 fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let impact = &confirm.impact;
     let takes = match (impact.leader, impact.quorum) {
-        (true, true) => "takes the leader and the QUORUM",
-        (false, true) => "takes the QUORUM",
-        (true, false) => "takes the leader",
+        (true, true) => "loses the leader and the QUORUM",
+        (false, true) => "loses the QUORUM",
+        (true, false) => "loses the leader",
         (false, false) => "a drill in PRODUCTION",
     };
     let lines = facts(state, impact, &confirm.expected, takes, theme.style(Slot::Bad), theme, columns(area));

@@ -28,13 +28,13 @@ pub(super) fn draw(state: &State, drills: &Drills, theme: &Theme, area: Rect, bu
     let columns = COLUMNS.min(area.width).saturating_sub(4);
     let (title, note, lines, at) = match (&state.drill, drills.picked()) {
         (Some(run), _) => match &run.end {
-            Some(end) => (run.title.clone(), "Enter: the list", ended(end, theme, columns), drills.scroll),
+            Some(end) => (run.title.clone(), "Enter: go back", ended(end, theme, columns), drills.scroll),
             None => {
-                (run.title.clone(), "Esc hides this; the drill goes on", running(run, theme, columns), drills.scroll)
+                (run.title.clone(), "Esc hides; the drill continues", running(run, theme, columns), drills.scroll)
             }
         },
         (None, Some((_, drill))) if drills.is_open => {
-            (drill.name.clone(), "nothing has begun", planned(state, drills, theme, columns), drills.scroll)
+            (drill.name.clone(), "not started", planned(state, drills, theme, columns), drills.scroll)
         }
         (None, _) => (String::from("Drills"), "/ searches  Enter shows what it does", list(drills, theme, columns), 0),
     };
@@ -75,7 +75,7 @@ fn say(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, value: &str, 
 /// One line for each drill; the selected one has as many as its hypothesis takes.
 fn list(drills: &Drills, theme: &Theme, columns: u16) -> Lines {
     if drills.all.is_empty() {
-        return vec![vec![span("no drill has these words", theme.style(Slot::Muted))]];
+        return vec![vec![span("no matching drills", theme.style(Slot::Muted))]];
     }
     let mut lines = Lines::new();
     for (at, (name, drill)) in drills.all.iter().enumerate() {
@@ -108,10 +108,10 @@ fn planned(state: &State, drills: &Drills, theme: &Theme, columns: u16) -> Lines
             say(&mut lines, theme, columns, "meanwhile", text, muted);
         }
         let conditions = step.expect.iter().chain(&step.after).map(ToString::to_string).collect::<Vec<_>>();
-        say(&mut lines, theme, columns, "judged by", &conditions.join("; "), muted);
+        say(&mut lines, theme, columns, "checks", &conditions.join("; "), muted);
     }
     lines.push(Vec::new());
-    let pauses = if drills.pauses { "each step waits for Enter" } else { "one step after another" };
+    let pauses = if drills.pauses { "each step waits for Enter" } else { "without pauses" };
     say(&mut lines, theme, columns, "Enter", &format!("runs it on this cluster, {pauses} (p changes that)"), text);
     say(&mut lines, theme, columns, "command", &format!("raft-tui drill run {name}"), muted);
     lines
@@ -120,7 +120,7 @@ fn planned(state: &State, drills: &Drills, theme: &Theme, columns: u16) -> Lines
 fn planned_fault(lines: &mut Lines, theme: &Theme, columns: u16, fault: &FaultPreview) {
     say(lines, theme, columns, "fault", &fault.text, theme.style(Slot::Input));
     if let Some(why) = &fault.impossible {
-        return say(lines, theme, columns, "", &format!("cannot be done here: {why}"), theme.style(Slot::Bad));
+        return say(lines, theme, columns, "", &format!("cannot run here: {why}"), theme.style(Slot::Bad));
     }
     if let Some(impact) = &fault.impact {
         let slot = if impact.is_mild() { Slot::Text } else { Slot::Warn };
@@ -146,7 +146,7 @@ fn running(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
     for (verdict, why) in &progress.steps {
         say(&mut lines, theme, columns, &verdict.to_string(), why, theme.style(slot(*verdict)));
     }
-    let doing = if run.aborts { "takes its faults back and ends" } else { &progress.doing };
+    let doing = if run.aborts { "healing its faults and stopping" } else { &progress.doing };
     say(&mut lines, theme, columns, &duration(progress.at_us), doing, theme.style(Slot::Title));
     for fault in &progress.faults {
         let left = duration(progress.left_us);
@@ -158,7 +158,7 @@ fn running(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
         say(&mut lines, theme, columns, "Enter", question, theme.style(Slot::Key));
     }
     lines.push(Vec::new());
-    say(&mut lines, theme, columns, "!", "ends it; its faults are taken back first", theme.style(Slot::Muted));
+    say(&mut lines, theme, columns, "!", "heals its faults and stops the drill", theme.style(Slot::Muted));
     lines
 }
 

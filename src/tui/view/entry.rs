@@ -21,10 +21,10 @@ use crate::util::units::clock;
 /// What an entry is on a node, in words.
 fn word(cell: Cell) -> (&'static str, Option<u64>, Slot) {
     match cell {
-        Cell::Unknown => ("not known", None, Slot::Unknown),
+        Cell::Unknown => ("unknown", None, Slot::Unknown),
         Cell::Missing => ("missing", None, Slot::Warn),
         Cell::Snapshot => ("in a snapshot", None, Slot::EntrySnapshot),
-        Cell::Conflict(term) => ("in conflict with the leader's", Some(term), Slot::EntryConflict),
+        Cell::Conflict(term) => ("in conflict with the leader", Some(term), Slot::EntryConflict),
         Cell::Pending(term) => ("not committed", Some(term), Slot::Warn),
         Cell::Committed(term) => ("committed", Some(term), Slot::Text),
         Cell::Applied(term) => ("applied", Some(term), Slot::Ok),
@@ -39,7 +39,7 @@ fn acknowledged(state: &State, context: &Context<'_>, index: Index) -> Option<St
     let mut all: Vec<_> = own.into_iter().chain(others).collect();
     all.sort_unstable();
     if all.is_empty() {
-        return Some("nobody yet".to_owned());
+        return Some("none yet".to_owned());
     }
     // Leaders report now and then: those of one report stand together.
     let mut known: BTreeMap<Option<u64>, Vec<NodeId>> = BTreeMap::new();

@@ -105,7 +105,7 @@ fn note(state: &State, theme: &Theme) -> [Span; 2] {
     let note = match (state.events.at, newest) {
         (_, None) => span("nothing yet", muted),
         (None, Some(_)) => {
-            let other = if state.shows_all_events { "milestones only" } else { "every step" };
+            let other = if state.shows_all_events { "milestones only" } else { "all events" };
             span(format!("{} {other}", state.keymap.key_of(BrowseAction::AllEvents)), muted)
         }
         (Some(at), Some(_)) if order::newest_event(state) > Some(at.top) => {

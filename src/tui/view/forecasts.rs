@@ -42,7 +42,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u6
         lines.append(&mut said);
     }
     if forecasts.is_empty() {
-        lines.push(vec![span("no forecasts yet: each fault gets one, so crash a node or cut a link", muted)]);
+        lines.push(vec![span("no forecasts yet: crash a node or cut a link to get one", muted)]);
     } else if forecasts.iter().any(is_wrong) {
         lines.extend([Vec::new(), vec![span("Enter opens the last one that was wrong", muted)]]);
     }

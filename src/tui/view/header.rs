@@ -86,7 +86,7 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> Statement {
     }
     let (short, more, slot) = match leaders[..] {
         [] if let Some((leader, term)) = view.unreachable_leader() => {
-            (format!("{leader} leads"), format!(" term {}, say its followers", known(term)), Slot::Warn)
+            (format!("{leader} leads"), format!(" term {}, per its followers", known(term)), Slot::Warn)
         }
         [] if health::is_starting(view) => ("starting".into(), String::new(), Slot::Muted),
         [] if insight::up(view).is_none() && view.session.hosting == Hosting::Attached => {
@@ -132,8 +132,8 @@ fn joint(view: &ClusterView, theme: &Theme) -> Option<Statement> {
     let members = Some(&view.members).filter(|members| members.is_joint())?;
     let style = theme.style(Slot::Warn);
     let half = |voters: &[NodeId]| format!("{} of {}", voters.len() / 2 + 1, voters.len());
-    let long = format!("voters change: needs {} and {}", half(members.outgoing()), half(members.voters()));
-    Some(Statement { keep: GROWS, long: vec![span(long, style)], short: vec![span("voters change", style)] })
+    let long = format!("joint config: needs {} and {}", half(members.outgoing()), half(members.voters()));
+    Some(Statement { keep: GROWS, long: vec![span(long, style)], short: vec![span("joint config", style)] })
 }
 
 /// What the console may do now, in words; empty for one that owns its cluster.

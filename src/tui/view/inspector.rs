@@ -16,7 +16,7 @@ use crate::util::units::{age, counted, duration, size};
 
 fn members(configuration: &Configuration) -> String {
     let before = if configuration.is_joint() {
-        format!(", and before the change {}", names(configuration.outgoing()))
+        format!(", outgoing voters {}", names(configuration.outgoing()))
     } else {
         String::new()
     };
@@ -25,7 +25,7 @@ fn members(configuration: &Configuration) -> String {
         learners => format!(", learners {}", names(learners)),
     };
     let voters = if configuration.voters().is_empty() { String::from("none") } else { names(configuration.voters()) };
-    format!("voters {}{before}{learners}; by entry {}", voters, configuration.index())
+    format!("voters {}{before}{learners}; at entry {}", voters, configuration.index())
 }
 
 /// What its Raft core says that the detail does not.
@@ -103,7 +103,7 @@ fn network(traffic: &Traffic) -> Vec<(&'static str, String)> {
         ));
     }
     if traffic.turned_away + traffic.malformed > 0 {
-        facts.push(("port", format!("{} turned away, {} malformed", traffic.turned_away, traffic.malformed)));
+        facts.push(("port", format!("{} rejected, {} malformed", traffic.turned_away, traffic.malformed)));
     }
     facts
 }
@@ -119,12 +119,12 @@ fn around(surroundings: &Surroundings) -> Vec<(&'static str, String)> {
             if days < 0 {
                 String::from("a certificate has expired")
             } else {
-                format!("the first certificate ends in {days} days")
+                format!("a certificate expires in {days} days")
             },
         ));
     }
     for link in &surroundings.links {
-        let round_trip = link.round_trip_us.map_or_else(|| String::from("no answer yet"), duration);
+        let round_trip = link.round_trip_us.map_or_else(|| String::from("no reply yet"), duration);
         let clock = link.clock.map_or_else(String::new, |clock| {
             let way = if clock.ahead_us < 0 { "behind" } else { "ahead" };
             format!(", its clock {} {way}", duration(clock.ahead_us.unsigned_abs()))

@@ -26,7 +26,7 @@ pub(super) fn rule_words(rule: LinkRule) -> String {
         LinkRule::Loss { per_million } => format!("{}% lost", per_million / 10_000),
         LinkRule::Duplicate { per_million } => format!("{}% twice", per_million / 10_000),
         LinkRule::Reorder { per_million } => format!("{}% reordered", per_million / 10_000),
-        LinkRule::Corrupt { per_million } => format!("{}% damaged", per_million / 10_000),
+        LinkRule::Corrupt { per_million } => format!("{}% corrupt", per_million / 10_000),
         LinkRule::Bandwidth { bytes_per_second } => format!("{}/s", print_size(bytes_per_second)),
     }
 }
@@ -117,8 +117,8 @@ impl<'a> Drawn<'a> {
         let injected = if rules.is_empty() { String::from("no fault") } else { format!("fault: {}", rules.join(", ")) };
         let found = match link.reachability {
             Reachability::Closed { for_us } => {
-                let back = if self.is_one_way() { format!(", but {from} hears {to}") } else { String::new() };
-                format!("nothing for {}{back}", age(for_us))
+                let back = if self.is_one_way() { format!(", but {to} reaches {from}") } else { String::new() };
+                format!("no traffic for {}{back}", age(for_us))
             }
             Reachability::Open { lost } if lost.lost > 0 => format!("{} of {} probes lost", lost.lost, lost.of),
             Reachability::Open { .. } => String::from("open"),
@@ -143,8 +143,8 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let cell = if has_words { each.min(CELL.1) } else { each.clamp(2, layout::name_width(state) + 1) };
     let is_polled = state.view.is_polled();
     let method =
-        if is_polled { "judged by the bytes that arrive" } else { "round trips and losses are those of probes" };
-    let mut lines = vec![vec![span(format!("a row sends, a column receives; {method}"), muted)]];
+        if is_polled { "based on bytes received" } else { "probes measure round trip and loss" };
+    let mut lines = vec![vec![span(format!("rows send, columns receive; {method}"), muted)]];
     let mut head = vec![span(padded("", name), heading)];
     // Where there is no room for a name, its last characters.
     let short = |id: &NodeId| {
@@ -177,7 +177,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         lines.push(vec![span(if is_counted { idle } else { "these members do not report their traffic" }, muted)]);
     } else if notes.is_empty() {
         let is_measured = state.view.nodes.iter().any(|node| !node.surroundings.links.is_empty());
-        let all_is_well = "no link has a fault, and none lost a probe lately";
+        let all_is_well = "no link has a fault or recent probe loss";
         lines.push(vec![span(if is_measured { all_is_well } else { "no node has reported any probes yet" }, muted)]);
     }
     for (text, slot) in notes {
@@ -185,7 +185,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     }
     let glyphs = context.glyphs;
     let legend = format!(
-        "{} open  % loses some  ~ has a fault  {} only the other way works  {} nothing passes  {} not measured",
+        "{} open  % lossy  ~ has a fault  {} blocked one way  {} blocked  {} not measured",
         glyphs.good, glyphs.to, glyphs.bad, glyphs.unheard
     );
     lines.push(Vec::new());

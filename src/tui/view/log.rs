@@ -95,7 +95,7 @@ pub(super) fn legend(state: &State, theme: &Theme, room: u16) -> Vec<Span> {
             .iter()
             .find(|one| one.is_conflict)
             .map(|one| if Some(Index(one.from)) <= commit { "! will be replaced" } else { "! conflict" }),
-        Some(if logs::shows_values(&state.view) { "* Raft's own entry" } else { "each cell shows its term" }),
+        Some(if logs::shows_values(&state.view) { "* internal entry" } else { "each cell shows its term" }),
     ];
     let mut spans: Vec<Span> = Vec::new();
     for part in parts.into_iter().flatten() {

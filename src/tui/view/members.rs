@@ -78,7 +78,7 @@ fn draw_row(context: &Context<'_>, row: MemberRow, picked: bool, label: u16, lin
         _ if row.now == row.then => span(context.glyphs.dot, theme.style(Slot::EntryMissing)),
         MemberStatus::Voter => span("VOTER", theme.style(Slot::Ok)),
         MemberStatus::Learner => span("LEARNER", theme.style(Slot::Info)),
-        MemberStatus::Out => span("REMOVED for good", theme.style(Slot::Bad)),
+        MemberStatus::Out => span("REMOVED", theme.style(Slot::Bad)),
     }]);
 }
 
@@ -112,7 +112,7 @@ fn draw_meaning(context: &Context<'_>, draft: &MembersDraft, area: Rect, buf: &m
             (plan.tolerance() + &course.unwrap_or_default(), theme.style(Slot::Text))
         }
         (None, Ok(_), _) if members.is_joint() => {
-            ("voters change: until that is complete, both majorities are needed".to_owned(), theme.style(Slot::Warn))
+            ("both majorities are needed until the voter change completes".to_owned(), theme.style(Slot::Warn))
         }
         (None, Ok(_), _) => ("a adds a node, x removes one, r replaces one".to_owned(), muted),
     };
@@ -132,7 +132,7 @@ fn voters_line(context: &Context<'_>, word: &'static str, voters: &[NodeId], new
     let (has, slot): (_, Slot) = if up >= majority { ("QUORUM", Slot::Ok) } else { ("no quorum", Slot::Bad) };
     let spare = up.saturating_sub(majority);
     let may_fail = match (up >= majority, spare) {
-        (false, _) => String::from("  writes wait"),
+        (false, _) => String::from("  writes stop"),
         (true, 0) => String::from("  no more may fail"),
         (true, spare) => format!("  {spare} more may fail"),
     };
@@ -153,5 +153,5 @@ fn gone(context: &Context<'_>) -> Option<Vec<Span>> {
     gone.reverse();
     let muted = context.theme.style(Slot::Muted);
     let names = span(format!("{:<24}", gone.join(" ")), context.theme.style(Slot::Down));
-    (!gone.is_empty()).then(|| vec![span("removed ", muted), names, span(" for good: ids never come back", muted)])
+    (!gone.is_empty()).then(|| vec![span("removed ", muted), names, span(" permanently: ids are retired", muted)])
 }

@@ -22,7 +22,7 @@ pub(super) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &
     let glyphs = Glyphs::of(state.ascii);
     let names = menu.items.iter().map(|item| width(item.name)).max().unwrap_or(0);
     if menu.shown().next().is_none() {
-        Pen::new(buf, inner, 0, state).skip(2).put("nothing has these words", theme.style(Slot::Muted));
+        Pen::new(buf, inner, 0, state).skip(2).put("no matches", theme.style(Slot::Muted));
     }
     let items = menu.shown().enumerate().skip(menu.first_shown(inner.height));
     for (row, (at, item)) in (0..inner.height).zip(items) {

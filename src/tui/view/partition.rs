@@ -48,7 +48,7 @@ pub(super) fn draw(state: &State, draft: &Draft, theme: &Theme, area: Rect, buf:
     if let Some(complaint) = draft.complaint {
         pen.skip(2).put(complaint, theme.style(Slot::Error));
     } else if !draft.cuts() {
-        pen.skip(2).put("all nodes reach each other", muted);
+        pen.skip(2).put("all nodes are connected", muted);
     } else {
         let forecast = insight::forecast(&state.view, &Operation::Partition(draft.groups()));
         let stops = forecast.as_ref().is_some_and(|forecast| forecast.writes == ExpectedWrites::Stop);
@@ -117,10 +117,10 @@ fn draw_side(context: &Context<'_>, side: Side, members: &[NodeId], inner: Rect,
     };
     let (word, slot) = if strength.has_quorum() { ("majority", Slot::Ok) } else { ("no majority", Slot::Bad) };
     let then = match (strength.has_quorum(), strength.leads) {
-        (true, true) => "keeps its leader, writes go on",
+        (true, true) => "keeps its leader, can commit",
         (true, false) => "elects a leader",
         (false, true) => "its leader must step down",
-        (false, false) => "neither elects nor commits",
+        (false, false) => "cannot elect or commit",
     };
     let names: Vec<String> = members.iter().map(ToString::to_string).collect();
     let mut pen = Pen::new(buf, inner, y, context.state);

@@ -48,7 +48,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         let (verdict, evidence) = match &line.verdict {
             SafetyVerdict::Ok => (format!("ok {checks}"), None),
             SafetyVerdict::Violated { evidence, at_us, .. } => {
-                (String::from(" VIOLATED "), Some(format!("{}, noticed at {}", clean(evidence), clock(*at_us))))
+                (String::from(" VIOLATED "), Some(format!("{}, detected at {}", clean(evidence), clock(*at_us))))
             }
             SafetyVerdict::Unknown { why } => (format!("unknown: {}", clean(why)), None),
         };
@@ -67,7 +67,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         lines.extend(evidence.map(|part| vec![span(format!("  {part}"), theme.style(Slot::Bad))]));
     }
     lines.push(Vec::new());
-    let seen = format!("{} of {} judged", safety.covered, counted(safety.members, "node", "nodes"));
+    let seen = format!("{} of {} checked", safety.covered, counted(safety.members, "node", "nodes"));
     let missed = format!(", {} events missed", grouped(safety.missed));
     lines.push(vec![span(if safety.missed > 0 { seen + &missed } else { seen }, muted)]);
     lines

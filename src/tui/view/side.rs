@@ -161,7 +161,7 @@ pub(super) fn faults(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> 
     let is_allowed = state.view.session.mode.allows(Access::Chaos);
     if !state.capabilities.clients.is_yes() && state.view.is_polled() {
         let engine = clean(&state.view.engine.name);
-        lines.push(vec![span(format!("{engine} is watched, and never changed"), muted)]);
+        lines.push(vec![span(format!("{engine} is monitored read-only"), muted)]);
     } else if lines.is_empty() && (state.capabilities.is_own || !state.view.is_polled()) {
         lines.push(vec![span("no faults", muted)]);
         let [isolate, partition, arm] = [BrowseAction::Isolate, BrowseAction::Partition, BrowseAction::Arm]
@@ -174,7 +174,7 @@ pub(super) fn faults(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> 
         lines.push(vec![span(how, muted)]);
     }
     if state.view.dropped_details > 0 {
-        lines.push(vec![span(format!("this console was too slow for {} events", state.view.dropped_details), muted)]);
+        lines.push(vec![span(format!("console too slow: {} events dropped", state.view.dropped_details), muted)]);
     }
     if let Some(bytes) = state.view.session.console_bytes_per_second {
         lines.push(vec![span(format!("this console's traffic is {}/s", size(bytes)), muted)]);

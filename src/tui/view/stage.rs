@@ -89,7 +89,7 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
     if state.view.stopped {
         right.extend([span(" PAUSED ", bar.patch(theme.style(Slot::Stopped))), span("  ", bar)]);
     }
-    right.push(span(if show.is_ready() { "PgDn goes on" } else { "wait " }, bar));
+    right.push(span(if show.is_ready() { "PgDn: next" } else { "wait " }, bar));
     let column = row.right().saturating_sub(spans_width(&right) + 1);
     pen.to(column).spans(&right);
 }

@@ -349,7 +349,7 @@ impl Lanes<'_> {
         let (muted, text) = (self.theme.style(Slot::Muted), self.theme.style(Slot::Text));
         let when = match u64::try_from(at_us) {
             Ok(at_us) => clock(at_us),
-            Err(_) => format!("{} before this console", duration(at_us.unsigned_abs())),
+            Err(_) => format!("{} before attaching", duration(at_us.unsigned_abs())),
         };
         let now_us = self.state.view.now_us.cast_signed();
         let unix_us = match u64::try_from(at_us) {
@@ -360,7 +360,7 @@ impl Lanes<'_> {
             vec![span(if is_now { String::from("now") } else { when }, self.theme.style(Slot::Key))];
         line.extend(unix_us.map(|us| span(format!("  {}", utc(Duration::from_micros(us))), muted)));
         if let Some(cell) = cell.filter(|cell| cell.term.is_some()) {
-            let leads = cell.leader.map_or_else(|| String::from("nobody leads"), |leader| format!("{leader} leads"));
+            let leads = cell.leader.map_or_else(|| String::from("no leader"), |leader| format!("{leader} leads"));
             line.push(span(format!("  {leads} term {}", known(cell.term)), text));
         }
         if let Some(moment) = cell.and_then(|cell| cell.moment.as_ref()) {

@@ -17,7 +17,7 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let Some(tour) = state.tour.as_ref().filter(|_| !areas.tour.is_empty()) else { return };
     let (explanation, instruction, node) = texts(state, tour);
     let title = format!("Tour {}/{}", tour.step as usize + 1, TourStep::End as usize + 1);
-    let note = [span("Esc ends it", theme.style(Slot::Muted))];
+    let note = [span("Esc exits", theme.style(Slot::Muted))];
     let inner = pane(state, theme, areas.tour, buf, &Frame { title: &title, note: &note, focused: true, boxed: true });
     let last = inner.height.saturating_sub(1);
     for (row, line) in (0..last).zip(wrap(&explanation, inner.width.saturating_sub(2))) {
@@ -48,7 +48,7 @@ fn card_column(state: &State, areas: &Areas, id: NodeId) -> Option<u16> {
 fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
     let view = &state.view;
     let Some(leader) = view.leader() else {
-        let text = "There is no leader, so no heartbeats arrive. The first node whose timeout runs out asks for votes.";
+        let text = "There is no leader, so no heartbeats arrive. The first node whose timeout expires asks for votes.";
         return (text.into(), String::new(), None);
     };
     let (id, old, term) = (leader.id, tour.leader.unwrap_or(leader.id), known(leader.term));

@@ -18,7 +18,7 @@ pub(super) fn sentence(view: &ClusterView) -> Option<String> {
             if is_asking {
                 format!("There is no leader. A node needs the votes of {majority} to become one.")
             } else {
-                "There is no leader. The first node whose timeout runs out asks for votes.".to_owned()
+                "There is no leader. The first node whose timeout expires asks for votes.".to_owned()
             }
         });
     };
@@ -26,9 +26,9 @@ pub(super) fn sentence(view: &ClusterView) -> Option<String> {
     Some(if let Some((value, nodes)) = logs::conflicting_write(view).filter(|_| logs::shows_values(view)) {
         format!("{value} is only on {}, and was never committed. {id} will replace it.", names(&nodes))
     } else if let Some(old) = view.self_declared_leaders().get(1) {
-        format!("{} still thinks that it leads, but only {id} has a majority and can commit.", old.id)
+        format!("{} still acts as leader, but only {id} has a majority and can commit.", old.id)
     } else if !view.members.is_majority(|voter| view.are_connected(id, voter)) {
-        format!("{id} cannot reach {majority} nodes, so it can take writes but not commit them.")
+        format!("{id} cannot reach {majority} nodes, so it accepts writes but cannot commit them.")
     } else if logs::standouts(view).iter().any(|one| one.is_conflict) {
         format!("The entries marked with ! were never committed. {id} will replace them.")
     } else if view.load.is_some() {
@@ -39,7 +39,7 @@ pub(super) fn sentence(view: &ClusterView) -> Option<String> {
         let have = have + usize::from(leader.status()?.durable >= next);
         format!("{id} sends entry {next}. It is committed when {majority} have it on disk: {have} so far.")
     } else {
-        format!("{id} leads. Its heartbeats keep the followers' timeouts from running out.")
+        format!("{id} leads. Its heartbeats reset the followers' election timeouts.")
     })
 }
 
