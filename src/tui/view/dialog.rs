@@ -153,7 +153,7 @@ fn draw_pick(state: &State, pick: &Pick, theme: &Theme, area: Rect, buf: &mut Bu
         Question::Disarm => {
             say(&mut lines, theme, room, "cluster", &name, theme.style(Slot::Title));
             say(&mut lines, theme, room, "armed", &header::mode_word(state), text);
-            say(&mut lines, theme, room, "then", "this console becomes read-only; its faults expire", text);
+            say(&mut lines, theme, room, "then", "this console becomes read-only; its faults are healed", text);
             "Disarm"
         }
         Question::Quit => {
