@@ -29,7 +29,7 @@ install_missing() {
 }
 
 install_test_tools() {
-  install_missing strace=strace ip=iproute2 chromium=chromium curl=curl etcdctl=etcd-client nft=nftables openssl=openssl
+  install_missing strace=strace ip=iproute2 chromium=chromium curl=curl etcdctl=etcd-client nft=nftables openssl=openssl jq=jq
   tests/servers.sh
 }
 

@@ -98,5 +98,7 @@ pub(super) fn acknowledged(node: impl Display, index: u64, durable: u64) -> Chec
     if index <= durable {
         return Ok(());
     }
-    broken(Property::Promise, || format!("{node} acknowledges entries up to {index}, but only {durable} is durable (§5.3)"))
+    broken(Property::Promise, || {
+        format!("{node} acknowledges entries up to {index}, but only {durable} is durable (§5.3)")
+    })
 }

@@ -124,9 +124,9 @@ impl SessionModel {
     /// A client was told that its command has had no effect, by an entry after `applied`.
     pub(crate) fn check_not_applied(&self, stamp: Stamp, applied: Index) -> CheckResult {
         match self.open.get(&stamp.session).and_then(|session| session.acted.get(&stamp.number)) {
-            Some((at, _)) if *at <= applied => {
-                broken(Property::ExactlyOnce, || format!("{stamp:?} is reported as not applied, but took effect at {at}"))
-            }
+            Some((at, _)) if *at <= applied => broken(Property::ExactlyOnce, || {
+                format!("{stamp:?} is reported as not applied, but took effect at {at}")
+            }),
             _ => Ok(()),
         }
     }

@@ -88,8 +88,10 @@ pub enum UnreadableLine {
         found: u64,
     },
     /// The node started earlier than what was read before.
-    #[error("this run of {0} is older than one that was already read: pass the files of one cluster, each \
-     only once")]
+    #[error(
+        "this run of {0} is older than one that was already read: pass the files of one cluster, each \
+     only once"
+    )]
     Order(String),
 }
 
@@ -212,7 +214,10 @@ impl TraceJudge {
         match (line.ev.as_str(), &line.h) {
             ("append", Some(hash)) if self.hashes.told((line.i, line.et), hash.clone(), (), String::eq).is_some() => {
                 return broken(Property::LogMatching, || {
-                    format!("on {name}, entry {} of term {} differs from the same entry on other nodes (§5.3)", line.i, line.et)
+                    format!(
+                        "on {name}, entry {} of term {} differs from the same entry on other nodes (§5.3)",
+                        line.i, line.et
+                    )
                 });
             }
             ("snapshot", Some(digest)) => {

@@ -114,7 +114,8 @@ fn check_absent(folder: &Path, names: &[String]) -> anyhow::Result<()> {
 fn read_key(folder: &Path, name: &str) -> anyhow::Result<KeyPair> {
     let file = key(folder, name);
     let text = input::read_text(&file, input::CREDENTIALS).with_context(|| format!("reading {}", file.display()))?;
-    KeyPair::from_pem(&text).with_context(|| format!("{} does not contain a key created by `raft-tui certs`", file.display()))
+    KeyPair::from_pem(&text)
+        .with_context(|| format!("{} does not contain a key created by `raft-tui certs`", file.display()))
 }
 
 /// The CA of a directory, with a renewed certificate. It must be one that this command made.

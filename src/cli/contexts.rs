@@ -194,7 +194,11 @@ fn example(name: &str) -> Option<String> {
 }
 
 fn known(names: &[String]) -> String {
-    if names.is_empty() { "no contexts are defined".into() } else { format!("choose from {}", sanitize_str(&names.join(", "))) }
+    if names.is_empty() {
+        "no contexts are defined".into()
+    } else {
+        format!("choose from {}", sanitize_str(&names.join(", ")))
+    }
 }
 
 impl Settings {

@@ -19,8 +19,8 @@ use crate::util::units::{counted, latency};
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
-  raft-tui drill elections --timeout 300ms-600ms
-  raft-tui drill elections --tick 1ms --latency 6ms-8ms --timeout 150ms-155ms --prevote off -o json";
+  raft-tui drill elections --timeout 300ms-600ms --trials 100
+  raft-tui drill elections --tick 1ms --timeout 150ms-155ms --prevote off";
 
 /// The version of the documents.
 const VERSION: u32 = 2;

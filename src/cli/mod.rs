@@ -17,6 +17,7 @@ pub mod exact;
 pub mod exit;
 pub mod export;
 pub mod headless;
+pub mod help;
 mod hyphens;
 pub mod lines;
 pub mod local_engine;
@@ -77,9 +78,8 @@ static USER_UMASK: OnceLock<Mode> = OnceLock::new();
 
 /// Watch, understand, break and repair a Raft cluster.
 ///
-/// Without a subcommand, starts a cluster of real nodes in this process, each with its own disk, joined by a network that
-/// can be cut, slowed and made lossy. On a terminal it opens a dashboard (`?` for help). Otherwise, or with --plain, it
-/// reads commands from standard input, one per line, and prints answers and events.
+/// Without a command, raft-tui starts a cluster of real nodes in this process and opens a dashboard (press `?` for help).
+/// With --plain, or without a terminal, it reads operations from standard input and prints results and events.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "raft-tui", version, after_help = EXAMPLES, max_term_width = 100)]
 #[command(mut_arg("engine", |engine| engine.conflicts_with_all(OWN_NODES_ONLY)))]
@@ -104,28 +104,27 @@ pub struct Arguments {
     #[arg(long, short = 'n', value_name = "1..25", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=25))]
     pub nodes: u64,
 
-    /// How fast cluster time runs: real, 1/10, 2 [default: 1/5, so that elections can be followed by eye]
+    /// Speed of cluster time: real, 1/10, 2 [default: 1/5, slow enough to follow an election]
     #[arg(long, value_name = "PACE", value_parser = pace)]
     pub pace: Option<Pace>,
 
-    /// Shortest time without a leader after which a node campaigns, in cluster time; the longest is twice that [default:
-    /// 150ms]
+    /// Minimum election timeout, in cluster time; the maximum is twice that [default: 150ms]
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     pub election_timeout: Option<u64>,
 
-    /// Time between two heartbeats of a leader, at most a third of the election timeout [default: 50ms]
+    /// Heartbeat interval, at most a third of the election timeout [default: 50ms]
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     pub heartbeat: Option<u64>,
 
-    /// Let leaders answer `read lease` without asking a majority each time; this trusts the clocks of all nodes
+    /// Let the leader serve `read lease` without a quorum round trip; this relies on the nodes' clocks
     #[arg(long)]
     pub lease_reads: bool,
 
-    /// Random seed for election timeouts and faults [default: different each time]
+    /// Random seed for election timeouts and faults [default: random]
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
 
-    /// Keep the cluster in this folder for the next run [default: a temporary folder, removed at exit]
+    /// Keep the cluster in this directory for the next run [default: a temporary directory]
     #[arg(long, short = 'd', value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 
@@ -141,21 +140,19 @@ pub struct Arguments {
     #[command(flatten)]
     pub show: ShowArguments,
 
-    /// Show scenes to an audience, in large letters. `raft-tui scene list` lists them; a file of your own ends in .toml
-    /// [default: all, the first half hour of a lecture]
+    /// Present scenes to an audience, in large type: names from `raft-tui scene list`, or TOML files [default: all]
     #[arg(long, value_name = "SCENE", num_args = 0.., conflicts_with_all = ["plain", "json", "tour"])]
     pub present: Option<Vec<String>>,
 
-    /// Write the speaker's notes into this file as the show goes on; `raft-tui scene notes FILE` shows them in another terminal
+    /// Write speaker notes to this file; `raft-tui scene notes FILE` shows them in another terminal
     #[arg(long, value_name = "FILE", requires = "present")]
     pub notes: Option<PathBuf>,
 
-    /// Record what the nodes do, one JSON object per line; see docs/reference/formats.md. With --processes, one file per node:
-    /// FILE.n1 …, and FILE.n1.2 after a restart
+    /// Write a trace of the nodes as JSON lines. With --processes, each node writes FILE.n1, and FILE.n1.2 after a restart
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
 
-    /// Also record messages
+    /// Include messages in the trace
     #[arg(long, requires = "trace")]
     pub trace_messages: bool,
 
@@ -166,61 +163,60 @@ pub struct Arguments {
 /// The subcommands.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
-    /// Drive Raft cores step by step: JSON commands on standard input, one answer per line
+    /// Step Raft cores manually with JSON commands
     ///
-    /// There is no clock, disk or network: nothing happens until a command says so. For teaching, for other test suites,
-    /// for a debugger. docs/reference/formats.md lists the commands under "Cores moved by hand".
+    /// Reads one command per line from standard input and prints one response per line. There is no clock, disk or network, so
+    /// you control every step. See docs/internals/core-harness.md.
     Core,
-    /// Open the dashboard over a running cluster
+    /// Open the dashboard on a running cluster
     ///
-    /// It only watches until it is armed (`arm operate 15m reason`). The cluster keeps running when the dashboard ends.
-    /// Faults that it injected heal then, or within ten seconds if it is lost.
+    /// The dashboard is read-only until you arm it with `A`. Faults that you inject heal when you quit, or within ten seconds if
+    /// the connection is lost. The cluster keeps running.
     Attach(Box<attach::AttachArguments>),
     /// Run one node of a cluster
     ///
-    /// It talks to its peers over TCP and to consoles on a second port. Settings can also come from a file (--config); flags
-    /// take precedence. On SIGTERM it hands leadership over if it leads, and shuts down cleanly; a second SIGTERM ends it at
-    /// once. On SIGHUP it opens its log file again.
+    /// The node listens on one port for its peers and on another for consoles. Flags override the settings in --config. On SIGTERM
+    /// it transfers leadership and shuts down; a second SIGTERM stops it immediately. On SIGHUP it reopens its log file.
     Node(Box<node::NodeArguments>),
-    /// Break a cluster on purpose, with a proof, a verdict and advice
+    /// Inject faults and report whether the cluster coped
     ///
-    /// Without an address it starts a new cluster. A drill says what is expected before it begins; docs/guide/drills.md has the
-    /// format of its file.
+    /// A drill states the expected result up front, verifies that its fault took effect, and ends with a verdict. It starts a new
+    /// cluster unless you name one. See docs/guide/drills.md.
     Drill(drill::DrillArguments),
-    /// Run simulated clusters in virtual time, with every fault, and judge them after every event
+    /// Run simulated clusters with random faults
     ///
-    /// The seed determines everything that happens. If a rule is broken, the output has the seed, the evidence and the
-    /// command that replays it, and the exit code is 70.
+    /// The seed determines the whole run, and safety is checked after every event. On a violation, the command prints the evidence
+    /// and how to replay it, and exits with 70.
     Sim(sim::SimArguments),
-    /// Create a CA and certificates for nodes, for development
+    /// Create a CA and node certificates
     Certs(certs::CertsArguments),
-    /// Create a token that gives a console access to nodes
+    /// Create an access token
     #[command(after_help = token::EXAMPLE)]
     Token(token::TokenArguments),
-    /// List, print and check colour themes
+    /// List, print and check color themes
     #[command(after_help = theme::EXAMPLE)]
     Theme(theme::ThemeArguments),
-    /// List, print and check the scenes of --present
+    /// List, print and check presentation scenes
     #[command(after_help = scene::EXAMPLE)]
     Scene(scene::SceneArguments),
     /// Print the dashboard settings, or check a settings file
     #[command(after_help = config_check::EXAMPLE)]
     Config(config_check::ConfigArguments),
-    /// Look at a recording of a dashboard
+    /// Replay a recording or a trace
     #[command(after_help = replay::EXAMPLE)]
     Replay(replay::ReplayArguments),
-    /// Turn a recording into a page, a report, a picture, a film or a script
+    /// Export a recording as HTML, Markdown, SVG, asciicast or a script
     #[command(after_help = export::command::EXAMPLE)]
     Export(export::command::ExportArguments),
-    /// Check what nodes recorded with --trace
+    /// Check node traces for safety violations
     Trace(trace_check::TraceArguments),
     #[command(flatten)]
     Headless(headless::Headless),
 }
 
 const EXAMPLES: &str = "Examples:
-  raft-tui                                five nodes and a dashboard
-  raft-tui --pace real --data-dir ./demo  in real time, kept for the next run
+  raft-tui                                start five nodes and a dashboard
+  raft-tui --pace real --data-dir ./demo  run in real time and keep the data
   printf 'wait leader\\ncrash leader\\nwait leader\\nstatus\\n' | raft-tui --plain";
 
 /// Microseconds of cluster time that a message takes, unless cluster time is real time.
@@ -243,11 +239,11 @@ impl Arguments {
         line: impl IntoIterator<Item = impl Into<OsString> + Clone>,
         preferences: &Preferences,
     ) -> Result<Self, Exit> {
-        let line: Vec<OsString> = line.into_iter().map(Into::into).collect();
+        let line = help::with_flags_for_words(line.into_iter().map(Into::into).collect());
         // To a monitoring system 64 means nothing, and it shows only what is on standard output.
         let is_plugin =
             line.get(1).is_some_and(|word| word == "check") && !line.iter().any(|word| word == "--sysexits");
-        let mut command = preferences.set_defaults(tolerant(Self::command()));
+        let mut command = preferences.set_defaults(tolerant(definition()));
         let protected = hyphens::protect_values(&command, &line)
             .map_err(|why| clap::Error::raw(ErrorKind::InvalidValue, why + "\n"));
         let matches = protected.and_then(|line| command.try_get_matches_from_mut(line));
@@ -260,6 +256,9 @@ impl Arguments {
         });
         read.map_err(in_plain_words).map_err(|error| {
             let error = about_variable(error, &line);
+            if let Some(exit) = print_top_level(&error, &command, &line) {
+                return exit;
+            }
             // A closed output cannot be reported anywhere.
             let _ = print(&error);
             match error.use_stderr() {
@@ -309,6 +308,25 @@ impl Arguments {
             ..Spec::new(self.nodes)
         }
     }
+}
+
+/// The definition of the whole command line.
+#[must_use]
+pub fn definition() -> clap::Command {
+    help::arranged(Arguments::command())
+}
+
+/// Prints the program's own help, or a hint for an unknown subcommand, if the error calls for one.
+fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsString]) -> Option<Exit> {
+    let words: Vec<_> = line.iter().skip(1).filter_map(|word| word.to_str()).collect();
+    let first = words.first().filter(|word| command.find_subcommand(word).is_none())?;
+    if error.kind() == ErrorKind::DisplayHelp {
+        let text = help::overview(definition(), !words.contains(&"-h"));
+        return write!(Printer::Stdout, "{}", Form::for_people().spell(&text)).ok().map(|()| Exit::Fine);
+    }
+    let hint = help::hint(&words).filter(|_| !first.starts_with('-'))?;
+    stdio::report(&format!("`{first}` is not a command; try `{hint}`"));
+    Some(Exit::Usage)
 }
 
 /// What is no number is said as it is said of everything else: with an example.
@@ -493,7 +511,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
         };
         return show.run(data_dir, start, finish);
     }
-    let program = std::env::current_exe().context("finding this program")?;
+    let program = std::env::current_exe().context("finding the raft-tui executable")?;
     let log_level = Some(arguments.show.log_level.to_string());
     let (trace, trace_messages) = (arguments.trace.clone(), arguments.trace_messages);
     let spec = ProcessSpec { program, cluster: spec, keep: arguments.keep, log_level, trace, trace_messages };

@@ -172,11 +172,7 @@ impl Plain {
             return None;
         }
         let Impact { line, count, wants, .. } = impact::of(&view, operation).filter(|impact| !impact.is_mild())?;
-        Some(format!(
-            "{count}; to proceed, use `raft-tui ctl {} --confirm {}`",
-            shell_word(&line),
-            shell_word(&wants)
-        ))
+        Some(format!("{count}; to proceed, use `raft-tui ctl {} --confirm {}`", shell_word(&line), shell_word(&wants)))
     }
 
     fn refuse(&mut self, asked: &InputLine, why: &str) {

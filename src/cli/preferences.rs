@@ -172,8 +172,7 @@ pub(super) fn example() -> String {
     for (flag, example) in FLAGS {
         out += &["# ", flag, " = ", example, "\n"].concat();
     }
-    out +=
-        "\n# Key bindings. See docs/reference/keys.md for action names. Write a key sequence as \"g x\".\n";
+    out += "\n# Key bindings. See docs/reference/keys.md for action names. Write a key sequence as \"g x\".\n";
     out += "# You can also put these lines in keys.toml, next to this file.\n[keys]\n";
     for row in TABLE {
         let keys: Vec<String> = row.keys.iter().map(|key| format!("{key:?}")).collect();

@@ -29,7 +29,7 @@ pub const EXAMPLE: &str = "Examples:
   raft-tui --record demo.rtd
   raft-tui replay demo.rtd
   raft-tui replay demo.rtd --at 90s -o json | jq .cluster.leader
-  raft-tui --processes --trace traces/run --trace-messages && raft-tui replay --trace traces
+  raft-tui replay --trace traces
 
 You can also press Ctrl-R in the dashboard to save a recording.
 Exit codes: 65 the file is not a recording or is too damaged to read; 78 it was

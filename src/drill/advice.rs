@@ -83,10 +83,8 @@ fn of_disks(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
         if let Some(usual_us) = usual_us.filter(|us| *us > timeout_us / 10) {
             let percent = usual_us * 100 / timeout_us.max(1);
             let took = duration(usual_us);
-            let evidence = format!(
-                "the median disk write on {} takes {took}: {percent}% of the election timeout",
-                node.id
-            );
+            let evidence =
+                format!("the median disk write on {} takes {took}: {percent}% of the election timeout", node.id);
             all.push(advice(
                 "slow-disk",
                 evidence,
@@ -134,7 +132,11 @@ fn of_links(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
         let [heartbeat, timeout] =
             [own.heartbeat_ticks, own.election_timeout_ticks].map(|ticks| duration(ticks * TICK_US));
         let evidence = format!("{node} sends a heartbeat every {heartbeat}, and the election timeout is {timeout}");
-        all.push(advice("few-heartbeats", evidence, "lower --heartbeat so that two lost messages do not trigger an election"));
+        all.push(advice(
+            "few-heartbeats",
+            evidence,
+            "lower --heartbeat so that two lost messages do not trigger an election",
+        ));
     }
     all
 }
@@ -211,7 +213,11 @@ fn of_outage(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<Advi
             step.note,
             duration(outage.first_commit_us)
         );
-        return Some(advice("slow-first-write", evidence, "check the new leader's disk and how clients discover the leader"));
+        return Some(advice(
+            "slow-first-write",
+            evidence,
+            "check the new leader's disk and how clients discover the leader",
+        ));
     }
     (outage.detect_us > whole_us / 2 && timeout_us > LONG_TIMEOUT_US).then(|| {
         let detect = duration(outage.detect_us);

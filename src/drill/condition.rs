@@ -74,7 +74,7 @@ pub struct FigureRow {
     pub unit: FigureUnit,
     /// A node follows the name.
     pub of_node: bool,
-    /// What `docs/guide/drills.md` says of it.
+    /// What `docs/reference/drill-files.md` says of it.
     pub meaning: &'static str,
 }
 
@@ -123,12 +123,7 @@ pub const FIGURES: &[FigureRow] = &[
     row("in_sync", Figure::InSync, FigureUnit::Nodes, "nodes within 100 entries of the commit index"),
     of_node("lag", Figure::Lag, FigureUnit::Count, "committed entries that a node has not applied"),
     of_node("role", Figure::Role, FigureUnit::Word(ROLES), "a node's role"),
-    of_node(
-        "presence",
-        Figure::Presence,
-        FigureUnit::Word(PRESENCES),
-        "a node's state, as shown by `status`",
-    ),
+    of_node("presence", Figure::Presence, FigureUnit::Word(PRESENCES), "a node's state, as shown by `status`"),
     of_node("why", Figure::Why, FigureUnit::Word(HOLDS), "the reason a node is blocked, as shown by `why NODE`"),
     row("writes", Figure::Writes, FigureUnit::Count, "writes acknowledged in the last second"),
     row("writes_ok", Figure::WritesOk, FigureUnit::Percent, "write success rate in the last second"),
@@ -136,12 +131,7 @@ pub const FIGURES: &[FigureRow] = &[
     row("p50", Figure::P50, FigureUnit::Time, "median latency in the last second"),
     row("p99", Figure::P99, FigureUnit::Time, "99th percentile latency in the last second"),
     row("outage", Figure::Outage, FigureUnit::Time, "longest time without an acknowledged write since the step began"),
-    row(
-        "failed_writes",
-        Figure::FailedWrites,
-        FigureUnit::Count,
-        "failed or unknown writes since the step began",
-    ),
+    row("failed_writes", Figure::FailedWrites, FigureUnit::Count, "failed or unknown writes since the step began"),
     row(
         "target_writes",
         Figure::TargetWrites,

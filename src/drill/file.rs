@@ -1,4 +1,4 @@
-//! A drill as a TOML file (`docs/guide/drills.md`). PURE.
+//! A drill as a TOML file (`docs/reference/drill-files.md`). PURE.
 //!
 //! Kept true: a name that is not known is refused, and so is a condition that cannot be judged or a fault that cannot be
 //! proved: each with its line, before anything moves.
@@ -337,7 +337,8 @@ fn outside_steps(texts: &[Text]) -> Read<Vec<DrillCondition>> {
             return wrong(text.span().start, why);
         }
         if matches!(condition.timing, HoldTime::Within(_) | HoldTime::Always) {
-            let why = format!("`{condition}`: `within` and `always` are not allowed here: use `for` or no time qualifier");
+            let why =
+                format!("`{condition}`: `within` and `always` are not allowed here: use `for` or no time qualifier");
             return wrong(text.span().start, why);
         }
         Ok(condition)

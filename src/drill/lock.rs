@@ -109,8 +109,7 @@ impl Holder {
                 if self.is_mine(value) {
                     return Ok((value.clone(), abandoned));
                 }
-                let foreign =
-                    || format!("the key `{PREFIX}lock` is reserved for drills, but contains other data");
+                let foreign = || format!("the key `{PREFIX}lock` is reserved for drills, but contains other data");
                 abandoned = Some(recorded_run(value).ok_or_else(foreign)?);
                 sleep(SILENT).await;
                 match self.read().await {

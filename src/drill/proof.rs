@@ -272,12 +272,10 @@ impl FaultClaim {
                 let ends = |(links, _)| if let Links::One { from, to } = links { Some((from, to)) } else { None };
                 Ok(Self::Disturbed(rules.list().filter_map(ends).collect(), *rule))
             }
-            _ => Err(
-                "drills cannot verify this fault: use crash, pause, isolate, partition, cut without a type, \
+            _ => Err("drills cannot verify this fault: use crash, pause, isolate, partition, cut without a type, \
                  delay, loss, duplicate, reorder, corrupt, bandwidth, slow-disk, stall-disk, fill-disk, \
                  fail-disk, skew-clock, flip-byte or overload"
-                    .to_owned(),
-            ),
+                .to_owned()),
         }
     }
 
@@ -447,7 +445,9 @@ fn paused(nodes: &[NodeId], measured: &Measured) -> (bool, String) {
             Some(age_us) if age_us >= measured.lasted_us / 2 => {
                 said.push(format!("{node} reported nothing for {}", duration(age_us)));
             }
-            Some(age_us) => return (false, format!("{node} sent a report {} before the fault expired", duration(age_us))),
+            Some(age_us) => {
+                return (false, format!("{node} sent a report {} before the fault expired", duration(age_us)));
+            }
             None => return (false, format!("cannot determine whether {node} was paused")),
         }
     }
@@ -585,10 +585,7 @@ fn delayed(links: &[(NodeId, NodeId)], delay_us: u64, jitter_us: u64, measured: 
         let wanted = (ways * delay_us * 4 / 5, ways * (delay_us + jitter_us) * 6 / 5 + NOISE_US);
         if !(wanted.0..=wanted.1).contains(&grown_us) {
             let (grown, asked) = (duration(grown_us), duration(ways * delay_us));
-            return (
-                false,
-                format!("round trips between {one} and {other} took {grown} longer (requested: {asked})"),
-            );
+            return (false, format!("round trips between {one} and {other} took {grown} longer (requested: {asked})"));
         }
         (least_us, most_us) = (least_us.min(grown_us), most_us.max(grown_us));
     }
@@ -634,7 +631,10 @@ fn damaged(links: &[(NodeId, NodeId)], measured: &Measured) -> (bool, String) {
     let during = discarded(&measured.early, &measured.late);
     let messages = counted(during as usize, "message", "messages");
     if before > 0 {
-        return (false, format!("receivers had already discarded {before} before the fault, and discarded {messages} during it"));
+        return (
+            false,
+            format!("receivers had already discarded {before} before the fault, and discarded {messages} during it"),
+        );
     }
     (during > 0, format!("receivers discarded {messages} corrupted in transit"))
 }
@@ -662,8 +662,7 @@ fn share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Measured) -> (bo
     let asked = f64::from(asked) / 1e6;
     let seen = met as f64 / of.max(1) as f64;
     let by_chance = 3.0 * (asked * (1.0 - asked) / of.max(1) as f64).sqrt();
-    let sentence =
-        format!("{met} of {of} probes {what}: {:.1}% (requested: {:.1}%)", seen * 100.0, asked * 100.0);
+    let sentence = format!("{met} of {of} probes {what}: {:.1}% (requested: {:.1}%)", seen * 100.0, asked * 100.0);
     if by_chance >= asked {
         return (false, format!("{sentence}; too few samples, so the fault must last longer"));
     }

@@ -147,8 +147,7 @@ impl Client {
     /// Servers take commands of a session only after it has said why it comes.
     async fn arm(&self) -> Result<(), String> {
         let duration_us = ARM_FOR.as_micros() as u64;
-        let operation =
-            Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };
+        let operation = Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };
         match self.session.ask(operation, Some(ARM_WITHIN)).await {
             AskResult::Answered(Answer::Done(_)) => Ok(()),
             AskResult::Answered(answer) => Err(why(&answer)),

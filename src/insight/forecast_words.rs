@@ -140,6 +140,7 @@ pub fn judged(past: &PastForecast) -> String {
 #[must_use]
 pub fn score_words(score: &Score) -> String {
     let Score { right, wrong, undecided, waits, in_time } = score;
-    let pauses = if *waits == 0 { String::new() } else { format!("; {in_time} of {waits} pauses in the expected range") };
+    let pauses =
+        if *waits == 0 { String::new() } else { format!("; {in_time} of {waits} pauses in the expected range") };
     format!("{right} right, {wrong} wrong, {undecided} inconclusive{pauses}")
 }

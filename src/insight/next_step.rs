@@ -102,9 +102,7 @@ impl Evidence<'_> {
             Reason::OnlyHere { node, .. } | Reason::LeaderUnheard { leader: Some(node) } => {
                 Some(reach_from_here(self.view.node(*node)?))
             }
-            Reason::NotMeasured => {
-                Some(NextStep::say("enable the API calls that return no data; `status` lists them"))
-            }
+            Reason::NotMeasured => Some(NextStep::say("enable the API calls that return no data; `status` lists them")),
             Reason::LeadersChange { .. } | Reason::LeadersStepDown { .. } | Reason::SplitVotes { .. } => {
                 of_nodes().or_else(|| self.enable_pre_vote()).or_else(|| {
                     let causes = "look for pauses, slow disks and packet loss on the recent leaders";
@@ -189,7 +187,9 @@ impl Evidence<'_> {
             }
             Hold::Excluded { kind: AlarmKind::DataDirectory } => return self.procedure(Repair::Replace, node),
             Hold::Excluded { kind: AlarmKind::Address } => return self.procedure(Repair::MoveMember, node),
-            Hold::Excluded { .. } => format!("correct the certificate or the settings of {node}; see its alarm for details"),
+            Hold::Excluded { .. } => {
+                format!("correct the certificate or the settings of {node}; see its alarm for details")
+            }
             Hold::Disk { .. } | Hold::SlowSync { .. } => return Some(self.relieve_disk(node)),
             Hold::DiskStuck { .. } => format!("check the disk of {node}, and restart {node} if the disk works"),
             Hold::Restarts { .. } => format!("read the log of {node} to find out why its process keeps exiting"),
@@ -288,8 +288,9 @@ impl Evidence<'_> {
             (Hold::NotJoined, RunState::Unreachable { why, .. }) => [Some(format!("{node}: {why}")), None],
             (Hold::Unreachable { silent_us, .. }, RunState::Unreachable { why, .. }) => {
                 let leader = self.leader().zip(*silent_us);
-                let unheard =
-                    leader.map(|(leader, us)| format!("{} has received nothing from {node} for at least {}", leader.id, age(us)));
+                let unheard = leader.map(|(leader, us)| {
+                    format!("{} has received nothing from {node} for at least {}", leader.id, age(us))
+                });
                 [Some(format!("{node} at {}: {why}", address(it))), unheard]
             }
             (Hold::Broken { from, to } | Hold::Blocked { from, to }, _) => [silence(*from, *to), None],

@@ -125,9 +125,7 @@ pub fn sentence(happened: &ClusterEvent) -> Option<String> {
             | MessageKind::TimeoutNow
             | MessageKind::TransferVote
             | MessageKind::InstallSnapshot
-            | MessageKind::InstallSnapshotReply => {
-                Some(format!("a fault on {from}>{to} dropped {count} {kind}"))
-            }
+            | MessageKind::InstallSnapshotReply => Some(format!("a fault on {from}>{to} dropped {count} {kind}")),
             // A cut link loses these many times a second, or at each election timeout.
             MessageKind::PreVote
             | MessageKind::PreVoteReply
@@ -349,7 +347,9 @@ fn event_sentence(node: NodeId, event: &Event) -> String {
                  leader repairs it"
             )
         }
-        EventKind::QuarantineLeft => format!("{node} leaves quarantine: its log is complete, so it votes and counts toward a majority again"),
+        EventKind::QuarantineLeft => {
+            format!("{node} leaves quarantine: its log is complete, so it votes and counts toward a majority again")
+        }
         EventKind::Ignored { from, message, why } => ignored(node, *from, *message, *why),
         kind => rare(node, kind),
     }

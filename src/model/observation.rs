@@ -255,7 +255,9 @@ impl SessionView {
     #[must_use]
     pub fn unarmable(&self, access: operation::Access) -> Option<String> {
         if access == operation::Access::Chaos && !self.chaos {
-            return Some("fault injection is off: it requires --chaos at bootstrap and nodes with --enable-chaos".into());
+            return Some(
+                "fault injection is off: it requires --chaos at bootstrap and nodes with --enable-chaos".into(),
+            );
         }
         let has = self.may;
         (access > has).then(|| format!("this console has only {has} access: attach with a token for {access}"))

@@ -180,7 +180,9 @@ impl From<TransferError> for Refused {
             | TransferError::NeedsSnapshot(_)
             | TransferError::Behind(_)
             | TransferError::Nobody => RefusalCode::NotReady,
-            TransferError::TookTooLong(_) => return Self::unknown(format!("{error}, but the transfer may still complete")),
+            TransferError::TookTooLong(_) => {
+                return Self::unknown(format!("{error}, but the transfer may still complete"));
+            }
         };
         Self::new(code, format!("leadership was not transferred: {error}"))
     }

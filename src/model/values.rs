@@ -145,7 +145,9 @@ pub fn size(word: &str) -> Result<u64, ValueError> {
 /// `100kB/s`: bytes a second.
 pub fn bandwidth(word: &str) -> Result<u64, ValueError> {
     let read = word.to_ascii_lowercase().strip_suffix("/s").and_then(|bytes| size(bytes).ok());
-    read.ok_or_else(|| wrong(word, "not a bandwidth: write a whole number of bytes per second, as in 100kB/s, with B, kB, MB or GB"))
+    read.ok_or_else(|| {
+        wrong(word, "not a bandwidth: write a whole number of bytes per second, as in 100kB/s, with B, kB, MB or GB")
+    })
 }
 
 /// Writes a size as [`size`] reads it.
@@ -245,7 +247,10 @@ fn list(word: &str, part: &str, all: &mut Vec<NodeId>) -> Result<(), ValueError>
         }
         let node = node(item)?;
         if all.contains(&node) {
-            return Err(wrong(word, &format!("invalid because it names {node} twice: list each node once, as in 1,2/3,4,5")));
+            return Err(wrong(
+                word,
+                &format!("invalid because it names {node} twice: list each node once, as in 1,2/3,4,5"),
+            ));
         }
         all.push(node);
     }

@@ -138,9 +138,7 @@ fn outcome_in_session(position: LogPosition, became: InSession) -> (ClientOutcom
         InSession::Repeated(KeptReply { index, term, reply }) => applied_at(LogPosition::new(index, term), reply),
         InSession::Expired => ClientOutcome::SessionExpired,
         InSession::Forgotten => ClientOutcome::Unknown { why: "its reply is no longer cached".into() },
-        InSession::TooMany => {
-            ClientOutcome::NotApplied { why: "this session has too many pending commands".into() }
-        }
+        InSession::TooMany => ClientOutcome::NotApplied { why: "this session has too many pending commands".into() },
     };
     (outcome, None)
 }

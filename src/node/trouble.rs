@@ -58,8 +58,10 @@ impl Trouble {
 
 /// What is said of a node that is no member any more.
 pub(super) fn removed(node: NodeId, by: Index) -> String {
-    format!("{node} was removed from its cluster by entry {by}: it has stopped permanently, and its data \
-     directory can be deleted")
+    format!(
+        "{node} was removed from its cluster by entry {by}: it has stopped permanently, and its data \
+     directory can be deleted"
+    )
 }
 
 #[cfg(test)]

@@ -66,10 +66,13 @@ impl ElectionSetting {
         }
         if timeout_us.0 < 2 * tick_us {
             return Err("the shortest election timeout must be at least two ticks, because the heartbeat interval is \
-             half of it".into());
+             half of it"
+                .into());
         }
         if failed == 0 || nodes.saturating_sub(failed) <= nodes / 2 {
-            return Err(format!("cannot fail {failed} of {nodes} nodes: at least the leader must fail, and a majority must remain"));
+            return Err(format!(
+                "cannot fail {failed} of {nodes} nodes: at least the leader must fail, and a majority must remain"
+            ));
         }
         Ok(())
     }

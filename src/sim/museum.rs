@@ -128,7 +128,11 @@ pub const MUSEUM: &[Mutant] = &[
         "a message of an earlier incarnation counts",
         &[CommitOnQuorum, Durability, Liveness, Linearizability],
     ),
-    mutant("C01", "an older copy of a data directory is accepted", &[CommitOnQuorum, LeaderCompleteness, ElectionSafety]),
+    mutant(
+        "C01",
+        "an older copy of a data directory is accepted",
+        &[CommitOnQuorum, LeaderCompleteness, ElectionSafety],
+    ),
     mutant("D01", "the chain of the previous entry is not compared", &[Detection]),
     mutant("D02", "the chain of received entries is not checked", &[Assertion, StateMachineSafety]),
     mutant("S01", "entries are accepted while a snapshot is installed", &[Order, Assertion]),

@@ -100,7 +100,11 @@ impl World<'_> {
         self.net.set_rules(rules);
         self.trace.line(self.now_us, || {
             let names: Vec<String> = outsiders.iter().map(|host| Self::id(*host).to_string()).collect();
-            format!("{} no longer receive from their leader{}", names.join(" "), if deaf { ", or from any other node" } else { "" })
+            format!(
+                "{} no longer receive from their leader{}",
+                names.join(" "),
+                if deaf { ", or from any other node" } else { "" }
+            )
         });
         self.healing.trial = Some(Trial::Outsiders { leader, term, until_us: self.trial_ends_us() });
         true

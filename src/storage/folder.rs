@@ -57,7 +57,9 @@ impl Folder {
         // A symbolic link to a folder is that folder.
         match fs::metadata(&self.path) {
             Ok(meta) if meta.is_dir() => self.refuse_foreign()?,
-            Ok(_) => return Err(StorageError::Foreign { path: self.path.clone(), why: "it is not a directory".into() }),
+            Ok(_) => {
+                return Err(StorageError::Foreign { path: self.path.clone(), why: "it is not a directory".into() });
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 DirBuilder::new().mode(0o700).create(&self.path).doing("making", &self.path)?;
                 let parent = durable::parent(&self.path);

@@ -256,8 +256,10 @@ pub enum StorageError {
         why: String,
     },
     /// A newer version of this program wrote the file.
-    #[error("{path} has format {found}, but this version of raft-tui supports formats up to {supported}; \
-     nothing was changed")]
+    #[error(
+        "{path} has format {found}, but this version of raft-tui supports formats up to {supported}; \
+     nothing was changed"
+    )]
     NewerFormat {
         /// The file.
         path: PathBuf,

@@ -62,7 +62,9 @@ impl Ends {
         let file = file.display();
         if let Some(since) = now_seconds.checked_sub(self.seconds() + 1) {
             let ago = days(since / DAY_SECONDS);
-            return Some(format!("the certificate in {file} has expired: it was valid until {self} ({ago} ago); {remedy}"));
+            return Some(format!(
+                "the certificate in {file} has expired: it was valid until {self} ({ago} ago); {remedy}"
+            ));
         }
         let left = (self.seconds() - now_seconds) / DAY_SECONDS;
         let soon = || format!("the certificate in {file} expires on {self} ({} left); {remedy}", days(left));

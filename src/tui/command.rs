@@ -80,8 +80,12 @@ pub fn forecast(
 pub fn standing_still(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static str)> {
     let is_own = view.session.hosting != Hosting::Attached;
     let one = |node: &NodeView| match &node.run_state {
-        RunState::Crashed { .. } => Some((node.id, "down", if is_own { "r restarts it" } else { "start it on its host" })),
-        RunState::Halted { .. } => Some((node.id, "halted", if is_own { "r restarts it" } else { "start it on its host" })),
+        RunState::Crashed { .. } => {
+            Some((node.id, "down", if is_own { "r restarts it" } else { "start it on its host" }))
+        }
+        RunState::Halted { .. } => {
+            Some((node.id, "halted", if is_own { "r restarts it" } else { "start it on its host" }))
+        }
         RunState::Paused => Some((node.id, "paused", if is_own { "P resumes it" } else { "resume it on its host" })),
         RunState::Connecting | RunState::Starting | RunState::Running | RunState::Unreachable { .. } => None,
     };

@@ -69,7 +69,8 @@ impl DrillTask {
             let report = run(session, &drill, &settings, &mut |_| (), interrupt).await;
             let (verdict, lines) = (report.verdict, text::brief(&report));
             let suite = SuiteReport::new(wish.name.to_owned(), vec![report]);
-            let folder = write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));
+            let folder =
+                write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));
             DrillEnd { verdict, lines, folder: folder.map(|folder| folder.display().to_string()) }
         });
         self.running = Some(Running { task, progress, abort, lines });

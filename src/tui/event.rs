@@ -178,8 +178,10 @@ impl fmt::Display for Key {
 
 /// What was written where a key's name was expected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a valid key: write a character, or one of enter, esc, tab, space, up, pgdn, \
- ctrl-c, f1, …")]
+#[error(
+    "`{0}` is not a valid key: write a character, or one of enter, esc, tab, space, up, pgdn, \
+ ctrl-c, f1, …"
+)]
 pub struct NotAKey(pub String);
 
 impl FromStr for Key {

@@ -43,10 +43,7 @@ fn normal(keys: &str) -> Result<String, String> {
         .map_err(|error| error.to_string())?;
     match parts.len() {
         1 | 2 => Ok(parts.join(" ")),
-        _ => Err(format!(
-            "`{}` is not a valid key: write one key or a sequence of two keys",
-            sanitize_str(keys)
-        )),
+        _ => Err(format!("`{}` is not a valid key: write one key or a sequence of two keys", sanitize_str(keys))),
     }
 }
 
@@ -66,8 +63,7 @@ impl Keymap {
             let keys = keys.iter().map(|keys| normal(keys)).collect::<Result<Vec<_>, _>>().map_err(wrong)?;
             let taken = changed.iter().find_map(|(other, theirs)| {
                 let key = keys.iter().find(|key| theirs.contains(key))?;
-                clash(&TABLE[at], &TABLE[*other])
-                    .then(|| format!("`{key}` is already bound to {}", TABLE[*other].name))
+                clash(&TABLE[at], &TABLE[*other]).then(|| format!("`{key}` is already bound to {}", TABLE[*other].name))
             });
             if let Some(why) = taken {
                 return Err(wrong(why));
@@ -111,8 +107,10 @@ impl Keymap {
                     ));
                 }
                 let overlap = theirs.iter().find(|their| continues(their, binding) || continues(binding, their))?;
-                Some(format!("`{binding}` overlaps `{overlap}`, which is bound to {name}, so one of them would never work: \
-                 change one"))
+                Some(format!(
+                    "`{binding}` overlaps `{overlap}`, which is bound to {name}, so one of them would never work: \
+                 change one"
+                ))
             })
         })
     }

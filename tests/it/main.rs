@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, reason = "the harness shows what a test prints if it fails, or with --nocapture")]
 
 mod compat;
+mod docs;
 mod engines;
 mod processes;
 mod pure;

@@ -105,10 +105,9 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
         return Err(NotAllowed("a drill on a running etcd cluster needs a context with hooks (docs/guide/hooks.md); --engine etcd starts a new cluster".into()).into());
     }
     if found.is_foreign() && found.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
-        return Err(NotAllowed(
-            "the drill's clients write to etcd: set --key-prefix, for example /raft-tui/".into(),
-        )
-        .into());
+        return Err(
+            NotAllowed("the drill's clients write to etcd: set --key-prefix, for example /raft-tui/".into()).into()
+        );
     }
     let ttl_us = drill.steps.iter().map(|step| step.ttl_us).max().unwrap_or(0);
     let faults_last = FaultsLast::For(Duration::from_micros(ttl_us) + TTL_MORE);

@@ -31,8 +31,8 @@ use crate::util::units::{age, known};
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
-  raft-tui check --expect 5 --lag-critical 100 --seen-critical 2s
-  raft-tui check --expect 5 -o json | jq -r .state
+  raft-tui check --expect 3 --lag-critical 100 --seen-critical 2s
+  raft-tui check --expect 3 -o json | jq -r .state
 
 Exit codes follow the monitoring plugin convention:
   0 OK

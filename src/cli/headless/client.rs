@@ -1,5 +1,5 @@
 //! `raft-tui client`: operations as JSON lines, many at once over one session, for programs in other languages
-//! (`docs/reference/formats.md`, "Client by lines").
+//! (`docs/reference/formats.md`, "JSON lines client").
 //!
 //! Kept true: every line is answered by one line, as it completes, whether or not there is a cluster; at the end of the
 //! input, operations in progress still complete; a line that cannot be understood is answered too, with its number, and the
@@ -221,8 +221,9 @@ fn example(f: &str) -> &'static str {
 
 /// Reads one line; an error has the operation's number, if there is one, why not, and what would be right.
 fn understand(line: &str, patience: Duration) -> Result<Wanted, (Value, String)> {
-    let mut fields: Value = serde_json::from_str(line)
-        .map_err(|error| (Value::Null, format!("{}; write one object per line, as in {}", no_object(&error), example("get"))))?;
+    let mut fields: Value = serde_json::from_str(line).map_err(|error| {
+        (Value::Null, format!("{}; write one object per line, as in {}", no_object(&error), example("get")))
+    })?;
     let op = fields.get("op").cloned().unwrap_or_default();
     // A number of more than 64 bits would come back as another one.
     let is_exact = !op.as_f64().is_some_and(|op| op.abs() >= 2_f64.powi(64));

@@ -241,9 +241,10 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
         && arguments.held().is_none()
         && let Some(text) = fleeting(plan)
     {
-        let why =
-            format!("`{text}` would expire as soon as this command exits: set a duration with --hold TIME, as in \
-             --hold 30s");
+        let why = format!(
+            "`{text}` would expire as soon as this command exits: set a duration with --hold TIME, as in \
+             --hold 30s"
+        );
         return Err(GrammarError { sentence: why, at: 0 }.into());
     }
     Ok(())

@@ -18,8 +18,8 @@ pub const COMPLETIONS_EXAMPLE: &str = "Example:
 
 /// Shown at the end of the help.
 pub const MAN_EXAMPLE: &str = "Examples:
-  raft-tui man | man -l -
-  raft-tui man --out ~/.local/share/man/man1";
+  raft-tui man --out ~/.local/share/man/man1
+  raft-tui man | man -l -";
 
 /// The shell.
 #[derive(Clone, Copy, Debug, Args)]

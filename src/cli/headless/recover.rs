@@ -68,11 +68,18 @@ pub fn run(
     }
     let survivor = Survivor::open(data_dir, &to)?;
     let (id, last) = (survivor.id(), survivor.last());
-    writeln!(err, "{id}, one of the members {}, will continue alone with its log up to entry {last}.", survivor.members())?;
+    writeln!(
+        err,
+        "{id}, one of the members {}, will continue alone with its log up to entry {last}.",
+        survivor.members()
+    )?;
     writeln!(err, "- Acknowledged writes that {id} never received are lost.")?;
     writeln!(err, "- Writes that were reported as failed or unknown may take effect.")?;
     writeln!(err, "- Client sessions are kept: a retried command is not applied twice.")?;
-    writeln!(err, "- The other members cannot rejoin: add them as new nodes, with new IDs and empty data directories.")?;
+    writeln!(
+        err,
+        "- The other members cannot rejoin: add them as new nodes, with new IDs and empty data directories."
+    )?;
     for doubt in survivor.doubts() {
         writeln!(err, "- Warning: {}", sanitize_str(&doubt))?;
     }

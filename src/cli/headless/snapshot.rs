@@ -27,7 +27,7 @@ use crate::util::units::size;
 pub const EXAMPLE: &str = "Examples:
   raft-tui snapshot save monday.backup --endpoints 10.0.0.1:7101
   raft-tui snapshot inspect monday.backup
-  raft-tui snapshot restore monday.backup --id 1 --members 1,2,3 --data-dir /var/lib/raft-tui
+  raft-tui snapshot restore monday.backup --id 1 --members 1,2,3 --data-dir n1
 
 The exit code is 65 if the backup is damaged. See docs/operating/backup.md.";
 
@@ -242,7 +242,10 @@ fn tell(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> an
                 ("taken", format!("{taken_at}, from {node}, raft-tui {program}")),
                 (
                     "holds",
-                    format!("{} (state machine {machine})", if summary.is_empty() { "application state" } else { summary }),
+                    format!(
+                        "{} (state machine {machine})",
+                        if summary.is_empty() { "application state" } else { summary }
+                    ),
                 ),
                 ("up to", format!("entry {} of term {}", document.index, document.term)),
                 ("members", covers.configuration.to_string()),

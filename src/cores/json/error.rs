@@ -1,6 +1,6 @@
 //! Why a command was not carried out: a sentence for people and a code for programs.
 //!
-//! Kept true: a code keeps its meaning; each is listed in `docs/reference/formats.md`, "Errors".
+//! Kept true: a code keeps its meaning; each is listed in `docs/internals/core-harness.md`, "Errors".
 //! Not here: how an error is written (`mod.rs`).
 
 use super::commands;
@@ -39,9 +39,7 @@ pub(super) enum CommandError {
     NothingApplied(NodeId),
     #[error("{id} already has a snapshot up to {snapshot}; apply more first, or choose a higher index")]
     SnapshotExists { id: NodeId, snapshot: Index },
-    #[error(
-        "the commands of {0} exceed the snapshot limit of 64 MiB; start over with `nodes`"
-    )]
+    #[error("the commands of {0} exceed the snapshot limit of 64 MiB; start over with `nodes`")]
     SnapshotTooLarge(NodeId),
     #[error("the nodes are still sending after {0} messages; use `deliver` to inspect them")]
     NotStable(usize),

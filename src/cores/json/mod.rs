@@ -1,6 +1,6 @@
 //! Cores moved by JSON commands, one object a line: what `raft-tui core` does.
 //!
-//! For teaching (Figures 7 and 8 of the paper are worked examples in `docs/reference/formats.md`), for test suites in any language,
+//! For teaching (Figures 7 and 8 of the paper are worked examples in `docs/internals/core-harness.md`), for test suites in any language,
 //! for a debugger.
 //!
 //! Kept true: one answer a command; an invalid command changes nothing and is answered with an error; the same commands

@@ -43,8 +43,7 @@ impl HookLease {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(|error| unreadable(&error))?,
         };
-        durable::lock(&file)
-            .map_err(|_| "another drill has an active fault on this cluster: wait for it to finish")?;
+        durable::lock(&file).map_err(|_| "another drill has an active fault on this cluster: wait for it to finish")?;
         let text = input::read_rest(&file, input::SETTINGS, Vec::new())
             .and_then(input::into_text)
             .map_err(|error| unreadable(&error))?;

@@ -205,10 +205,7 @@ fn drill(page: &mut String, number: usize, report: &DrillReport) {
     }
     if let Some(file) = &report.recording {
         let file = plain(file);
-        let _ = writeln!(
-            page,
-            "<p>Replay this drill: <code>raft-tui replay <a href=\"{file}\">{file}</a></code></p>"
-        );
+        let _ = writeln!(page, "<p>Replay this drill: <code>raft-tui replay <a href=\"{file}\">{file}</a></code></p>");
     }
     report.notes.iter().for_each(|note| {
         let _ = writeln!(page, "<p class=\"advice\">{}</p>", sentence(note));

@@ -136,15 +136,16 @@ impl Runner<'_> {
         if view.pace != Pace::REAL
             && let Can::No(why) = self.hand.capabilities.pace
         {
-            return refused(format!("drills measure in real time, but this cluster is running at {}: {why}", view.pace));
+            return refused(format!(
+                "drills measure in real time, but this cluster is running at {}: {why}",
+                view.pace
+            ));
         }
         if self.drill.alert.is_some() && view.session.hosting == Hosting::InProcess {
             return refused("monitoring cannot reach a cluster in this process: add --processes, or remove [alert]");
         }
         if !self.drill.probes.is_empty() && view.session.hosting == Hosting::InProcess {
-            return refused(
-                "probes cannot reach a cluster in this process: add --processes, or use a running cluster",
-            );
+            return refused("probes cannot reach a cluster in this process: add --processes, or use a running cluster");
         }
         if let Err(finding) = no_faults(&view) {
             // It may be the fault of a drill, which is over when that is.

@@ -102,8 +102,10 @@ impl Runner<'_> {
         self.report_alert().await.map_or(Ok(()), Err)?;
         match &self.report.alert {
             Some(AlertReport { run, within_us, after_us: None, .. }) => {
-                let why =
-                    format!("monitoring did not detect the fault within {}: `{run}` reported no error", duration(*within_us));
+                let why = format!(
+                    "monitoring did not detect the fault within {}: `{run}` reported no error",
+                    duration(*within_us)
+                );
                 Err(Finding::new(DrillVerdict::Broke, why))
             }
             _ => self.alert_clears().await,

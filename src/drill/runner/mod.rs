@@ -321,7 +321,8 @@ impl Runner<'_> {
     fn failed(&self, ruled: &[Ruled]) -> String {
         let wrong = ruled.iter().filter(|ruled| ruled.ruling != super::watch::Ruling::Held);
         let said: Vec<_> = wrong.map(|ruled| format!("`{}` ({})", ruled.condition, ruled.seen)).collect();
-        let list = if said.is_empty() { "the conditions never all held at the same time".to_owned() } else { said.join(", ") };
+        let list =
+            if said.is_empty() { "the conditions never all held at the same time".to_owned() } else { said.join(", ") };
         format!("{list}; {}", insight::summary(&self.hand.now()))
     }
 

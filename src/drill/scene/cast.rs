@@ -54,8 +54,9 @@ impl Cast {
         let sample = Self::sample();
         replace_braces(text, |name| {
             if !["leader", "term"].contains(&name) && !matches!(sample.node(name), Ok(Some(_))) {
-                wrong =
-                    Some(format!("{{{name}}} is not a valid placeholder: use {{s1}} to {{s9}}, {{leader}} or {{term}}"));
+                wrong = Some(format!(
+                    "{{{name}}} is not a valid placeholder: use {{s1}} to {{s9}}, {{leader}} or {{term}}"
+                ));
             }
             String::new()
         });

@@ -155,7 +155,10 @@ fn condition(text: &Text) -> Read<String> {
         return wrong(at, format!("`{condition}` refers to a drill's clients or fault, which scenes do not have"));
     }
     if matches!(condition.timing, HoldTime::Within(_) | HoldTime::Always) {
-        return wrong(at, format!("`{condition}`: scenes do not support `within` or `always`: remove the time qualifier"));
+        return wrong(
+            at,
+            format!("`{condition}`: scenes do not support `within` or `always`: remove the time qualifier"),
+        );
     }
     Ok(text.get_ref().clone())
 }

@@ -47,8 +47,7 @@ pub(super) const PERMISSION_DENIED: u32 = 7;
 const FAILED_PRECONDITION: u32 = 9;
 pub(super) const UNAUTHENTICATED: u32 = 16;
 
-const IF_SILENT: &str =
-    ": it is frozen or, if there is no leader, waiting for a majority after a restart \
+const IF_SILENT: &str = ": it is frozen or, if there is no leader, waiting for a majority after a restart \
      (--metrics-port shows which)";
 
 /// What the calls to all members share.

@@ -235,7 +235,10 @@ impl Folder {
         }
         let cluster_id = u128::from_str_radix(&toml.cluster_id, 16).map_err(|_| ClusterError::Unreadable {
             path: file.clone(),
-            why: format!("cluster_id `{}` is not a valid hexadecimal number; {RESTORE}", sanitize_str(&toml.cluster_id)),
+            why: format!(
+                "cluster_id `{}` is not a valid hexadecimal number; {RESTORE}",
+                sanitize_str(&toml.cluster_id)
+            ),
         })?;
         let stores = Arc::new(KnownStores::open(&path)?);
         let had_processes = Ports::read(&path)?.is_some_and(|ports| ports.bootstrapped);

@@ -182,7 +182,9 @@ fn read(body: &mut dyn Read) -> io::Result<KvStore> {
     let mut body = BufReader::with_capacity(64 << 10, body);
     let [version] = array(&mut body)?;
     if version != FORMAT_VERSION {
-        return Err(damaged(format!("the snapshot has format {version}, but this store reads format {FORMAT_VERSION}")));
+        return Err(damaged(format!(
+            "the snapshot has format {version}, but this store reads format {FORMAT_VERSION}"
+        )));
     }
     // No memory is reserved for the count, which may be wrong: entries are read one by one, while there are bytes.
     let count = u64::from_le_bytes(array(&mut body)?);

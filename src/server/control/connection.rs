@@ -420,7 +420,8 @@ impl ConnectionTask {
         }
         if request.since() > self.version {
             if let Some(open) = self.open.remove(&number) {
-                let why = String::from("this node runs an older version of raft-tui that does not support this request");
+                let why =
+                    String::from("this node runs an older version of raft-tui that does not support this request");
                 let _ = open.asked.answer.send(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, why }));
             }
             return Ok(());

@@ -195,9 +195,8 @@ impl Writer {
         }
         let Some(last) = run.first().filter(|_| !run.iter().any(|entry| entry.last)) else { return };
         let since = utc(Duration::from_micros(last.unix_us));
-        let note = format!(
-            "its previous run stopped unexpectedly some time after {since}: it was killed or lost power"
-        );
+        let note =
+            format!("its previous run stopped unexpectedly some time after {since}: it was killed or lost power");
         self.write(SystemTime::now(), 0, ClusterEventKind::Note { node: self.node, note }, false);
     }
 

@@ -79,8 +79,10 @@ pub enum LeaseError {
     )]
     Size,
     /// A number out of bounds.
-    #[error("value out of range: the limits are one minute for a delay, 100% for a probability, and 10 times \
-     faster or slower for a clock")]
+    #[error(
+        "value out of range: the limits are one minute for a delay, 100% for a probability, and 10 times \
+     faster or slower for a clock"
+    )]
     Bounds,
     /// A node that is none.
     #[error("there is no {0} in this cluster")]

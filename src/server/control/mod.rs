@@ -1,4 +1,4 @@
-//! The control protocol between consoles and nodes (`docs/operating/access.md`).
+//! The control protocol between consoles and nodes (`docs/internals/control-protocol.md`).
 //!
 //! A node serves it in `port/`, which checks tokens (`tokens.rs`) and access (`access.rs`), ends faults (`leases.rs`) and records who
 //! did what (`audit.rs`). A console connects with `client.rs`, and uses only replies that `validate.rs` has checked.

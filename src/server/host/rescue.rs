@@ -45,7 +45,9 @@ pub fn read_backup(file: &Path) -> Result<Backup, HostError> {
 pub fn restore(backup: &Backup, wanted: &Restoration) -> Result<(), HostError> {
     let Restoration { data_dir, id, members, cluster } = wanted;
     if !members.contains(id) {
-        return Err(HostError::Members(format!("--members does not include {id}: list all members, including this one")));
+        return Err(HostError::Members(format!(
+            "--members does not include {id}: list all members, including this one"
+        )));
     }
     let members = Configuration::new(members.iter().copied());
     let name = cluster.as_ref().unwrap_or(&backup.label.name);
@@ -131,8 +133,7 @@ impl Survivor {
         match &survivor.recovered.quarantine {
             Some(why) if survivor.last() == LogPosition::ZERO => {
                 let path = data_dir.display();
-                let why =
-                    format!("cannot read any state from {path}: {why}; try another node, or restore a backup");
+                let why = format!("cannot read any state from {path}: {why}; try another node, or restore a backup");
                 Err(HostError::Halted { why, trouble: Trouble::Corrupt })
             }
             _ => Ok(survivor),

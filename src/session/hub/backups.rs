@@ -132,7 +132,9 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
     let clock = clients.clock();
     let deadline = clock.now() + spec.within;
     let mut why = match spec.via {
-        Some(node) => Refused::new(RefusalCode::Unreachable, format!("{node} is not responding; run `status` for details")),
+        Some(node) => {
+            Refused::new(RefusalCode::Unreachable, format!("{node} is not responding; run `status` for details"))
+        }
         None => Refused::new(RefusalCode::NoLeader, "no leader was found in time; check the nodes with `status`"),
     };
     loop {
@@ -166,5 +168,8 @@ fn part(node: NodeId, answered: Answered) -> Result<BackupPart, Refused> {
 }
 
 fn unexpected(node: NodeId) -> Refused {
-    Refused::new(RefusalCode::Unsupported, format!("{node} sent an unexpected response: it may be running another version"))
+    Refused::new(
+        RefusalCode::Unsupported,
+        format!("{node} sent an unexpected response: it may be running another version"),
+    )
 }

@@ -203,7 +203,9 @@ impl Clients {
             // No attempt has acted, so the command can be sent again in a new session.
             self.shared.sessions.expired(&numbered);
             if began.deadline.is_over(&*self.shared.clock) {
-                *outcome = ClientOutcome::NotApplied { why: "the client's session was closed, and the request timed out".into() };
+                *outcome = ClientOutcome::NotApplied {
+                    why: "the client's session was closed, and the request timed out".into(),
+                };
                 return answer;
             }
         }
@@ -626,9 +628,10 @@ impl RequestState {
             ClientOutcome::NotLeader { leader: None } => {
                 (None, format!("{node} is not the leader and does not know of one").into())
             }
-            ClientOutcome::Busy { uncommitted_bytes } => {
-                (None, format!("{node} is busy: {uncommitted_bytes} bytes are waiting to be committed or applied").into())
-            }
+            ClientOutcome::Busy { uncommitted_bytes } => (
+                None,
+                format!("{node} is busy: {uncommitted_bytes} bytes are waiting to be committed or applied").into(),
+            ),
             ClientOutcome::ReadFailed { why } => (None, why),
         };
         Next::Retry { at, because }

@@ -57,9 +57,8 @@ pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused>
         (!view.nodes.is_empty() && view.node(node).is_none()).then(|| Refused::new(RefusalCode::UnknownNode, why()))
     };
     match condition {
-        Condition::Leader | Condition::Converged => {
-            view::cannot_lead(view).map(|why| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {why}")))
-        }
+        Condition::Leader | Condition::Converged => view::cannot_lead(view)
+            .map(|why| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {why}"))),
         Condition::Applied { node, index } => is_member(node).or_else(|| {
             // Where nodes run elsewhere, somebody may start it.
             let own = view.session.mode == SessionMode::Own;
@@ -80,7 +79,10 @@ fn nobody_has(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) 
     let reports = young(wait, view, fresh).ok()?;
     let has = |node: &&NodeView| node.last.is_none_or(|last| last.index >= index);
     let why = view::cannot_lead(view).filter(|_| !reports.iter().any(has))?;
-    Some(Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: no node has entry {index}, and {why}")))
+    Some(Refused::new(
+        RefusalCode::NoLeader,
+        format!("the condition cannot be met: no node has entry {index}, and {why}"),
+    ))
 }
 
 /// What each node that runs reported after the wait began.

@@ -274,7 +274,11 @@ impl Hub {
             hub.placed(number, &answers);
             let mut done = done + &for_how_long;
             if !away.is_empty() {
-                let when = if own { "will get the fault on restart" } else { "did not respond and will get the fault on reconnecting" };
+                let when = if own {
+                    "will get the fault on restart"
+                } else {
+                    "did not respond and will get the fault on reconnecting"
+                };
                 done = format!("{done}; {} {when}", names(&away));
             }
             let now = hub.clock.now();

@@ -250,9 +250,8 @@ impl Step {
 
     fn not_yet(&self, view: &ClusterView) -> Refused {
         let (now, wanted) = (&view.members, &self.wanted);
-        let why = format!(
-            "the members are {now} and not {wanted} yet; the change may still complete: check with `status`"
-        );
+        let why =
+            format!("the members are {now} and not {wanted} yet; the change may still complete: check with `status`");
         Refused::unknown(why)
     }
 

@@ -383,7 +383,9 @@ impl Hub {
                 (false, true) => {
                     hub.pending.push(Pending { id, nodes, wanted: Wanted::Gone(now + ANSWER_WITHIN) });
                 }
-                (false, false) => hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", names(&nodes)))),
+                (false, false) => {
+                    hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", names(&nodes))))
+                }
             }
         });
         Ok(Progress::Later)
@@ -451,7 +453,9 @@ impl Hub {
                     Some(leader) if !pending.nodes.contains(&leader) => Answer::Done(format!("{leader} leads now")),
                     _ if now < until => return true,
                     _ if pending.wanted == Wanted::PerhapsSucceeded(until) => Answer::TimedOut {
-                        why: format!("no node has taken over from {names} yet, but the transfer may still complete; see `status`"),
+                        why: format!(
+                            "no node has taken over from {names} yet, but the transfer may still complete; see `status`"
+                        ),
                     },
                     _ => Answer::Done(format!("{names} has transferred leadership")),
                 },

@@ -321,7 +321,10 @@ fn refuse_outdated(files: &dyn Files, folder: &Folder, former: Former) -> Result
         return Err(wrong_store(&folder.fence, found.store, store));
     }
     if found.epoch < former.epoch {
-        let why = format!("is an older copy of the node's data directory: it has epoch {}, but the node reached epoch {}", found.epoch, former.epoch);
+        let why = format!(
+            "is an older copy of the node's data directory: it has epoch {}, but the node reached epoch {}",
+            found.epoch, former.epoch
+        );
         return outdated(why);
     }
     Ok(())

@@ -184,7 +184,9 @@ impl PeerRefusal {
         match self {
             Self::NotAPeer => format!("{place} does not speak the peer protocol: check --peers for {peer}"),
             Self::Version { supported: (oldest, newest) } => {
-                format!("{at} supports none of the peer protocol versions {oldest} to {newest}: run compatible releases")
+                format!(
+                    "{at} supports none of the peer protocol versions {oldest} to {newest}: run compatible releases"
+                )
             }
             Self::Cluster => format!(
                 "{at} belongs to another cluster: check --data-dir on both nodes, and that both were \
@@ -195,7 +197,9 @@ impl PeerRefusal {
             Self::Certificate => {
                 format!("the certificate at {place} does not belong to {peer}: give each node its own certificate")
             }
-            Self::Replayed => format!("a client at {place} replayed an old handshake of {peer}: find out what is running at that address"),
+            Self::Replayed => format!(
+                "a client at {place} replayed an old handshake of {peer}: find out what is running at that address"
+            ),
             Self::Store => format!(
                 "{at} has a different store than before: its disk was wiped, or it is using the wrong data \
                  directory; start it with its own directory, or use `member replace` (`raft-tui recover` if a \
@@ -211,7 +215,9 @@ impl PeerRefusal {
                  stop both, remove the copy, and restart one"
             ),
             Self::NotRemembered => {
-                format!("this node cannot save the store id of {peer}: check this node's disk, and its log for the error")
+                format!(
+                    "this node cannot save the store id of {peer}: check this node's disk, and its log for the error"
+                )
             }
         }
     }
@@ -232,12 +238,16 @@ impl PeerRefusal {
                 VERSIONS.0, VERSIONS.1
             ),
             Self::Cluster | Self::WrongNode { .. } => self.of_peer(peer, place),
-            Self::NotAMember => format!("{at} does not recognize this node as a member: check --id here and --peers there"),
+            Self::NotAMember => {
+                format!("{at} does not recognize this node as a member: check --id here and --peers there")
+            }
             Self::Certificate => {
                 format!("{at} does not accept the certificate of this node: give each node its own certificate")
             }
             Self::Replayed => {
-                format!("{at} rejected this node's handshake as a replay: check what is between the two nodes on the network")
+                format!(
+                    "{at} rejected this node's handshake as a replay: check what is between the two nodes on the network"
+                )
             }
             Self::Store => format!(
                 "{at} has a different store on record for this node: this node's disk was wiped, or --data-dir \

@@ -171,8 +171,9 @@ impl Reader<'_> {
     fn color(&self, value: &Value<'_>) -> Result<Color, ThemeFileError> {
         let word = self.string(value)?;
         if let Some(hex) = word.strip_prefix('#') {
-            return parse_hex(hex)
-                .ok_or_else(|| self.wrong(value.span(), format!("\"{word}\" is not a valid color: write #rgb or #rrggbb")));
+            return parse_hex(hex).ok_or_else(|| {
+                self.wrong(value.span(), format!("\"{word}\" is not a valid color: write #rgb or #rrggbb"))
+            });
         }
         if word == "none" {
             return Ok(Color::Reset);

@@ -178,9 +178,7 @@ fn run(state: &mut State, row: &'static Row) -> Vec<Effect> {
         (Context::Replay, _) => super::toasted(state, "that key works in history: press , first"),
         (Context::Members, _) => super::toasted(state, "that key works in the members editor: press M first"),
         (Context::Prompt, _) => super::toasted(state, "that key works while you type a line: press s or : first"),
-        (Context::Choice | Context::Form, _) => {
-            super::toasted(state, "that key works only in a dialog")
-        }
+        (Context::Choice | Context::Form, _) => super::toasted(state, "that key works only in a dialog"),
         (Context::Overlay, _) | (_, None) => super::toasted(state, "that key works while the help is open"),
     }
 }

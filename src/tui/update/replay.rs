@@ -29,6 +29,10 @@ pub(super) fn act(action: ReplayAction) -> Vec<Effect> {
 /// Nothing can be done to what is over.
 pub(super) fn refuse(state: &mut State) -> Vec<Effect> {
     let is_live = state.replay.as_ref().is_some_and(|position| position.is_live);
-    let text = if is_live { "history is read-only: F returns to the live view" } else { "this is a recording: it cannot be changed" };
+    let text = if is_live {
+        "history is read-only: F returns to the live view"
+    } else {
+        "this is a recording: it cannot be changed"
+    };
     toasted(state, text)
 }

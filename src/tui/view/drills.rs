@@ -29,9 +29,7 @@ pub(super) fn draw(state: &State, drills: &Drills, theme: &Theme, area: Rect, bu
     let (title, note, lines, at) = match (&state.drill, drills.picked()) {
         (Some(run), _) => match &run.end {
             Some(end) => (run.title.clone(), "Enter: go back", ended(end, theme, columns), drills.scroll),
-            None => {
-                (run.title.clone(), "Esc hides; the drill continues", running(run, theme, columns), drills.scroll)
-            }
+            None => (run.title.clone(), "Esc hides; the drill continues", running(run, theme, columns), drills.scroll),
         },
         (None, Some((_, drill))) if drills.is_open => {
             (drill.name.clone(), "not started", planned(state, drills, theme, columns), drills.scroll)

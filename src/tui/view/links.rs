@@ -142,8 +142,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let has_words = each >= CELL.0;
     let cell = if has_words { each.min(CELL.1) } else { each.clamp(2, layout::name_width(state) + 1) };
     let is_polled = state.view.is_polled();
-    let method =
-        if is_polled { "based on bytes received" } else { "probes measure round trip and loss" };
+    let method = if is_polled { "based on bytes received" } else { "probes measure round trip and loss" };
     let mut lines = vec![vec![span(format!("rows send, columns receive; {method}"), muted)]];
     let mut head = vec![span(padded("", name), heading)];
     // Where there is no room for a name, its last characters.

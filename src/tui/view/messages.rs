@@ -57,7 +57,10 @@ fn words(message: &SentMessage) -> String {
 pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let (muted, text) = (theme.style(Slot::Muted), theme.style(Slot::Text));
     if state.view.is_polled() {
-        return vec![vec![span(format!("{} does not report individual messages", clean(&state.view.engine.name)), muted)]];
+        return vec![vec![span(
+            format!("{} does not report individual messages", clean(&state.view.engine.name)),
+            muted,
+        )]];
     }
     let glyphs = Glyphs::of(state.ascii);
     let ids: Vec<NodeId> = state.view.nodes.iter().map(|node| node.id).collect();

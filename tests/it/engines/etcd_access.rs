@@ -108,7 +108,7 @@ fn a_password_logs_in_once_and_reaches_no_output() {
             "{ran:?}"
         );
         let ran = run_with(&["check", "--expect", "3", "--endpoints", &all], &[("ETCDCTL_USER", "root:wrong")]);
-        assert!(ran.code == 1 && ran.has(&["the list of members is not known", "its password"]), "{ran:?}");
+        assert!(ran.code == 1 && ran.has(&["the membership is unknown", "its password"]), "{ran:?}");
         let ran = run(&["status", "--endpoints", &etcd.endpoint(0), "--user", "root", "--password-file", &file]);
         assert!(ran.has(&["missing on cp-b cp-c", "only to addresses in --endpoints"]), "{ran:?}");
     }

@@ -61,7 +61,7 @@ fn members_that_die_are_named_until_the_majority_is_lost() {
     etcd.kill(leader);
     let survivor = format!("data directory of {}", Etcd::name(last));
     etcd.until(last, &["why"], |ran| {
-        ran.has(&["1 of 3 voters is heard, 2 needed", &dead, &Etcd::name(leader), &survivor])
+        ran.has(&["1 of 3 voters is reachable, 2 needed", &dead, &Etcd::name(leader), &survivor])
     });
     etcd.until(last, CHECK, |ran| ran.code == 2);
 
@@ -81,7 +81,7 @@ fn a_frozen_leader_is_named_with_its_successor() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
     etcd.signal(leader, Signal::STOP);
-    let frozen = format!("{} does not answer (connected, but timeout)", Etcd::name(leader));
+    let frozen = format!("{} does not answer (connected, but timed out)", Etcd::name(leader));
     etcd.until(follower, &["status"], |ran| ran.has(&["leads term", "writes idle", &frozen, "none may fail"]));
     etcd.until(follower, CHECK, |ran| ran.code == 1);
 }

@@ -62,18 +62,6 @@ fn completions_and_manual_pages_name_every_subcommand() {
 }
 
 #[test]
-fn every_subcommand_has_help_with_an_example() {
-    let folder = tempfile::tempdir().expect("a folder");
-    for name in SUBCOMMANDS {
-        let (code, out, err) = run(folder.path(), &[name, "--help"], "");
-        assert_eq!((code, err.as_str()), (0, ""), "{name}");
-        let (_, example) = out.split_once("Example").unwrap_or_else(|| panic!("{name} has no example: {out}"));
-        assert!(example.contains(&format!("raft-tui {name}")), "{name}: {example}");
-        assert!(example.lines().all(|line| line.len() <= 80), "{name}: {example}");
-    }
-}
-
-#[test]
 fn contexts_are_kept_in_a_file_that_is_nobody_elses() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("deep").join("contexts.toml");

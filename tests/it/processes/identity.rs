@@ -109,7 +109,7 @@ fn a_node_on_a_restored_folder_does_not_vote_away_what_it_had_acknowledged() {
     for _ in 0..2 {
         cluster.run(3);
         alarm(&[cluster.control(3)], 3, "knows start 2 of this node");
-        let text = alarm(&[cluster.control(2)], 2, "runs on an older copy of its folder");
+        let text = alarm(&[cluster.control(2)], 2, "runs on an older copy of its data directory");
         assert!(text.starts_with("n3 at "), "{text}");
         assert!(!ask("read", &[cluster.control(2)], &["second", "--timeout", "1s"]).status.success());
         cluster.terminate(3);

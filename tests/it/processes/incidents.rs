@@ -179,11 +179,11 @@ incidents! {
     }
     follower_frozen(5, it) {
         it.freeze("A");
-        it.expect("writes", WARNING, &["{A} does not answer (connected, but timeout)", "frozen"]);
+        it.expect("writes", WARNING, &["{A} does not answer (connected, but timed out)", "frozen"]);
     }
     leader_frozen(5, it) {
         it.freeze("L");
-        it.expect("writes", WARNING, &["{L} does not answer (connected, but timeout)", "frozen"]);
+        it.expect("writes", WARNING, &["{L} does not answer (connected, but timed out)", "frozen"]);
     }
     three_followers_killed(5, it) {
         it.kill("ABC");
@@ -210,7 +210,7 @@ incidents! {
     follower_out_of_file_descriptors(5, it) {
         let host = it.host("A");
         it.lan.run_on(host, &["prlimit", "--nofile=8:8", "--pid", &it.lan.pid(host).to_string()]);
-        it.expect("{A}", WARNING, &["{A} works with the other nodes, but does not answer this console", "open files"]);
+        it.expect("{A}", WARNING, &["{A} is connected to the other nodes, but does not respond to this console", "open files"]);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Each injector does what a drill can prove; where it does nothing, the drill never counts as survived.
 //!
-//! `docs/guide/drills.md` has the faults. The bugs I01 to I08 of the museum switch their injectors off.
+//! `docs/reference/drill-files.md` has the faults. The bugs I01 to I08 of the museum switch their injectors off.
 
 use std::path::Path;
 use std::process::Command;

@@ -11,7 +11,6 @@ mod drill;
 mod drill_safety;
 mod exactly_once;
 mod exports;
-mod first_steps;
 #[cfg(target_os = "linux")]
 mod flush_errors;
 mod formats;

@@ -76,7 +76,8 @@ fn without_a_file_the_trace_is_lines_for_people_and_a_history_may_go_beside_it()
 
 #[test]
 fn what_cannot_be_written_down_is_told() {
-    let one_run = "raft-tui: --trace and --history record one run: use --seed without --seeds or --shrink, and at most one variant\n";
+    let one_run = "raft-tui: --trace and --history record one run: use --seed without --seeds or --shrink, and at \
+     most one mutant\n";
     for arguments in [
         &["--seeds", "2", "--history", "/dev/null"][..],
         &["--seeds", "2", "--trace"],
@@ -102,9 +103,9 @@ fn what_cannot_be_written_down_is_told() {
 #[test]
 fn variants_that_do_not_exist_are_refused() {
     for (names, wanted) in [
-        ("M01,M999", "there is no such variant: did you mean `M"),
-        ("M01, m02x", "there is no such variant: did you mean `M02`?"),
-        ("everything", "there is no such variant: there are M01, M02, "),
+        ("M01,M999", "unknown mutant: did you mean `M"),
+        ("M01, m02x", "unknown mutant: did you mean `M02`?"),
+        ("everything", "unknown mutant: there are M01, M02, "),
         ("M01,", "there is no such variant"),
     ] {
         let (code, out, err) = sim(&["--mutants", names]);

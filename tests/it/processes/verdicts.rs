@@ -99,11 +99,11 @@ async fn disks_that_stall(mut cluster: Driven) {
 async fn nodes_that_are_all_apart(mut cluster: Driven) {
     cluster.all_good(&["submit SET a 1", "partition 1/2/3"]).await;
     let is_apart = |view: &ClusterView| matches!(reason(view), Some(Reason::Apart { .. }));
-    let view = cluster.until("no two nodes reach each other", is_apart).await;
+    let view = cluster.until("no two nodes are connected", is_apart).await;
     assert_eq!(said(&view), "stalled");
     assert_eq!(explain(&view).and_then(|why| why.remedy), Some(Operation::Heal));
     let why = cluster.good("why").await;
-    assert!(matches!(&why, Answer::Done(why) if why.contains("no 2 nodes reach each other")), "{why:?}");
+    assert!(matches!(&why, Answer::Done(why) if why.contains("no 2 nodes are connected")), "{why:?}");
     cluster.good("heal").await;
     cluster.until("all is well", is_good).await;
     cluster.end().await;

@@ -1,10 +1,10 @@
-//! The walkthroughs of the README and of `docs/guide/simulation.md`, and the tour, typed into a real terminal.
+//! The walkthroughs of the tutorial and of `docs/guide/simulation.md`, and the tour, typed into a real terminal.
 //!
 //! Each step takes its keys from the text of the page, so the page cannot drift from what is tested.
 
 use crate::support::terminal::Terminal;
 
-const README: &str = include_str!("../../../README.md");
+const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 const SIMULATION: &str = include_str!("../../../docs/guide/simulation.md");
 
 /// A reader who follows the numbered steps below a heading.
@@ -74,8 +74,8 @@ impl Reader {
 }
 
 #[test]
-fn the_first_minute_of_the_readme() {
-    let mut reader = Reader::start(README, "cargo run -- ", "## The first minute");
+fn the_first_minute_of_the_tutorial() {
+    let mut reader = Reader::start(TUTORIAL, "cargo run -- ", "## The first minute");
     reader.step(&[]);
     until_logs(&reader.terminal, "[Oslo]", 5);
     reader.step(&["PAUSED"]);
@@ -129,7 +129,7 @@ fn the_simulator_draws_messages() {
 
 #[test]
 fn the_time_travel_of_the_simulation_page() {
-    let mut reader = Reader::start(SIMULATION, "$ raft-tui ", "## Something to try");
+    let mut reader = Reader::start(SIMULATION, "raft-tui ", "## Something to try");
     reader.step(&["SET city Oslo: stored"]);
     reader.step(&["the clock will stop at term>=2"]);
     reader.step(&["n3 ✗ DOWN", "PAUSED"]);

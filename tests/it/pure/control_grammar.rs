@@ -128,11 +128,15 @@ fn errors_say_which_word_what_was_expected_and_what_to_try() {
              arm, disarm, step, rewind, branch, compare, break, \
              campaign, crash-after, hold, release, quit",
         ),
-        ("crash", 5, "something is missing after `crash`: expected a node, leader or all, for example `crash leader`"),
+        ("crash", 5, "missing argument after `crash`: expected a node, leader or all, for example `crash leader`"),
         ("crash n0", 6, "`n0`: expected a node, leader or all, for example `crash leader`"),
-        ("crash n2 n3", 9, "`n3` is unexpected: nothing follows `crash n2`"),
+        ("crash n2 n3", 9, "`n3` is unexpected after `crash n2`"),
         ("restart leader", 8, "`leader`: expected a node or all, for example `restart n2`"),
-        ("partition 1,2/2,3", 10, "`1,2/2,3` is naming n2 twice: each node once, as in 1,2/3,4,5"),
+        (
+            "partition 1,2/2,3",
+            10,
+            "`1,2/2,3` is invalid because it names n2 twice: list each node once, as in 1,2/3,4,5",
+        ),
         ("partition 1,,2", 10, "`1,,2` is missing a node: write 1,2 or 1,2/3,4,5"),
         ("load 200 5s", 5, "`200` is not a rate: write a whole number per second, as in 200/s"),
         (
@@ -143,24 +147,26 @@ fn errors_say_which_word_what_was_expected_and_what_to_try() {
         (
             "wait applied n3",
             15,
-            "something is missing after `wait applied n3`: expected a log index, for example `wait applied n3 120`",
+            "missing argument after `wait applied n3`: expected a log index, for example `wait applied n3 120`",
         ),
         ("wait applied n3 +1", 16, "`+1`: expected a log index, for example `wait applied n3 120`"),
         (
             "wait leader 10s",
             12,
-            "`10s`: expected nothing, or timeout and a time, for example `wait converged timeout 10s`",
+            "`10s`: expected the end of the line, or timeout and a duration, for example `wait converged \
+             timeout 10s`",
         ),
         ("pace 0", 5, "`0` is not a pace: stop the clock with `stop`, or write 1/10, 0.5, 2 or real"),
         ("pace 1/0", 5, "`1/0` is not a pace: write 1/10, 0.5, 2 or real"),
         (
             "submit",
             6,
-            "something is missing after `submit`: expected a command of the machine, for example `submit SET key value`",
+            "missing argument after `submit`: expected a state machine command, for example `submit SET key \
+             value`",
         ),
-        ("submit via nobody SET k v", 11, "`nobody` is not a node: write n1 or 1, counting from 1"),
-        ("read", 4, "something is missing after `read`: expected a query of the machine, for example `read key`"),
-        ("status now", 7, "`now` is unexpected: nothing follows `status`"),
+        ("submit via nobody SET k v", 11, "`nobody` is not a node id: use a form such as n1 or 1; ids start at 1"),
+        ("read", 4, "missing argument after `read`: expected a state machine query, for example `read key`"),
+        ("status now", 7, "`now` is unexpected after `status`"),
     ]);
 }
 
@@ -170,11 +176,11 @@ fn errors_in_links_and_chances_say_so_too() {
         (
             "cut",
             3,
-            "something is missing after `cut`: expected links: n3>n2, n3<>n2 for both directions, n3 for all of a node's, \
-             or all, for example `cut n3>n2`",
+            "something is missing after `cut`: expected links: n3>n2, n3<>n2 for both directions, n3 for all \
+             links of a node, or all, for example `cut n3>n2`",
         ),
         ("cut n3>n3", 4, "`n3>n3` is a link from a node to itself: write two nodes, as in n3>n2"),
-        ("cut everything", 4, "`everything` is not a node: write n1 or 1, counting from 1"),
+        ("cut everything", 4, "`everything` is not a node id: use a form such as n1 or 1; ids start at 1"),
         (
             "cut n3>n2 type=RequestVot",
             10,
@@ -183,18 +189,19 @@ fn errors_in_links_and_chances_say_so_too() {
         (
             "cut n3>n2 votes",
             10,
-            "`votes`: expected nothing, or type= and a message, such as type=RequestVoteReply, for example `cut n3>n2`",
+            "`votes`: expected the end of the line, or a message type such as type=RequestVoteReply, for \
+             example `cut n3>n2`",
         ),
         ("delay n3>n5 80", 12, "`80` is a number without a unit: write us, ms, s, m or h after it, as in 80ms"),
         (
             "delay n3>n5 80ms jitter",
             23,
-            "something is missing after `delay n3>n5 80ms jitter`: expected how much longer it may take, for example \
+            "missing argument after `delay n3>n5 80ms jitter`: expected the maximum extra delay, for example \
              `delay n3>n5 80ms`",
         ),
         ("delay n3>n5 80ms jitter 1w", 24, "`1w` is not a duration: write 250us, 80ms, 1.5s or 2m"),
         ("loss n2 20", 8, "`20` is not a percentage: write 20% or 0.5%, with at most four decimals"),
-        ("loss n2 120%", 8, "`120%` is too much: at most 100%"),
+        ("loss n2 120%", 8, "`120%` is too high: at most 100%"),
         ("loss n2 -1%", 8, "`-1%` is not a percentage: write 20% or 0.5%, with at most four decimals"),
     ]);
 }
@@ -437,12 +444,12 @@ fn what_only_a_simulation_does_is_written_as_it_is_read() {
     }
     assert_eq!(print(&parse("BREAK Term >= 9").expect("blanks do no harm")), "break term>=9");
     for (line, words) in [
-        ("rewind", "a moment of the cluster's time"),
+        ("rewind", "a point in cluster time"),
         ("branch ../x", "letters, digits and -"),
         ("compare", "the name of a branch"),
         ("break often", "a breakpoint is one of leaders>1"),
         ("break n3 becomes king", "a breakpoint is one of leaders>1"),
-        ("release all", "nothing, drop or twice"),
+        ("release all", "drop, twice or the end of the line"),
     ] {
         let error = parse(line).expect_err(line).to_string();
         assert!(error.contains(words), "{line}: {error}");

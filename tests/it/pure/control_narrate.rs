@@ -56,7 +56,7 @@ fn an_election_in_words() {
         (
             EventKind::ElectionTimeout { waited_ticks: 23 },
             Warn,
-            "n1 heard no leader for 230ms: its election timeout expired (§5.2)",
+            "n1 received no heartbeat for 230ms: its election timeout expired (§5.2)",
         ),
         (
             EventKind::BecamePreCandidate { campaign_term: Term(9) },
@@ -92,17 +92,17 @@ fn why_somebody_steps_down_or_is_refused_in_words() {
         (
             EventKind::SteppedDown { why: StepDownReason::HigherTerm },
             Warn,
-            "n1 steps down: the newer term 8 has begun (§5.1)",
+            "n1 steps down: it saw the newer term 8 (§5.1)",
         ),
         (
             EventKind::SteppedDown { why: StepDownReason::LostQuorum },
             Warn,
-            "n1 steps down: a majority did not answer for an election timeout (thesis 6.2)",
+            "n1 steps down: no majority responded within an election timeout (thesis 6.2)",
         ),
         (
             EventKind::SteppedDown { why: StepDownReason::DiskStalled },
             Warn,
-            "n1 steps down: its disk does not respond, and the others are a majority without it",
+            "n1 steps down: its disk is not responding, and the other nodes form a majority",
         ),
         (
             EventKind::SteppedDown { why: StepDownReason::LeaderExists },
@@ -129,7 +129,7 @@ fn why_somebody_steps_down_or_is_refused_in_words() {
         (
             refused(true, VoteRefusal::HearsLeader(N3)),
             Info,
-            "n1 refuses n2 its pre-vote: it still hears from its leader n3 (thesis 4.2.3)",
+            "n1 refuses n2 its pre-vote: it is still in contact with its leader n3 (thesis 4.2.3)",
         ),
         (
             refused(true, VoteRefusal::HearsLeader(N1)),
@@ -180,7 +180,7 @@ fn replication_in_words() {
         (
             EventKind::PeerRestarted { peer: N2, epoch: Epoch(4) },
             Info,
-            "n1 sees that n2 has restarted (epoch 4), and asks again how far its log reaches",
+            "n1 sees that n2 has restarted (epoch 4), and probes its log again",
         ),
         (
             EventKind::PeerLostData { peer: N2, had: Index(40), has: Index(12) },
@@ -239,20 +239,25 @@ fn trouble_in_words() {
         (
             EventKind::Quarantined,
             Error,
-            "n1 may have lost part of its log: it does not campaign or count until a leader has repaired it",
+            "n1 may have lost part of its log: it does not campaign or count toward a majority until a \
+             leader repairs it",
         ),
-        (EventKind::QuarantineLeft, Notice, "n1 has its whole log again: it votes and counts as before"),
+        (
+            EventKind::QuarantineLeft,
+            Notice,
+            "n1 leaves quarantine: its log is complete, so it votes and counts toward a majority again",
+        ),
         (ignored(IgnoreReason::OldTerm), Info, ""),
         (ignored(IgnoreReason::OldEpoch), Info, ""),
         (ignored(IgnoreReason::LateAnswer), Info, ""),
         (ignored(IgnoreReason::WrongReceiver), Info, ""),
-        (ignored(IgnoreReason::NotAMember), Warn, "n1 ignores AppendEntries from n2: n2 is not a member any more"),
+        (ignored(IgnoreReason::NotAMember), Warn, "n1 ignores AppendEntries from n2: n2 is no longer a member"),
         (ignored(IgnoreReason::Malformed), Warn, "n1 ignores AppendEntries from n2: it is malformed"),
         (ignored(IgnoreReason::Corrupt), Error, "n1 ignores AppendEntries from n2: its checksum is wrong"),
         (
             EventKind::Violated { evidence: "two leaders in term 8".into() },
             Error,
-            "n1 stops: a rule of Raft was broken: two leaders in term 8",
+            "n1 stops: safety violation: two leaders in term 8",
         ),
     ]);
 }
@@ -266,7 +271,7 @@ fn the_cluster_in_words() {
         (
             ClusterEventKind::RunState { node: N2, run_state: RunState::Crashed { at_us: 5 } },
             Warn,
-            "n2 crashed: what it had not synced to its disk is lost",
+            "n2 crashed: any data not synced to disk is lost",
         ),
         (
             ClusterEventKind::RunState { node: N2, run_state: RunState::Halted { why: "no space left".into() } },

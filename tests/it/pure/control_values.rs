@@ -48,7 +48,7 @@ fn rates_and_shares_are_whole_numbers_inside() {
     assert_eq!((percent("20%"), percent("0.5%"), percent("100%")), (Ok(200_000), Ok(5_000), Ok(1_000_000)));
     assert_eq!((percent("0%"), percent("0.0001%")), (Ok(0), Ok(1)));
     assert_eq!(says(percent("20")), "`20` is not a percentage: write 20% or 0.5%, with at most four decimals");
-    assert_eq!(says(percent("100.1%")), "`100.1%` is too much: at most 100%");
+    assert_eq!(says(percent("100.1%")), "`100.1%` is too high: at most 100%");
 }
 
 #[test]
@@ -82,11 +82,14 @@ fn nodes_groups_and_links_name_each_node_once() {
     assert_eq!(link("n3>n2"), Ok((NodeId(3), NodeId(2))));
     assert_eq!(link("3>2"), Ok((NodeId(3), NodeId(2))));
 
-    assert_eq!(says(node("leader")), "`leader` is not a node: write n1 or 1, counting from 1");
-    assert_eq!(says(nodes("1,0")), "`0` is not a node: write n1 or 1, counting from 1");
+    assert_eq!(says(node("leader")), "`leader` is not a node id: use a form such as n1 or 1; ids start at 1");
+    assert_eq!(says(nodes("1,0")), "`0` is not a node id: use a form such as n1 or 1; ids start at 1");
     assert_eq!(says(nodes("1,,2")), "`1,,2` is missing a node: write 1,2 or 1,2/3,4,5");
     assert_eq!(says(groups("1,2/")), "`1,2/` is missing a node: write 1,2 or 1,2/3,4,5");
-    assert_eq!(says(groups("1,2/n2")), "`1,2/n2` is naming n2 twice: each node once, as in 1,2/3,4,5");
+    assert_eq!(
+        says(groups("1,2/n2")),
+        "`1,2/n2` is invalid because it names n2 twice: list each node once, as in 1,2/3,4,5"
+    );
     assert_eq!(says(link("n3")), "`n3` is not a link: write n3>n2, from the sender to the receiver");
     assert_eq!(says(link("n3>3")), "`n3>3` is a link from a node to itself: write two nodes, as in n3>n2");
 }

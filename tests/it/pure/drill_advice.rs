@@ -57,7 +57,7 @@ const CASES: &[Case] = &[
     }),
     ("unproved-fault", |_, report| {
         let proof = report.steps[0].proof.as_mut().expect("it has one");
-        (proof.proved, proof.evidence) = (false, "n1 was not seen to be down".into());
+        (proof.proved, proof.evidence) = (false, "n1 was not reported down".into());
     }),
     ("slow-detection", |view, report| {
         for node in &mut view.nodes {

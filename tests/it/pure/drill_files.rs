@@ -129,11 +129,11 @@ fn roles_become_nodes() {
     assert!(fill("crash follower5").is_err());
 }
 
-/// `docs/guide/drills.md` has every figure that conditions can name.
+/// `docs/reference/drill-files.md` has every figure that conditions can name.
 #[test]
 fn the_documentation_lists_all_figures() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guide/drills.md");
-    let text = std::fs::read_to_string(path).expect("docs/guide/drills.md is there");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/drill-files.md");
+    let text = std::fs::read_to_string(path).expect("docs/reference/drill-files.md is there");
     for row in FIGURES {
         let name = if row.of_node {
             format!("{} {}", row.name, if row.name == "probe" { "NAME" } else { "NODE" })
@@ -141,6 +141,6 @@ fn the_documentation_lists_all_figures() {
             row.name.to_owned()
         };
         let line = format!("| `{name}` | {} |", row.meaning);
-        assert!(text.contains(&line), "docs/guide/drills.md lacks\n{line}");
+        assert!(text.contains(&line), "docs/reference/drill-files.md lacks\n{line}");
     }
 }

@@ -1,4 +1,4 @@
-//! The sessions in `tests/golden/core/` and the examples of `docs/reference/formats.md`, through the interpreter of `raft-tui core`.
+//! The sessions in `tests/golden/core/` and the examples of `docs/internals/core-harness.md`, through the interpreter of `raft-tui core`.
 //!
 //! `BLESS=1 cargo test --test it pure::formats_core` writes the answers anew; review the difference.
 
@@ -95,7 +95,7 @@ sessions! {
 /// In blocks of `raft-tui core` a command begins with `> `, and its answer follows.
 #[test]
 fn the_examples_in_the_documentation_are_what_the_program_says() {
-    let path = root("docs/reference/formats.md");
+    let path = root("docs/internals/core-harness.md");
     let text = fs::read_to_string(&path).expect("it is there");
     let (mut now, mut interpreter, mut inside, mut commands) = (String::new(), Interpreter::default(), false, 0);
     for line in text.lines() {
@@ -180,7 +180,7 @@ fn a_state_that_no_snapshot_can_hold_is_an_error() {
 /// The codes that the session `errors` meets, and two that take long to meet, are those of the documentation.
 #[test]
 fn every_error_code_is_documented() {
-    let text = fs::read_to_string(root("docs/reference/formats.md")).expect("it is there");
+    let text = fs::read_to_string(root("docs/internals/core-harness.md")).expect("it is there");
     let table = text.split("| code | when |").nth(1).and_then(|rest| rest.split("\n\n").next()).expect("a table");
     let rows = table.lines().filter_map(|row| row.strip_prefix("| `"));
     let codes = rows.flat_map(|row| row.split(" |").next().unwrap_or_default().split(", "));

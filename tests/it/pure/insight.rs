@@ -207,7 +207,7 @@ fn each_cause_has_its_sentence_and_the_operation_that_mends_it() {
         view.links.push(LinkState { links: Links::Of(NodeId(one)), rule: LinkRule::Cut { kind: None } });
     }
     view.faults = vec![fault("partition 1/2/3/4/5")];
-    says(&view, "no 3 nodes reach each other: partition 1/2/3/4/5", Some(Operation::Heal));
+    says(&view, "no 3 nodes are connected: partition 1/2/3/4/5", Some(Operation::Heal));
 
     says(&deaf(), "n3 leads but reaches 1 of 3 needed: n1 n2 n4 n5 silent for 5.0s", None);
 
@@ -215,8 +215,8 @@ fn each_cause_has_its_sentence_and_the_operation_that_mends_it() {
     let mut view = election();
     view.faults = vec![fault("slow-disk all 1s")];
     let disks = "the disks of n1 n2 n4 n5 are slow (1.0s)";
-    says(&view, &format!("no leader, votes wait: {disks}"), Some(Operation::Heal));
-    says(&fresh(), "no leader, and no word from n5", None);
+    says(&view, &format!("no leader, votes are delayed: {disks}"), Some(Operation::Heal));
+    says(&fresh(), "no leader, and no data from n5", None);
 }
 
 #[test]
@@ -352,7 +352,7 @@ fn the_first_two_lines_at_80_columns_say_what_is_wrong_since_when_and_what_mends
     change(&mut quarantined.nodes[0], |own| own.status.quarantined = true);
     let situations = [
         ("every disk stalls", stalled_disks()),
-        ("no two nodes reach each other", all_apart()),
+        ("no two nodes are connected", all_apart()),
         ("this console has lost its network", elsewhere(lost)),
         ("a node hangs", elsewhere(hangs)),
         ("others write", elsewhere(others)),
@@ -389,7 +389,7 @@ fn the_first_two_lines_at_80_columns_say_what_is_wrong_since_when_and_what_mends
 fn w_explains_and_enter_does_what_mends_it() {
     let mut screen = Screen::new(80, 24, all_apart());
     screen.keys("w");
-    assert!(screen.shows(&["because", "no 3 nodes reach each other: partition 1/2/3/4/5"]), "{}", screen.picture());
+    assert!(screen.shows(&["because", "no 3 nodes are connected: partition 1/2/3/4/5"]), "{}", screen.picture());
     assert!(screen.shows(&["Enter", "heal"]), "{}", screen.picture());
     screen.keys("<enter>");
     assert_eq!(screen.asked(), [Operation::Heal]);

@@ -37,7 +37,7 @@ fn a_broken_link_between_followers_is_named_although_writes_go_on() {
     // If the leader fails, the other two cannot elect one.
     assert_eq!(spare(&view), 0);
     silence(&mut view, 2, 1, 9_000_000);
-    assert_eq!(answer(&view, Topic::Writes).reason.missing_words(), "n1>n2 n2>n1 pass nothing (no fault injected)");
+    assert_eq!(answer(&view, Topic::Writes).reason.missing_words(), "n1>n2 n2>n1 are blocked (no fault injected)");
 }
 
 #[test]

@@ -86,11 +86,11 @@ fn an_error_says_which_word_and_what_was_expected() {
         ),
         ("CAS k", 3, "CAS needs an expected value or NONE after the key: CAS key expected|NONE new"),
         ("CAS k 1", 4, "CAS needs a new value after the expected value: CAS key expected|NONE new"),
-        ("INCR k ten", 3, "INCR: word 3 `ten` is not a whole number of 64 bits: INCR key [delta]"),
+        ("INCR k ten", 3, "INCR: word 3 `ten` is not a 64-bit integer: INCR key [delta]"),
         (
             "INCR k 9223372036854775808",
             3,
-            "INCR: word 3 `9223372036854775808` is not a whole number of 64 bits: INCR key [delta]",
+            "INCR: word 3 `9223372036854775808` is not a 64-bit integer: INCR key [delta]",
         ),
         ("STE k v", 1, "word 1 `STE` is not a command: did you mean SET? Use one of SET, DELETE, CAS, INCR"),
         ("put k v", 1, "word 1 `put` is not a command: did you mean SET? Use one of SET, DELETE, CAS, INCR"),

@@ -46,9 +46,9 @@ fn every_command_does_what_it_says() {
         ("INCR n 41", "42"),
         ("INCR n -50", "-8"),
         ("GET n", "-8"),
-        ("INCR k", "error: the value is not a whole number of 64 bits"),
+        ("INCR k", "error: the value is not a 64-bit integer"),
         ("SET k '\\xff'", "stored"),
-        ("INCR k", "error: the value is not a whole number of 64 bits"),
+        ("INCR k", "error: the value is not a 64-bit integer"),
         ("SET n 9223372036854775807", "stored"),
         ("INCR n", "error: 9223372036854775807 plus 1 does not fit in 64 bits"),
         ("GET n", "9223372036854775807"),
@@ -131,10 +131,10 @@ fn a_damaged_snapshot_is_an_error_and_changes_nothing() {
     };
     let head = |count: u64| [&[FORMAT_VERSION], count.to_le_bytes().as_slice()].concat();
     assert_eq!(refused(&[&body[..], b"x"].concat()), "the snapshot has extra bytes at its end");
-    assert_eq!(refused(&[9]), "snapshot of format 9, this store reads format 1");
+    assert_eq!(refused(&[9]), "the snapshot has format 9, but this store reads format 1");
     for second in [b"b", b"a"] {
         let body = [head(2), entry(b"b", b"1"), entry(second, b"2"), vec![0; 16]].concat();
-        assert_eq!(refused(&body), "key 1 of the snapshot is twice there or out of order");
+        assert_eq!(refused(&body), "key 1 of the snapshot is duplicated or out of order");
     }
     let body = [head(1), u32::MAX.to_le_bytes().to_vec()].concat();
     assert_eq!(refused(&body), "a key of 4294967295 bytes in the snapshot: at most 1024 are allowed");

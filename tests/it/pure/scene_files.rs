@@ -34,7 +34,7 @@ fn mistakes_are_named_with_what_to_write() {
         ("{term}", "{winner}", "{winner} stands for nothing"),
         ("crash s1", "crsh s1", "did you mean"),
         ("crash s1", "quit", "no place in a scene"),
-        ("leader != s1", "leadr != s1", "is no figure: did you mean leader?"),
+        ("leader != s1", "leadr != s1", "is not a valid metric: did you mean leader?"),
         ("leader != s1", "writes > 0", "a scene has none"),
         ("leader != s1", "leaders == 1 within 5s", "leave the end out"),
         ("nodes = 3", "nodes = 30", "1 to 9 nodes"),

@@ -572,7 +572,7 @@ fn a_node_that_is_heard_again_is_told() {
     let told: Vec<&str> = screen.state.events.lines.iter().map(|line| line.text.as_str()).collect();
     assert_eq!(told.len(), 4, "{told:?}");
     assert!(told[0].contains("n5 is unreachable") && told[0].contains("connection refused"));
-    assert_eq!((told[1], told[3]), ("n5 can be reached again", "n5 resumes where it was paused"));
+    assert_eq!((told[1], told[3]), ("n5 is reachable again", "n5 resumes where it was paused"));
 }
 
 #[test]

@@ -52,7 +52,7 @@ fn end() -> DrillEnd {
         lines: vec![
             "HELD kill the leader: another node leads within 5 s, and no acknowledged write is lost".into(),
             "  kill whoever leads (crash n3, 6.0s)".into(),
-            "    proved   n3 was down, and has started again (epoch 2)".into(),
+            "    proved   n3 was down and has restarted (epoch 2)".into(),
         ],
         folder: Ok("/tmp/raft-tui-drill-kill-leader-20260101120000".into()),
     }

@@ -26,7 +26,7 @@ fn wrong_forecasts_can_be_opened() {
         assert!(screen.shows(&[text]), "{text}:\n{}", screen.picture());
     }
     screen.keys("<enter>");
-    assert!(screen.shows(&["expected", "n3 keeps leading, writes go on"]), "{}", screen.picture());
+    assert!(screen.shows(&["expected", "n3 stays leader, writes continue"]), "{}", screen.picture());
     assert!(!screen.shows(&["isolate n4"]), "{}", screen.picture());
     screen.keys("<enter>");
     assert!(screen.shows(&["2 right, 1 wrong"]), "{}", screen.picture());

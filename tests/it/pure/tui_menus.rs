@@ -86,7 +86,7 @@ fn a_search_in_a_page_takes_all_letters_and_ends_with_the_page() {
     let mut screen = console();
     let whole = screen.keys("<enter>").picture();
     assert_eq!(screen.keys("/crash!").asked(), []);
-    assert!(screen.shows(&["no row has these words"]), "{}", screen.picture());
+    assert!(screen.shows(&["no matching rows"]), "{}", screen.picture());
     assert_eq!(screen.keys("<esc>").picture(), whole);
     assert_eq!(screen.keys("/crash<enter>q<enter>").picture(), whole);
 }

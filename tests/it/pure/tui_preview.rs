@@ -30,7 +30,7 @@ fn a_key_that_breaks_something_shows_first_what_it_does() {
         let mut screen = armed(keys);
         assert_eq!(screen.asked(), []);
         let picture = screen.picture();
-        for text in words.into_iter().chain(["prod-eu", "DRILL", "n3 keeps leading, writes go on"]) {
+        for text in words.into_iter().chain(["prod-eu", "DRILL", "n3 stays leader, writes continue"]) {
             assert!(picture.contains(text), "{keys}: {text} is missing:\n{picture}");
         }
         // Neither the key that opened it, nor one of any choice, nor a paste.

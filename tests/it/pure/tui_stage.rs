@@ -64,7 +64,7 @@ fn the_speaker_goes_on_and_the_cluster_does_what_the_scene_says() {
     assert!(screen.shows(&["n3 leads."]), "{}", screen.picture());
     screen.keys("<pgdn>");
     assert!(screen.shows(&["n3 crashes. Who leads next?"]) && screen.shows(&["1 n1", "5 n5", "0 nobody"]));
-    assert_eq!(screen.asked(), [], "the audience is asked first");
+    assert_eq!(screen.asked(), [], "waiting for the audience first");
     screen.keys("9").keys("4");
     assert!(screen.shows(&["You say: n4"]), "{}", screen.picture());
     screen.keys("<pgdn>");

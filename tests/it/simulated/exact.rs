@@ -113,7 +113,7 @@ async fn a_run_goes_back_and_on_differently_and_both_futures_stay() {
     assert_eq!(cluster.value("read a").await, "3");
     for (wrong, words) in [
         ("rewind 10h", "write an earlier moment"),
-        ("rewind 0s main", "there is a branch main already"),
+        ("rewind 0s main", "branch main already exists"),
         ("branch nowhere", "there is no branch nowhere"),
         ("compare other", "is the branch that you see"),
     ] {
@@ -229,7 +229,7 @@ async fn the_run_of_a_seed_is_seen_with_its_clients_and_faults() {
     cluster.until("its end is reached", |view| view.stopped).await;
     cluster.good("why").await;
     assert!(cluster.heard.iter().any(|line| line.contains("the run of this seed is over")), "{:#?}", cluster.heard);
-    assert!(cluster.heard.iter().any(|line| line.contains("a fault of the seed: [")), "{:#?}", cluster.heard);
+    assert!(cluster.heard.iter().any(|line| line.contains("fault injected by the seed: [")), "{:#?}", cluster.heard);
     cluster.end().await;
 }
 

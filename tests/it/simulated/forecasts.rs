@@ -213,7 +213,8 @@ fn forecasts_come_true() {
     }
     tally.widths.sort_unstable();
     let told = format!(
-        "{} of {} forecasts right, {} more claimed nothing; {} of {} pauses as long as expected (median interval {:?} ms): {:?}\n{}",
+        "{} of {} forecasts right, {} more claimed nothing; {} of {} pauses in the expected range \
+         (median interval {:?} ms): {:?}\n{}",
         tally.right,
         tally.tried(),
         tally.unsure,

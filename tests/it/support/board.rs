@@ -28,11 +28,11 @@ pub fn unsafe_cluster() -> ClusterView {
     let violated = SafetyVerdict::Violated { evidence: evidence.into(), node: Some(NodeId(1)), at_us: 41_200_000 };
     view.safety.rules[4].verdict = violated;
     for place in [8, 9] {
-        let why = "no write of this console yet".into();
+        let why = "no writes from this console yet".into();
         view.safety.rules[place] =
             RuleView { verdict: SafetyVerdict::Unknown { why }, checks: 0, ..view.safety.rules[place].clone() };
     }
-    let text = format!("{evidence}: that cannot be; stop the cluster and keep its disks and logs");
+    let text = format!("{evidence}: this is a safety violation; stop the cluster and keep its disks and logs");
     view.alarms.push(Alarm::new(NodeId(1), text));
     view
 }

@@ -4,7 +4,12 @@ use std::path::Path;
 
 /// Asserts that `tests/golden/NAME` has this text. With `BLESS=1` it gets it.
 pub fn same(name: &str, text: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
+    same_file(&format!("tests/golden/{name}"), text);
+}
+
+/// The same for any generated file in the repository.
+pub fn same_file(name: &str, text: &str) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
     if std::env::var_os("BLESS").is_some() {
         std::fs::create_dir_all(path.parent().expect("it has one")).expect("a folder");
         std::fs::write(&path, text).expect("it is written");

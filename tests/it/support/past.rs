@@ -22,7 +22,7 @@ pub fn journal() -> JournalPart {
     };
     let node =
         |kind| ClusterEventKind::Node { node: NodeId(1), event: Event { term: Term(6), cause: Cause::Tick, kind } };
-    let ends = ClusterEventKind::Note { node: NodeId(1), note: "it ends, as it was asked to".into() };
+    let ends = ClusterEventKind::Note { node: NodeId(1), note: "it is shutting down on request".into() };
     JournalPart {
         now_unix_us: BEGAN_UNIX_US,
         entries: vec![

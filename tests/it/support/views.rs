@@ -23,7 +23,7 @@ pub const ALL: Capabilities = capabilities(Can::Yes);
 /// Of a cluster in this process.
 pub const LAB: Capabilities = Capabilities {
     pause: Can::No("nodes in this process cannot be paused one by one"),
-    arm: Can::No("this cluster belongs to the console: there is no need to arm"),
+    arm: Can::No("this console started the cluster: there is no need to arm"),
     ..ALL
 };
 pub const NONE: Capabilities = capabilities(Can::No("that cannot be done from here"));
@@ -179,7 +179,7 @@ pub fn healthy(count: u64) -> ClusterView {
             latency: Latency { p50_us: Some(34_000), p99_us: Some(61_000) },
             ..ClientsView::default()
         },
-        data_dir: String::from("/tmp/raft-tui-4821 (removed at the end)"),
+        data_dir: String::from("/tmp/raft-tui-4821 (removed on exit)"),
         dropped_details: 0,
         alarms: Vec::new(),
         safety: board::whole(count as usize),

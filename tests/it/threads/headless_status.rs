@@ -325,7 +325,11 @@ fn check_warns_of_a_node_that_follows_nobody_and_of_a_lag_that_nobody_knows() {
     let mut view = healthy(5);
     change(&mut view.nodes[2], |own| own.status.peers[0].silent_ticks = 500);
     let verdict = judged(&view, |_| {});
-    assert!(verdict.exit == Exit::Failed && verdict.line.contains("n3 has not heard n1 for 5"), "{}", verdict.line);
+    assert!(
+        verdict.exit == Exit::Failed && verdict.line.contains("n3 has had no response from n1 for 5"),
+        "{}",
+        verdict.line
+    );
     let mut view = healthy(5);
     view.nodes[0].applied = None;
     let verdict = judged(&view, |arguments| arguments.lag_critical = Some(1_000));

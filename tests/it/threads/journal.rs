@@ -32,7 +32,7 @@ fn started(epoch: u64) -> ClusterEventKind {
 }
 
 fn ended() -> ClusterEventKind {
-    ClusterEventKind::Note { node: N1, note: "it ends, as it was asked to".into() }
+    ClusterEventKind::Note { node: N1, note: "it is shutting down on request".into() }
 }
 
 /// Writes a run of the node to its end.
@@ -193,7 +193,7 @@ async fn a_console_that_starts_again_shows_what_was_before() {
     let view = cluster.until("all journals", |view| view.past.before.known.len() == 3).await;
     let told = was_before(&view);
     assert!(told.iter().any(|text| text.contains("leads term")), "{told:#?}");
-    for wanted in ["n3 crashed", "delay n1>n2 1ms", "n2: it ends, as it was asked to"] {
+    for wanted in ["n3 crashed", "delay n1>n2 1ms", "n2: it is shutting down on request"] {
         assert_eq!(told.iter().filter(|text| text.contains(wanted)).count(), 1, "{wanted}: {told:#?}");
     }
     assert!(!told.iter().any(|text| text.contains("SET a") || text.contains("without notice")), "{told:#?}");

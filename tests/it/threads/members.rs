@@ -34,10 +34,7 @@ async fn a_node_is_added_and_another_replaced() {
     assert!(cluster.view().node(NodeId(1)).is_none(), "it is gone from the screen");
     assert_eq!(cluster.value("read via n5 a").await, "2");
     let (code, why) = refusal(&mut cluster, "member add n1").await;
-    assert_eq!(
-        (code, why.as_str()),
-        (RefusalCode::Invalid, "ids are never used again: a new member gets n6 or a higher one")
-    );
+    assert_eq!((code, why.as_str()), (RefusalCode::Invalid, "ids cannot be reused: a new member needs n6 or higher"));
     cluster.end().await;
 }
 
@@ -69,7 +66,10 @@ async fn what_would_stop_the_cluster_is_refused() {
     cluster.all_good(&["wait leader", "crash n3", "wait leader"]).await;
     let (code, why) = refusal(&mut cluster, "member remove n2").await;
     assert_eq!(code, RefusalCode::NotReady);
-    assert!(why.starts_with("only 1 of the 2 voters would run, and a majority is 2: restart some first"), "{why}");
+    assert!(
+        why.starts_with("only 1 of the 2 voters would be running, and a majority is 2: restart some first"),
+        "{why}"
+    );
     assert!(why.contains("`member force remove n2`"), "{why}");
     let (code, _) = refusal(&mut cluster, "member remove n9").await;
     assert_eq!(code, RefusalCode::UnknownNode);

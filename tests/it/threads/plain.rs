@@ -284,7 +284,7 @@ async fn a_signal_ends_it_within_a_second_even_when_nothing_answers() {
     let went = stage.went.await.expect("it ended");
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
     assert_eq!(went, Exit::Failed, "a command was not answered");
-    assert_eq!(stage.paper.lines().split_off(1), ["! wait leader: interrupted before it was answered"]);
+    assert_eq!(stage.paper.lines().split_off(1), ["! wait leader: interrupted before the response arrived"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -333,7 +333,7 @@ async fn a_broken_rule_of_raft_makes_the_exit_code() {
     settle().await;
     let (exit, lines) = stage.end().await;
     assert_eq!(exit, Exit::Broken);
-    assert_eq!(lines, ["01:01.002 n3 stops: a rule of Raft was broken: two leaders in term 8"]);
+    assert_eq!(lines, ["01:01.002 n3 stops: safety violation: two leaders in term 8"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -343,7 +343,7 @@ async fn a_cluster_that_is_gone_is_told() {
     let _ = stage.asked().await;
     drop(stage.told);
     assert_eq!(stage.went.await.expect("it ended"), Exit::Failed);
-    assert_eq!(stage.paper.lines().split_off(1), ["! wait leader: the cluster has ended"]);
+    assert_eq!(stage.paper.lines().split_off(1), ["! wait leader: the cluster has stopped"]);
 }
 
 #[tokio::test(start_paused = true)]

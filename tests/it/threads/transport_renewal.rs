@@ -139,10 +139,10 @@ fn a_certificate_that_ends_within_thirty_days_is_named_with_what_to_do() {
     let at = |when: Duration| alarms(&renewal, UNIX_EPOCH + when);
     let file = live.file("n1.pem").display().to_string();
     assert_eq!(at(before_the_end(30)), "");
-    let remedy = "put a renewed certificate there, with its key: it is used without a restart";
+    let remedy = "replace it and its key with renewed ones: they are reloaded without a restart";
     assert_eq!(
         at(before_the_end(30) + Duration::from_secs(1)),
-        format!("the certificate in {file} ends on 2130-01-02 (29 days left); {remedy}")
+        format!("the certificate in {file} expires on 2130-01-02 (29 days left); {remedy}")
     );
     assert!(at(before_the_end(1)).contains("(1 day left)"));
     assert!(at(THE_END).contains("ends on 2130-01-02 (less than a day left)"));

@@ -292,7 +292,7 @@ async fn of_two_processes_with_one_identity_neither_is_heard_until_one_starts_ag
     assert!(!one.alarmed("two processes"));
     copy.live(1, store(N2));
     until("the copy is old", || copy.alarmed("knows start 2 of this node")).await;
-    until("here too", || one.alarmed("an older copy of its folder")).await;
+    until("here too", || one.alarmed("an older copy of its data directory")).await;
     copy.say(N1);
     until_heard(&mut two, &mut one).await;
 }
@@ -326,7 +326,7 @@ async fn a_restored_folder_is_refused_however_often_both_sides_start_again() {
         one = on(&book, &first, N1).await;
         let mut restored = on(&book, &backup, N2).await;
         assert_eq!(restored.epoch, Epoch(start));
-        refused(&mut one, "an older copy of its folder", &mut restored, "knows start 2 of this node").await;
+        refused(&mut one, "an older copy of its data directory", &mut restored, "knows start 2 of this node").await;
         assert!(!one.alarmed("two processes"), "there is one: {:?}", one.peers.alarms());
     }
     // The right folder is taken, although the other one has been started more often.

@@ -262,7 +262,9 @@ impl ServerState {
             | ControlRequest::ChangeMembers { .. }
             | ControlRequest::BeginBackup
             | ControlRequest::ReadBackup { .. }
-            | ControlRequest::Journal => Err(Refused::new(RefusalCode::Invalid, "a node does not support this request")),
+            | ControlRequest::Journal => {
+                Err(Refused::new(RefusalCode::Invalid, "a node does not support this request"))
+            }
         }
     }
 }
@@ -320,7 +322,10 @@ fn forbidden(error: &Forbidden) -> Refused {
 /// What differs from the facts on which something was decided.
 fn changed(id: NodeId, was: Precondition, now: Precondition, leader: Option<NodeId>) -> String {
     if was.epoch != now.epoch {
-        return format!("{id} has restarted in the meantime (now in epoch {}): check its state and try again", now.epoch);
+        return format!(
+            "{id} has restarted in the meantime (now in epoch {}): check its state and try again",
+            now.epoch
+        );
     }
     let is = match (now.role, leader) {
         (Role::Leader, _) => "it is now the leader".to_owned(),

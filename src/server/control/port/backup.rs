@@ -89,7 +89,8 @@ impl ServerState {
                 tracing::info!(%error, "a backup download was not completed");
             }
         });
-        started.map_err(|error| Refused::new(RefusalCode::NotReady, format!("cannot start the backup thread: {error}")))?;
+        started
+            .map_err(|error| Refused::new(RefusalCode::NotReady, format!("cannot start the backup thread: {error}")))?;
         let covers = Box::new(SnapshotMeta {
             last: covers.last,
             chain: covers.chain,

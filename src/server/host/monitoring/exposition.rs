@@ -199,14 +199,26 @@ fn standing(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     let members = &status.configuration;
     let leads = status.role == Role::Leader;
     metrics.gauge("is_leader", "1 if the node is the leader", u64::from(leads))?;
-    metrics.gauge("has_leader", "1 if the node knows the leader of its current term", u64::from(status.leader.is_some()))?;
+    metrics.gauge(
+        "has_leader",
+        "1 if the node knows the leader of its current term",
+        u64::from(status.leader.is_some()),
+    )?;
     let is_learner = members.learners().contains(&status.id);
     metrics.gauge("is_learner", "1 if the node is a learner, which has no vote", u64::from(is_learner))?;
     let help = "1 while the log may be incomplete and the node does not count towards a majority";
     metrics.gauge("is_quarantined", help, u64::from(status.quarantined))?;
     metrics.gauge("term", "The latest term that the node has seen", status.hard_state.current_term.0)?;
-    metrics.gauge("voters", "Number of voters in the latest configuration in the log", members.voters().len() as u64)?;
-    metrics.gauge("learners", "Number of learners in the latest configuration in the log", members.learners().len() as u64)?;
+    metrics.gauge(
+        "voters",
+        "Number of voters in the latest configuration in the log",
+        members.voters().len() as u64,
+    )?;
+    metrics.gauge(
+        "learners",
+        "Number of learners in the latest configuration in the log",
+        members.learners().len() as u64,
+    )?;
     metrics.gauge("is_joint", "1 while voters are being changed", u64::from(members.is_joint()))?;
     metrics.counter("elections", "Elections in which the node was a candidate", own.metrics.elections)
 }

@@ -142,7 +142,8 @@ impl Server {
                 )
                 .await
             } else {
-                let mut refusal = text(StatusCode::UNAUTHORIZED, "a client certificate or a `Bearer` token is required\n");
+                let mut refusal =
+                    text(StatusCode::UNAUTHORIZED, "a client certificate or a `Bearer` token is required\n");
                 refusal.headers_mut().insert(WWW_AUTHENTICATE, hyper::header::HeaderValue::from_static("Bearer"));
                 refusal
             })

@@ -360,7 +360,11 @@ impl Branches {
                             let what = sentence(&event).unwrap_or_else(|| "a node reports an event".to_owned());
                             format!("at {} {what}", clock(event.at_us))
                         });
-                        format!("on {} {}", branch.name, said.unwrap_or_else(|| "nothing more has happened yet".to_owned()))
+                        format!(
+                            "on {} {}",
+                            branch.name,
+                            said.unwrap_or_else(|| "nothing more has happened yet".to_owned())
+                        )
                     };
                     let same = counted(same, "event is the same", "events are the same");
                     return Ok(format!("{same}; then {}, and {}", tell(here, one), tell(there, other)));

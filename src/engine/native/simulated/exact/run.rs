@@ -229,15 +229,19 @@ impl Run {
                         Release::Twice => (2, "arrives now, twice"),
                     };
                     let released = inner.world.release(copies);
-                    let said =
-                        released.map(|MessageLabel { from, to, kind }| format!("the {kind} from {from} to {to} {what}"));
-                    said.ok_or_else(|| "no message is being held: hold one first, as in hold n2>n4 type=RequestVote".to_owned())
+                    let said = released
+                        .map(|MessageLabel { from, to, kind }| format!("the {kind} from {from} to {to} {what}"));
+                    said.ok_or_else(|| {
+                        "no message is being held: hold one first, as in hold n2>n4 type=RequestVote".to_owned()
+                    })
                 }
                 SimulationOperation::Step
                 | SimulationOperation::Rewind { .. }
                 | SimulationOperation::Branch(_)
                 | SimulationOperation::Compare(_)
-                | SimulationOperation::Break(_) => Err("this operation applies to branches, not to a single run".to_owned()),
+                | SimulationOperation::Break(_) => {
+                    Err("this operation applies to branches, not to a single run".to_owned())
+                }
             };
             inner.settle();
             match done {

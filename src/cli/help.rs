@@ -1,0 +1,179 @@
+//! The layout of `--help`: subcommands by task, flags by topic, and hints for commands of other tools.
+
+use std::ffi::OsString;
+use std::fmt::Write as _;
+
+use clap::Command;
+
+use crate::model::grammar::Grammar;
+use crate::util::text::shell_word;
+
+/// All subcommands by task, the most used first.
+pub const GROUPS: &[(&str, &[&str])] = &[
+    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "context"]),
+    ("Change and test", &["ctl", "drill", "forecast", "load"]),
+    ("Read and write", &["submit", "read", "client"]),
+    ("Run nodes", &["node", "certs", "token", "snapshot", "recover", "upgrade-check"]),
+    ("Teach and replay", &["scene", "replay", "export", "sim", "trace", "core"]),
+    ("Customize", &["config", "theme", "completions", "man"]),
+];
+
+const ENGINE_FLAGS: &str =
+    "preset tls-cert tls-key user password-file metrics-port http-port election-timeout key-prefix no-discover";
+
+/// A flag that identifies the commands concerned, a heading, and the flags under it.
+const TOPICS: &[(&str, &str, &str)] = &[
+    ("listen", "Cluster", "id cluster listen control peers join bootstrap"),
+    ("listen", "Security", "token-file tls-ca tls-cert tls-key insecure-i-know chaos enable-chaos"),
+    ("memory", "Cluster", "nodes processes keep engine program data-dir memory"),
+    ("heartbeat", "Raft", "pace election-timeout heartbeat lease-reads snapshot-entries link-delay wire-version seed"),
+    ("simulated", "New cluster", "nodes processes simulated engine program seed"),
+    (
+        "expect",
+        "Thresholds",
+        "lag-warning lag-critical seen-warning seen-critical certificate-warning sync-warning disk-warning clock-warning",
+    ),
+    ("preset", "Connection", "endpoints context token-file tls-ca access name timeout"),
+    ("preset", "Other engines", ENGINE_FLAGS),
+    ("layout", "Dashboard", "theme color ascii layout columns no-motion no-mouse clipboard tour present notes"),
+    ("log-file", "Output", "plain json record metrics log-file log-level trace trace-messages"),
+];
+
+/// Examples for the subcommands that do not define their own. A test runs the first of each.
+const EXAMPLES: &[(&str, &[&str])] = &[
+    ("attach", &["10.0.0.1:7101", "etcd://10.0.0.1:2379", "--context prod"]),
+    ("node", &["--config node.toml --bootstrap --check", "--config node.toml --bootstrap"]),
+    ("certs", &["--out certs --nodes 3", "--out certs --add 4", "--out certs --renew"]),
+    ("sim", &["--seeds 10", "--screen"]),
+    ("core", &[r#"<<< '{"cmd":"nodes","n":3}'"#]),
+    ("drill", &["list", "run kill-leader"]),
+    ("drill list", &[""]),
+    ("drill show", &["kill-leader > my.toml"]),
+    ("drill check", &["my.toml"]),
+    ("drill undo", &["--context prod"]),
+    ("context list", &[""]),
+    ("context show", &["prod"]),
+    ("context use", &["prod"]),
+    ("context set", &["staging --endpoints etcd://10.0.0.1:2379"]),
+    ("context delete", &["staging"]),
+    ("snapshot save", &["monday.backup --endpoints 10.0.0.1:7101", "- | gzip > monday.backup.gz"]),
+    ("snapshot inspect", &["monday.backup"]),
+    ("snapshot restore", &["monday.backup --data-dir /var/lib/raft-tui"]),
+    ("scene list", &[""]),
+    ("scene show", &["elect > mine.toml"]),
+    ("scene notes", &["notes.txt"]),
+    ("scene animate", &["elect > elect.svg"]),
+    ("scene check", &["mine.toml"]),
+    ("trace", &["check traces"]),
+    ("config show", &["> config.toml"]),
+    ("config check", &["", "node.toml"]),
+    ("theme list", &[""]),
+    ("theme show", &["nord > colors.toml"]),
+    ("theme preview", &["nord"]),
+    ("theme check", &["colors.toml"]),
+];
+
+/// Commands of etcdctl, kubectl and similar tools, and their counterparts here.
+const HINTS: &[(&str, &str)] = &[
+    ("put set write", "submit SET KEY VALUE"),
+    ("get", "read KEY"),
+    ("del delete rm", "submit DELETE KEY"),
+    ("members nodes list ls endpoint leader alarm info describe", "status"),
+    ("health ping", "check --expect 3"),
+    ("events logs tail", "watch"),
+    ("backup", "snapshot save FILE"),
+    ("restore", "snapshot restore FILE --data-dir DIR"),
+    ("server serve agent", "node --config node.toml"),
+    ("start run demo up", "--nodes 5"),
+    ("connect dashboard top", "attach HOST:PORT"),
+    ("move-leader", "ctl transfer NODE"),
+    ("defrag", "ctl defrag"),
+    ("bench benchmark", "load"),
+    ("ctx", "context list"),
+    ("tour tutorial", "--tour"),
+];
+
+const USAGE: &str = "Usage: raft-tui [OPTIONS]    Start a demo cluster and open its dashboard
+       raft-tui <COMMAND>    Run one of the commands below";
+
+const MAIN_OPTIONS: &str = "Options:
+  -n, --nodes <1..25>   Number of nodes [default: 5]
+      --tour            Start with a guided tour of Raft
+      --pace real       Run at full speed instead of in slow motion
+      --engine <NAME>   Start real servers of another engine, such as etcd
+  -d, --data-dir <DIR>  Keep the cluster for the next run
+
+Use --help for all options, and `raft-tui <COMMAND> --help` for a command.";
+
+/// Adds headings and examples to a command and its subcommands. `path` is its name after `raft-tui`.
+fn arrange(mut command: Command, path: &str) -> Command {
+    let has = |flag: &str| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
+    let topics: Vec<_> = TOPICS.iter().filter(|(marker, ..)| has(marker)).collect();
+    command = command.mut_args(|arg| {
+        let topic = topics.iter().find(|(.., flags)| flags.split(' ').any(|flag| arg.get_long() == Some(flag)));
+        arg.help_heading(topic.map(|(_, heading, _)| *heading))
+    });
+    if let Some((_, examples)) = EXAMPLES.iter().find(|(of, _)| *of == path) {
+        let lines: Vec<_> =
+            examples.iter().map(|rest| format!("  raft-tui {path} {rest}").trim_end().to_owned()).collect();
+        command = command.after_help(format!("Examples:\n{}", lines.join("\n")));
+    }
+    command.mut_subcommands(|inner| {
+        let path = format!("{path} {}", inner.get_name());
+        arrange(inner, path.trim_start())
+    })
+}
+
+/// The definition of the command line with its headings and examples.
+#[must_use]
+pub fn arranged(command: Command) -> Command {
+    arrange(command, "")
+}
+
+/// The program's own help. clap cannot group subcommands, so they are listed here.
+#[must_use]
+pub fn overview(command: Command, is_long: bool) -> String {
+    let mut list = String::new();
+    for (heading, names) in GROUPS {
+        if is_long {
+            let _ = writeln!(list, "\n{heading}:");
+            for inner in names.iter().filter_map(|name| command.find_subcommand(name)) {
+                let _ = writeln!(list, "  {:<15}{}", inner.get_name(), inner.get_about().unwrap_or_default());
+            }
+        } else {
+            let _ = writeln!(list, "  {heading:<19}{}", names.join(", "));
+        }
+    }
+    if !is_long {
+        return format!(
+            "{}\n\n{USAGE}\n\nCommands:\n{list}\n{MAIN_OPTIONS}\n",
+            command.get_about().unwrap_or_default()
+        );
+    }
+    let template = format!("{{about}}\n\n{USAGE}\n{list}\n{{all-args}}{{after-help}}");
+    let about = command.get_long_about().cloned().unwrap_or_default();
+    command.mut_subcommands(|inner| inner.hide(true)).about(about).help_template(template).render_help().to_string()
+}
+
+/// Turns `help [COMMAND]` and `version` into their flags.
+pub(super) fn with_flags_for_words(mut line: Vec<OsString>) -> Vec<OsString> {
+    if let Some(word @ ("help" | "version")) = line.get(1).and_then(|word| word.to_str()) {
+        line.push(format!("--{word}").into());
+        line.remove(1);
+    }
+    line
+}
+
+/// The command to suggest for words that start with an unknown subcommand.
+pub(super) fn hint(words: &[&str]) -> Option<String> {
+    let first = *words.first()?;
+    if let Some((_, here)) = HINTS.iter().find(|(tried, _)| tried.split(' ').any(|word| word == first)) {
+        return Some(format!("raft-tui {here}"));
+    }
+    if words.starts_with(&["member", "list"]) {
+        return Some("raft-tui status".to_owned());
+    }
+    let is_operation = Grammar::default().help().any(|(usage, _)| usage.split(' ').next() == Some(first));
+    let subcommand = if is_operation { "ctl" } else { first.contains(':').then_some("attach")? };
+    Some(format!("raft-tui {subcommand} {}", words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ")))
+}

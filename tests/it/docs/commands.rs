@@ -1,0 +1,140 @@
+//! Runs the shell commands of the manual and of `--help` on a terminal.
+//!
+//! The example addresses are replaced by those of real clusters. A TOML block that starts with a
+//! comment naming a file is saved as that file.
+
+use std::fmt::Write as _;
+use std::time::{Duration, Instant};
+
+use super::{files, read, subcommands};
+use crate::support::etcd::{self, Etcd};
+use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::shell::Shell;
+use crate::support::terminal::Terminal;
+
+const TIMEOUT: Duration = Duration::from_mins(8);
+
+/// `cargo run -- ARGUMENTS` starts the program under test, which cargo has built already.
+const PRELUDE: &str = r#"trap 'echo "failed: $BASH_COMMAND"' ERR
+trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+cargo() { [ "$1" = run ] && [[ "$*" != *--example* ]] || return 0; while [ "$1" != -- ]; do shift; done; shift; raft-tui "$@"; }
+"#;
+
+/// Runs a script, and closes each dashboard once it shows a node.
+fn run(shell: &Shell, script: &str) {
+    let home = shell.path("").display().to_string();
+    let mut script = script.to_owned();
+    let mut setup =
+        format!("cd {home}; export HOME={home} TMPDIR={home} PATH=$(dirname {PROGRAM}):$PATH; unset XDG_CONFIG_HOME\n");
+    // Another run of this test must not meet the nodes of this one.
+    let _ =
+        writeln!(setup, "export NODE_IP=127.100.{}.{}", std::process::id() >> 8 & 0xFF, std::process::id() & 0xFF | 1);
+    let nodes = script.contains("10.0.0.1:7101").then(|| Nodes::start(3, &["--election-timeout", "1s"]));
+    if let Some(nodes) = &nodes {
+        script = script.replace("10.0.0.1:7101", &nodes.control(1));
+        let _ = writeln!(setup, "export RAFT_TUI_TOKEN_FILE={} RAFT_TUI_TIMEOUT=30s", nodes.path("tokens").display());
+        let _ = writeln!(setup, "raft-tui ctl wait converged --endpoints {}", nodes.endpoints());
+    }
+    if script.contains("etcd") {
+        let Some(program) = etcd::program() else { return };
+        let _ = writeln!(setup, "PATH=$(dirname {}):$PATH", program.display());
+    }
+    let etcd = script.contains("10.0.0.1:2379").then(|| Etcd::start(&[])).flatten();
+    if let Some(etcd) = &etcd {
+        script = script.replace("10.0.0.1:2379", etcd.endpoint(etcd.leader().0).trim_start_matches("etcd://"));
+    }
+    assert!(!script.replace("10.0.0.4:2380", "").contains("10.0."), "an example address has no cluster:\n{script}");
+    shell.write("page.sh", format!("{PRELUDE}{setup}{script}"));
+    let mut terminal = Terminal::other(120, 40, "bash", &["-eo", "pipefail", &format!("{home}page.sh")]);
+    let started = Instant::now();
+    let status = loop {
+        if let Some(status) = terminal.ended() {
+            break status;
+        }
+        assert!(started.elapsed() < TIMEOUT, "the script does not end:\n{}", terminal.picture());
+        if terminal.is_taken() && terminal.picture().lines().filter(|line| !line.trim().is_empty()).count() > 5 {
+            // Esc closes a tour or a dialog. It is sent in a form that cannot merge with the next key.
+            terminal.press("\x1b[27uq");
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    };
+    // Other programs write to this terminal too.
+    let _ = terminal.take_offence();
+    assert!(status.success(), "{}", terminal.picture());
+}
+
+fn run_page(page: &str) {
+    let (shell, text, mut script) = (Shell::new(), read(page), String::new());
+    for (language, block) in text.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n')) {
+        let file = block.lines().next().and_then(|line| line.strip_prefix("# ")).filter(|name| !name.contains(' '));
+        match (language, file) {
+            ("sh", _) => script += block,
+            ("toml", Some(file)) => {
+                _ = writeln!(script, "mkdir -p $(dirname {file}); cat > {file} <<'END'\n{block}END")
+            }
+            _ => {}
+        }
+    }
+    assert!(script.contains("raft-tui"), "{page} has no commands");
+    run(&shell, &script);
+}
+
+macro_rules! pages {
+    ($($name:ident: $page:literal,)*) => {
+        const PAGES: &[&str] = &[$($page),*];
+        $(#[test] fn $name() { run_page($page); })*
+    };
+}
+
+pages! {
+    readme: "README.md",
+    tutorial: "docs/tutorial.md",
+    dashboard: "docs/guide/dashboard.md",
+    drills: "docs/guide/drills.md",
+    etcd_guide: "docs/guide/etcd.md",
+    hooks: "docs/guide/hooks.md",
+    presenting: "docs/guide/presenting.md",
+    scripting: "docs/guide/scripting.md",
+    simulation: "docs/guide/simulation.md",
+}
+
+#[test]
+fn no_guide_is_left_out() {
+    for guide in files("docs/guide", "md").into_iter().filter(|guide| read(guide).contains("```sh")) {
+        assert!(PAGES.iter().any(|page| guide.ends_with(page)), "{}", guide.display());
+    }
+}
+
+#[test]
+fn every_subcommand_has_an_example_that_runs() {
+    let shell = Shell::new();
+    shell.write("node.toml", read("docs/node.toml"));
+    shell.write("notes.txt", "a note");
+    let mut script = String::from(
+        "raft-tui context set prod --endpoints 10.0.0.1:7101; mkdir traces; raft-tui sim --events 100 --trace traces/run
+         raft-tui replay --trace traces --save demo.rtd\n",
+    );
+    for (name, command) in subcommands() {
+        let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+        let help = help.replace("|\n", "|");
+        let example = help.lines().find(|line| line.starts_with("  ") && line.contains(&name));
+        let example = example.unwrap_or_else(|| panic!("{name} has no example")).trim();
+        // An explanation may follow after two spaces.
+        let example = if example.contains('|') { example } else { example.split("  ").next().unwrap_or_default() };
+        let ending = match command.get_name() {
+            _ if command.has_subcommands() => continue,
+            "watch" | "notes" => " | head -1",
+            "recover" => " <<< n1",
+            // A busy machine may deserve a warning.
+            "check" if name == "raft-tui check" => " || [ $? = 1 ]",
+            _ => "",
+        };
+        let _ = writeln!(
+            script,
+            "{}{ending}",
+            example.replace("/var/lib/", "").replace("/etc/bash_completion.d/", "completion-").replace("30s", "300ms")
+        );
+    }
+    run(&shell, &script);
+}

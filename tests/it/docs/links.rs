@@ -1,0 +1,54 @@
+//! Links between the pages, and from messages to the pages.
+
+use super::{files, read, root};
+
+fn prose(page: &str) -> String {
+    page.split("```").step_by(2).collect()
+}
+
+/// The anchor that code hosts and mdBook give a heading.
+fn anchor(heading: &str) -> String {
+    let kept = heading.trim_start_matches('#').trim().chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+    kept.collect::<String>().to_lowercase().replace(' ', "-")
+}
+
+#[test]
+fn every_link_resolves_and_every_page_is_in_the_book() {
+    let (manual, summary, mut broken) = (root().join("docs"), read("docs/SUMMARY.md"), Vec::new());
+    let top = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|name| root().join(name));
+    for page in files("docs", "md").into_iter().chain(top) {
+        let in_manual = page.strip_prefix(&manual).ok();
+        if in_manual
+            .is_some_and(|name| !name.ends_with("SUMMARY.md") && !summary.contains(&format!("({})", name.display())))
+        {
+            broken.push(format!("{} is not in SUMMARY.md", page.display()));
+        }
+        let text = prose(&read(&page));
+        for link in
+            text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|link| !link.starts_with("http"))
+        {
+            let (file, section) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let within = if in_manual.is_some() { &manual } else { root() }.canonicalize().expect("it exists");
+            let has_section =
+                || prose(&read(&target)).lines().any(|line| line.starts_with('#') && anchor(line) == section);
+            if !(target.canonicalize().is_ok_and(|target| target.starts_with(within))
+                && (section.is_empty() || has_section()))
+            {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:?}");
+}
+
+#[test]
+fn every_page_that_the_program_names_exists() {
+    for file in files("src", "rs") {
+        let text = read(&file);
+        let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"/._-".contains(c));
+        for page in words.filter(|word| word.starts_with("docs/")) {
+            assert!(root().join(page.trim_end_matches('.')).exists(), "{}: {page}", file.display());
+        }
+    }
+}

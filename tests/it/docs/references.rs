@@ -1,0 +1,102 @@
+//! The reference pages that are generated from the program, or compared with it.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use raft_tui::cli::config::Config;
+use raft_tui::cli::{definition, help};
+use raft_tui::model::grammar::Grammar;
+
+use super::{files, read, subcommands};
+use crate::support::golden::same_file;
+use crate::support::shell::Shell;
+
+const NODE_TOML: &str = include_str!("../../../docs/node.toml");
+const GENERATED: &str =
+    "<!-- Generated from here on. To update it, run: BLESS=1 cargo test --all-features docs::references -->\n";
+/// Flags that many commands share. The page lists them once.
+const SHARED: [&str; 3] = ["Connection", "Other engines", "Dashboard"];
+
+fn check_generated(page: &str, text: &str) {
+    let written = read(page);
+    let lines: Vec<_> = text.lines().map(str::trim_end).collect();
+    same_file(
+        page,
+        &format!("{}{GENERATED}{}\n", written.split(GENERATED).next().unwrap_or_default(), lines.join("\n")),
+    );
+}
+
+#[test]
+fn the_command_reference_is_the_help() {
+    let mut text = format!("\n## raft-tui\n\n```text\n{}```\n", help::overview(definition().term_width(100), true));
+    for (name, command) in subcommands() {
+        let about = command.get_long_about().or_else(|| command.get_about()).cloned().expect("a summary");
+        let help = command.about(about).term_width(100).render_help().to_string();
+        let shorten = |section: &str| match section.split_once(":\n") {
+            Some((heading, _)) if SHARED.contains(&heading) && name != "raft-tui status" => {
+                format!("{heading}: see `{}`", if heading == "Dashboard" { "raft-tui" } else { "raft-tui status" })
+            }
+            _ => section.trim_end().to_owned(),
+        };
+        let sections: Vec<_> = help.split("\n\n").map(shorten).collect();
+        let _ = writeln!(
+            text,
+            "\n{} {name}\n\n```text\n{}\n```",
+            "#".repeat(name.split(' ').count()),
+            sections.join("\n\n")
+        );
+    }
+    check_generated("docs/reference/cli.md", &text);
+}
+
+#[test]
+fn the_operation_reference_is_the_grammar() {
+    let mut text = String::from("\n| Operation | Effect |\n| --- | --- |\n");
+    for (usage, meaning) in Grammar::default().help() {
+        let _ = writeln!(text, "| `{}` | {} |", usage.replace('|', "\\|"), meaning.replace('|', "\\|"));
+    }
+    check_generated("docs/reference/operations.md", &text);
+}
+
+#[test]
+fn every_troubleshooting_heading_quotes_a_real_message() {
+    let squeeze = |text: &str| text.replace(['\\', '`'], "").split_whitespace().collect::<Vec<_>>().join(" ");
+    let source = squeeze(&files("src", "rs").into_iter().map(read).collect::<String>());
+    let page = read("docs/operating/troubleshooting.md");
+    let parts: Vec<_> = page
+        .lines()
+        .filter_map(|line| line.strip_prefix("### "))
+        .flat_map(|heading| heading.split("..."))
+        .map(squeeze)
+        .collect();
+    let missing: Vec<_> = parts.iter().filter(|part| !source.contains(*part)).collect();
+    assert!(parts.len() > 50 && missing.is_empty(), "{missing:?}");
+}
+
+#[test]
+fn the_short_help_fits_a_screen_and_other_tools_commands_get_a_hint() {
+    let shell = Shell::new();
+    let short = shell.ok("raft-tui -h");
+    assert!(short.lines().count() < 24 && short.lines().all(|line| line.len() <= 80), "{short}");
+    assert_eq!(shell.ok("raft-tui help drill run"), shell.ok("raft-tui drill run --help"));
+    for (tried, hint) in [
+        ("put a 1", "submit SET"),
+        ("endpoint health", "status"),
+        ("cut 'n1>n2'", "ctl cut 'n1>n2'"),
+        ("host:7101", "attach host:7101"),
+    ] {
+        shell.expect(&format!("raft-tui {tried}"), 64, &[&format!("try `raft-tui {hint}")]);
+    }
+}
+
+#[test]
+fn the_example_of_a_node_s_settings_has_all_of_them() {
+    let parse = |text: String| Config::parse(Path::new("docs/node.toml"), text).expect("it can be read").node;
+    let as_it_is = parse(NODE_TOML.to_owned());
+    assert!(as_it_is.id.is_some() && as_it_is.peers.is_some(), "{as_it_is:?}");
+    // A comment that is a setting has no space after its mark.
+    let is_setting = |rest: &str| rest.starts_with(|first: char| first.is_ascii_lowercase());
+    let line = |line: &'static str| line.strip_prefix('#').filter(|rest| is_setting(rest)).unwrap_or(line);
+    let all = format!("{:?}", parse(NODE_TOML.lines().map(line).collect::<Vec<_>>().join("\n")));
+    assert!(!all.contains("None"), "a setting is missing: {all}");
+}
