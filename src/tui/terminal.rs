@@ -64,7 +64,10 @@ impl Screen {
         let made = Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout())));
         let terminal = made.inspect_err(|_| restore())?;
         let mut out = io::stdout();
-        out.write_all(QUESTIONS.as_bytes()).and_then(|()| out.flush()).inspect_err(|_| restore())?;
+        // Without UTF-8 the symbols are never drawn, so their width need not be measured.
+        let has_unicode = super::glyphs::has_unicode(|name| std::env::var(name).ok());
+        let questions: String = QUESTIONS.chars().map(|c| if has_unicode || c.is_ascii() { c } else { ' ' }).collect();
+        out.write_all(questions.as_bytes()).and_then(|()| out.flush()).inspect_err(|_| restore())?;
         let keys = Keys::open(TerminalInput::of_asked()).inspect_err(|_| restore())?;
         Ok(Self { terminal, keys: Some(keys), shown: None, is_synchronized: false })
     }

@@ -97,7 +97,7 @@ fn a_bad_destination_is_refused_before_the_work() {
 #[test]
 fn the_commands_that_a_drill_leaves_behind_run() {
     let shell = Shell::new();
-    shell.write("my drill;x.toml", "[drill]\nname = \"x\"\nhypothesis = \"y\"\nnodes = 3\n[[step]]\nprepare = [\"Step-Down\"]\nfault = \"Crash Leader\"\nttl = \"0m02s\"\nexpect = [\"Leaders == 1  Within 2 s\"]\n");
+    shell.write("my drill;x.toml", "[drill]\nname = \"x\"\nhypothesis = \"y\"\nnodes = 3\n[[step]]\nfault = \"Crash Leader\"\nttl = \"0m02s\"\nexpect = [\"Leaders == 1  Within 2 s\"]\n");
     let ran =
         shell.expect("raft-tui drill run 'my drill;x.toml' --simulated -n 3 --seed 1 --report out -o JSON", 0, &[]);
     shell.expect(&format!("{} --report out", ran.json()["command"].as_str().expect("a command")), 0, &["HELD"]);
