@@ -29,7 +29,7 @@ install_missing() {
 }
 
 install_test_tools() {
-  install_missing strace=strace ip=iproute2 chromium=chromium curl=curl etcdctl=etcd-client nft=nftables openssl=openssl jq=jq
+  install_missing strace=strace ip=iproute2 chromium=chromium curl=curl etcdctl=etcd-client nft=nftables openssl=openssl jq=jq socat=socat
   tests/servers.sh
 }
 

@@ -76,6 +76,9 @@ pub mod session;
 pub mod engine;
 
 mod embed;
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guide/library.md")]
+struct LibraryGuide;
 
 #[cfg(feature = "console")]
 #[doc(hidden)]
@@ -90,6 +93,7 @@ pub mod tui;
 pub mod cli;
 
 pub use embed::{
-    Applied, Client, ClientBuilder, Cluster, ClusterBuilder, ConnectError, NodeError, Notification, NotificationKind,
-    Notifications, OperationError, ReadError, Server, ServerBuilder, SubmitError,
+    Applied, Client, ClientBuilder, Cluster, ClusterAdmin, ClusterBuilder, ConnectError, NodeError, Notification,
+    NotificationKind, Notifications, OperationError, ReadError, Server, ServerBuilder, ServerHandle, ServerStatus,
+    SubmitError,
 };

@@ -9,13 +9,14 @@ use std::time::Duration;
 use clap::Args;
 
 use super::Exit;
-use super::contexts::TargetError;
+use super::contexts::{Settings, TargetError};
 use super::run::ShowArguments;
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::engine::{AttachSpec, attach};
 use crate::model::values;
-use crate::session::FaultsLast;
+use crate::session::{FaultsLast, Guard, Session};
 use crate::tui::attachment::Attachment;
+use crate::tui::{ExitReason, TuiOptions};
 
 /// The cluster to attach to.
 #[derive(Clone, Debug, Args)]
@@ -74,8 +75,67 @@ impl AttachArguments {
 pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     let found = arguments.connect.find(&arguments.addresses, &Environment::here())?;
     let spec = arguments.spec(&found)?;
+    let contexts = Settings::path()
+        .ok()
+        .and_then(|path| Settings::load(&path).ok())
+        .unwrap_or_default()
+        .contexts
+        .into_keys()
+        .collect();
     let is_production = arguments.production || found.cluster.production;
-    let attachment = Attachment { arguments: found.arguments(), is_production };
+    let attachment = Attachment { arguments: found.arguments(), is_production, contexts, notice: None };
     let show = ShowArguments { attachment, ..arguments.show.clone() };
-    show.run(None, async move { Ok(attach(spec).await?) }, || None)
+    let start = async { Ok(attach(spec.clone()).await?) };
+    show.run_with(
+        None,
+        start,
+        async |options, session, guard| arguments.serve(spec.clone(), options, (session, guard)).await,
+        || None,
+    )
+}
+
+impl AttachArguments {
+    /// Attaches to a context. Credentials from the command line belong to the first cluster, but its limit on access stays.
+    async fn open_context(&self, name: &str) -> anyhow::Result<(ClusterTarget, AttachSpec, (Session, Guard))> {
+        let connect = ConnectArgs { context: Some(name.to_owned()), ..ConnectArgs::default() };
+        let found = connect.find(&[], &Environment::default())?;
+        let mut spec = self.spec(&found)?;
+        spec.access = self.connect.access.map_or(spec.access, |most| spec.access.min(most.into()));
+        Ok((found, spec.clone(), attach(spec).await?))
+    }
+
+    /// Serves dashboards until the user quits. If a context cannot be opened, the previous cluster is shown again.
+    async fn serve(
+        &self,
+        mut spec: AttachSpec,
+        mut options: TuiOptions,
+        mut attached: (Session, Guard),
+    ) -> anyhow::Result<Exit> {
+        loop {
+            let mut attachment = options.attachment.clone();
+            let (reason, exit) = super::run::show(options, attached.0, attached.1).await?;
+            let ExitReason::SwitchContext(index) = reason else { return Ok(exit) };
+            let name = &attachment.contexts[index];
+            super::stdio::report(&format!("connecting to the context {name}"));
+            crate::util::labels::clear();
+            attached = match self.open_context(name).await {
+                Ok((found, next, attached)) => {
+                    spec = next;
+                    attachment = Attachment {
+                        arguments: found.arguments(),
+                        is_production: found.cluster.production,
+                        notice: None,
+                        ..attachment
+                    };
+                    attached
+                }
+                Err(error) => {
+                    attachment.notice =
+                        Some(format!("cannot switch to {name}: {}", super::errors::with_causes(&error)));
+                    attach(spec.clone()).await?
+                }
+            };
+            options = ShowArguments { attachment, tour: false, ..self.show.clone() }.screen();
+        }
+    }
 }

@@ -152,7 +152,9 @@ impl Exit {
             | HostError::Tls(_) => Some(Self::Configuration),
             HostError::NobodyToJoin { .. } => Some(Self::NotReached),
             HostError::Folder { .. } => Some(Self::NoDataFolder),
-            HostError::NotBootstrapped { .. } | HostError::OtherCluster { .. } => Some(Self::WrongIdentity),
+            HostError::NotBootstrapped { .. } | HostError::DataLost { .. } | HostError::OtherCluster { .. } => {
+                Some(Self::WrongIdentity)
+            }
             HostError::Halted { trouble, .. } => Some(Self::of_trouble(*trouble)),
             HostError::Peers(_) | HostError::Listen { .. } | HostError::Audit { .. } => None,
         }
@@ -180,7 +182,7 @@ impl Exit {
             ClusterError::NoAnswer { .. } => Self::NotReached,
             ClusterError::NotLetIn { .. } => Self::Refused,
             ClusterError::OtherMembers { .. } | ClusterError::Newer { .. } => Self::Configuration,
-            ClusterError::Locked { .. } | ClusterError::Open { .. } | ClusterError::Io { doing: "making", .. } => {
+            ClusterError::Locked { .. } | ClusterError::Open { .. } | ClusterError::Io { doing: "creating", .. } => {
                 Self::NoDataFolder
             }
             ClusterError::NotOurs { .. } | ClusterError::SeveralClusters { .. } => Self::WrongIdentity,

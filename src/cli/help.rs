@@ -10,10 +10,10 @@ use crate::util::text::shell_word;
 
 /// All subcommands by task, the most used first.
 pub const GROUPS: &[(&str, &[&str])] = &[
-    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "context"]),
-    ("Change and test", &["ctl", "drill", "forecast", "load"]),
+    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "member", "context"]),
+    ("Change and test", &["ctl", "drill", "forecast", "load", "upgrade-check"]),
     ("Read and write", &["submit", "read", "client"]),
-    ("Run nodes", &["node", "certs", "token", "snapshot", "recover", "upgrade-check"]),
+    ("Run nodes", &["node", "certs", "token", "snapshot", "recover", "journal"]),
     ("Teach and replay", &["scene", "replay", "export", "sim", "trace", "core"]),
     ("Customize", &["config", "theme", "completions", "man"]),
 ];
@@ -23,7 +23,7 @@ const ENGINE_FLAGS: &str =
 
 /// A flag that identifies the commands concerned, a heading, and the flags under it.
 const TOPICS: &[(&str, &str, &str)] = &[
-    ("listen", "Cluster", "id cluster listen control peers join bootstrap"),
+    ("listen", "Cluster", "id id-map cluster listen control advertise-control peers join bootstrap bootstrap-once"),
     ("listen", "Security", "token-file tls-ca tls-cert tls-key insecure-i-know chaos enable-chaos"),
     ("memory", "Cluster", "nodes processes keep engine program data-dir memory"),
     ("heartbeat", "Raft", "pace election-timeout heartbeat lease-reads snapshot-entries link-delay wire-version seed"),
@@ -43,6 +43,9 @@ const TOPICS: &[(&str, &str, &str)] = &[
 const EXAMPLES: &[(&str, &[&str])] = &[
     ("attach", &["10.0.0.1:7101", "etcd://10.0.0.1:2379", "--context prod"]),
     ("node", &["--config node.toml --bootstrap --check", "--config node.toml --bootstrap"]),
+    ("member", &["list"]),
+    ("member list", &["--endpoints 10.0.0.1:7101"]),
+    ("journal", &["--data-dir n1", "--data-dir n1 --audit -o jsonl"]),
     ("certs", &["--out certs --nodes 3", "--out certs --add 4", "--out certs --renew"]),
     ("sim", &["--seeds 10", "--screen"]),
     ("core", &[r#"<<< '{"cmd":"nodes","n":3}'"#]),
@@ -78,7 +81,9 @@ const HINTS: &[(&str, &str)] = &[
     ("put set write", "submit SET KEY VALUE"),
     ("get", "read KEY"),
     ("del delete rm", "submit DELETE KEY"),
-    ("members nodes list ls endpoint leader alarm info describe", "status"),
+    ("members nodes list ls", "member list"),
+    ("audit log", "journal --data-dir DIR"),
+    ("endpoint leader alarm info describe", "status"),
     ("health ping", "check --expect 3"),
     ("events logs tail", "watch"),
     ("backup", "snapshot save FILE"),
@@ -169,9 +174,6 @@ pub(super) fn hint(words: &[&str]) -> Option<String> {
     let first = *words.first()?;
     if let Some((_, here)) = HINTS.iter().find(|(tried, _)| tried.split(' ').any(|word| word == first)) {
         return Some(format!("raft-tui {here}"));
-    }
-    if words.starts_with(&["member", "list"]) {
-        return Some("raft-tui status".to_owned());
     }
     let is_operation = Grammar::default().help().any(|(usage, _)| usage.split(' ').next() == Some(first));
     let subcommand = if is_operation { "ctl" } else { first.contains(':').then_some("attach")? };

@@ -19,6 +19,7 @@ pub mod export;
 pub mod headless;
 pub mod help;
 mod hyphens;
+pub mod journal;
 pub mod lines;
 pub mod local_engine;
 pub mod node;
@@ -32,6 +33,7 @@ pub mod scene;
 mod shutdown;
 pub mod sim;
 mod stdio;
+mod supervisor;
 pub mod target;
 pub mod telemetry;
 pub mod theme;
@@ -175,7 +177,8 @@ pub enum Command {
     Attach(Box<attach::AttachArguments>),
     /// Run one node of a cluster
     ///
-    /// The node listens on one port for its peers and on another for consoles. Flags override the settings in --config. On SIGTERM
+    /// The node listens on one port for its peers and on another for consoles. Each flag also has a variable, such as
+    /// `RAFT_TUI_NODE_DATA_DIR`. Flags override variables, which override --config. On SIGTERM
     /// it transfers leadership and shuts down; a second SIGTERM stops it immediately. On SIGHUP it reopens its log file.
     Node(Box<node::NodeArguments>),
     /// Inject faults and report whether the cluster coped
@@ -210,6 +213,11 @@ pub enum Command {
     Export(export::command::ExportArguments),
     /// Check node traces for safety violations
     Trace(trace_check::TraceArguments),
+    /// Print a node's journal and audit log
+    ///
+    /// The journal has the node's starts, elections and membership changes, and the audit log has what operators did. The exit
+    /// code is 65 if the audit log was altered.
+    Journal(journal::JournalArguments),
     #[command(flatten)]
     Headless(headless::Headless),
 }
@@ -313,19 +321,20 @@ impl Arguments {
 /// The definition of the whole command line.
 #[must_use]
 pub fn definition() -> clap::Command {
-    help::arranged(Arguments::command())
+    help::arranged(Arguments::command().mut_subcommand("node", supervisor::with_variables))
 }
 
 /// Prints the program's own help, or a hint for an unknown subcommand, if the error calls for one.
 fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsString]) -> Option<Exit> {
     let words: Vec<_> = line.iter().skip(1).filter_map(|word| word.to_str()).collect();
-    let first = words.first().filter(|word| command.find_subcommand(word).is_none())?;
+    let is_member_change = words.first() == Some(&"member") && error.kind() == ErrorKind::InvalidSubcommand;
+    let first = words.first().filter(|word| is_member_change || command.find_subcommand(word).is_none())?;
     if error.kind() == ErrorKind::DisplayHelp {
         let text = help::overview(definition(), !words.contains(&"-h"));
         return write!(Printer::Stdout, "{}", Form::for_people().spell(&text)).ok().map(|()| Exit::Fine);
     }
     let hint = help::hint(&words).filter(|_| !first.starts_with('-'))?;
-    stdio::report(&format!("`{first}` is not a command; try `{hint}`"));
+    stdio::report(&format!("`{}` is not a command; try `{hint}`", words[..=usize::from(is_member_change)].join(" ")));
     Some(Exit::Usage)
 }
 
@@ -439,6 +448,7 @@ fn dispatch(arguments: &Arguments) -> anyhow::Result<Exit> {
         Some(Command::Replay(arguments)) => replay::run(arguments, out),
         Some(Command::Export(arguments)) => export::command::run(arguments, out),
         Some(Command::Trace(arguments)) => trace_check::run(arguments, out),
+        Some(Command::Journal(arguments)) => journal::run(arguments, out),
         Some(Command::Token(arguments)) => token::run(arguments, out),
         Some(Command::Sim(arguments)) if arguments.screen => exact::run(arguments),
         Some(Command::Sim(arguments)) => sim::run(arguments, out, err),

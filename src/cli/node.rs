@@ -26,6 +26,7 @@ use super::errors::ConfigError;
 use super::paths::{self, CommandPaths, PathRole};
 use super::shutdown::LEFTOVERS;
 use super::stdio::{self, Printer};
+use super::supervisor;
 use super::telemetry::{self, Telemetry};
 use super::trace::TraceFile;
 use crate::insight::report::VERSION;
@@ -34,6 +35,7 @@ use crate::model::{Pace, values};
 use crate::raft::NodeId;
 use crate::server::Timing;
 use crate::server::host::{self, Ended, Host, HostError, HostSpec, Monitoring, TlsFiles, Trouble};
+use crate::transport::address::{self, Purpose};
 use crate::transport::tcp::handshake::VERSIONS;
 use crate::util::signals::{self, Signals};
 use crate::util::text::{is_safe, sanitize_str};
@@ -51,9 +53,13 @@ const LAST_WORDS: Duration = Duration::from_millis(1_500);
 #[derive(Clone, Debug, Default, Args)]
 #[command(max_term_width = 100)]
 pub struct NodeArguments {
-    /// ID of this node: 2 or n2
+    /// Id of this node: 2, n2, or the name of a pod, where raft-0 is n1
     #[arg(long, value_name = "N")]
     id: Option<String>,
+
+    /// Other ids for some pod names, as needed after a lost volume: raft-1=4
+    #[arg(long, value_name = "POD=ID,...")]
+    id_map: Option<String>,
 
     /// Address to listen on for peers
     #[arg(long, value_name = "HOST:PORT")]
@@ -62,6 +68,10 @@ pub struct NodeArguments {
     /// Address to listen on for consoles
     #[arg(long, value_name = "HOST:PORT")]
     control: Option<String>,
+
+    /// Address that consoles should use, if the control port is mapped [default: that of --control]
+    #[arg(long, value_name = "HOST:PORT")]
+    advertise_control: Option<String>,
 
     /// Address for /metrics (Prometheus), /livez and /readyz; see docs/operating/monitoring.md
     #[arg(long, value_name = "HOST:PORT")]
@@ -95,6 +105,11 @@ pub struct NodeArguments {
     #[arg(long)]
     bootstrap: bool,
 
+    /// Like --bootstrap, but safe to leave in a service definition: exit if a member remembers this node, and join if
+    /// it is not in --peers
+    #[arg(long)]
+    bootstrap_once: bool,
+
     /// Permanently allow fault injection in the new cluster; must match on all members
     #[arg(long)]
     chaos: bool,
@@ -111,11 +126,11 @@ pub struct NodeArguments {
     #[arg(long, value_name = "FILE")]
     tls_ca: Option<PathBuf>,
 
-    /// This node's certificate
+    /// This node's certificate; `{id}` stands for its number
     #[arg(long, value_name = "FILE")]
     tls_cert: Option<PathBuf>,
 
-    /// This node's private key (mode 0600)
+    /// This node's private key (mode 0600); `{id}` stands for its number
     #[arg(long, value_name = "FILE")]
     tls_key: Option<PathBuf>,
 
@@ -265,8 +280,7 @@ impl NodeArguments {
     fn spec(&self, config: &Config) -> Result<HostSpec, ConfigError> {
         let file = &config.node;
         let address = |text: &String| config::address(text);
-        let id_in_file = file.id.as_ref().map(|Name(id)| id.clone());
-        let id = config.either("--id", self.id.as_ref(), id_in_file.as_ref(), |text| config::node_id(text))?;
+        let id = self.id(config)?;
         let listen = config.either("--listen", self.listen.as_ref(), file.listen.as_ref(), address)?;
         let control = config.either("--control", self.control.as_ref(), file.control.as_ref(), address)?;
         let cluster =
@@ -286,11 +300,6 @@ impl NodeArguments {
                 if *entries > 0 { Ok(*entries) } else { Err("must be at least one entry".to_owned()) }
             },
         )?;
-        let wire_version =
-            config.either("--wire-version", self.wire_version.as_ref(), file.wire_version.as_ref(), |version| {
-                let is_known = (VERSIONS.0..=VERSIONS.1).contains(version);
-                is_known.then_some(*version).ok_or_else(|| format!("must be {} to {}", VERSIONS.0, VERSIONS.1))
-            })?;
         let cluster_id = config.either("--cluster-id", self.cluster_id.as_ref(), None, |text| {
             u128::from_str_radix(text, 16).map_err(|_| "must have 32 hexadecimal digits".to_owned())
         })?;
@@ -302,6 +311,9 @@ impl NodeArguments {
         Ok(HostSpec {
             data_dir,
             id: id.ok_or(ConfigError::Missing("id"))?,
+            bootstrap_once: yes(self.bootstrap_once, file.bootstrap_once),
+            advertise_control: self.advertise_control(config)?,
+            storage: None,
             cluster: cluster.unwrap_or_else(|| CLUSTER.to_owned()),
             peers,
             join,
@@ -320,11 +332,44 @@ impl NodeArguments {
             enable_chaos: yes(self.enable_chaos, file.enable_chaos),
             cluster_id,
             token_file: self.token_file.clone().or_else(|| file.token_file.clone()),
-            tls: self.tls(file)?,
+            tls: self.tls(file, id)?,
             insecure: yes(self.insecure_i_know, file.insecure_i_know),
             trace: None,
-            wire_version: wire_version.unwrap_or(VERSIONS.1),
+            wire_version: self.wire_version(config)?,
         })
+    }
+
+    fn id(&self, config: &Config) -> Result<Option<NodeId>, ConfigError> {
+        let file = &config.node;
+        let map = config
+            .either("--id-map", self.id_map.as_ref(), file.id_map.as_ref(), |text| supervisor::id_map(text))?
+            .unwrap_or_default();
+        config.either("--id", self.id.as_ref(), file.id.as_ref().map(|Name(id)| id), |text| {
+            supervisor::own_id(text.trim(), &map)
+        })
+    }
+
+    fn advertise_control(&self, config: &Config) -> Result<Option<String>, ConfigError> {
+        config.either(
+            "--advertise-control",
+            self.advertise_control.as_ref(),
+            config.node.advertise_control.as_ref(),
+            |text| {
+                address::check(text.trim(), Purpose::Advertise)
+                    .map(|()| text.trim().to_owned())
+                    .map_err(|error| error.to_string())
+            },
+        )
+    }
+
+    fn wire_version(&self, config: &Config) -> Result<u16, ConfigError> {
+        let file = &config.node;
+        let wire_version =
+            config.either("--wire-version", self.wire_version.as_ref(), file.wire_version.as_ref(), |version| {
+                let is_known = (VERSIONS.0..=VERSIONS.1).contains(version);
+                is_known.then_some(*version).ok_or_else(|| format!("must be {} to {}", VERSIONS.0, VERSIONS.1))
+            })?;
+        Ok(wire_version.unwrap_or(VERSIONS.1))
     }
 
     /// An error about both is one about the election timeout, if it is given.
@@ -379,14 +424,18 @@ impl NodeArguments {
     }
 
     /// The three files of TLS, or none of them.
-    fn tls(&self, file: &NodeFile) -> Result<Option<TlsFiles>, ConfigError> {
+    fn tls(&self, file: &NodeFile, id: Option<NodeId>) -> Result<Option<TlsFiles>, ConfigError> {
+        let own = |path: PathBuf| match path.to_str().zip(id).filter(|_| !path.exists()) {
+            Some((text, id)) => text.replace("{id}", &id.0.to_string()).into(),
+            None => path,
+        };
         let either = |flag: &Option<PathBuf>, in_file: &Option<PathBuf>| flag.clone().or_else(|| in_file.clone());
         let ca = either(&self.tls_ca, &file.tls_ca);
         let cert = either(&self.tls_cert, &file.tls_cert);
         let key = either(&self.tls_key, &file.tls_key);
         match (ca, cert, key) {
             (None, None, None) => Ok(None),
-            (Some(ca), Some(cert), Some(key)) => Ok(Some(TlsFiles { ca, cert, key })),
+            (Some(ca), Some(cert), Some(key)) => Ok(Some(TlsFiles { ca, cert: own(cert), key: own(key) })),
             (None, ..) => Err(ConfigError::Missing("tls-ca")),
             (_, None, _) => Err(ConfigError::Missing("tls-cert")),
             (.., None) => Err(ConfigError::Missing("tls-key")),
@@ -446,6 +495,7 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
         let mut again = urged.clone();
         let mut end = std::pin::pin!(async move {
             let _ = urged.wait_for(|urged| *urged >= Urged::Once).await;
+            supervisor::notify("STOPPING=1");
         });
         let at_once = async move {
             let _ = again.wait_for(|urged| *urged >= Urged::Again).await;
@@ -467,6 +517,7 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
         say(&hello);
         tracing::info!("{hello}");
         tell_warnings(&host);
+        supervisor::notify(&format!("READY=1\nSTATUS={hello}"));
         if let Some(file) = &ready_file {
             tell_ready(file, &host, monitoring.as_ref(), id.0)
                 .with_context(|| format!("writing {}", file.display()))?;
@@ -494,21 +545,13 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
     exit
 }
 
-/// Opens the port for monitoring, if one is wanted; a node whose port cannot be opened is ended cleanly.
 async fn monitored(host: Host, address: Option<String>) -> anyhow::Result<(Host, Option<Monitoring>)> {
-    let Some(address) = address else { return Ok((host, None)) };
-    match host.monitor(&address).await {
-        Ok(monitoring) => {
-            let address = monitoring.address();
-            say(&format!("raft-tui node: /metrics, /livez and /readyz on {address}"));
-            tracing::info!(%address, "the monitoring port is open");
-            Ok((host, Some(monitoring)))
-        }
-        Err(error) => {
-            host.run(std::future::ready(()), std::future::ready(())).await;
-            Err(error.into())
-        }
+    let (host, monitoring) = host.monitored(address.as_deref()).await?;
+    if let Some(address) = monitoring.as_ref().map(Monitoring::address) {
+        say(&format!("raft-tui node: /metrics, /livez and /readyz on {address}"));
+        tracing::info!(%address, "the monitoring port is open");
     }
+    Ok((host, monitoring))
 }
 
 fn tell_warnings(host: &Host) {

@@ -149,8 +149,7 @@ impl Preferences {
                 (!is_simulated || *flag != "nodes").then(|| value.clone())
             };
             command.mut_args(|arg| match value(&arg) {
-                // A command line keeps its defaults for ever, and the program reads one.
-                Some(value) => arg.default_value(&*value.leak()),
+                Some(value) => arg.default_value(value),
                 None => arg,
             })
         };

@@ -167,7 +167,7 @@ pub enum Color {
 
 impl ShowArguments {
     /// How the screen is wanted.
-    fn screen(&self) -> TuiOptions {
+    pub(super) fn screen(&self) -> TuiOptions {
         let mut look = self.look.screen();
         if self.attachment.is_production && look.theme == tui::current_theme::AUTO {
             "prod-red".clone_into(&mut look.theme);
@@ -212,6 +212,22 @@ impl ShowArguments {
         &self,
         data_dir: Option<&Path>,
         start: impl Future<Output = anyhow::Result<(Session, Guard)>>,
+        finish: impl FnOnce() -> Option<anyhow::Result<()>>,
+    ) -> anyhow::Result<Exit> {
+        self.run_with(
+            data_dir,
+            start,
+            async |options, session, guard| Ok(show(options, session, guard).await?.1),
+            finish,
+        )
+    }
+
+    /// The same with another way to serve the dashboard.
+    pub(super) fn run_with(
+        &self,
+        data_dir: Option<&Path>,
+        start: impl Future<Output = anyhow::Result<(Session, Guard)>>,
+        show: impl AsyncFnOnce(TuiOptions, Session, Guard) -> anyhow::Result<Exit>,
         finish: impl FnOnce() -> Option<anyhow::Result<()>>,
     ) -> anyhow::Result<Exit> {
         let log_file = self.log_file.clone().unwrap_or_else(|| telemetry::default_file(data_dir));
@@ -269,10 +285,14 @@ async fn print_lines(session: Session, form: lines::Form, end: impl Future<Outpu
 }
 
 /// Opens the console, and stops the cluster when it is closed.
-async fn show(options: TuiOptions, session: Session, guard: Guard) -> anyhow::Result<Exit> {
+pub(super) async fn show(
+    options: TuiOptions,
+    session: Session,
+    guard: Guard,
+) -> anyhow::Result<(tui::ExitReason, Exit)> {
     let ended = tui::run(session, options).await?;
     // The session is gone with the console, so the cluster is stopping. A signal leaves it less time.
-    let patience = if ended == tui::ExitReason::AskResult { CLOSING } else { CLOSING_IN_A_HURRY };
+    let patience = if ended == tui::ExitReason::Quit { CLOSING } else { CLOSING_IN_A_HURRY };
     let trouble = tokio::time::timeout(patience, guard.ended()).await.ok().flatten();
-    Ok(trouble.map_or(Exit::Fine, Exit::of_trouble))
+    Ok((ended, trouble.map_or(Exit::Fine, Exit::of_trouble)))
 }

@@ -19,7 +19,7 @@ use crate::raft::{TICK_US, Ticks};
 use crate::server::control::tokens::Tokens;
 use crate::session::SessionHandle;
 use crate::session::handle::AskResult;
-use crate::transport::net::Tcp;
+use crate::transport::net::{Net, Tcp};
 use crate::transport::tls::Tls;
 
 /// How long a client waits for an answer, unless it is set.
@@ -136,6 +136,12 @@ impl Client {
         self.read_at(query.into(), Level::Local).await
     }
 
+    /// Returns the interface for membership changes, leadership transfer and backups.
+    #[must_use]
+    pub fn admin(&self) -> super::ClusterAdmin {
+        super::ClusterAdmin { client: self.clone() }
+    }
+
     async fn read_at(&self, query: Bytes, level: Level) -> Result<Bytes, ReadError> {
         match self.session.ask(Operation::Read { query, via: None, level }, None).await {
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. }) => Ok(reply),
@@ -145,7 +151,7 @@ impl Client {
     }
 
     /// Servers take commands of a session only after it has said why it comes.
-    async fn arm(&self) -> Result<(), String> {
+    pub(super) async fn arm(&self) -> Result<(), String> {
         let duration_us = ARM_FOR.as_micros() as u64;
         let operation = Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };
         match self.session.ask(operation, Some(ARM_WITHIN)).await {
@@ -204,6 +210,10 @@ impl ClientBuilder {
 
     /// Connects; fails after five seconds if no server answers.
     pub async fn connect(self) -> Result<Client, ConnectError> {
+        self.connect_on(Arc::new(Tcp)).await
+    }
+
+    pub(super) async fn connect_on(self, net: Arc<dyn Net>) -> Result<Client, ConnectError> {
         let wrong = |error: &dyn std::error::Error| ConnectError(for_builders(&error.to_string()));
         let mut spec = AttachSpec {
             requires_one_cluster: true,
@@ -211,7 +221,7 @@ impl ClientBuilder {
             // Programs submit the bytes that their machine takes.
             commands: Some(&PlainText),
             client_timeout_ticks: ticks(self.client_timeout),
-            ..AttachSpec::new(Arc::new(Tcp), self.addresses)
+            ..AttachSpec::new(net, self.addresses)
         };
         "client".clone_into(&mut spec.name);
         if let Some(file) = &self.token_file {

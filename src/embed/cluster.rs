@@ -9,14 +9,13 @@ use std::time::Duration;
 
 use tokio::sync::broadcast;
 
-use super::client::{CLIENT_TIMEOUT, ticks, why};
-use super::{Client, NodeError, Notification, Notifications};
+use super::client::{CLIENT_TIMEOUT, ticks};
+use super::{Client, ClusterAdmin, NodeError, Notification, Notifications};
 use crate::engine::native;
 use crate::engine::native::{Disks, Spec};
 use crate::machine::StateMachine;
-use crate::model::{Answer, Condition, Operation, Target};
+use crate::model::{Condition, MemberOperation, Operation, Target};
 use crate::raft::NodeId;
-use crate::session::handle::AskResult;
 use crate::session::{Guard, SessionHandle};
 
 /// How long the first election may take.
@@ -141,13 +140,20 @@ impl Cluster {
         self.operate(Operation::Heal).await
     }
 
+    /// Starts one more node, adds it as a voter, and returns its id.
+    pub async fn add_node(&self) -> Result<u64, OperationError> {
+        let node = self.client.session.status(CLIENT_TIMEOUT).await.members.next_id();
+        self.admin().change(MemberOperation::Add { node, address: None, learner: false }).await.map(|()| node.0)
+    }
+
+    /// Returns the interface for other membership changes, leadership transfer and backups.
+    #[must_use]
+    pub fn admin(&self) -> ClusterAdmin {
+        self.client.admin()
+    }
+
     async fn operate(&self, operation: Operation) -> Result<(), OperationError> {
-        match self.client.session.ask(operation, None).await {
-            AskResult::Answered(Answer::Done(_)) => Ok(()),
-            AskResult::Answered(Answer::TimedOut { why }) => Err(OperationError::TimedOut(why)),
-            AskResult::Answered(answer) => Err(OperationError::Refused(why(&answer))),
-            AskResult::NoAnswer | AskResult::NotTaken => Err(OperationError::Ended),
-        }
+        super::admin::result_of(self.client.session.ask(operation, None).await)
     }
 
     /// Stops all nodes and closes their logs. Clients that are left get errors from then on.

@@ -63,7 +63,7 @@ impl From<HostError> for NodeError {
             | HostError::Tls(_)
             | HostError::Halted { trouble: Trouble::Settings, .. } => Self::Settings(text),
             HostError::Peers(_) | HostError::Listen { .. } | HostError::NobodyToJoin { .. } => Self::Address(text),
-            HostError::Folder { .. } | HostError::Audit { .. } => Self::Folder(text),
+            HostError::Folder { .. } | HostError::DataLost { .. } | HostError::Audit { .. } => Self::Folder(text),
             HostError::Halted { .. } => Self::Halted(text),
         }
     }

@@ -6,19 +6,22 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::NodeError;
 use super::client::{CLIENT_TIMEOUT, ticks};
+use super::{Client, NodeError, ServerHandle};
 use crate::machine::{DefaultMachine, StateMachine};
 use crate::model::Pace;
 use crate::node::driver::MachineFactory;
 use crate::raft::NodeId;
 use crate::server::Timing;
-use crate::server::host::{self, Ended, Host, HostSpec, TlsFiles};
+use crate::server::host::rescue::{self, Restoration};
+use crate::server::host::{self, Ended, Host, HostSpec, StorageFactory, TlsFiles};
+use crate::storage::{Identity, Storage, StorageError};
 use crate::transport::address::{self, Purpose};
+use crate::transport::in_process::ShortcutNet;
 use crate::transport::tcp::handshake::VERSIONS;
 
 /// Applied entries between two snapshots, unless it is set.
@@ -51,6 +54,9 @@ const KEEP_ONE_IN: u64 = 10;
 /// The first start of each node takes [`ServerBuilder::bootstrap`] too.
 pub struct Server {
     host: Host,
+    handle: ServerHandle,
+    #[cfg(feature = "metrics")]
+    monitoring: Option<host::Monitoring>,
 }
 
 impl Server {
@@ -72,6 +78,15 @@ impl Server {
             snapshot_entries: SNAPSHOT_ENTRIES,
             client_timeout: CLIENT_TIMEOUT,
             lease_reads: false,
+            join: Vec::new(),
+            bootstrap_once: false,
+            advertise_control: None,
+            election_timeout: None,
+            heartbeat: None,
+            wire_version: VERSIONS.1,
+            storage: None,
+            #[cfg(feature = "metrics")]
+            metrics: None,
         }
     }
 
@@ -87,9 +102,34 @@ impl Server {
         self.host.control_address()
     }
 
+    /// Returns the address of the monitoring port, if [`ServerBuilder::metrics`] opened one.
+    #[cfg(feature = "metrics")]
+    #[must_use]
+    pub fn metrics_address(&self) -> Option<SocketAddr> {
+        self.monitoring.as_ref().map(host::Monitoring::address)
+    }
+
+    /// Returns a handle for reading the node's state, submitting requests, administering the cluster and stopping the node.
+    #[must_use]
+    pub fn handle(&self) -> ServerHandle {
+        self.handle.clone()
+    }
+
+    /// Runs until [`ServerHandle::stop`] is called or the node halts. This is usually spawned as a task.
+    pub async fn run(self) -> Result<(), NodeError> {
+        self.run_until(std::future::pending()).await
+    }
+
     /// Runs until `stop` is ready, then hands leadership over if it leads, and closes the log. An error says why the node
     /// stopped by itself.
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<(), NodeError> {
+        let mut stopped = self.handle.stop.subscribe();
+        let stop = async {
+            tokio::select! {
+                () = stop => {}
+                _ = stopped.wait_for(|stopped| *stopped) => {}
+            }
+        };
         match self.host.run(stop, std::future::pending()).await {
             Ended::Stopped => Ok(()),
             Ended::Halted { why, .. } => Err(NodeError::Halted(why)),
@@ -97,7 +137,8 @@ impl Server {
     }
 }
 
-/// Starts a [`Server`]. Its methods are the flags of `raft-tui node`.
+/// Starts a [`Server`]. Its methods correspond to the flags of `raft-tui node`, except those for demos (pace, link delay and
+/// seed) and for log and trace files. A server logs through `tracing`.
 #[derive(Clone)]
 #[must_use = "the builder does nothing until you call `start` or `serve`"]
 pub struct ServerBuilder {
@@ -116,6 +157,15 @@ pub struct ServerBuilder {
     snapshot_entries: u64,
     client_timeout: Duration,
     lease_reads: bool,
+    join: Vec<String>,
+    bootstrap_once: bool,
+    advertise_control: Option<String>,
+    election_timeout: Option<Duration>,
+    heartbeat: Option<Duration>,
+    wire_version: u16,
+    storage: Option<StorageFactory>,
+    #[cfg(feature = "metrics")]
+    metrics: Option<String>,
 }
 
 impl ServerBuilder {
@@ -213,10 +263,94 @@ impl ServerBuilder {
         self
     }
 
+    /// Joins a running cluster through the peer addresses of some of its nodes, instead of founding one with
+    /// [`peers`](Self::peers). This needs [`listen`](Self::listen). The node then waits for
+    /// [`ClusterAdmin::add_voter`](crate::ClusterAdmin::add_voter). Later starts may repeat this setting.
+    pub fn join<A: Into<String>>(mut self, addresses: impl IntoIterator<Item = A>) -> Self {
+        self.join = addresses.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Like [`bootstrap`](Self::bootstrap), but safe to set on every start. With an empty directory, the start first looks
+    /// for members for a few seconds, and fails if one remembers this node. A node that is not among its `peers` joins them.
+    pub fn bootstrap_once(mut self, once: bool) -> Self {
+        self.bootstrap_once = once;
+        self
+    }
+
+    /// Sets the control address that clients should use, if the port is mapped.
+    pub fn advertise_control(mut self, address: impl Into<String>) -> Self {
+        self.advertise_control = Some(address.into());
+        self
+    }
+
+    /// Sets the minimum election timeout; the maximum is twice that. The default is 300 ms. Use the same on all nodes.
+    pub fn election_timeout(mut self, timeout: Duration) -> Self {
+        self.election_timeout = Some(timeout);
+        self
+    }
+
+    /// Sets the heartbeat interval, at most a third of the election timeout. The default is 50 ms.
+    pub fn heartbeat(mut self, interval: Duration) -> Self {
+        self.heartbeat = Some(interval);
+        self
+    }
+
+    /// Limits the peer protocol version, so that a rolling upgrade can be rolled back.
+    pub fn wire_version(mut self, version: u16) -> Self {
+        self.wire_version = version;
+        self
+    }
+
+    /// Serves `/metrics`, `/livez` and `/readyz` on this address (`host:port`).
+    #[cfg(feature = "metrics")]
+    pub fn metrics(mut self, address: impl Into<String>) -> Self {
+        self.metrics = Some(address.into());
+        self
+    }
+
+    /// Keeps the log and snapshots in your own store. `open` creates or reopens it, and may block.
+    ///
+    /// Test the store with [`storage::contract`](crate::storage::contract). The [`data_dir`](Self::data_dir) is still required.
+    pub fn storage<S: Storage + 'static>(
+        mut self,
+        open: impl Fn(&Identity) -> Result<S, StorageError> + Send + Sync + 'static,
+    ) -> Self {
+        self.storage = Some(Arc::new(move |identity| Ok(Box::new(open(identity)?))));
+        self
+    }
+
+    /// Creates the data directory from a backup, as a member of a new cluster of the [`peers`](Self::peers). Do this on each
+    /// of them with the same file, then start them. The directory must be missing or empty. This blocks on the disk.
+    pub fn restore(&self, backup: impl AsRef<Path>) -> Result<(), NodeError> {
+        let HostSpec { data_dir, id, peers, cluster, storage, .. } = self.clone().spec()?;
+        if storage.is_some() || peers.is_empty() {
+            return Err(NodeError::Settings("restore() needs peers() and the built-in store".to_owned()));
+        }
+        let wanted = Restoration { data_dir, id, members: peers.into_keys().collect(), cluster: Some(cluster) };
+        rescue::restore(&rescue::read_backup(backup.as_ref())?, &wanted)?;
+        Ok(())
+    }
+
     fn spec(self) -> Result<HostSpec, NodeError> {
         let missing = |method: &str| NodeError::Settings(format!("{method}() is missing: a server needs it"));
         let id = NodeId(self.id.ok_or_else(|| missing("id"))?);
-        if self.peers.is_empty() {
+        let has_joined = self.data_dir.as_deref().is_some_and(host::has_joined);
+        if !self.join.is_empty() && (self.bootstrap || !self.peers.is_empty()) {
+            return Err(NodeError::Settings("join() cannot be combined with peers() or bootstrap()".to_owned()));
+        }
+        if !(VERSIONS.0..=VERSIONS.1).contains(&self.wire_version) {
+            return Err(NodeError::Settings(format!("wire_version() must be from {} to {}", VERSIONS.0, VERSIONS.1)));
+        }
+        let [timeout_us, heartbeat_us] = [self.election_timeout, self.heartbeat]
+            .map(|time| Some(u64::try_from(time?.as_micros()).unwrap_or(u64::MAX)));
+        let timing = Timing::PROCESS
+            .with(timeout_us, heartbeat_us)
+            .map_err(|why| NodeError::Settings(super::error::for_builders(&why)))?;
+        if self.peers.is_empty() && self.listen.is_none() && (has_joined || !self.join.is_empty()) {
+            return Err(missing("listen"));
+        }
+        if self.peers.is_empty() && self.join.is_empty() && !has_joined {
             return Err(missing("peers"));
         }
         let listen = self.listen.or_else(|| self.peers.get(&id).cloned()).unwrap_or_default();
@@ -226,20 +360,25 @@ impl ServerBuilder {
         if self.snapshot_entries == 0 {
             return Err(NodeError::Settings("snapshot_entries() must be at least 1".to_owned()));
         }
-        for address in self.peers.values().chain([&listen, &self.control]) {
+        for address in
+            self.peers.values().chain([&listen, &self.control]).chain(&self.join).chain(&self.advertise_control)
+        {
             address::check(address, Purpose::Listen).map_err(|error| NodeError::Settings(error.to_string()))?;
         }
         Ok(HostSpec {
             id,
             cluster: self.cluster,
             peers: self.peers,
-            join: Vec::new(),
+            join: self.join,
+            bootstrap_once: self.bootstrap_once,
+            advertise_control: self.advertise_control,
+            storage: self.storage,
             listen,
             control: self.control,
             data_dir: self.data_dir.ok_or_else(|| missing("data_dir"))?,
             pace: Pace::REAL,
             link_delay_us: 0,
-            timing: Timing { lease_reads: self.lease_reads, ..Timing::PROCESS },
+            timing: Timing { lease_reads: self.lease_reads, ..timing },
             seed: u64::from_le_bytes(crate::util::random::bytes()),
             snapshot_entries: self.snapshot_entries,
             keep_entries: self.snapshot_entries / KEEP_ONE_IN,
@@ -253,14 +392,34 @@ impl ServerBuilder {
             tls: self.tls,
             insecure: self.insecure,
             trace: None,
-            wire_version: VERSIONS.1,
+            wire_version: self.wire_version,
         })
     }
 
     /// Starts the node: its log is open, both of its ports listen, and it takes part in elections. Call
     /// [`Server::run_until`] right after. Must be called within a tokio runtime.
     pub async fn start(self) -> Result<Server, NodeError> {
-        Ok(Server { host: host::start(self.spec()?).await? })
+        let net = Arc::new(ShortcutNet::default());
+        let host = host::start_on(Arc::clone(&net) as _, self.clone().spec()?).await?;
+        #[cfg(feature = "metrics")]
+        let (host, monitoring) = host.monitored(self.metrics.as_deref()).await?;
+        if let Some(name) = self.advertise_control {
+            net.alias(name, host.control_address());
+        }
+        let mut client = Client::builder([host.control_address().to_string()]).client_timeout(self.client_timeout);
+        if let Some(file) = self.token_file {
+            client = client.token_file(file);
+        }
+        if let Some(files) = self.tls {
+            client = client.tls_ca(files.ca);
+        }
+        let handle = ServerHandle::new(host.reports(), net, client);
+        Ok(Server {
+            host,
+            handle,
+            #[cfg(feature = "metrics")]
+            monitoring,
+        })
     }
 
     /// Starts the node and runs it until it stops by itself. Ending the process is safe at any time: what was acknowledged

@@ -131,7 +131,8 @@ pub(super) fn is_fragmented(database: &DatabaseSize) -> bool {
 #[must_use]
 pub fn database_words(database: &DatabaseSize) -> String {
     let quota = database.quota_bytes.map_or_else(
-        || " (quota unknown)".to_owned(),
+        // Only a database that reports its used part has a quota.
+        || if database.in_use_bytes.is_some() { " (quota unknown)".to_owned() } else { String::new() },
         |quota| format!(" of a quota of {} ({}%)", size(quota), percent(database.bytes, quota)),
     );
     let in_use = database.in_use_bytes.map_or_else(String::new, |bytes| format!(", {} in use", size(bytes)));

@@ -212,6 +212,9 @@ impl ConnectFailure {
 /// How the console reaches a node that is not in this process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reach {
+    /// Where its peers reach it; empty if that is unknown. It is not recorded.
+    #[serde(skip)]
+    pub peer_address: String,
     /// Where it listens to consoles; empty when that is not known.
     pub address: String,
     /// Real time since it last reported itself, in microseconds; `None` before it did.

@@ -44,7 +44,7 @@ pub struct SessionHandle {
     /// Held by the one who arms.
     arming: Arc<tokio::sync::Mutex<()>>,
     clients: SessionClients,
-    backups: Backups,
+    pub(crate) backups: Backups,
     /// What the cluster is.
     pub view: watch::Receiver<Arc<ClusterView>>,
     /// What can be done with it.

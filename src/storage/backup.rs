@@ -93,7 +93,7 @@ impl BackupWriter {
     /// Begins a file that gets the name `path` when it is finished.
     pub fn new(path: &Path) -> Result<Self, StorageError> {
         NewFile::remove_abandoned(path);
-        let new = NewFile::new(path, PRIVATE).doing("making", path)?;
+        let new = NewFile::new(path, PRIVATE).doing("creating", path)?;
         let mut file = io::BufWriter::with_capacity(BUFFER_BYTES, new);
         file.write_all(&head()).doing("writing", path)?;
         Ok(Self { path: path.to_owned(), file, hash: Xxh3::new(), size_bytes: 0 })

@@ -61,7 +61,7 @@ impl Folder {
                 return Err(StorageError::Foreign { path: self.path.clone(), why: "it is not a directory".into() });
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                DirBuilder::new().mode(0o700).create(&self.path).doing("making", &self.path)?;
+                DirBuilder::new().mode(0o700).create(&self.path).doing("creating", &self.path)?;
                 let parent = durable::parent(&self.path);
                 durable::sync_dir(parent).doing("syncing", parent)?;
             }

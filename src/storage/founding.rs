@@ -72,14 +72,14 @@ pub fn found(
 ) -> Result<(), StorageError> {
     if !is_free(path) {
         let source = io::Error::new(io::ErrorKind::AlreadyExists, "it is not empty; choose a new directory");
-        return Err(StorageError::Io { doing: "making a node in", path: path.to_owned(), source });
+        return Err(StorageError::Io { doing: "creating a node in", path: path.to_owned(), source });
     }
     let aside = path.join(ASIDE);
     for part in PARTS.map(|part| path.join(part)) {
         remove_if_there(&part, |part| if part.is_dir() { fs::remove_dir_all(part) } else { fs::remove_file(part) })?;
     }
     remove_if_there(&aside, |path| fs::remove_dir_all(path))?;
-    options.files.create_dir(path).doing("making", path)?;
+    options.files.create_dir(path).doing("creating", path)?;
     let made = fill(&aside, identity, initial, options);
     if made.is_err() {
         // What is wrong has been found already.
@@ -111,7 +111,7 @@ impl FolderCopy {
         let lock = folder.enter()?;
         let (path, is_new) = (to.join(COPY), !to.exists());
         remove_if_there(&path, |path| fs::remove_dir_all(path))?;
-        OsFiles.create_dir(&path).doing("making", &path)?;
+        OsFiles.create_dir(&path).doing("creating", &path)?;
         // From here on it is removed, whatever fails.
         let copy = Self { path, is_new, _lock: lock };
         let parts = [&folder.fence, &folder.mark, &folder.database, &folder.snapshots, &folder.journal_aside];

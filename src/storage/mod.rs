@@ -24,6 +24,7 @@
 #[doc(hidden)]
 pub mod backup;
 mod commit_bound;
+pub mod contract;
 pub mod damage;
 #[doc(hidden)]
 pub mod faults;
@@ -44,6 +45,7 @@ mod log_shape;
 #[doc(hidden)]
 pub mod mark;
 pub mod memory;
+pub(crate) mod preloaded;
 mod records;
 mod salvage;
 mod slots;

@@ -95,13 +95,13 @@ fn complete(database: &Path) -> Result<(), StorageError> {
         let tables = keyspace.doing("listing", database)?.path().join("tables");
         match fs::create_dir(&tables) {
             Err(error) if ![io::ErrorKind::AlreadyExists, io::ErrorKind::NotADirectory].contains(&error.kind()) => {
-                return Err(StorageError::Io { doing: "making", path: tables, source: error });
+                return Err(StorageError::Io { doing: "creating", path: tables, source: error });
             }
             Ok(()) | Err(_) => {}
         }
     }
     let lock = database.join("lock");
-    OpenOptions::new().write(true).create(true).truncate(false).open(&lock).doing("making", &lock)?;
+    OpenOptions::new().write(true).create(true).truncate(false).open(&lock).doing("creating", &lock)?;
     Ok(())
 }
 

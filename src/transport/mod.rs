@@ -27,6 +27,7 @@ mod delay_queue;
 pub mod expiry;
 pub mod faults;
 pub mod frame;
+pub mod in_process;
 pub mod mesh;
 pub mod net;
 pub mod probes;

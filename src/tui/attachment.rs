@@ -13,9 +13,30 @@ pub struct Attachment {
     pub arguments: Vec<String>,
     /// The header says so, and the theme is red unless another was chosen.
     pub is_production: bool,
+    /// The contexts that `:ctx` can switch to.
+    pub contexts: Vec<String>,
+    /// A message to show at the start, such as why a switch failed.
+    pub notice: Option<String>,
 }
 
 impl Attachment {
+    /// The index of the context that `:ctx NAME` switches to, or why it does not.
+    pub(super) fn context(&self, name: &str, view: &ClusterView) -> Result<usize, String> {
+        if view.session.hosting != Hosting::Attached {
+            return Err("switching would stop this cluster: quit, and run `raft-tui attach --context NAME`".into());
+        }
+        match self.contexts.iter().position(|known| known == name) {
+            Some(_) if view.faults.iter().any(|fault| fault.own) => {
+                Err("you have active faults: heal them before you switch".into())
+            }
+            Some(index) => Ok(index),
+            None if self.contexts.is_empty() => {
+                Err("there are no contexts: create one with `raft-tui context set`".into())
+            }
+            None => Err(format!("type `ctx` and one of: {}", self.contexts.join(", "))),
+        }
+    }
+
     /// An operation as a command for a shell. For the console's own cluster, it runs on a new one of the same size.
     #[must_use]
     pub fn shell_command(&self, view: &ClusterView, line: &str, operation: Option<&Operation>) -> String {

@@ -54,4 +54,6 @@ pub enum Effect {
     /// Give the terminal back until the shell brings the console to the front again.
     Suspend,
     Quit,
+    /// Leave this cluster for the context at this index of the attachment.
+    SwitchContext(usize),
 }

@@ -159,11 +159,13 @@ pub fn can_draw(term: Option<&str>) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitReason {
     /// The person wished it.
-    AskResult,
+    Quit,
     /// The process received this signal.
     Signal(&'static str),
     /// The terminal was closed.
     TerminalClosed,
+    /// The user chose the context at this index of the attachment.
+    SwitchContext(usize),
 }
 
 /// Why the console could not run.
@@ -217,6 +219,9 @@ pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, Tu
     window.state.picture |= window.state.stage.is_some();
     window.state.is_layout_automatic = window.options.picture.is_none() && window.state.stage.is_none();
     layout::choose(&mut window.state);
+    if let Some(notice) = window.options.attachment.notice.take() {
+        update::toast(&mut window.state, Tone::Warn, clean::clean(&notice));
+    }
     if window.options.tour {
         update::begin_tour(&mut window.state);
     }
@@ -615,7 +620,15 @@ impl Window {
     /// Does what the state asks for, and gives what that leads to.
     fn perform(&mut self, effect: Effect) -> Result<Vec<Effect>, ExitReason> {
         match effect {
-            Effect::Quit => return Err(ExitReason::AskResult),
+            Effect::SwitchContext(_) if self.options.record.is_some() => {
+                update::toast(
+                    self.shown_mut(),
+                    Tone::Warn,
+                    "a recording holds one cluster: attach without --record to switch".into(),
+                );
+            }
+            Effect::SwitchContext(index) => return Err(ExitReason::SwitchContext(index)),
+            Effect::Quit => return Err(ExitReason::Quit),
             Effect::Ask(request) => {
                 if let Some(observed) = send(&self.session, request) {
                     return Ok(self.tell(UiEvent::Observed(observed)));

@@ -46,3 +46,8 @@ pub fn find(name: &str) -> Option<u64> {
         .rfind(|(_, known)| &***known == name)
         .map(|(id, _)| *id)
 }
+
+/// Forgets all names, so that those of a cluster that was left cannot be mistaken for those of the next.
+pub fn clear() {
+    LABELS.write().unwrap_or_else(PoisonError::into_inner).clear();
+}

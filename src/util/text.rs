@@ -357,3 +357,11 @@ pub fn shell_path(path: impl AsRef<std::ffi::OsStr>) -> String {
     let path = path.as_ref().to_string_lossy();
     if path.len() > 1 && path.starts_with('-') { shell_word(&format!("./{path}")) } else { shell_word(&path) }
 }
+
+/// Aligns rows of cells in columns that are two spaces apart.
+#[must_use]
+pub fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
+    let widths: [usize; N] = std::array::from_fn(|at| rows.iter().map(|row| width(&row[at])).max().unwrap_or(0));
+    let padded = |(cell, cells): (&String, usize)| cell.clone() + &" ".repeat(cells + 2 - width(cell));
+    rows.iter().map(|row| row.iter().zip(widths).map(padded).collect::<String>().trim_end().to_owned()).collect()
+}

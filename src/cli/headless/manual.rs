@@ -7,10 +7,10 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use clap_complete::Shell;
 
-use super::super::{Arguments, Exit};
+use super::super::{Exit, definition};
 
 /// Shown at the end of the help.
 pub const COMPLETIONS_EXAMPLE: &str = "Example:
@@ -41,14 +41,14 @@ pub struct ManArguments {
 pub fn completions(arguments: &CompletionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     // The generator panics if a write fails, so it writes to memory.
     let mut text = Vec::new();
-    clap_complete::generate(arguments.shell, &mut Arguments::command(), "raft-tui", &mut text);
+    clap_complete::generate(arguments.shell, &mut definition(), "raft-tui", &mut text);
     out.write_all(&text)?;
     Ok(Exit::Fine)
 }
 
 /// Writes manual pages.
 pub fn man(arguments: &ManArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let command = Arguments::command();
+    let command = definition();
     match &arguments.out {
         None => {
             let mut text = Vec::new();

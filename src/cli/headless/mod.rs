@@ -15,6 +15,7 @@ pub mod etcd;
 pub mod forecast;
 pub mod load;
 pub mod manual;
+pub mod member;
 pub mod outcome;
 pub mod recover;
 pub mod snapshot;
@@ -47,6 +48,8 @@ pub enum Headless {
     /// Show the leader, replication lag and write health
     #[command(after_help = status::EXAMPLE)]
     Status(status::StatusArguments),
+    /// List the members; `ctl member` changes them
+    Member(member::MemberArguments),
     /// Explain stalled writes, lag or an uncommitted entry
     #[command(after_help = why::EXAMPLE)]
     Why(why::WhyArguments),
@@ -288,6 +291,7 @@ impl Headless {
     fn endpoints(&self) -> (Endpoints, Access) {
         match self {
             Self::Status(arguments) => (arguments.endpoints.clone(), Access::Viewer),
+            Self::Member(arguments) => (arguments.list().endpoints.clone(), Access::Viewer),
             Self::Why(arguments) => (arguments.endpoints.clone(), Access::Viewer),
             Self::Forecast(arguments) => (arguments.endpoints.clone(), Access::Viewer),
             Self::Watch(arguments) => (arguments.endpoints.clone(), Access::Viewer),
@@ -352,6 +356,7 @@ impl Headless {
             };
             let went = match self {
                 Self::Status(arguments) => status::run(session, arguments, out).await,
+                Self::Member(arguments) => member::run(session, arguments.list(), out).await,
                 Self::Why(arguments) => why::run(session, arguments, out, err).await,
                 Self::Forecast(arguments) => forecast::run(session, arguments, out, err).await,
                 Self::Watch(arguments) => while_read(watch::run(session, arguments, out, &end), Exit::Fine).await,

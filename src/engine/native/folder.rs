@@ -127,7 +127,7 @@ impl Folder {
                 // What cannot be swept is no trouble of this cluster.
                 let temporary = durable::temporary();
                 let made = tempfile::Builder::new().prefix(TEMPORARY).tempdir_in(&temporary);
-                let made = made.map_err(io_error("making a temporary folder in", &temporary))?;
+                let made = made.map_err(io_error("creating a temporary directory in", &temporary))?;
                 std::thread::spawn(move || sweep(&temporary));
                 Self::open_at(made.path().to_owned(), nodes, Some(made)).map(Some)
             }
@@ -213,7 +213,7 @@ impl Folder {
         if existed {
             check_is_ours(&path, &file)?;
         } else {
-            durable::create_dir_all(&path).map_err(io_error("making", &path))?;
+            durable::create_dir_all(&path).map_err(io_error("creating", &path))?;
         }
         let lock = lock(&path)?;
         let toml = match input::read_text(&file, input::SETTINGS) {
@@ -298,7 +298,7 @@ fn lock(path: &Path) -> Result<File, ClusterError> {
         .write(true)
         .mode(0o600)
         .open(&name)
-        .map_err(io_error("making", &name))?;
+        .map_err(io_error("creating", &name))?;
     match durable::lock(&file) {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(ClusterError::Locked { path: path.to_owned() }),

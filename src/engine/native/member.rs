@@ -109,7 +109,15 @@ fn member_state(state: &NodeState) -> MemberState {
     MemberState {
         id: state.id,
         run_state: state.run_state.clone(),
-        report: state.own.as_ref().map(NodeReport::from),
+        report: state.own.as_ref().map(NodeReport::from).map(|mut report| {
+            report.vitals.database = state.data_bytes.map(|bytes| crate::model::DatabaseSize {
+                bytes,
+                in_use_bytes: None,
+                quota_bytes: None,
+                growth: None,
+            });
+            report
+        }),
         own: state.own.clone(),
         now_us: state.now_us,
         faults: state.faults.clone(),

@@ -23,3 +23,6 @@ pub use processes::{ProcessSpec, start as start_processes, trace_file};
 pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, SeedPlan, start_exact};
 pub use simulated::start as start_simulated;
 pub use spec::{Disks, Spec};
+
+/// Starts the names of the variables that configure `raft-tui node`.
+pub const NODE_VARIABLE_PREFIX: &str = "RAFT_TUI_NODE_";

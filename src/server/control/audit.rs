@@ -266,3 +266,10 @@ pub fn verify(text: &str) -> Result<usize, usize> {
     }
     Ok(lines.len())
 }
+
+/// The files of the audit log in a data directory, oldest first.
+#[must_use]
+pub fn files(directory: &Path) -> Vec<PathBuf> {
+    let names = (1..=FILES_KEPT).rev().map(|number| format!("{FILE}.{number}")).chain([FILE.to_owned()]);
+    names.map(|name| directory.join(name)).filter(|file| file.is_file()).collect()
+}

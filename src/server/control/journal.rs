@@ -312,12 +312,22 @@ fn newest_first(path: &Path) -> Vec<(JournalEntry, u64)> {
 
 /// The newest entries of both halves.
 fn read(paths: &[PathBuf; 2]) -> JournalPart {
+    read_newest(paths, ENTRIES_MAX, SENT_BYTES_MAX)
+}
+
+/// The whole journal in a data directory.
+#[must_use]
+pub fn read_all(directory: &Path) -> JournalPart {
+    read_newest(&FILES.map(|name| directory.join(name)), usize::MAX, usize::MAX)
+}
+
+fn read_newest(paths: &[PathBuf; 2], entries_max: usize, bytes_max: usize) -> JournalPart {
     let mut part = JournalPart { now_unix_us: unix_us(SystemTime::now()), ..JournalPart::default() };
     let mut bytes = 0;
     'halves: for path in paths {
         for line in text(path).lines().rev().filter(|line| !line.is_empty()) {
             bytes += line.len();
-            if part.entries.len() == ENTRIES_MAX || bytes > SENT_BYTES_MAX {
+            if part.entries.len() == entries_max || bytes > bytes_max {
                 break 'halves;
             }
             match parse(line) {

@@ -292,6 +292,9 @@ pub struct NodeState {
     /// The newest entries of its log, if it reports them. It travels as a part.
     #[serde(skip)]
     pub tail: std::sync::Arc<[LogEntry]>,
+    /// The disk space that its data directory takes. It travels as a part.
+    #[serde(skip)]
+    pub data_bytes: Option<u64>,
 }
 
 impl NodeState {

@@ -97,6 +97,7 @@ parts! {
         21: surroundings;
         22: alarm_kinds;
         23: tail;
+        24: data_bytes;
     }
     own {
         7: status.id, status.epoch, status.role, status.hard_state, status.leader, status.votes, status.refusals,

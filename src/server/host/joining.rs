@@ -26,6 +26,9 @@ pub(super) async fn settle(
     spec: &HostSpec,
 ) -> Result<(u128, Configuration), HostError> {
     let (cluster, first) = preflight::settle(spec)?;
+    if let Some(cluster) = cluster.filter(|_| spec.bootstrap_once && crate::storage::holds_nothing(&spec.data_dir)) {
+        super::founding::check_first_start(net, tls, spec, cluster).await?;
+    }
     crate::util::durable::create_dir_all(&spec.data_dir)
         .map_err(|error| preflight::cannot_create(&spec.data_dir, &error))?;
     let cluster = match cluster {

@@ -9,6 +9,8 @@
 
 mod address_book;
 mod command_budget;
+mod external_store;
+mod founding;
 mod joining;
 mod lease_promise;
 mod log_tail;
@@ -43,6 +45,7 @@ use crate::raft::{Configuration, NodeId, Options, Remembered, VERSION};
 use crate::storage::faulty::{FaultHandle, Faulty};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::storage::known::KnownStores;
+use crate::storage::preloaded::Preloaded;
 use crate::storage::{Identity, Storage, StorageError};
 use crate::transport::clock::{ClusterClock, IDLE_SECOND_WITHIN_US};
 use crate::transport::cluster_id;
@@ -54,6 +57,7 @@ use crate::transport::timer::Timer;
 use crate::transport::tls::{Tls, TlsError};
 use address_book::AddressBook;
 use command_budget::CommandBudget;
+pub use external_store::StorageFactory;
 use lease_promise::LeasePromise;
 #[cfg(feature = "metrics")]
 pub use monitoring::Monitoring;
@@ -129,6 +133,12 @@ pub struct HostSpec {
     pub machine: MachineFactory,
     /// An empty folder becomes a new node.
     pub bootstrap: bool,
+    /// The same, unless a member remembers this node. A node that is not in `peers` joins through them.
+    pub bootstrap_once: bool,
+    /// The control address that consoles should use, if it differs from the one that is bound.
+    pub advertise_control: Option<String>,
+    /// Replaces the built-in store.
+    pub storage: Option<StorageFactory>,
     /// A new cluster allows fault injection, for good.
     pub chaos: bool,
     /// This process allows it.
@@ -146,6 +156,16 @@ pub struct HostSpec {
 }
 
 impl HostSpec {
+    /// Turns `bootstrap_once` into founding or joining.
+    fn decided(mut self) -> Self {
+        if self.bootstrap_once && self.peers.contains_key(&self.id) {
+            self.bootstrap = true;
+        } else if self.bootstrap_once {
+            self.join.extend(std::mem::take(&mut self.peers).into_values());
+        }
+        self
+    }
+
     fn options(&self, configuration: Configuration) -> Options {
         let (snapshot_entries, keep_entries) = (self.snapshot_entries, self.keep_entries);
         // The other members may run an older version of this program.
@@ -185,6 +205,12 @@ pub enum HostError {
          member before, its data is lost and it must not rejoin under its old id"
     )]
     NotBootstrapped { path: PathBuf },
+    /// The directory is empty, but the cluster has been running.
+    #[error(
+        "{path} is empty, but {by} shows that this cluster was founded before. If the data of {node} is lost, start this node \
+             with a new id and run `member replace`; otherwise check --data-dir and --peers"
+    )]
+    DataLost { path: PathBuf, node: NodeId, by: NodeId },
     /// No node of the cluster that it is to join answers.
     #[error("cannot reach any node to join: {why}; check --join, and that those nodes are running")]
     NobodyToJoin {
@@ -280,6 +306,7 @@ pub async fn start(spec: HostSpec) -> Result<Host, HostError> {
 
 /// The same on another network.
 pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostError> {
+    let spec = spec.decided();
     preflight::check_members(&spec)?;
     let insecure = preflight::check_doors(&spec)?;
     let tokens = spec.token_file.as_deref().map(Tokens::read).transpose()?.map(LiveTokens::from);
@@ -314,7 +341,8 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     let server = ControlServer::start(Arc::clone(&net), spec.control.clone(), server).await;
     let server =
         server.map_err(|source| HostError::Listen { address: spec.control.clone(), flag: "--control", source })?;
-    node.set_control(server.address());
+    let control = spec.advertise_control.clone().unwrap_or_else(|| server.address().to_string());
+    node.set_control(control.clone());
     let known = Arc::new(KnownStores::open(&spec.data_dir)?);
     let addresses = AddressBook::open(&spec.data_dir);
     let peers = tcp::open(TcpSpec {
@@ -326,7 +354,7 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
         peers: spec.peers.clone(),
         heard: addresses.addresses(),
         seeds: spec.join.clone(),
-        control: server.address().to_string(),
+        control,
         seed: spec.seed,
         rules: clean,
         tls,
@@ -403,24 +431,29 @@ fn driver_spec(
     let (to_follow, connected, wire_version) = (peers.clone(), peers.clone(), spec.wire_version);
     let (id, events) = (spec.id, node.events.clone());
     let (is_followed, mut commands) = (node.events.commands_wanted(), CommandBudget::default());
-    let has_met_peers = !known.list().is_empty();
+    let (has_met_peers, storage) = (!known.list().is_empty(), spec.storage.clone());
     driver::NodeSpec {
         options,
         remembered: Remembered { committed: None, lease_ticks: lease.previous_ticks(), has_met_peers },
         seed: spec.seed,
         client_timeout_ticks: spec.client_timeout_ticks,
         open: Box::new(move |sleep| {
-            let store = FjallStorage::open(&dir, &identity, FjallOptions::default())?;
+            let store = match &storage {
+                Some(factory) => external_store::open(factory, &dir, &identity)?,
+                None => Preloaded::new(Box::new(FjallStorage::open(&dir, &identity, FjallOptions::default())?))?,
+            };
+            let recovered = &store.loaded().expect("it was just loaded").recovered;
+            let configuration = recovered.configuration(&identity.configuration);
             // A damaged log may have lost the entries that added the other members.
-            if !(has_met_peers && store.is_quarantined()) {
-                preflight::check_named(&dir, &named, &identity.configuration, &store)?;
+            if !(has_met_peers && recovered.quarantine.is_some()) {
+                preflight::check_named(&dir, &named, &identity.configuration, configuration.clone())?;
             }
             // Before it connects: it has to tell by which entry it is a member, and to know who the others are.
-            let configuration = store.configuration(&identity.configuration);
+
             preflight::check_version(&dir, wire_version, &configuration)?;
             to_follow.follow(&configuration);
             // Durable before any peer hears of this start.
-            known.begin(store.store().1)?;
+            known.begin(recovered.epoch)?;
             lease.extend()?;
             // From here on the folder is known to be ours.
             events.keep_journal(id, &dir);
@@ -476,6 +509,11 @@ fn end_of(ended: Result<Ended, tokio::task::JoinError>) -> Ended {
 }
 
 impl Host {
+    /// The node's reports. The channel closes when the node stops.
+    pub(crate) fn reports(&self) -> tokio::sync::watch::Receiver<Option<Arc<driver::Report>>> {
+        self.handle.report.clone()
+    }
+
     /// Where it listens to peers.
     #[must_use]
     pub fn peer_address(&self) -> SocketAddr {
@@ -576,6 +614,8 @@ async fn keep_up(node: &HostedNode, peers: &Peers, mut addresses: AddressBook) -
     loop {
         node.follow(peers);
         addresses.keep(peers.addresses());
+        // A command that connects only briefly must find a recent measurement.
+        node.data_bytes();
         for (from, to, kind, count) in peers.take_drops() {
             node.tell(ClusterEventKind::Dropped { from, to, kind, count });
         }
@@ -625,7 +665,7 @@ async fn last_words(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &E
 /// Whether there is a node in the folder that has joined its cluster: it learns its members from the log.
 #[must_use]
 pub fn has_joined(data_dir: &Path) -> bool {
-    preflight::record(data_dir).is_some_and(|record| record.configuration.members().is_empty())
+    preflight::identity(data_dir).is_some_and(|record| record.configuration.members().is_empty())
 }
 
 /// Whether the node in the folder was removed from its cluster.

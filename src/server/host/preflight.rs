@@ -7,15 +7,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::{fs, io};
 
-use super::{HostError, HostSpec};
+use super::{HostError, HostSpec, external_store};
 use crate::model::Pace;
 use crate::node::driver::Trouble;
 use crate::raft::{Configuration, NodeId, Options, Ticks};
 use crate::server::control::tokens::Tokens;
 use crate::storage::fence::{self, FenceRecord};
 use crate::storage::files::OsFiles;
-use crate::storage::fjall::FjallStorage;
-use crate::storage::{StorageError, holds_nothing};
+use crate::storage::{Identity, StorageError, holds_nothing};
 use crate::transport::address::is_loopback;
 use crate::transport::cluster_id;
 use crate::util::durable;
@@ -35,15 +34,20 @@ pub(super) fn record(data_dir: &Path) -> Option<FenceRecord> {
     fence::peek(&OsFiles, &data_dir.join("fence"))
 }
 
+/// Whose directory this is, with any kind of store.
+pub(super) fn identity(data_dir: &Path) -> Option<Identity> {
+    let of_fence = |FenceRecord { cluster, node, configuration, .. }| Identity { cluster, node, configuration };
+    record(data_dir).map(of_fence).or_else(|| external_store::identity(data_dir))
+}
+
 /// Refuses a start that names other members with `--peers` than those that the node started with, or has now. Who counts is
 /// said by the log alone; but somebody has made a mistake.
 pub(super) fn check_named(
     data_dir: &Path,
     named: &[NodeId],
     first: &Configuration,
-    store: &FjallStorage,
+    found: Configuration,
 ) -> Result<(), StorageError> {
-    let found = store.configuration(first);
     if named.is_empty() || found.members().is_empty() || named == first.members() || named == found.members() {
         return Ok(());
     }
@@ -147,7 +151,15 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
         return Err(HostError::Halted { why: sanitize_str(&why), trouble: Trouble::Removed });
     }
     check_not_halted(path)?;
-    if let Some(record) = record(path) {
+    let is_external = path.join(external_store::FILE).exists();
+    let is_other_kind = if spec.storage.is_some() { holds_node(path) } else { is_external };
+    if is_other_kind {
+        return Err(folder(
+            path,
+            "was created with another kind of storage: use the same one, or join as a new node".into(),
+        ));
+    }
+    if let Some(record) = identity(path) {
         let chaos = cluster_id::allows_faults(record.cluster);
         if spec.chaos && !chaos {
             return Err(HostError::NoChaos { path: path.clone() });
@@ -188,6 +200,7 @@ pub(super) fn check_monitoring(address: &str, insecure: bool, has_tls: bool) -> 
 
 /// Runs the checks of a start without changing anything. The node may be running, so ports in use are accepted.
 pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
+    let spec = &spec.clone().decided();
     check_members(spec)?;
     let insecure = check_doors(spec)?;
     spec.token_file.as_deref().map(Tokens::read).transpose()?;
@@ -210,7 +223,7 @@ pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
         }
     }
     let path = &spec.data_dir;
-    match record(path) {
+    match identity(path) {
         Some(record) if record.node != spec.id => {
             Err(folder(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, spec.id)))
         }

@@ -3,7 +3,6 @@
 //! Kept true: nothing here waits; what the state says was reported by the node or its network.
 //! Not here: who is told (`server/control/port/`), how a node is started (`mod.rs`, `engine/native/in_process.rs`).
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -176,7 +175,7 @@ pub(crate) struct HostedNode {
     started: Instant,
     run_state: Mutex<RunState>,
     open: Mutex<Option<Open>>,
-    control: OnceLock<SocketAddr>,
+    control: OnceLock<String>,
     network: OnceLock<Arc<dyn Network>>,
     tokens: OnceLock<LiveTokens>,
     /// Since when clients have asked for sessions in vain.
@@ -204,8 +203,13 @@ impl HostedNode {
     }
 
     /// Set once, by the one who starts the node.
-    pub(crate) fn set_control(&self, address: SocketAddr) {
+    pub(crate) fn set_control(&self, address: String) {
         let _ = self.control.set(address);
+    }
+
+    /// The disk space that the data directory takes, as last measured.
+    pub(super) fn data_bytes(&self) -> Option<u64> {
+        self.space.as_ref()?.data_bytes()
     }
 
     /// Set once, by the one who starts the node.
@@ -473,6 +477,7 @@ impl NodeService for HostedNode {
             alarms,
             alarm_kinds,
             tail,
+            data_bytes: self.data_bytes(),
             members: self.members(),
             consoles: 0,
             console_bytes: 0,
@@ -485,7 +490,7 @@ impl NodeService for HostedNode {
     fn members(&self) -> Vec<Member> {
         let member = |id: NodeId, address: String| {
             let of_peer = || self.network.get().and_then(|network| network.control_address(id));
-            let own = if id == self.spec.id { self.control.get().map(ToString::to_string) } else { None };
+            let own = if id == self.spec.id { self.control.get().cloned() } else { None };
             Member { id, peer_address: address, control_address: own.or_else(of_peer) }
         };
         let first = |wanted: NodeId| self.spec.members.iter().find(|(id, _)| *id == wanted).map(|(_, at)| at.clone());

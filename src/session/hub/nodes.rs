@@ -410,6 +410,7 @@ impl Nodes {
             view.tail = Arc::clone(&state.tail);
         }
         view.reach = sighting.is_remote.then(|| Reach {
+            peer_address: self.peer_address(view.id).unwrap_or_default().to_owned(),
             address,
             age_us: sighting.heard_at.map(age),
             round_trip_us: sighting.round_trip_us,
@@ -444,7 +445,12 @@ impl Nodes {
                 RunState::Unreachable { since_us: self.since_us(since), why }
             }
         };
-        let reach = Reach { address: address.unwrap_or_default(), failure, ..Reach::default() };
+        let reach = Reach {
+            peer_address: self.peer_address(id).unwrap_or_default().to_owned(),
+            address: address.unwrap_or_default(),
+            failure,
+            ..Reach::default()
+        };
         NodeView { reach: Some(reach), ..NodeView::new(id, run_state, None) }
     }
 

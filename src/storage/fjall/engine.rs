@@ -146,7 +146,7 @@ impl Fjall {
     }
 
     pub(super) fn create(path: &Path) -> Result<Self, StorageError> {
-        let inner = builder(path).open().map_err(failed("making the database"))?;
+        let inner = builder(path).open().map_err(failed("creating the database"))?;
         let keyspace = |name| {
             // Tables are read once, from start to end, when the node starts: filters and small blocks would only cost time.
             let options = || {
@@ -156,10 +156,10 @@ impl Fjall {
                     .data_block_size_policy(BlockSizePolicy::all(BLOCK_BYTES))
                     .data_block_compression_policy(CompressionPolicy::disabled())
             };
-            inner.keyspace(name, options).map_err(failed("making a keyspace"))
+            inner.keyspace(name, options).map_err(failed("creating a keyspace"))
         };
         let (log, meta) = (keyspace("log")?, keyspace("meta")?);
-        meta.insert(LARGE_MEMTABLES, []).map_err(failed("making a keyspace"))?;
+        meta.insert(LARGE_MEMTABLES, []).map_err(failed("creating a keyspace"))?;
         // fjall syncs this directory before it creates the keyspaces in it, and not afterwards.
         let keyspaces = path.join("keyspaces");
         durable::sync_dir(&keyspaces).doing("syncing", &keyspaces)?;

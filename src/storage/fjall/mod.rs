@@ -244,11 +244,6 @@ impl FjallStorage {
 }
 
 impl FjallStorage {
-    /// Whether the store may have less than it promised.
-    pub(crate) fn is_quarantined(&self) -> bool {
-        self.fence.record().quarantine.is_some()
-    }
-
     /// The members by the newest configuration that was found; `first` are those that the node started with.
     #[must_use]
     pub fn configuration(&self, first: &Configuration) -> Configuration {

@@ -102,7 +102,7 @@ impl Opening {
             record.epoch = record.epoch.next();
             record.clean = false;
         })?;
-        files.create_dir(&folder.snapshots).doing("making", &folder.snapshots)?;
+        files.create_dir(&folder.snapshots).doing("creating", &folder.snapshots)?;
         let snapshots = Arc::new(SnapshotFiles::new(Arc::clone(&files), folder.snapshots.clone()));
         let fence_was_torn = unreadable.is_some();
         Ok(Self {
@@ -389,7 +389,7 @@ fn form(
 ) -> Result<(), StorageError> {
     remove_if_there(&folder.database, |path| std::fs::remove_dir_all(path))?;
     new_mark(files, folder, owner, now)?;
-    files.create_dir(&folder.snapshots).doing("making", &folder.snapshots)?;
+    files.create_dir(&folder.snapshots).doing("creating", &folder.snapshots)?;
     drop(filled(engine, folder, owner, &VerifiedLog::default(), HardState::default())?);
     folder.sync()
 }

@@ -86,7 +86,11 @@ async fn enter(
     let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
     let ours = local.hello(shared, shared.spec.node);
     let check = |theirs: &PeerHello| {
-        if theirs.asks_for_cluster() {
+        if theirs.asks_before_founding() {
+            if shared.roster.remembers(theirs.from) {
+                return Err(PeerRefusal::StartedBefore);
+            }
+        } else if theirs.asks_for_cluster() {
             if !shared.roster.is_free(theirs.from) {
                 return Err(PeerRefusal::Store);
             }

@@ -39,7 +39,7 @@ pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before the first new attempt after a failure; it doubles with each …
 const RETRY_FIRST: Duration = Duration::from_millis(100);
 /// … up to this.
-const RETRY_MAX: Duration = Duration::from_secs(5);
+pub(super) const RETRY_MAX: Duration = Duration::from_secs(5);
 /// Pause after one side refused the other: somebody has to correct that first.
 const RETRY_REFUSED: Duration = Duration::from_secs(30);
 /// A connection that lasted so long resets the pause.

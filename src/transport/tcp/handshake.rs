@@ -82,6 +82,12 @@ impl PeerHello {
         self.cluster == 0 && self.to.0 == 0
     }
 
+    /// Whether that new node is about to create itself as a founding member.
+    #[must_use]
+    pub const fn asks_before_founding(&self) -> bool {
+        self.asks_for_cluster() && self.boot == 1
+    }
+
     /// What is told to a new node: the cluster, and who tells it.
     fn introducing(self) -> Self {
         Self { store: 0, epoch: Epoch::ZERO, boot: 0, control: String::new(), nonce: 0, more: Bytes::new(), ..self }
@@ -155,19 +161,23 @@ pub enum PeerRefusal {
     Duplicate,
     /// The refusing side cannot save which store the other side has.
     NotRemembered,
+    /// The dialer asked before its first start, and the acceptor has known a node with its id.
+    StartedBefore,
 }
 
 impl PeerRefusal {
     /// Whether the refused node has lost what it promised: its store is another one, or an older copy.
     #[must_use]
     pub const fn is_about_store(self) -> bool {
-        matches!(self, Self::Store | Self::OldEpoch { .. })
+        matches!(self, Self::Store | Self::StartedBefore | Self::OldEpoch { .. })
     }
 
     /// The alarm for a refusal on a connection with `peer`, by this node or by the peer.
     pub(super) fn problem(self, peer: NodeId, refused_here: bool, text: String) -> Problem {
         let (kind, is_fault_of_refused) = match self {
-            Self::Store | Self::OldEpoch { .. } | Self::Duplicate => (AlarmKind::DataDirectory, true),
+            Self::Store | Self::StartedBefore | Self::OldEpoch { .. } | Self::Duplicate => {
+                (AlarmKind::DataDirectory, true)
+            }
             Self::Certificate => (AlarmKind::Tls, true),
             Self::NotRemembered => (AlarmKind::Disk, false),
             Self::NotAMember | Self::Replayed | Self::Version { .. } => (AlarmKind::Identity, true),
@@ -200,7 +210,7 @@ impl PeerRefusal {
             Self::Replayed => format!(
                 "a client at {place} replayed an old handshake of {peer}: find out what is running at that address"
             ),
-            Self::Store => format!(
+            Self::Store | Self::StartedBefore => format!(
                 "{at} has a different store than before: its disk was wiped, or it is using the wrong data \
                  directory; start it with its own directory, or use `member replace` (`raft-tui recover` if a \
                  majority is wiped)"
@@ -249,7 +259,7 @@ impl PeerRefusal {
                     "{at} rejected this node's handshake as a replay: check what is between the two nodes on the network"
                 )
             }
-            Self::Store => format!(
+            Self::Store | Self::StartedBefore => format!(
                 "{at} has a different store on record for this node: this node's disk was wiped, or --data-dir \
                  is wrong; start it with its own directory, or use `member replace` (`raft-tui recover` if a \
                  majority is wiped)"

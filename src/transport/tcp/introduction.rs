@@ -7,14 +7,17 @@
 //! Kept true: an id that was used before is refused, because whoever had it has promised things that a new node does not know.
 //! Not here: what a new node does with the id (`server/host/joining.rs`).
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-use super::dialer::HANDSHAKE_TIMEOUT;
+use super::dialer::{HANDSHAKE_TIMEOUT, RETRY_MAX};
 use super::handshake::{HELLO_BYTES_MAX, HandshakeError, HelloReply, MAGIC, PeerHello, PeerRefusal, VERSIONS};
 use crate::raft::{Epoch, MEMBERS_SINCE, NodeId};
 use crate::transport::frame::{FrameError, frames};
-use crate::transport::net::Net;
+use crate::transport::net::{Net, Wire};
 use crate::transport::tls::Tls;
 use crate::util::random;
 use crate::util::text::sanitize_str;
@@ -49,25 +52,7 @@ fn question(node: NodeId, nonce: u128) -> PeerHello {
 
 /// Asks the node at `address` for the id of its cluster. `node` is the id that the new node will have there.
 pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Result<u128, NotTold> {
-    let nonce = random::id();
-    net.look_up(address).await;
-    let answer = timeout(HANDSHAKE_TIMEOUT, async {
-        let wire = net.dial(address).await.map_err(FrameError::from)?;
-        let (wire, name) = match tls {
-            Some(tls) => tls.connect(wire).await.map(|(wire, name)| (wire, Some(name))).map_err(FrameError::from)?,
-            None => (wire, None),
-        };
-        let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
-        writer.send(&question(node, nonce)).await?;
-        match reader.next::<HelloReply>().await?.ok_or(HandshakeError::Closed)? {
-            HelloReply::Hello { echo, hello, .. } if echo == nonce && name.is_none_or(|name| name.is(hello.from)) => {
-                Ok(hello.cluster)
-            }
-            HelloReply::Hello { .. } => Err(HandshakeError::RefusedHere(PeerRefusal::Certificate)),
-            HelloReply::Refused(refusal) => Err(HandshakeError::RefusedThere(refusal)),
-        }
-    });
-    let why = match answer.await {
+    let why = match exchange(net, tls, question(node, random::id()), address).await {
         Ok(Ok(cluster)) => return Ok(cluster),
         Ok(Err(HandshakeError::RefusedThere(refusal))) => match refusal {
             PeerRefusal::Store => {
@@ -89,4 +74,62 @@ pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) 
         Err(_) => return Err(NotTold::NoAnswer(format!("{address}: no response in {HANDSHAKE_TIMEOUT:?}"))),
     };
     Err(NotTold::Refused(why))
+}
+
+async fn exchange(
+    net: &dyn Net,
+    tls: Option<&Tls>,
+    question: PeerHello,
+    address: &str,
+) -> Result<Result<u128, HandshakeError>, Elapsed> {
+    let nonce = question.nonce;
+    net.look_up(address).await;
+    let answer = timeout(HANDSHAKE_TIMEOUT, async {
+        let wire = net.dial(address).await.map_err(FrameError::from)?;
+        let (wire, name) = match tls {
+            Some(tls) => tls.connect(wire).await.map(|(wire, name)| (wire, Some(name))).map_err(FrameError::from)?,
+            None => (wire, None),
+        };
+        let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
+        writer.send(&question).await?;
+        match reader.next::<HelloReply>().await?.ok_or(HandshakeError::Closed)? {
+            HelloReply::Hello { echo, hello, .. } if echo == nonce && name.is_none_or(|name| name.is(hello.from)) => {
+                Ok(hello.cluster)
+            }
+            HelloReply::Hello { .. } => Err(HandshakeError::RefusedHere(PeerRefusal::Certificate)),
+            HelloReply::Refused(refusal) => Err(HandshakeError::RefusedThere(refusal)),
+        }
+    });
+    answer.await
+}
+
+/// Within this time, every running member dials a peer that it cannot reach.
+pub const LISTEN_FOR_MEMBERS: Duration = RETRY_MAX.saturating_add(Duration::from_secs(1));
+
+/// What a member knows of a node that is about to found the cluster with it.
+pub enum Recollection {
+    New { cluster: u128 },
+    Remembered,
+}
+
+/// Asks the member at `address` about `node`. `None` if it does not respond, or runs a release without this question.
+pub async fn recall(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Option<Recollection> {
+    match exchange(net, tls, PeerHello { boot: 1, ..question(node, random::id()) }, address).await.ok()? {
+        Ok(cluster) => Some(Recollection::New { cluster }),
+        Err(HandshakeError::RefusedThere(PeerRefusal::StartedBefore)) => Some(Recollection::Remembered),
+        Err(_) => None,
+    }
+}
+
+/// Reads the greeting on an accepted connection, and returns the node and the cluster that it names.
+pub async fn caller(wire: Wire, tls: Option<&Tls>) -> Option<(NodeId, u128)> {
+    let read = async {
+        let wire = match tls {
+            Some(tls) => tls.accept_peer(wire).await.ok()?.0,
+            None => wire,
+        };
+        let hello = frames(wire, HELLO_BYTES_MAX).0.next::<PeerHello>().await.ok()??;
+        (hello.magic == MAGIC).then_some((hello.from, hello.cluster))
+    };
+    timeout(HANDSHAKE_TIMEOUT, read).await.ok()?
 }

@@ -154,6 +154,11 @@ impl Roster {
         !is_used && !present.directory.is_listed(id) && self.known.list().iter().all(|known| known.node != id)
     }
 
+    /// Whether a node with this id has connected before, or was removed.
+    pub(super) fn remembers(&self, id: NodeId) -> bool {
+        lock(&self.present).configuration.has_removed(id) || self.known.list().iter().any(|known| known.node == id)
+    }
+
     /// The peer with this id, which has proved who it is; true: it is new here.
     pub(super) fn meet(&self, id: NodeId) -> (Arc<Peer>, bool) {
         let present = &mut *lock(&self.present);

@@ -164,6 +164,11 @@ fn accept(state: &mut State) -> Vec<Effect> {
         state.mode = InputMode::Help(Help::default());
         return Vec::new();
     }
+    if let (PromptKind::Command, ("ctx" | "context", name)) = (kind, crate::model::values::split_first_word(&line)) {
+        let chosen = state.attachment.context(name, &state.view);
+        prompt.error = chosen.as_ref().err().map(|why| clean(why));
+        return chosen.map(Effect::SwitchContext).into_iter().collect();
+    }
     if let Some(hidden) = prompt.hidden {
         prompt.error = Some(format!("{}; clear the line with Ctrl-U and type it again", cannot_be_seen(hidden)));
         return Vec::new();

@@ -112,7 +112,8 @@ fn every_subcommand_has_an_example_that_runs() {
     shell.write("notes.txt", "a note");
     let mut script = String::from(
         "raft-tui context set prod --endpoints 10.0.0.1:7101; mkdir traces; raft-tui sim --events 100 --trace traces/run
-         raft-tui replay --trace traces --save demo.rtd\n",
+         raft-tui replay --trace traces --save demo.rtd
+         raft-tui --processes -n 1 -d demo --plain <<< status; cp -r demo/node-1 journal\n",
     );
     for (name, command) in subcommands() {
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
@@ -133,7 +134,11 @@ fn every_subcommand_has_an_example_that_runs() {
         let _ = writeln!(
             script,
             "{}{ending}",
-            example.replace("/var/lib/", "").replace("/etc/bash_completion.d/", "completion-").replace("30s", "300ms")
+            example
+                .replace("/var/lib/", "")
+                .replace("/etc/bash_completion.d/", "completion-")
+                .replace("30s", "300ms")
+                .replace("--data-dir n1", "--data-dir journal")
         );
     }
     run(&shell, &script);

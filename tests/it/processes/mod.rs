@@ -6,9 +6,12 @@ mod backup;
 mod certificates;
 mod changes;
 mod children;
+#[cfg(target_os = "linux")]
+mod deployments;
 mod doors;
 mod drill;
 mod drill_safety;
+mod everyday;
 mod exactly_once;
 mod exports;
 #[cfg(target_os = "linux")]
@@ -25,6 +28,7 @@ mod idle;
 mod incidents;
 mod injectors;
 mod kill;
+mod lock_service;
 mod members;
 #[cfg(target_os = "linux")]
 mod memory;

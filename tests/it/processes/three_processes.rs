@@ -17,15 +17,15 @@ fn modified(path: &Path) -> Option<std::time::SystemTime> {
 }
 
 /// `cargo test` builds the examples, `cargo test --test it` does not; an older one may not understand this console.
-fn example() -> PathBuf {
+pub(super) fn example(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("a test has a file");
     let profile = test.ancestors().nth(2).expect("tests are in target/PROFILE/deps");
-    let example = profile.join("examples/three_processes");
+    let example = profile.join("examples").join(name);
     let sources =
         ["src", "examples", "Cargo.lock"].map(|name| modified(&Path::new(env!("CARGO_MANIFEST_DIR")).join(name)));
     if sources.iter().any(|source| modified(&example) < *source) {
         let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["build", "--quiet", "--example", "three_processes"]);
+        cargo.args(["build", "--quiet", "--example", name]);
         cargo.arg("--target-dir").arg(profile.parent().expect("target"));
         // What cargo tells this test of its package would make it build some dependencies anew.
         for (name, _) in
@@ -73,7 +73,7 @@ impl Servers {
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(example());
+        let mut command = Command::new(example("three_processes"));
         command.current_dir(self.folder.path()).env("BASE_PORT", self.base.to_string()).env("TOKEN_FILE", "tokens");
         command
     }

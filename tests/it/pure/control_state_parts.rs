@@ -105,6 +105,7 @@ fn picture(seed: u64) -> NodeState {
     let own = report(&mut few);
     let links = Links::Of(NodeId(few()));
     NodeState {
+        data_bytes: None,
         alarm_kinds: (0..few()).map(|_| (text(few()).into(), NodeId(2))).collect(),
         id: NodeId(1 + few()),
         run_state: if few() == 0 { RunState::Running } else { RunState::Halted { why: text(few()) } },

@@ -93,6 +93,7 @@ impl NodeService for Fake {
     fn node_state(&self) -> NodeState {
         let number = self.pictures.fetch_add(1, Ordering::Relaxed);
         NodeState {
+            data_bytes: None,
             alarm_kinds: Vec::new(),
             id: NodeId(3),
             run_state: RunState::Running,

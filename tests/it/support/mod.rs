@@ -22,7 +22,7 @@ pub mod journals;
 pub mod lan;
 pub mod laws;
 pub mod load;
-pub mod logs;
+pub use raft_tui::storage::contract::model as logs;
 pub mod members;
 pub mod museum;
 pub mod nodes;

@@ -97,6 +97,7 @@ pub fn picture(epoch: u64, now_us: u64) -> NodeState {
     let mut own = views::report(1);
     own.status.epoch = Epoch(epoch);
     NodeState {
+        data_bytes: None,
         alarm_kinds: Vec::new(),
         id: NodeId(1),
         run_state: RunState::Running,

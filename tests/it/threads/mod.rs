@@ -8,6 +8,7 @@ mod control_server;
 mod drill;
 mod durable;
 mod embed;
+mod embedded_server;
 mod headless_client;
 mod headless_golden;
 mod headless_load;

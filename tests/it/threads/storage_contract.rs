@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_tui::raft::rng::Rng;
 use raft_tui::raft::{Base, Configuration, Entry, Epoch, Index, LogPosition, Persist};
 use raft_tui::storage::faults::{DiskRules, Failure, Kind, Stall, Survival, TornTail, When};
 use raft_tui::storage::faulty::{FaultHandle, Faulty};
 use raft_tui::storage::fjall::{FjallOptions, FjallStorage};
 use raft_tui::storage::memory::MemoryDisk;
-use raft_tui::storage::{Identity, Storage, StorageError};
+use raft_tui::storage::{Identity, Storage, StorageError, contract};
 
-use crate::support::logs::{Log, identity, load, put, read_body, write_body};
+use crate::support::logs::{Log, identity, load, put, write_body};
 
 /// A place where a store's incarnations follow one another.
 trait Place {
@@ -57,95 +56,14 @@ macro_rules! for_every_store {
 }
 
 for_every_store!(
-    a_new_store_is_empty,
-    what_was_persisted_comes_back,
-    a_group_is_one_write,
-    a_suffix_is_replaced_at_once,
-    term_and_vote_come_back,
     a_vote_is_not_taken_back,
-    a_snapshot_is_named_and_the_log_before_it_goes,
-    an_own_snapshot_counts_though_a_leader_was_sending_one_of_the_same_entry,
-    an_installed_snapshot_replaces_the_log,
-    an_install_below_the_end_of_the_log_drops_its_end,
-    the_epoch_rises_with_each_incarnation,
     nonsense_is_refused_and_ends_the_store,
     an_error_is_terminal,
-    only_one_incarnation_at_a_time,
-    another_node_is_refused,
     other_members_are_refused,
     an_injected_failure_loses_nothing_acknowledged,
     a_full_disk_loses_nothing_acknowledged,
     a_stalled_disk_goes_on_when_it_is_healed,
-    a_body_is_read_in_pieces,
-    any_history_comes_back,
 );
-
-fn a_new_store_is_empty(place: &dyn Place) {
-    let recovered = load(place.open().as_mut());
-    Log::default().assert_is(&recovered);
-    assert_eq!(recovered.epoch, Epoch(1));
-}
-
-fn what_was_persisted_comes_back(place: &dyn Place) {
-    let mut log = Log::default();
-    let mut store = place.open();
-    load(store.as_mut());
-    put(store.as_mut(), &[log.vote(1, Some(1))]);
-    put(store.as_mut(), &[log.append(1, 3, 100)]);
-    put(store.as_mut(), &[log.append(1, 1, 0)]);
-    put(store.as_mut(), &[]);
-    drop(store);
-    let mut store = place.open();
-    log.assert_is(&load(store.as_mut()));
-    put(store.as_mut(), &[log.append(2, 2, 70_000)]);
-    drop(store);
-    log.assert_is(&load(place.open().as_mut()));
-}
-
-fn a_group_is_one_write(place: &dyn Place) {
-    let mut log = Log::default();
-    let mut store = place.open();
-    let group = [
-        log.vote(1, None),
-        log.append(1, 4, 10),
-        log.replace(3, 2, 1),
-        log.vote(2, Some(2)),
-        log.replace(2, 3, 5),
-        log.append(3, 1, 5),
-    ];
-    put(store.as_mut(), &group);
-    drop(store);
-    log.assert_is(&load(place.open().as_mut()));
-}
-
-fn a_suffix_is_replaced_at_once(place: &dyn Place) {
-    let mut log = Log::default();
-    let mut store = place.open();
-    put(store.as_mut(), &[log.append(1, 9, 10)]);
-    put(store.as_mut(), &[log.replace(4, 2, 2)]);
-    drop(store);
-    let mut store = place.open();
-    log.assert_is(&load(store.as_mut()));
-    assert_eq!(log.last().index, Index(5));
-    let write = log.replace(3, 2, 0);
-    put(store.as_mut(), &[write]);
-    drop(store);
-    let mut store = place.open();
-    let recovered = load(store.as_mut());
-    log.assert_is(&recovered);
-    assert_eq!(recovered.entries.len(), 2);
-}
-
-fn term_and_vote_come_back(place: &dyn Place) {
-    let mut log = Log::default();
-    for (term, vote) in [(1, None), (1, Some(3)), (4, None), (5, Some(1))] {
-        let mut store = place.open();
-        load(store.as_mut());
-        put(store.as_mut(), &[log.vote(term, vote)]);
-        drop(store);
-        log.assert_is(&load(place.open().as_mut()));
-    }
-}
 
 fn a_vote_is_not_taken_back(place: &dyn Place) {
     let mut log = Log::default();
@@ -159,90 +77,6 @@ fn a_vote_is_not_taken_back(place: &dyn Place) {
     assert!(store.persist(&[log.vote(4, None)]).is_err());
     drop(store);
     kept.assert_is(&load(place.open().as_mut()));
-}
-
-fn a_snapshot_is_named_and_the_log_before_it_goes(place: &dyn Place) {
-    let mut log = Log::default();
-    let mut store = place.open();
-    put(store.as_mut(), &[log.append(1, 20, 10)]);
-    let meta = log.meta(15, b"first body");
-    assert_eq!(write_body(store.as_ref(), meta.last, b"first body"), (meta.size_bytes, meta.checksum));
-    put(store.as_mut(), &[log.take(&meta, 10)]);
-    drop(store);
-
-    let mut store = place.open();
-    let recovered = load(store.as_mut());
-    log.assert_is(&recovered);
-    assert_eq!(recovered.entries.first().map(|entry| entry.index), Some(Index(11)), "the tail is kept");
-    assert_eq!(read_body(store.as_ref(), &meta), b"first body");
-
-    put(store.as_mut(), &[log.append(2, 10, 10)]);
-    let newer = log.meta(30, b"second");
-    write_body(store.as_ref(), newer.last, b"second");
-    put(store.as_mut(), &[log.take(&newer, 30)]);
-    drop(store);
-    let mut store = place.open();
-    let recovered = load(store.as_mut());
-    log.assert_is(&recovered);
-    assert_eq!(recovered.entries, []);
-    assert_eq!(read_body(store.as_ref(), &newer), b"second");
-    assert!(store.snapshots().open(&meta).is_err(), "the older body is gone");
-    put(store.as_mut(), &[log.append(2, 3, 10)]);
-    drop(store);
-    log.assert_is(&load(place.open().as_mut()));
-}
-
-fn an_own_snapshot_counts_though_a_leader_was_sending_one_of_the_same_entry(place: &dyn Place) {
-    let mut log = Log::default();
-    let mut store = place.open();
-    load(store.as_mut());
-    put(store.as_mut(), &[log.append(1, 10, 10)]);
-    let meta = log.meta(10, b"all of it");
-    put(store.as_mut(), &[log.receive(meta.last, b"all")]);
-    write_body(store.as_ref(), meta.last, b"all of it");
-    put(store.as_mut(), &[log.take(&meta, 5)]);
-    assert_eq!(read_body(store.as_ref(), &meta), b"all of it");
-    drop(store);
-    let mut store = place.open();
-    log.assert_is(&load(store.as_mut()));
-    assert_eq!(read_body(store.as_ref(), &meta), b"all of it");
-}
-
-fn an_installed_snapshot_replaces_the_log(place: &dyn Place) {
-    let mut theirs = Log::default();
-    theirs.append(3, 50, 10);
-    let meta = theirs.meta(40, b"theirs");
-    let mut log = Log::default();
-    let mut store = place.open();
-    put(store.as_mut(), &[log.append(1, 10, 10)]);
-    put(store.as_mut(), &[log.install(&meta, b"theirs")]);
-    put(store.as_mut(), &[log.append(3, 2, 10)]);
-    drop(store);
-    let mut store = place.open();
-    log.assert_is(&load(store.as_mut()));
-    assert_eq!(read_body(store.as_ref(), &meta), b"theirs");
-}
-
-fn an_install_below_the_end_of_the_log_drops_its_end(place: &dyn Place) {
-    let mut theirs = Log::default();
-    theirs.append(3, 50, 10);
-    let meta = theirs.meta(5, b"theirs");
-    let mut log = Log::default();
-    let mut store = place.open();
-    put(store.as_mut(), &[log.append(1, 10, 10)]);
-    put(store.as_mut(), &[log.install(&meta, b"theirs")]);
-    drop(store);
-    let mut store = place.open();
-    log.assert_is(&load(store.as_mut()));
-    put(store.as_mut(), &[log.append(3, 1, 10)]);
-    drop(store);
-    log.assert_is(&load(place.open().as_mut()));
-}
-
-fn the_epoch_rises_with_each_incarnation(place: &dyn Place) {
-    for incarnation in 1..=4 {
-        assert_eq!(load(place.open().as_mut()).epoch, Epoch(incarnation));
-    }
 }
 
 fn nonsense_is_refused_and_ends_the_store(place: &dyn Place) {
@@ -310,26 +144,6 @@ fn an_error_is_terminal(place: &dyn Place) {
     faults.heal();
     assert!(matches!(store.persist(&[log.clone().append(1, 1, 10)]), Err(StorageError::Poisoned(_))));
     assert!(store.end_quarantine().is_err());
-}
-
-fn only_one_incarnation_at_a_time(place: &dyn Place) {
-    let store = place.open();
-    assert!(matches!(place.open_as(&identity()), Err(StorageError::Locked { .. })));
-    drop(store);
-    assert!(place.open_as(&identity()).is_ok());
-}
-
-fn another_node_is_refused(place: &dyn Place) {
-    let mut log = Log::default();
-    put(place.open().as_mut(), &[log.append(1, 1, 10)]);
-    let other_node = Identity { node: raft_tui::raft::NodeId(2), ..identity() };
-    let other_cluster = Identity { cluster: 2, ..identity() };
-    for other in [other_node, other_cluster] {
-        assert!(matches!(place.open_as(&other), Err(StorageError::WrongIdentity { .. })));
-    }
-    let recovered = load(place.open().as_mut());
-    log.assert_is(&recovered);
-    assert_eq!(recovered.epoch, Epoch(2), "the refused openings were no incarnations");
 }
 
 /// A node that counts another majority than its peers makes a second leader.
@@ -408,91 +222,6 @@ fn a_stalled_disk_goes_on_when_it_is_healed(place: &dyn Place) {
     assert!(matches!(store.persist(&[log.clone().append(1, 1, 10)]), Err(StorageError::Injected(_))));
     drop(store);
     log.assert_is(&load(place.open().as_mut()));
-}
-
-fn a_body_is_read_in_pieces(place: &dyn Place) {
-    let mut log = Log::default();
-    let mut store = place.open();
-    put(store.as_mut(), &[log.append(1, 2, 10)]);
-    let meta = log.meta(2, b"0123456789");
-    write_body(store.as_ref(), meta.last, b"0123456789");
-    put(store.as_mut(), &[log.take(&meta, 2)]);
-    let snapshots = store.snapshots();
-    let read = |offset, length| snapshots.read(&meta, offset, length).expect("read");
-    assert_eq!(read(0, 4), "0123");
-    assert_eq!(read(4, 100), "456789");
-    assert_eq!(read(10, 5), "");
-    assert_eq!(read(99, 5), "");
-    // A follower that is being sent a snapshot is not cut off by a newer one.
-    put(store.as_mut(), &[log.append(1, 1, 10)]);
-    let newer = log.meta(3, b"x");
-    write_body(store.as_ref(), newer.last, b"x");
-    assert_eq!(read(4, 1), "4");
-}
-
-/// Histories as cores make them, by seed: groups of appends, replacements, votes, snapshots and installs, with new
-/// incarnations in between.
-fn any_history_comes_back(place: &dyn Place) {
-    let mut log = Log::default();
-    let mut rng = Rng::new(20_261_122);
-    let mut term = 1;
-    let mut store = place.open();
-    for step in 0..300 {
-        let mut group = Vec::new();
-        let mut bodies = Vec::new();
-        for _ in 0..=rng.below(3) {
-            let length = log.entries.len() as u64;
-            group.push(match rng.below(10) {
-                0..5 => log.append(term, 1 + rng.below(6) as usize, rng.below(300) as usize),
-                5 if length > 2 => {
-                    term += 1;
-                    let from = log.last().index.0 - rng.below(length.min(5));
-                    log.replace(from, term, rng.below(4) as usize)
-                }
-                6 => {
-                    term += 1;
-                    log.vote(term, rng.chance(1, 2).then_some(2))
-                }
-                7 if length > 4 => {
-                    let at = log.entries[rng.below(length) as usize].index.0;
-                    let newest = log.snapshot.as_ref().map_or(0, |meta| meta.last.index.0);
-                    if at <= newest {
-                        continue;
-                    }
-                    let meta = log.meta(at, b"ours");
-                    bodies.push(meta.last);
-                    let compact_to = log.base.position.index.0 + rng.below(at - log.base.position.index.0) + 1;
-                    log.take(&meta, compact_to)
-                }
-                8 if rng.chance(1, 4) => {
-                    term += 1;
-                    let ahead = log.last().index.0.saturating_sub(3) + rng.below(9);
-                    let newest = log.snapshot.as_ref().map_or(0, |meta| meta.last.index.0);
-                    let mut theirs = Log {
-                        base: Base { position: LogPosition::new(ahead.max(newest), term), ..log.base },
-                        ..Log::default()
-                    };
-                    theirs.append(term, 1, 1);
-                    let meta = theirs.meta(ahead.max(newest) + 1, b"theirs");
-                    log.install(&meta, b"theirs")
-                }
-                _ => log.vote(log.hard_state.current_term.0 + 1, None),
-            });
-            term = term.max(log.hard_state.current_term.0);
-        }
-        for last in bodies {
-            write_body(store.as_ref(), last, b"ours");
-        }
-        put(store.as_mut(), &group);
-        if rng.chance(1, 10) {
-            drop(store);
-            store = place.open();
-            let loaded = store.load().expect("loaded");
-            log.assert_is(&loaded.recovered);
-            assert!(loaded.notes.is_empty(), "step {step}: {:?}", loaded.notes);
-        }
-    }
-    assert!(log.base.position.index.0 > 100, "{}", log.base.position);
 }
 
 #[test]
@@ -609,4 +338,19 @@ fn a_rotten_snapshot_is_not_used() {
     let recovered = load(&mut disk.open(&identity()).expect("opened"));
     assert_eq!((recovered.snapshot, recovered.entries), (None, Vec::<Entry>::new()));
     assert!(recovered.quarantine.is_some());
+}
+
+#[test]
+fn the_built_in_stores_keep_the_public_contract() {
+    contract::check(MemoryDisk::new, MemoryDisk::open);
+    let options = || FjallOptions { min_free_bytes: 0, ..FjallOptions::default() };
+    contract::check(crate::support::folders::root_folder, |root, identity| {
+        FjallStorage::open(&root.path().join("node"), identity, options())
+    });
+}
+
+#[test]
+#[should_panic = "assertion"]
+fn a_store_that_forgets_breaks_the_contract() {
+    contract::check(|| (), |(), identity| MemoryDisk::new().open(identity));
 }

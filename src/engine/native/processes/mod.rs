@@ -312,7 +312,7 @@ impl Supervisor {
             if is_first { format!("{first}={address}") } else { address }
         };
         let places: Vec<_> = first.voters().iter().map(place).collect();
-        let mut command = Command::new(&self.spec.program);
+        let mut command = without_node_settings(Command::new(&self.spec.program));
         command
             .arg("node")
             .args(["--id", &node.0.to_string()])
@@ -620,4 +620,14 @@ const fn trouble(code: i32) -> Option<Trouble> {
         64 | 77 | 78 => Trouble::Newer,
         _ => return None,
     })
+}
+
+/// Keeps the settings of a deployed node, which a container has in its environment, from a demo's nodes.
+fn without_node_settings(mut command: Command) -> Command {
+    for (name, _) in std::env::vars_os() {
+        if name.to_string_lossy().starts_with(super::NODE_VARIABLE_PREFIX) || name == "NOTIFY_SOCKET" {
+            command.env_remove(name);
+        }
+    }
+    command
 }

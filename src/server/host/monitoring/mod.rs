@@ -82,6 +82,18 @@ struct Server {
 }
 
 impl Host {
+    /// Opens the monitoring port if there is an address. If that fails, the node is shut down cleanly.
+    pub async fn monitored(self, address: Option<&str>) -> Result<(Self, Option<Monitoring>), HostError> {
+        let Some(address) = address else { return Ok((self, None)) };
+        match self.monitor(address).await {
+            Ok(monitoring) => Ok((self, Some(monitoring))),
+            Err(error) => {
+                self.run(std::future::ready(()), std::future::ready(())).await;
+                Err(error)
+            }
+        }
+    }
+
     /// Opens a port for monitoring on `host:port`. One that other machines reach needs TLS, and takes only those who show a
     /// certificate of the cluster's CA, or a token; without them it is refused, unless the node is insecure anyway.
     pub async fn monitor(&self, address: &str) -> Result<Monitoring, HostError> {
@@ -141,6 +153,9 @@ impl Server {
                     Format::accepted(request.headers().get(ACCEPT).and_then(|value| value.to_str().ok())),
                 )
                 .await
+            } else if let path @ ("/livez" | "/readyz") = request.uri().path() {
+                // A kubelet has no credentials. It gets the status, but not the reason.
+                text(self.answer(request.method(), path, Format::Prometheus).await.status(), "")
             } else {
                 let mut refusal =
                     text(StatusCode::UNAUTHORIZED, "a client certificate or a `Bearer` token is required\n");

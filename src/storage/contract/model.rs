@@ -1,11 +1,11 @@
 //! Logs and writes for the tests of stores.
 
-use bytes::Bytes;
-use raft_tui::raft::{
+use crate::raft::{
     Base, Batch, Configuration, Digest, Entry, EntryKind, HardState, Index, LogPosition, NodeId, Persist,
     PersistSnapshot, Recovered, SnapshotMeta, SnapshotPiece, SyncPoint, Term,
 };
-use raft_tui::storage::{Identity, Storage};
+use crate::storage::{Identity, Storage};
+use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
 pub fn identity() -> Identity {

@@ -1,0 +1,46 @@
+# Three nodes with TLS on one machine. docs/operating/deploying.md has the steps.
+name: raft-tui
+
+x-node: &node
+  build: { context: .., dockerfile: deploy/Dockerfile }
+  # The owner of ./pki and ./data.
+  user: ${RAFT_USER:?set it to your UID:GID}
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  restart: unless-stopped
+
+x-environment: &environment
+  RAFT_TUI_NODE_CLUSTER: prod
+  RAFT_TUI_NODE_PEERS: 1=raft1:7001,2=raft2:7001,3=raft3:7001
+  RAFT_TUI_NODE_BOOTSTRAP_ONCE: "true"
+  RAFT_TUI_NODE_TOKEN_FILE: /etc/raft-tui/tokens
+  RAFT_TUI_NODE_TLS_CA: /etc/raft-tui/ca.pem
+  RAFT_TUI_NODE_TLS_CERT: /etc/raft-tui/n{id}.pem
+  RAFT_TUI_NODE_TLS_KEY: /etc/raft-tui/n{id}.key
+
+services:
+  raft1:
+    <<: *node
+    environment:
+      <<: *environment
+      RAFT_TUI_NODE_ID: "1"
+      RAFT_TUI_NODE_ADVERTISE_CONTROL: 127.0.0.1:7101
+    ports: ["127.0.0.1:7101:7101"]
+    volumes: ["./pki:/etc/raft-tui:ro", "./data/raft1:/var/lib/raft-tui"]
+  raft2:
+    <<: *node
+    environment:
+      <<: *environment
+      RAFT_TUI_NODE_ID: "2"
+      RAFT_TUI_NODE_ADVERTISE_CONTROL: 127.0.0.1:7102
+    ports: ["127.0.0.1:7102:7101"]
+    volumes: ["./pki:/etc/raft-tui:ro", "./data/raft2:/var/lib/raft-tui"]
+  raft3:
+    <<: *node
+    environment:
+      <<: *environment
+      RAFT_TUI_NODE_ID: "3"
+      RAFT_TUI_NODE_ADVERTISE_CONTROL: 127.0.0.1:7103
+    ports: ["127.0.0.1:7103:7101"]
+    volumes: ["./pki:/etc/raft-tui:ro", "./data/raft3:/var/lib/raft-tui"]

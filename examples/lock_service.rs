@@ -1,0 +1,160 @@
+//! A replicated lock service with an HTTP interface. The leader alone runs the job that expires locks.
+//!
+//! ```text
+//! cargo build --example lock_service && cd target/debug/examples
+//! #              id  directory  HTTP            peers           consoles        node to join
+//! ./lock_service 1   locks-1    127.0.0.1:8001  127.0.0.1:7001  127.0.0.1:7101 &
+//! ./lock_service 2   locks-2    127.0.0.1:8002  127.0.0.1:7002  127.0.0.1:7102  127.0.0.1:7001 &
+//!
+//! curl -X PUT    127.0.0.1:8001/members/2/127.0.0.1:7002
+//! curl -X PUT    127.0.0.1:8002/locks/backup/worker-a/30    # hold `backup` for 30 seconds
+//! curl           127.0.0.1:8001/locks/backup
+//! curl -X DELETE 127.0.0.1:8001/locks/backup/worker-a
+//! raft-tui attach 127.0.0.1:7101
+//! ```
+//!
+//! The HTTP port has no authentication, so keep it on a loopback address.
+#![allow(clippy::print_stdout, reason = "an example shows what it does")]
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::time::Duration;
+
+use http_body_util::Full;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use raft_tui::machine::{ApplyContext, Bytes, Frozen, StateMachine};
+use raft_tui::{Server, ServerHandle, ServerStatus};
+use serde::{Deserialize, Serialize};
+use tokio::net::TcpListener;
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Lock {
+    owner: String,
+    /// The log index of the acquisition. It only rises, so a resource can reject a former owner.
+    fencing_token: u64,
+    expires: Duration,
+}
+
+/// The replicated state. Commands are text, so that the console can show and submit them.
+#[derive(Default)]
+struct Locks(BTreeMap<String, Lock>);
+
+impl StateMachine for Locks {
+    /// An empty reply means that the command was rejected.
+    fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes {
+        let is_free_for = |name: &str, owner: &str| self.0.get(name).is_none_or(|lock| lock.owner == owner);
+        match String::from_utf8_lossy(command).split(' ').collect::<Vec<_>>()[..] {
+            ["acquire", name, owner, seconds] if is_free_for(name, owner) => {
+                let Ok(seconds) = seconds.parse() else { return Bytes::new() };
+                // The time comes from the log, because every node must compute the same state.
+                let expires = context.time.saturating_add(Duration::from_secs(seconds));
+                self.0.insert(name.into(), Lock { owner: owner.into(), fencing_token: context.index, expires });
+                self.query(name.as_bytes())
+            }
+            ["release", name, owner] if is_free_for(name, owner) => {
+                self.0.remove(name);
+                "released".into()
+            }
+            ["expire"] => {
+                let expired = self.0.extract_if(.., |_, lock| lock.expires <= context.time);
+                expired.map(|(name, _)| name).collect::<Vec<_>>().join(" ").into()
+            }
+            _ => Bytes::new(),
+        }
+    }
+
+    fn query(&self, name: &[u8]) -> Bytes {
+        let lock = self.0.get(&*String::from_utf8_lossy(name));
+        lock.map(|lock| format!("{} {}", lock.owner, lock.fencing_token).into()).unwrap_or_default()
+    }
+
+    fn snapshot(&self) -> Frozen {
+        let locks = self.0.clone();
+        Box::new(move |file: &mut dyn Write| Ok(serde_json::to_writer(file, &locks)?))
+    }
+
+    fn restore(&mut self, file: &mut dyn Read) -> io::Result<()> {
+        self.0 = serde_json::from_reader(file)?;
+        Ok(())
+    }
+
+    fn digest(&self) -> u128 {
+        self.0.values().map(|lock| u128::from(lock.fencing_token)).sum()
+    }
+}
+
+/// Expires locks while this node leads. The job acts through the log, so it does no harm if a
+/// former leader runs it a moment too long.
+async fn expire_locks(node: ServerHandle) -> Result<(), Error> {
+    let client = node.client().await?;
+    while let Some(status) = node.wait_for(ServerStatus::is_leader).await {
+        println!("leading in term {}", status.term);
+        while tokio::time::timeout(Duration::from_secs(1), node.leadership_changed(&status)).await.is_err() {
+            match client.submit("expire").await {
+                Ok(applied) if applied.reply.is_empty() => {}
+                Ok(applied) => println!("expired {}", String::from_utf8_lossy(&applied.reply)),
+                Err(error) => println!("cannot expire locks: {error}"),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Handles a request on any node, and returns the HTTP status and body.
+async fn route(node: &ServerHandle, method: &str, path: &str) -> Result<(u16, Bytes), Error> {
+    let client = node.client().await?;
+    let or_else = |status, reply: Bytes| (if reply.is_empty() { status } else { 200 }, reply);
+    Ok(match (method, &path.split('/').skip(1).collect::<Vec<_>>()[..]) {
+        ("GET", ["locks", name]) => or_else(404, client.read((*name).to_owned()).await?),
+        ("PUT", ["locks", name, owner, seconds]) if seconds.parse::<u32>().is_ok() => {
+            or_else(409, client.submit(format!("acquire {name} {owner} {seconds}")).await?.reply)
+        }
+        ("DELETE", ["locks", name, owner]) => {
+            or_else(409, client.submit(format!("release {name} {owner}")).await?.reply)
+        }
+        ("GET", ["leader"]) => (200, node.is_leader().to_string().into()),
+        ("PUT", ["members", id, address]) => {
+            client.admin().add_voter(id.parse()?, *address).await?;
+            (200, "added".into())
+        }
+        _ => (400, "unknown request".into()),
+    })
+}
+
+async fn serve_http(listener: TcpListener, node: ServerHandle) -> io::Result<()> {
+    loop {
+        let ((stream, _), node) = (listener.accept().await?, node.clone());
+        let service = service_fn(move |request: Request<_>| {
+            let node = node.clone();
+            async move {
+                let result = route(&node, request.method().as_str(), request.uri().path()).await;
+                let (status, body) = result.unwrap_or_else(|error| (503, error.to_string().into()));
+                Response::builder().status(status).body(Full::new(body))
+            }
+        });
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Error> {
+    let arguments: Vec<_> = std::env::args().skip(1).collect();
+    let [id, directory, http, peer, control, join @ ..] = &arguments[..] else {
+        return Err("usage: lock_service ID DIRECTORY HTTP-ADDRESS PEER-ADDRESS CONTROL-ADDRESS [PEER-TO-JOIN]".into());
+    };
+    let (id, listener) = (id.parse()?, TcpListener::bind(http).await?);
+    let builder = Server::builder().id(id).data_dir(directory).listen(peer).control(control).machine(Locks::default);
+    let builder = if join.is_empty() { builder.peers([(id, peer)]).bootstrap_once(true) } else { builder.join(join) };
+    let server = builder.start().await?;
+    let node = server.handle();
+    tokio::select! {
+        stopped = server.run_until(async { drop(tokio::signal::ctrl_c().await) }) => Ok(stopped?),
+        Err(error) = expire_locks(node.clone()) => Err(error),
+        Err(error) = serve_http(listener, node) => Err(error.into()),
+    }
+}

@@ -1,0 +1,64 @@
+//! What a node needs under systemd and Kubernetes: readiness notifications, settings from the
+//! environment, and an id from the name of a pod.
+
+use std::io;
+use std::os::unix::net::UnixDatagram;
+
+use clap::builder::BoolishValueParser;
+use clap::{Arg, Command};
+
+use super::config::{list_parts, node_id};
+use crate::engine::native::NODE_VARIABLE_PREFIX;
+use crate::raft::NodeId;
+use crate::util::text::sanitize_str;
+
+/// Sends a state such as `READY=1` to the service manager, if there is one (`sd_notify(3)`).
+pub(super) fn notify(state: &str) {
+    let Some(name) = std::env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty()) else { return };
+    let send = || -> io::Result<usize> {
+        let socket = UnixDatagram::unbound()?;
+        #[cfg(target_os = "linux")]
+        if let Some(name) = name.as_encoded_bytes().strip_prefix(b"@") {
+            use std::os::linux::net::SocketAddrExt as _;
+            return socket.send_to_addr(state.as_bytes(), &std::os::unix::net::SocketAddr::from_abstract_name(name)?);
+        }
+        socket.send_to(state.as_bytes(), &name)
+    };
+    if let Err(error) = send() {
+        tracing::warn!(%error, "cannot notify the service manager at NOTIFY_SOCKET");
+    }
+}
+
+/// Lets a variable supply each flag of `raft-tui node`: `RAFT_TUI_NODE_DATA_DIR` for `--data-dir`.
+pub(super) fn with_variables(node: Command) -> Command {
+    node.mut_args(|arg: Arg| {
+        let Some(flag) = arg.get_long().filter(|flag| !arg.is_hide_set() && *flag != "check") else { return arg };
+        let name = format!("{NODE_VARIABLE_PREFIX}{}", flag.to_ascii_uppercase().replace('-', "_"));
+        // clap counts a switch as given even if its variable turns it off.
+        let is_off =
+            std::env::var(&name).is_ok_and(|value| ["false", "0", "no", "off"].contains(&&*value.to_lowercase()));
+        match arg.get_action().takes_values() {
+            false if is_off => arg,
+            false => arg.env(name).hide_env(true).value_parser(BoolishValueParser::new()),
+            true => arg.env(name).hide_env(true),
+        }
+    })
+}
+
+/// Parses `raft-1=4,raft-3=5`.
+pub(super) fn id_map(text: &str) -> Result<Vec<(String, NodeId)>, String> {
+    let pair = |part: &str| {
+        let (name, id) = part
+            .split_once('=')
+            .ok_or_else(|| format!("`{}` is not valid: write POD=ID, as in raft-1=4", sanitize_str(part)))?;
+        Ok((name.to_owned(), node_id(id)?))
+    };
+    list_parts(text).map(pair).collect()
+}
+
+/// The id for `2`, `n2`, or the name of a pod. Pods count from 0 and nodes from 1, so `raft-1` is n2.
+pub(super) fn own_id(text: &str, map: &[(String, NodeId)]) -> Result<NodeId, String> {
+    let mapped = map.iter().rfind(|(name, _)| name == text).map(|(_, id)| *id);
+    let ordinal = text.rsplit_once('-').filter(|(name, _)| !name.is_empty()).and_then(|(_, it)| it.parse::<u32>().ok());
+    mapped.or_else(|| Some(NodeId(u64::from(ordinal?) + 1))).map_or_else(|| node_id(text), Ok)
+}

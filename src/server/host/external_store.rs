@@ -1,0 +1,47 @@
+//! A store that the embedding program supplies.
+//!
+//! The built-in store records whose it is. For another store the data directory does, so that a
+//! node that joined knows its cluster, and a store that was wiped or swapped is refused.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::raft::{Configuration, NodeId};
+use crate::storage::preloaded::Preloaded;
+use crate::storage::{Identity, Storage, StorageError};
+use crate::util::{codec, durable};
+
+/// Opens or creates the store of a node.
+pub type StorageFactory = Arc<dyn Fn(&Identity) -> Result<Box<dyn Storage>, StorageError> + Send + Sync>;
+
+/// Its name includes the version of its format.
+pub(super) const FILE: &str = "external-store-1";
+
+/// The cluster, the node, the founding members (none if it joined), and the id of the store.
+type Record = (u128, NodeId, Vec<NodeId>, u128);
+
+fn read(data_dir: &Path) -> Option<Record> {
+    codec::decode(&std::fs::read(data_dir.join(FILE)).ok()?).ok()
+}
+
+pub(super) fn identity(data_dir: &Path) -> Option<Identity> {
+    let (cluster, node, members, _) = read(data_dir)?;
+    let configuration = if members.is_empty() { Configuration::unknown() } else { Configuration::new(members) };
+    Some(Identity { cluster, node, configuration })
+}
+
+pub(super) fn open(factory: &StorageFactory, data_dir: &Path, identity: &Identity) -> Result<Preloaded, StorageError> {
+    let (store, path) = (Preloaded::new(factory(identity)?)?, data_dir.join(FILE));
+    let record =
+        (identity.cluster, identity.node, identity.configuration.members(), store.loaded().map_or(0, |it| it.store));
+    if !path.exists() {
+        let written = codec::encode(&record)
+            .map_err(std::io::Error::other)
+            .and_then(|bytes| durable::replace(&path, durable::PRIVATE, &bytes));
+        written.map_err(|source| StorageError::Io { doing: "writing", path, source })?;
+    } else if read(data_dir) != Some(record) {
+        let why = "it names another store than the one that was opened; if that one is lost, join with a new id";
+        return Err(StorageError::Corrupt { path, why: why.to_owned() });
+    }
+    Ok(store)
+}

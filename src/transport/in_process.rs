@@ -1,0 +1,74 @@
+//! TCP with a shortcut: a connection to one of this network's own listeners stays in memory.
+//!
+//! The bytes are the same as over TCP, so the same access rules apply.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Mutex;
+
+use tokio::sync::mpsc;
+
+use super::net::{BoxFuture, Listener, Net, Tcp, Wire};
+use crate::util::sync::lock;
+
+const BUFFER_BYTES: usize = 256 << 10;
+const BACKLOG: usize = 16;
+
+#[derive(Default)]
+pub struct ShortcutNet {
+    listeners: Mutex<BTreeMap<String, mpsc::Sender<Wire>>>,
+}
+
+impl ShortcutNet {
+    /// Makes another name lead to the listener at `address`.
+    pub fn alias(&self, name: String, address: SocketAddr) {
+        let mut listeners = lock(&self.listeners);
+        if let Some(listener) = listeners.get(&address.to_string()).cloned() {
+            listeners.insert(name, listener);
+        }
+    }
+}
+
+impl Net for ShortcutNet {
+    fn look_up<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        Tcp.look_up(address)
+    }
+
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>> {
+        let Some(listener) = lock(&self.listeners).get(address).cloned() else { return Tcp.dial(address) };
+        Box::pin(async move {
+            let (ours, theirs) = tokio::io::duplex(BUFFER_BYTES);
+            listener.send(Box::new(theirs)).await.map_err(|_| io::ErrorKind::ConnectionRefused)?;
+            Ok(Box::new(ours) as Wire)
+        })
+    }
+
+    fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
+        Box::pin(async move {
+            let (tcp, (sender, local)) = (Tcp.listen(address).await?, mpsc::channel(BACKLOG));
+            lock(&self.listeners).insert(tcp.address().to_string(), sender);
+            Ok(Box::new(Both { tcp, local }) as Box<dyn Listener>)
+        })
+    }
+}
+
+struct Both {
+    tcp: Box<dyn Listener>,
+    local: mpsc::Receiver<Wire>,
+}
+
+impl Listener for Both {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Wire, SocketAddr)>> {
+        Box::pin(async move {
+            tokio::select! {
+                accepted = self.tcp.accept() => accepted,
+                Some(wire) = self.local.recv() => Ok((wire, (Ipv4Addr::LOCALHOST, 0).into())),
+            }
+        })
+    }
+
+    fn address(&self) -> SocketAddr {
+        self.tcp.address()
+    }
+}

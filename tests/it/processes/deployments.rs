@@ -1,0 +1,249 @@
+//! Rehearses the files in `deploy/`: their command lines and environments run as processes in
+//! network namespaces, with a shared hosts file in place of DNS.
+
+use std::collections::BTreeMap;
+use std::os::unix::net::UnixDatagram;
+use std::process::Command;
+
+use yaml_rust2::{Yaml, YamlLoader};
+
+use crate::support::command::{Owned, Ran, finish};
+use crate::support::lan::{Lan, OPERATOR, address};
+use crate::support::members::until;
+use crate::support::nodes::PATIENCE;
+use crate::support::shell::Shell;
+
+const PAGE: &str = include_str!("../../../docs/operating/deploying.md");
+const UNIT: &str = include_str!("../../../deploy/raft-tui.service");
+const DOCKERFILE: &str = include_str!("../../../deploy/Dockerfile");
+
+type Variables = BTreeMap<String, String>;
+
+/// Maps the paths of a host or container into its directory, which is also its home.
+fn localized(text: &str) -> String {
+    text.replace("/usr/bin/", "")
+        .replace("/etc/raft-tui", "etc")
+        .replace("\"/var/lib/raft-tui", "\"~/volume")
+        .replace("/var/lib/raft-tui", "volume")
+}
+
+/// One of the four steps of the manual.
+fn step(number: usize) -> String {
+    localized(PAGE.split("```sh\n").nth(number).and_then(|rest| rest.split("```").next()).expect("a block"))
+}
+
+fn text(value: &Yaml) -> String {
+    value.as_str().unwrap_or_else(|| panic!("{value:?} is not a string")).to_owned()
+}
+
+/// The command line and the environment of the image.
+fn image() -> (String, Variables) {
+    let lines = |word: &'static str| DOCKERFILE.lines().filter_map(move |line| line.strip_prefix(word));
+    let words = lines("ENTRYPOINT ")
+        .chain(lines("CMD "))
+        .flat_map(|list| serde_json::from_str::<Vec<String>>(list).expect("a list"));
+    let variables =
+        lines("ENV ").filter_map(|line| line.split_once('=')).map(|(name, value)| (name.into(), value.into()));
+    (words.collect::<Vec<_>>().join(" "), variables.collect())
+}
+
+struct Rehearsal {
+    running: BTreeMap<u64, Owned>,
+    lan: Lan,
+    shell: Shell,
+    command_line: String,
+    variables: BTreeMap<u64, Variables>,
+}
+
+impl Rehearsal {
+    fn new(command_line: &str, variables: impl Fn(u64) -> Variables) -> Option<Self> {
+        let (lan, shell, variables) =
+            (Lan::without_nodes(3)?, Shell::new(), (1..=3).map(|host| (host, variables(host))).collect());
+        let names = |host: u64| format!("{} raft{host} raft-{1}.raft raft-{1}.raft.default\n", address(host), host - 1);
+        shell.write("hosts", (1..=3).map(names).collect::<String>());
+        shell.ok(&format!("mkdir -p raft{{1,2,3}}/{{etc,volume}}\n{}", step(1)));
+        Some(Self { running: BTreeMap::new(), lan, shell, command_line: localized(command_line), variables })
+    }
+
+    fn on(&self, host: u64, script: &str) -> Command {
+        let enter = if host == OPERATOR { String::new() } else { format!("cd raft{host}; HOME=$PWD") };
+        // `ip netns exec` also gives the command its own mounts.
+        let mut command = self.shell.command(&format!("exec ip netns exec {} bash -ec \"$0\"", self.lan.space(host)));
+        command.arg(format!("mount --bind hosts /etc/hosts; {enter}\n{script}"));
+        command.envs(self.variables.get(&host).into_iter().flatten().map(|(name, value)| (name, localized(value))));
+        command
+    }
+
+    fn start(&mut self, host: u64) {
+        let child = self.on(host, &format!("exec {} > log 2>&1", self.command_line)).spawn();
+        self.running.insert(host, Owned(child.expect("it starts")));
+    }
+
+    /// Repeats a script until it succeeds.
+    fn eventually(&self, host: u64, script: &str) -> Ran {
+        let began = std::time::Instant::now();
+        loop {
+            let ran = finish(&mut self.on(host, script));
+            if ran.code == 0 {
+                return ran;
+            }
+            assert!(
+                began.elapsed() < 2 * PATIENCE,
+                "{script}: {}\n{}",
+                ran.text,
+                self.shell.run("tail -n 6 raft?/log").stdout
+            );
+            std::thread::sleep(PATIENCE / 200);
+        }
+    }
+
+    fn mount_secrets(&self) {
+        self.shell.ok("for host in raft?; do install -m 440 pki/tokens pki/*.pem pki/n*.key $host/etc/; done");
+    }
+
+    fn assert_healthy(&self, console: u64) {
+        self.eventually(console, "raft-tui status -o json > status; jq -e '[.nodes[] | select(.applied > 0) | .applied] | length == 3 and min == max' status || { raft-tui status; false; }");
+    }
+
+    fn lose_disk(&mut self, host: u64) {
+        self.running.remove(&host);
+        self.shell.ok(&format!("rm -r raft{host}/volume/*"));
+    }
+
+    fn assert_refuses_to_start(&mut self, host: u64) {
+        let child = &mut self.running.get_mut(&host).expect("it was started").0;
+        assert_eq!(until("an exit", || child.try_wait().expect("a child")).code(), Some(76));
+        assert_eq!(self.shell.ok(&format!("find raft{host}/volume -type f")), "");
+    }
+
+    /// A kill, a changed address, a lost disk, and then two. `new_id` is the variable that makes host 2 node 4.
+    fn survive(&mut self, console: u64, new_id: (&str, &str), peer_address: &str) {
+        let write = |this: &Self, key: &str| {
+            this.eventually(console, &format!("raft-tui submit SET {key} kept"));
+            this.assert_healthy(console);
+        };
+        write(self, "first");
+        self.running.remove(&1);
+        self.start(1);
+        write(self, "killed");
+
+        self.running.remove(&3);
+        let (old, new) = (address(3), address(33));
+        self.eventually(3, &format!("ip addr flush dev eth0; ip addr add {new}/24 dev eth0"));
+        self.shell.write("hosts", self.shell.read("hosts").replace(&old, &new));
+        self.start(3);
+        write(self, "moved");
+
+        self.lose_disk(2);
+        self.start(2);
+        self.assert_refuses_to_start(2);
+        self.shell.ok("raft-tui certs --out pki --add 4; install -m 440 pki/n4.* raft2/etc/");
+        self.variables.entry(2).or_default().insert(new_id.0.into(), new_id.1.into());
+        self.start(2);
+        self.eventually(2, "grep 'member add n4' log");
+        self.eventually(console, &format!("raft-tui ctl member replace n2 n4 {peer_address} --arm 'lost disk'"));
+        for host in [1, 2] {
+            self.running.remove(&host);
+            self.start(host);
+        }
+        write(self, "replaced");
+        assert_eq!(self.eventually(console, "raft-tui read first --level local --via n4").text, "kept");
+
+        // Two founding members are a majority of the list in their settings.
+        [1, 3].into_iter().for_each(|host| self.lose_disk(host));
+        [1, 3].into_iter().for_each(|host| self.start(host));
+        [1, 3].into_iter().for_each(|host| self.assert_refuses_to_start(host));
+    }
+}
+
+#[test]
+fn the_four_steps_start_the_systemd_unit() {
+    let setting = |name: &str| UNIT.lines().find_map(|line| line.strip_prefix(name)).expect(name);
+    assert!(setting("RestartPreventExitStatus=").contains("76"));
+    let variables = |host| Variables::from_iter((host == 1).then(|| ("NOTIFY_SOCKET".into(), "../notify".into())));
+    let Some(mut it) = Rehearsal::new(setting("ExecStart="), variables) else { return };
+    let systemd = UnixDatagram::bind(it.shell.path("notify")).expect("a socket");
+    systemd.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    let notification = || {
+        let mut bytes = [0; 512];
+        systemd
+            .recv(&mut bytes)
+            .map(|length| String::from_utf8_lossy(&bytes[..length]).into_owned())
+            .expect("a notification")
+    };
+    let hosts = r#"ssh() (cd "${1#*@}"; eval "$2"); chown() { :; }; systemctl() { touch enabled; }"#;
+    it.shell.ok(&format!("{hosts}\n{}{}ls raft{{1,2,3}}/enabled", step(2), step(3)));
+    (1..=3).for_each(|host| it.start(host));
+    assert!(notification().starts_with("READY=1\n"));
+    let connected = finish(&mut it.on(OPERATOR, &step(4)));
+    assert!(connected.code == 0 && connected.has(&["raft3:7001"]), "{connected:?}");
+
+    it.shell.ok(&format!("kill {}", it.running[&1].0.id()));
+    assert_eq!(notification(), "STOPPING=1");
+    assert!(it.running.remove(&1).expect("it ran").0.wait().expect("it ends").success());
+    assert!(it.shell.read("raft1/log").contains(" INFO "));
+    it.start(1);
+    it.survive(OPERATOR, ("RAFT_TUI_NODE_ID", "4"), "raft2:7001");
+}
+
+#[test]
+fn the_compose_file_works_through_mapped_ports() {
+    let compose = YamlLoader::load_from_str(include_str!("../../../deploy/compose.yaml")).expect("it is YAML");
+    let service = |host: u64| &compose[0]["services"][&*format!("raft{host}")];
+    let variables = |host| {
+        let own = &service(host)["environment"];
+        let all =
+            [&own["<<"], own].into_iter().filter_map(Yaml::as_hash).flatten().filter(|(name, _)| text(name) != "<<");
+        image().1.into_iter().chain(all.map(|(name, value)| (text(name), text(value)))).collect()
+    };
+    let Some(mut it) = Rehearsal::new(&image().0, variables) else { return };
+    it.mount_secrets();
+    let _mappings = [1, 2, 3].map(|host| {
+        let mapping = text(&service(host)["ports"][0]);
+        let [ip, outer, inner] = mapping.split(':').collect::<Vec<_>>()[..] else { panic!("{mapping}") };
+        it.start(host);
+        let forward = format!(
+            "exec socat -T 30 TCP4-LISTEN:{outer},bind={ip},fork TCP4:raft{host}:{inner},connect-timeout=2 2>/dev/null"
+        );
+        Owned(it.on(OPERATOR, &forward).spawn().expect("socat starts"))
+    });
+    it.shell.ok("raft-tui context set compose --endpoints 127.0.0.1:7101 --token-file pki/tokens --tls-ca pki/ca.pem");
+    it.eventually(OPERATOR, "raft-tui member list | grep 'running.*127.0.0.1:7103'");
+    it.survive(OPERATOR, ("RAFT_TUI_NODE_ID", "4"), "raft2:7001");
+}
+
+#[test]
+fn the_stateful_set_takes_ids_from_pod_names_and_is_probed_without_a_token() {
+    let documents = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).expect("it is YAML");
+    let container = &documents[2]["spec"]["template"]["spec"]["containers"][0];
+    let variables = |host: u64| {
+        let mut all = image().1;
+        for variable in container["env"].as_vec().expect("a list") {
+            let value = match (variable["value"].as_str(), variable["valueFrom"]["fieldRef"]["fieldPath"].as_str()) {
+                (Some(value), _) => {
+                    all.iter().fold(value.to_owned(), |value, (name, to)| value.replace(&format!("$({name})"), to))
+                }
+                (_, Some("metadata.name")) => format!("raft-{}", host - 1),
+                (_, Some("metadata.namespace")) => "default".to_owned(),
+                _ => continue,
+            };
+            all.insert(text(&variable["name"]), value);
+        }
+        all
+    };
+    let Some(mut it) = Rehearsal::new(&image().0, variables) else { return };
+    it.mount_secrets();
+    (1..=3).for_each(|host| it.start(host));
+    // The comparison also shows that the body is empty.
+    let probe = |it: &Rehearsal, name: &str, status: u16| {
+        let get = &container[name]["httpGet"];
+        let url =
+            format!("{}://raft2:{}{}", text(&get["scheme"]), get["port"].as_i64().expect("a port"), text(&get["path"]));
+        it.eventually(OPERATOR, &format!("test \"$(curl -sk -w '%{{http_code}}' {url})\" = {status}"));
+    };
+    probe(&it, "startupProbe", 200);
+    probe(&it, "readinessProbe", 200);
+    it.survive(1, ("RAFT_TUI_NODE_ID_MAP", "raft-1=4"), "raft-1.raft:7001");
+    probe(&it, "readinessProbe", 503);
+    probe(&it, "livenessProbe", 200);
+}

@@ -1,0 +1,61 @@
+//! What operators look up every day: members, journals, data sizes, and other clusters.
+
+use crate::support::members::until;
+use crate::support::nodes::Nodes;
+use crate::support::shell::Shell;
+use crate::support::terminal::Terminal;
+
+fn add_context(shell: &Shell, name: &str, nodes: &Nodes) {
+    let (endpoints, tokens) = (nodes.endpoints(), nodes.path("tokens"));
+    shell.ok(&format!("raft-tui context set {name} --endpoints {endpoints} --token-file {}", tokens.display()));
+    shell.ok(&format!("raft-tui ctl wait converged --timeout 1m --context {name}"));
+}
+
+#[test]
+fn members_sizes_and_journals_are_listed() {
+    let (shell, mut nodes) = (Shell::new(), Nodes::start(3, &[]));
+    add_context(&shell, "a", &nodes);
+    shell.ok("raft-tui submit SET k v --arm 'a good reason' --timeout 1m");
+    until("a size", || {
+        shell.run("raft-tui status -o json").json()["nodes"][0]["database"]["bytes"]
+            .as_u64()
+            .filter(|bytes| (4_096..50 << 20).contains(bytes))
+    });
+    shell.expect("raft-tui status", 0, &["database", "iB"]);
+    nodes.terminate(3);
+    let lost = format!("n3 yes unreachable - {} {}", nodes.peer_address(3), nodes.control(3));
+    shell.expect("raft-tui member list", 0, &["n1 yes running", &nodes.peer_address(1), &lost]);
+    shell.expect("raft-tui member remove n3", 64, &["raft-tui ctl member remove n3"]);
+
+    let all = format!("for n in {}?; do raft-tui journal -d $n; done", nodes.path("n").display());
+    until("both logs", || {
+        shell.run(&all).has(&["journal n", "leads term", "audit nemesis from", "a good reason"]).then_some(())
+    });
+    let directory = nodes.path("n3").display().to_string();
+    shell.expect(
+        &format!("cd {directory}; echo forged >> audit.log; raft-tui journal -d . --audit"),
+        65,
+        &["audit.log:"],
+    );
+    shell.expect("raft-tui journal -d .", 64, &["no journal"]);
+}
+
+#[test]
+fn the_dashboard_switches_contexts_and_returns_from_a_dead_one() {
+    let (shell, one, two) = (Shell::new(), Nodes::start(1, &[]), Nodes::start(2, &[]));
+    add_context(&shell, "one", &one);
+    add_context(&shell, "two", &two);
+    shell.ok("raft-tui context set dead --endpoints 127.0.0.1:1");
+    let file = shell.path(".config/raft-tui/contexts.toml").display().to_string();
+    let mut terminal = Terminal::start_in(120, 40, &["attach"], &[("RAFT_TUI_CONFIG", &file)]);
+    terminal.until_shown("1/1");
+    terminal.press(":ctx\r");
+    terminal.until_shown("dead, one, two");
+    terminal.press(" two\r");
+    terminal.until_shown("2/2");
+    terminal.press(":ctx dead\r");
+    terminal.until_shown("cannot switch to dead");
+    terminal.until_shown("2/2");
+    terminal.press("q");
+    assert!(terminal.end().0.success());
+}

@@ -1,0 +1,53 @@
+//! `examples/lock_service.rs` as three processes.
+
+use crate::support::command::Owned;
+use crate::support::members::until;
+use crate::support::nodes::free_ports;
+use crate::support::shell::Shell;
+use crate::support::terminal::Terminal;
+
+#[test]
+fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
+    let (shell, program, ports) = (Shell::new(), super::three_processes::example("lock_service"), free_ports(9));
+    let [http, peer, control] = [0, 3, 6].map(|first| {
+        let ports = &ports;
+        move |id: usize| format!("127.0.0.1:{}", ports[first + id - 1])
+    });
+    let line = |id| {
+        let join = if id == 1 { String::new() } else { peer(1) };
+        format!("exec {} {id} n{id} {} {} {} {join} > out{id}", program.display(), http(id), peer(id), control(id))
+    };
+    let request = |id, method: &str, path: &str| {
+        shell.run(&format!("curl -s -w ' %{{http_code}}' -X {method} {}{path}", http(id))).text
+    };
+    let expect = |id, method, path: &str, code| {
+        until(path, || Some(request(id, method, path)).filter(|reply| reply.ends_with(code)))
+    };
+
+    let mut nodes = vec![Some(Owned(shell.command(&line(1)).spawn().expect("it starts")))];
+    let held = expect(1, "PUT", "/locks/backup/a/3600", "200");
+    for id in [2, 3] {
+        nodes.push(Some(Owned(shell.command(&line(id)).spawn().expect("it starts"))));
+        expect(id, "GET", "/leader", "false 200");
+        expect(1, "PUT", &format!("/members/{id}/{}", peer(id)), "200");
+    }
+    let leader = || until("a leader", || (1..=3).find(|id| request(*id, "GET", "/leader") == "true 200"));
+    let killed = leader();
+    nodes[killed - 1] = None;
+    let follower = 6 - killed - leader();
+    assert_eq!(expect(follower, "GET", "/locks/backup", "200"), held);
+    expect(follower, "PUT", "/locks/backup/b/1", "409");
+    expect(follower, "PUT", "/locks/brief/b/1", "200");
+    expect(follower, "GET", "/locks/brief", "404");
+    let log = until("the job", || {
+        (1..=3).map(|id| shell.read(&format!("out{id}"))).find(|log| log.contains("expired brief"))
+    });
+    assert!(log.starts_with("leading in term"), "{log}");
+
+    let terminal = Terminal::start(120, 40, &["attach", &control(follower)]);
+    terminal.until("a leader and a lost node", |screen| screen.contains("leads t") && screen.contains("2/3"));
+
+    // The founder lists only itself, so only the calls of the later members reveal the cluster.
+    nodes[0] = None;
+    shell.expect(&format!("rm -r n1; {}", line(1).replace("exec", "timeout 120")), 1, &["was founded before"]);
+}
