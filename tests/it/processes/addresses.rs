@@ -30,7 +30,7 @@ fn a_mistyped_move_raises_an_alarm_and_takes_nobody_away() {
     nodes.terminate(3);
     let typo = format!("127.0.0.1:{}", free_ports(1)[0]);
     nodes.console().good(&format!("member move n2 {typo}"));
-    wait_for_alarm(&nodes, &format!("n2 is reached at {}, not at {typo}", nodes.peer_address(2)));
+    wait_for_alarm(&nodes, &format!("n2 is reachable at {}, not at {typo}", nodes.peer_address(2)));
     write(&nodes, "2");
     for id in [1, 2] {
         nodes.kill(id);

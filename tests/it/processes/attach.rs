@@ -149,7 +149,7 @@ fn where_to_is_taken_from_a_context_or_the_environment_as_elsewhere() {
     set("watch", &["--endpoints", &nodes.address(1), "--token-file", &nodes.token("all"), "--access", "viewer"]);
     set("lab", &["--endpoints", "lab:3"]);
     ends(&[], &["--context", "lab"], 64, "raft-tui --nodes 3");
-    ends(&[], &["--context", "dril"], 64, "it has drill, lab, watch");
+    ends(&[], &["--context", "dril"], 64, "choose from drill, lab, watch");
     // The first one made is in use.
     let mut drill = Program::spawn(program().args(["attach", "--json"]));
     drill.leader();

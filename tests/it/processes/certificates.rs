@@ -80,7 +80,7 @@ async fn replaced_certificates_are_shown_and_believed_without_a_restart() {
 
     // Half of it is no more than an alarm.
     copy(&new, &live, &["n1.pem"]);
-    let alarm = "the previous ones stay in force";
+    let alarm = "the previous ones remain in use";
     let told = until_says(&nodes, "status", &old_ca, &["-o", "json"], |_, said| said.contains(alarm));
     assert!(told.contains("n1.pem") && told.contains("n1.key"), "{told}");
     assert!(shown(&nodes, 1, &old_ca).await.unwrap() == before);

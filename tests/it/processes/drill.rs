@@ -140,7 +140,7 @@ fn one_drill_at_a_time_and_one_that_is_killed_leaves_no_fault() {
     until("its clients write", || keys().contains("drill-long_drill-").then_some(()));
     let mut second = elsewhere.drill("second", "follower", ["500ms", "3s"]);
     let (code, told) = said(&mut second);
-    assert!(code == Some(77) && told.contains("the drill `long drill` runs on this cluster"), "{code:?} {told}");
+    assert!(code == Some(77) && told.contains("the drill `long drill` is running on this cluster"), "{code:?} {told}");
     running.kill().expect("it runs");
     running.wait().expect("it is killed");
 
@@ -149,7 +149,7 @@ fn one_drill_at_a_time_and_one_that_is_killed_leaves_no_fault() {
     let mut running = third.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
     until("its fault is in force", || status().contains("isolate").then_some(()));
     let (code, told) = said(&mut second);
-    assert!(code == Some(77) && told.contains("the drill `third` runs on this cluster"), "{code:?} {told}");
+    assert!(code == Some(77) && told.contains("the drill `third` is running on this cluster"), "{code:?} {told}");
     running.kill().expect("it runs");
     running.wait().expect("it is killed");
     until("nodes take it back", || (!status().contains("isolate")).then_some(()));
@@ -191,7 +191,7 @@ fn of_two_drills_that_begin_together_one_is_refused() {
     let mut ends = both.map(|ended| (ended.status.code(), String::from_utf8_lossy(&ended.stdout).into_owned()));
     ends.sort();
     assert_eq!([ends[0].0, ends[1].0], [Some(0), Some(77)], "{ends:?}");
-    assert!(ends[1].1.contains("runs on this cluster"), "{ends:?}");
+    assert!(ends[1].1.contains("is running on this cluster"), "{ends:?}");
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn production_needs_its_name_and_keeps_its_keys_and_voters() {
     staging.expect(drill, 77, &["running on the production cluster", "changes the members"]);
     staging.expect(&format!("{drill} --yes --confirm staging"), 77, &["add --confirm demo"]);
     let confirmed = format!("{drill} --yes --confirm demo");
-    staging.expect(&confirmed, 77, &["a value that no drill wrote"]);
+    staging.expect(&confirmed, 77, &["is reserved for drills, but contains other data"]);
     staging.expect("submit DELETE drill-lock --context staging", 0, &[]);
     staging.expect(&confirmed, 0, &["member promote"]);
     staging.expect("read LIST --context staging", 0, &keys);
@@ -169,7 +169,7 @@ async fn another_state_machine_is_drilled_with_a_probe() {
         tokio::spawn(server.run_until(std::future::pending()));
     }
     let probe = format!("after = ['probe app == ok']\n[probe.app]\nrun = '{PROGRAM} ctl wait leader'\ntimeout = '30s'");
-    for (more, code, text) in [("", 77, "judge it with a [probe]"), (&probe, 0, "ok probe app == ok")] {
+    for (more, code, text) in [("", 77, "use a [probe]"), (&probe, 0, "ok probe app == ok")] {
         fs::write(&file, format!("[drill]\nname = 'd'\nhypothesis = 'h'\n{STEP}{more}")).expect("it is written");
         let mut drill = Command::new(PROGRAM);
         let ran = finish(

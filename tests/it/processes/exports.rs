@@ -40,7 +40,7 @@ fn export(folder: &Path, form: &str, more: &[&str]) -> (PathBuf, String) {
 fn reports_pictures_films_and_scripts_are_what_their_readers_expect() {
     let folder = tempfile::tempdir().expect("a folder");
     let (_, report) = export(folder.path(), "md", &[]);
-    assert!(report.contains("## What happened") && report.contains("## Who led"), "{report}");
+    assert!(report.contains("## Events") && report.contains("## Leaders"), "{report}");
     let (_, picture) = export(folder.path(), "svg", &["--at", "2s", "--size", "80x24"]);
     assert!(picture.starts_with("<svg ") && picture.ends_with("</svg>\n"), "{picture}");
     assert_eq!(picture.matches("<text ").count(), picture.matches("</text>").count());

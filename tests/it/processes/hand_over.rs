@@ -53,12 +53,12 @@ fn a_second_signal_ends_it_at_once() {
     }
     nodes.signal(first, Signal::TERM);
     let began = Instant::now();
-    while !nodes.log(first).contains("asked to end") {
+    while !nodes.log(first).contains("shutdown requested") {
         assert!(began.elapsed() < PATIENCE, "the first signal was not taken");
         std::thread::sleep(Duration::from_millis(5));
     }
     assert!(nodes.terminate(first).success());
-    assert!(!nodes.log(first).contains("leadership was not handed over"), "it waited until the transfer had failed");
+    assert!(!nodes.log(first).contains("leadership was not transferred"), "it waited until the transfer had failed");
 }
 
 /// How long no write was acknowledged at each change of the leader, in milliseconds, the shortest first: the longest silence before

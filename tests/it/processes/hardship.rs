@@ -184,7 +184,7 @@ fn a_node_whose_disk_never_answers_ends_and_the_others_go_on() {
     let code = until("it ends", || running[follower].exit_code());
     assert_eq!(code, 74);
     let said = std::fs::read_to_string(members[&(follower as u64 + 1)].dir.with_extension("stderr"));
-    assert!(said.as_deref().is_ok_and(|said| said.contains("has not answered for 20 s")), "{said:?}");
+    assert!(said.as_deref().is_ok_and(|said| said.contains("has not responded for 20 s")), "{said:?}");
     let written: Value = console.good("submit SET a 2");
     assert_eq!(written["kind"], "applied");
 }

@@ -68,7 +68,7 @@ fn contexts_are_kept_in_a_file_that_is_nobody_elses() {
     let context = |arguments: &[&str]| run(&file, &[&["context"], arguments].concat(), "");
     assert_eq!(context(&["list"]), (0, String::new(), String::new()));
     let set = ["set", "lab", "--endpoints", "lab:1", "--token-file", "/nowhere/token"];
-    assert_eq!(context(&set), (0, "lab is set\n".into(), String::new()));
+    assert_eq!(context(&set), (0, "saved context lab\n".into(), String::new()));
     assert_eq!(context(&["set", "prod", "--endpoints", "10.0.0.1:7101,10.0.0.2:7101"]).0, 0);
     assert_eq!(fs::metadata(&file).expect("it is there").permissions().mode() & 0o777, 0o600);
     assert_eq!(fs::read_dir(file.parent().expect("one")).expect("it is there").count(), 1, "nothing is left beside it");
@@ -78,7 +78,7 @@ fn contexts_are_kept_in_a_file_that_is_nobody_elses() {
     assert!(context(&["list"]).1.contains("* prod"));
     let (code, _, err) = context(&["use", "prdo"]);
     assert_eq!(code, 64);
-    assert!(err.contains("there is no context `prdo`") && err.contains("it has lab, prod"), "{err}");
+    assert!(err.contains("there is no context `prdo`") && err.contains("choose from lab, prod"), "{err}");
     // A flag goes before the one in use; what is in use is what nobody names.
     assert_eq!(run(&file, &["--version"], "").0, 0);
     let (code, out, err) = run(&file, &["ctl", "wait", "leader", "--context", "lab"], "");
@@ -135,7 +135,7 @@ fn a_token_that_is_made_opens_a_node_and_its_file_is_nobody_elses() {
     let file = root.path().join("token");
     let path = file.to_str().expect("text");
     let make = |access: &str, name: &str| run(&none, &["token", access, name, "--file", path], "");
-    assert_eq!(make("operator", "ann"), (0, format!("operator ann is in {path}\n"), String::new()));
+    assert_eq!(make("operator", "ann"), (0, format!("added operator ann to {path}\n"), String::new()));
     assert_eq!(make("viewer", "probe").0, 0);
     let text = fs::read_to_string(&file).expect("it is there");
     let lines: Vec<Vec<&str>> = text.lines().map(|line| line.split(' ').collect()).collect();
@@ -143,7 +143,7 @@ fn a_token_that_is_made_opens_a_node_and_its_file_is_nobody_elses() {
     assert_ne!(lines[0][2], lines[1][2]);
     assert_eq!(fs::metadata(&file).expect("it is there").permissions().mode() & 0o777, 0o600);
     let (code, _, err) = make("chaos", "ann");
-    assert!(code != 0 && err.contains("has a token for ann already") && !err.contains(lines[0][2]), "{code} {err}");
+    assert!(code != 0 && err.contains("already has a token for ann") && !err.contains(lines[0][2]), "{code} {err}");
     // A line on standard output is one that a file may have.
     let (code, out, err) = run(&none, &["token", "chaos", "cora"], "");
     assert!(code == 0 && err.is_empty() && out.starts_with("chaos cora ") && out.len() == 76, "{code} {out} {err}");

@@ -487,7 +487,7 @@ async fn whoever_reaches_the_ports_brings_about_no_election_no_write_and_no_grow
     // Who repeats what a node said is named, until that node comes itself.
     knock(SocketAddr::from((Ipv4Addr::LOCALHOST, besieged.ports[0])), &recorded[0]).await;
     let begun = Instant::now();
-    let named = format!("replays an old handshake of {}", besieged.talker);
+    let named = format!("replayed an old handshake of {}", besieged.talker);
     while !picture(besieged.controls[0]).await.alarms.iter().any(|alarm| alarm.text.contains(&named)) {
         assert!(begun.elapsed() < PATIENCE, "nobody is named");
     }

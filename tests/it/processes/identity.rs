@@ -41,10 +41,10 @@ fn two_processes_on_copies_of_one_folder_are_named_and_lose_nothing() {
     let clone = Member { dir: copied, listen: free_port(), control: free_port(), ..cluster.members[&3].clone() };
     let clone = clone.start();
     for by in [1, 2] {
-        alarm(&cluster.controls()[..2], by, "two processes run as n3 on copies of one folder");
+        alarm(&cluster.controls()[..2], by, "two processes are running as n3 on copies of one data directory");
     }
     assert!(began.elapsed() < SOON, "{:?}", began.elapsed());
-    cluster.is_warned("two processes run as n3");
+    cluster.is_warned("two processes are running as n3");
     // Neither of them is heard: two are left of three, and go on.
     cluster.write("third");
     cluster.has(&["first", "second", "third"]);
@@ -108,8 +108,8 @@ fn a_node_on_a_restored_folder_does_not_vote_away_what_it_had_acknowledged() {
     cluster.run(2);
     for _ in 0..2 {
         cluster.run(3);
-        alarm(&[cluster.control(3)], 3, "knows start 2 of this node");
-        let text = alarm(&[cluster.control(2)], 2, "runs on an older copy of its data directory");
+        alarm(&[cluster.control(3)], 3, "has already seen epoch 2 of this node");
+        let text = alarm(&[cluster.control(2)], 2, "is using an older copy of its data directory");
         assert!(text.starts_with("n3 at "), "{text}");
         assert!(!ask("read", &[cluster.control(2)], &["second", "--timeout", "1s"]).status.success());
         cluster.terminate(3);
@@ -131,7 +131,7 @@ fn a_wiped_node_does_not_come_back_unless_told_to_and_then_is_not_believed() {
         }
         let (code, said) = cluster.members[&3].end(&[]);
         assert_eq!(code, Some(76), "{said}");
-        assert!(said.contains("--bootstrap") && said.contains("must not return"), "{said}");
+        assert!(said.contains("--bootstrap") && said.contains("must not rejoin"), "{said}");
     }
     std::fs::remove_dir_all(&cluster.members[&3].dir).expect("a folder of our own");
 
@@ -143,7 +143,7 @@ fn a_wiped_node_does_not_come_back_unless_told_to_and_then_is_not_believed() {
         assert!(text.starts_with("n3 at ") && text.contains("its disk was wiped"), "{text}");
     }
     assert!(began.elapsed() < SOON, "{:?}", began.elapsed());
-    alarm(&[cluster.control(3)], 3, "remembers a different store of this node");
+    alarm(&[cluster.control(3)], 3, "has a different store on record for this node");
     cluster.is_warned("its disk was wiped");
     cluster.write("third");
     cluster.has(&["first", "second", "third"]);
@@ -240,7 +240,7 @@ fn members_move_to_other_addresses_one_after_the_other() {
     cluster.has(&["first", "moved3", "moved1", "moved2"]);
     cluster.terminate(3);
     let (code, said) = cluster.members[&3].end(&["--cluster", "another"]);
-    assert!(code == Some(76) && said.contains("belongs to another cluster than another"), "{said}");
+    assert!(code == Some(76) && said.contains("does not belong to cluster another"), "{said}");
 }
 
 /// With a list of its own a node would count a majority of its own, and lead beside the others' leader.

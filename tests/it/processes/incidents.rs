@@ -167,32 +167,32 @@ macro_rules! incidents {
 incidents! {
     follower_killed(5, it) {
         it.kill("A");
-        it.expect("writes", WARNING, &["{A} does not answer (connection refused)", "next: start {A}"]);
+        it.expect("writes", WARNING, &["{A} does not respond (connection refused)", "next: start {A}"]);
     }
     leader_killed(5, it) {
         it.kill("L");
-        it.expect("writes", WARNING, &["{L} does not answer (connection refused)", "next: start {L}"]);
+        it.expect("writes", WARNING, &["{L} does not respond (connection refused)", "next: start {L}"]);
     }
     host_vanishes(5, it) {
         it.lan.set_link(it.host("A"), "down");
-        it.expect("writes", WARNING, &["{A} does not answer (connection", "check that {A} runs"]);
+        it.expect("writes", WARNING, &["{A} does not respond (connection", "check that {A} is running"]);
     }
     follower_frozen(5, it) {
         it.freeze("A");
-        it.expect("writes", WARNING, &["{A} does not answer (connected, but timed out)", "frozen"]);
+        it.expect("writes", WARNING, &["{A} does not respond (connected, but timed out)", "frozen"]);
     }
     leader_frozen(5, it) {
         it.freeze("L");
-        it.expect("writes", WARNING, &["{L} does not answer (connected, but timed out)", "frozen"]);
+        it.expect("writes", WARNING, &["{L} does not respond (connected, but timed out)", "frozen"]);
     }
     three_followers_killed(5, it) {
         it.kill("ABC");
-        it.expect("writes", CRITICAL, &["3 needed", "{ABC} do not answer (connection refused)", "next: start {ABC}"]);
+        it.expect("writes", CRITICAL, &["3 needed", "{ABC} do not respond (connection refused)", "next: start {ABC}"]);
     }
     leader_killed_and_two_followers_frozen(5, it) {
         it.kill("L");
         it.freeze("AB");
-        it.expect("writes", CRITICAL, &["{L} does not answer (connection refused)", "{AB} do not answer (connected"]);
+        it.expect("writes", CRITICAL, &["{L} does not respond (connection refused)", "{AB} do not respond (connected"]);
     }
     follower_killed_again_and_again(5, it) {
         let restart = |it: &mut Incident| it.restart("A", |flags| flags);
@@ -230,15 +230,15 @@ incidents! {
     }
     peer_port_of_follower_blocked(5, it) {
         it.drop_at("A", &format!("tcp dport {PEER_PORT}"));
-        it.expect("{A}", WARNING, &["{A} does not hear {L}", "firewall from {L} to {A}"]);
+        it.expect("{A}", WARNING, &["{L} cannot reach {A}", "firewall from {L} to {A}"]);
     }
     large_packets_to_follower_dropped(5, it) {
         it.drop_at("A", &format!("ip saddr != {} meta length > 1200", address(OPERATOR)));
-        it.expect("{A}", WARNING, &["{A} does not hear {L}", "firewall from {L} to {A}"]);
+        it.expect("{A}", WARNING, &["{L} cannot reach {A}", "firewall from {L} to {A}"]);
     }
     two_followers_cut(5, it) {
         it.cut("A", "B");
-        it.expect("writes", WARNING, &["{A}>{B}", "{B}>{A}", "pass nothing", "firewall"]);
+        it.expect("writes", WARNING, &["{A}>{B}", "{B}>{A}", "are blocked", "firewall"]);
     }
     leader_isolated(5, it) {
         it.cut("L", "ABCD");
@@ -265,7 +265,7 @@ incidents! {
         it.cut("L", "BCD");
         it.cut("B", "CD");
         it.cut("C", "D");
-        it.expect("writes", WARNING, &["nothing passes between any two of {LBCD}", "firewall"]);
+        it.expect("writes", WARNING, &["all links between {LBCD} are blocked", "firewall"]);
     }
     packet_loss_into_leader(5, it) {
         it.drop_at("L", &format!("ip saddr != {} numgen random mod 100 < 30", address(OPERATOR)));
@@ -280,12 +280,12 @@ incidents! {
     }
     console_cut_from_leader(5, it) {
         it.cut("O", "L");
-        it.expect("{L}", WARNING, &["{L} works with the other nodes", "from this machine"]);
+        it.expect("{L}", WARNING, &["{L} is connected to the other nodes", "from this machine"]);
         assert!(it.lan.ask(&["status"]).has(&[&it.fill("{L} leads")]));
     }
     console_cut_from_leader_and_two_followers(5, it) {
         it.cut("O", "LAB");
-        it.expect("{L}", WARNING, &["{L} works with the other nodes", "from this machine"]);
+        it.expect("{L}", WARNING, &["{L} is connected to the other nodes", "from this machine"]);
         assert!(it.lan.ask(&["status"]).has(&[&it.fill("{L} leads")]));
     }
 }
@@ -294,11 +294,11 @@ incidents! {
 incidents! {
     slow_syncs_on_follower(5, it) {
         it.syncs("A", "delay_enter=800ms");
-        it.expect("writes", WARNING, &["the disk of {A} is slow", "what slows the disk of {A}"]);
+        it.expect("writes", WARNING, &["the disk of {A} is slow", "find out why the disk of {A}"]);
     }
     slow_syncs_on_leader(5, it) {
         it.syncs("L", "delay_enter=800ms");
-        it.expect("writes", WARNING, &["the disk of {L} is slow", "what slows the disk of {L}"]);
+        it.expect("writes", WARNING, &["the disk of {L} is slow", "find out why the disk of {L}"]);
     }
     sync_hangs_on_leader(5, it) {
         it.syncs("L", "delay_enter=600s");
@@ -307,7 +307,7 @@ incidents! {
     slow_syncs_everywhere(5, it) {
         it.syncs("LABCD", "delay_enter=1s");
         // One write per second is still committed.
-        it.expect("writes", WARNING, &["the disks of", "are slow", "what slows the disk"]);
+        it.expect("writes", WARNING, &["the disks of", "are slow", "find out why the disk"]);
     }
     io_error_on_follower(5, it) {
         it.syncs("A", "error=EIO");
@@ -319,7 +319,7 @@ incidents! {
     }
     three_disks_full(5, it) {
         it.syncs("ABC", "error=ENOSPC");
-        it.expect("writes", CRITICAL, &["{ABC} halted", "No space left", "remove the cause"]);
+        it.expect("writes", CRITICAL, &["{ABC} halted", "No space left", "fix the cause"]);
     }
     data_directory_deleted(5, it) {
         it.delete_data(it.host("A"));
@@ -337,7 +337,7 @@ incidents! {
         it.kill("A");
         it.cut("B", "LCD");
         it.syncs("C", "delay_enter=800ms");
-        it.expect("writes", WARNING, &["{A} does not answer", "{B} is running but cut off", "the disk of {C} is slow"]);
+        it.expect("writes", WARNING, &["{A} does not respond", "{B} is running but cut off", "the disk of {C} is slow"]);
     }
 }
 
@@ -359,7 +359,7 @@ incidents! {
     follower_with_other_tokens(5, it) {
         it.lan.write_tokens("other", "7c");
         it.restart("A", |flags| flags.replace("--token-file tokens", "--token-file other"));
-        it.expect("{A}", WARNING, &["{A} works", "token", "credentials"]);
+        it.expect("{A}", WARNING, &["{A} is connected to the other nodes", "token", "credentials"]);
     }
     certificate_of_follower_expires(5, it) {
         it.expire_certificates("A");

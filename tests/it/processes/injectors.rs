@@ -109,7 +109,7 @@ fn a_fault_whose_injector_does_nothing_is_never_survived() {
             let seed = format!("{seed}");
             let (verdict, said) = verdict(folder.path(), faults, &["--simulated", "--seed", &seed], Some(variant));
             assert!(
-                verdict == "inconclusive" && said.contains("not proved"),
+                verdict == "inconclusive" && said.contains("could not be verified"),
                 "{variant} {faults:?}, seed {seed}: {said}"
             );
         }
@@ -125,7 +125,7 @@ fn nor_is_it_on_processes() {
     for (variant, faults) in INJECTORS.iter().flat_map(|(variant, all)| all.iter().map(move |faults| (variant, faults)))
     {
         let (verdict, said) = verdict(folder.path(), faults, &["--processes"], Some(variant));
-        assert!(verdict == "inconclusive" && said.contains("not proved"), "{variant} {faults:?}: {said}");
+        assert!(verdict == "inconclusive" && said.contains("could not be verified"), "{variant} {faults:?}: {said}");
         println!("{variant} {faults:?}: inconclusive on processes");
     }
 }

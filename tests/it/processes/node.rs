@@ -223,7 +223,7 @@ fn what_makes_no_sense_is_refused_with_its_own_exit_code_and_changes_nothing() {
         let mut command = places.command(1, &["--bootstrap"]);
         run(command.args(["--cluster", "other"]).arg("--config").arg(config(&places, listen)))
     };
-    says(open("bogus = 1"), 78, "node.toml:1: there is no setting `bogus`");
+    says(open("bogus = 1"), 78, "node.toml:1: unknown setting `bogus`");
     says(open("# mine\npace = 7"), 78, "node.toml:2: `pace`");
     says(open("\nlink-delay = \"7\""), 78, "node.toml:2: `link-delay`");
     let mut everywhere = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
@@ -239,7 +239,7 @@ fn what_makes_no_sense_is_refused_with_its_own_exit_code_and_changes_nothing() {
     assert!(!folder.exists(), "nothing was made");
 
     symlink(places.root.path().join("nothing"), &folder).expect("a link");
-    says(places.end(1, &["--bootstrap"]), 73, "symbolic link to nothing");
+    says(places.end(1, &["--bootstrap"]), 73, "dangling symbolic link");
     fs::remove_file(&folder).expect("removed");
     fs::create_dir(&folder).expect("made");
     fs::set_permissions(&folder, fs::Permissions::from_mode(0o777)).expect("set");
@@ -265,7 +265,7 @@ fn what_makes_no_sense_is_refused_with_its_own_exit_code_and_changes_nothing() {
         }
     }
     assert!(looked_at > 10, "{looked_at}");
-    says(places.end(1, &["--cluster", "other"]), 76, "belongs to another cluster than other");
+    says(places.end(1, &["--cluster", "other"]), 76, "does not belong to cluster other");
     says(places.end(1, &["--chaos"]), 78, "without --chaos");
 }
 
@@ -373,7 +373,7 @@ async fn a_console_with_a_token_breaks_a_node_and_the_folder_keeps_no_secret() {
     let put = console.ask(cut(1, 60_000)).await;
     assert!(matches!(put, ControlReply::Refused { .. }), "n3 is no member: {put:?}");
     let crashed = console.ask(ControlRequest::Crash).await;
-    assert_eq!(crashed, ControlReply::Done("n1 crashes".into()));
+    assert_eq!(crashed, ControlReply::Done("n1 is crashing".into()));
     assert_eq!(exit_of(process).signal(), Some(9));
 
     let process = places.start(1, &flags);

@@ -144,9 +144,9 @@ fn a_timeout_holds_for_answers_and_for_what_is_waited_for() {
         assert!(took >= Duration::from_secs(3), "{command:?} gave up after {took:?}: {said}");
     }
     let (_, said) = timed("ctl", &["wait", "leader", "--timeout", "1s"]);
-    assert!(said.contains("not within 1 s"), "{said}");
+    assert!(said.contains("not met within 1 s"), "{said}");
     let (_, said) = timed("ctl", &["wait", "leader", "timeout", "2s", "--timeout", "1s"]);
-    assert!(said.contains("not within 2 s"), "what is in the line counts: {said}");
+    assert!(said.contains("not met within 2 s"), "what is in the line counts: {said}");
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn what_ends_with_its_command_does_not_say_that_it_lasts() {
         assert!(began.elapsed() < Duration::from_secs(30), "the fault is never there");
     }
     let (code, said) = ctl(&["slow-disk n3 0ms"]);
-    assert!(code == 1 && said.contains("`heal` takes it away"), "{code}: {said}");
+    assert!(code == 1 && said.contains("use `heal` to remove it"), "{code}: {said}");
     assert!(ctl(&["status"]).1.contains("slow-disk n3 20ms"));
     held.kill().expect("it runs");
     held.wait().expect("it ends");
@@ -216,7 +216,7 @@ fn what_ends_with_its_command_does_not_say_that_it_lasts() {
     let script = nodes.path("script");
     std::fs::write(&script, "isolate n3\nstatus\n").expect("written");
     let (code, said) = ctl(&["--script", script.to_str().expect("text")]);
-    assert!(code == 0 && said.contains("until this command ends") && !said.contains("for 60 s"), "{said}");
+    assert!(code == 0 && said.contains("until this command exits") && !said.contains("for 60 s"), "{said}");
 }
 
 #[test]

@@ -80,7 +80,7 @@ fn a_transfer_through_one_follower_waits_for_the_leader() {
             ask("ctl", &[cluster.control(follower)], &["transfer", &format!("n{follower}"), "--arm", "test", "--yes"]);
         let said = String::from_utf8_lossy(&output.stdout);
         assert!(
-            said.contains("transfer") && !said.contains("no node leads") && !said.contains("arm first"),
+            said.contains("transfer") && !said.contains("there is no leader") && !said.contains("arm first"),
             "{output:?}"
         );
         cluster.settled();

@@ -70,13 +70,13 @@ fn a_wiped_majority_does_not_serve_even_after_the_survivor_has_stopped() {
         }
         assert!(!ask("submit", &wiped, &["SET a 1", "--timeout", "2s"]).status.success());
         let local = ask("read", &wiped, &["first", "--level", "local", "--via", "n2", "--timeout", "2s"]);
-        assert!(String::from_utf8_lossy(&local.stderr).starts_with("not read"), "{local:?}");
+        assert!(String::from_utf8_lossy(&local.stderr).starts_with("read failed"), "{local:?}");
         until("check is CRITICAL", || (exit_code_of_check(cluster) == Some(2)).then_some(()));
     };
     assert_excluded(&mut cluster);
     let why = String::from_utf8_lossy(&ask("why", &cluster.controls(), &[]).stdout).into_owned();
     assert!(why.contains("raft-tui recover"), "{why}");
-    assert!(why.matches("alarm of n1: n2 at").count() <= 1, "{why}");
+    assert!(why.matches("alarm on n1: n2 at").count() <= 1, "{why}");
     for (id, logged) in [(1, "has a different store than before"), (2, "neither votes nor serves")] {
         let log = cluster.members[&id].dir.join("raft-tui.log");
         until("the refusal is logged", || fs::read_to_string(&log).ok().filter(|text| text.contains(logged)));

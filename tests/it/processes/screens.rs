@@ -86,7 +86,7 @@ fn a_drill_over_a_cluster_elsewhere_leaves_it_whole() {
     let leads = |picture: &str| picture.split(" leads t").next().and_then(|before| before.chars().last());
     let follower = if leads(&terminal.picture()) == Some('1') { '2' } else { '1' };
     terminal.press(&format!("{follower}i"));
-    once_it_asks(&terminal, "keeps leading");
+    once_it_asks(&terminal, "stays leader");
     terminal.press("\x1b[C\r");
     terminal.until_shown(&format!("isolate n{follower}"));
     terminal.until_shown("1 fault");

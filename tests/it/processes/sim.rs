@@ -24,7 +24,7 @@ fn written(flag: &str, arguments: &[&str]) -> String {
     let file = folder.path().join("lines.jsonl");
     let (code, out, err) = sim(&[SEED, &[flag, file.to_str().expect("text")], arguments].concat());
     assert_eq!((code, err.as_str()), (Some(0), ""), "{out}");
-    assert!(out.contains("0 seeds broke a rule"), "{out}");
+    assert!(out.contains("0 seeds failed"), "{out}");
     fs::read_to_string(file).expect("it is there")
 }
 
@@ -105,15 +105,15 @@ fn variants_that_do_not_exist_are_refused() {
     for (names, wanted) in [
         ("M01,M999", "unknown mutant: did you mean `M"),
         ("M01, m02x", "unknown mutant: did you mean `M02`?"),
-        ("everything", "unknown mutant: there are M01, M02, "),
-        ("M01,", "there is no such variant"),
+        ("everything", "unknown mutant: expected one of M01, M02, "),
+        ("M01,", "unknown mutant"),
     ] {
         let (code, out, err) = sim(&["--mutants", names]);
         assert!(code == Some(64) && out.is_empty() && err.contains(wanted), "{names}: {code:?} {out} {err}");
     }
     // Blanks are no part of a name.
     let (code, out, err) = sim(&["--mutants", "M01, M02", "--seeds", "1", "--trace"]);
-    assert!(code == Some(64) && err.contains("at most one variant"), "{code:?} {out} {err}");
+    assert!(code == Some(64) && err.contains("at most one mutant"), "{code:?} {out} {err}");
 }
 
 /// Nodes that answer reads before they have applied what is read: what clients saw is enough to find them out. (The run

@@ -96,7 +96,7 @@ fn a_data_folder_may_be_a_symbolic_link() {
     fs::rename(&folder, root.path().join("away")).expect("renamed");
     member.dir = link;
     let (code, said) = member.end(&[]);
-    assert!(code == Some(73) && said.contains("is a symbolic link to nothing"), "{code:?} {said}");
+    assert!(code == Some(73) && said.contains("is a dangling symbolic link"), "{code:?} {said}");
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn errors_are_said_once_and_show_the_right_form() {
         let data = data.path().to_str().expect("text");
         says(program(&["--plain", "--nodes", "1", "--data-dir", data]), wanted);
     }
-    for (text, wanted) in [("{\"ev\":5}", "a field is missing or has the wrong type"), ("x", "no JSON object from")] {
+    for (text, wanted) in [("{\"ev\":5}", "a field is missing or has the wrong type"), ("x", "invalid JSON at column")] {
         fs::write(&file, text).expect("written");
         says(program(&["trace", "check", path]), wanted);
     }

@@ -343,7 +343,7 @@ fn hostile_keys_and_values_are_shown_as_escapes() {
     terminal.press("RLIST\r");
     terminal.until_shown(r"\x1b]0;swallows the rest");
     terminal.press("R\x1b[200~\x1b]52;c;\u{202e}\u{9b}31m\x1b[201~");
-    terminal.until_shown("not pasted: U+001B cannot be seen");
+    terminal.until_shown("not pasted: U+001B is invisible");
     terminal.press("\x03");
     terminal.until("left the line", |picture| !picture.contains("read>"));
     terminal.press("q");

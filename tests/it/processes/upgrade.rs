@@ -45,6 +45,6 @@ fn a_member_with_an_older_version_holds_the_log_back_until_it_is_upgraded() {
     set(3, "wire-version = 4");
     nodes.restart(3);
     assert_eq!(nodes.wait_end(3), Some(78), "{}", nodes.said(3));
-    assert!(nodes.said(3).contains("its log takes version 5"), "{}", nodes.said(3));
+    assert!(nodes.said(3).contains("its log requires peer protocol version 5"), "{}", nodes.said(3));
     assert_eq!(console.value("read a"), "2");
 }

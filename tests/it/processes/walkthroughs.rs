@@ -133,7 +133,7 @@ fn the_time_travel_of_the_simulation_page() {
     reader.step(&["SET city Oslo: stored"]);
     reader.step(&["the clock will stop at term>=2"]);
     reader.step(&["n3 ✗ DOWN", "PAUSED"]);
-    reader.until_event("the clock stops");
+    reader.until_event("the clock stopped at a breakpoint");
     let key = reader.keys().concat();
     for node in ["4", "5"].into_iter().cycle() {
         // Two moments can look the same. Selecting another node shows that the key before it was handled.
@@ -155,7 +155,7 @@ fn the_time_travel_of_the_simulation_page() {
     });
     reader.step(&["n3 ✗ DOWN"]);
     reader.until_event("you: branch main");
-    reader.until_event("the clock stops");
+    reader.until_event("the clock stopped at a breakpoint");
     reader.quit();
 }
 

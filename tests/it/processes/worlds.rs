@@ -290,7 +290,7 @@ impl World {
             && began.elapsed() < PATIENCE
         {
             answer = self.program.ask(&asked);
-            if answer["text"].as_str().is_some_and(|text| text.contains("leads already")) {
+            if answer["text"].as_str().is_some_and(|text| text.contains("is already the leader")) {
                 return "\"done\" null one leads now".into();
             }
         }

@@ -85,7 +85,7 @@ fn a_bad_destination_is_refused_before_the_work() {
         "export run.rtd --md - --svg -",
         "snapshot save mine --force --token-file mine",
     ] {
-        shell.expect(&format!("raft-tui {command}"), 64, &["both name"]);
+        shell.expect(&format!("raft-tui {command}"), 64, &["both refer to"]);
     }
     shell.expect("raft-tui export run.rtd --html x --md missing/x", 74, &[]);
     shell.expect("raft-tui drill run quick --report report", 73, &["junit.xml"]);

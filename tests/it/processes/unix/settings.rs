@@ -50,8 +50,8 @@ fn config_check_refuses_what_would_not_work() {
         (keys("crash = \"ctrl-m\""), 78, "f:2: terminals cannot"),
         (keys("crash = \"alt-[\""), 78, "f:2: terminals cannot"),
         (keys("crash = \"f99\""), 78, "f:2: terminals cannot"),
-        (keys("mouse = \"m\""), 78, "while you type"),
-        (keys("crash = \"g\""), 78, "never works"),
+        (keys("mouse = \"m\""), 78, "active in text fields"),
+        (keys("crash = \"g\""), 78, "would never work"),
         (keys("crash = \"r\""), 78, "restart = []"),
         (keys("crash = \"r\"\nrestart = \"c\""), 0, "f"),
         ("\ntheme = \"nrod\"".into(), 78, "f:2:"),
@@ -66,7 +66,7 @@ fn config_check_refuses_what_would_not_work() {
         (node("metrics = \"0.0.0.0:0\""), 78, "--tls-ca"),
         (node("log-file = \"missing/log\""), 74, "missing"),
         (node("log-file = \"data/log\""), 0, "f"),
-        (node("trace = \"f\""), 64, "both name"),
+        (node("trace = \"f\""), 64, "both refer to"),
     ];
     for (text, code, part) in table {
         shell.write("f", text);
