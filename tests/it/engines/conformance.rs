@@ -160,7 +160,7 @@ async fn an_engine_that_reports_almost_nothing_is_never_shown_as_healthy_without
     assert!(
         [clients, admin, crash, links, arm]
             .iter()
-            .all(|can| matches!(can, Can::No(why) if why.contains("only be watched")))
+            .all(|can| matches!(can, Can::No(why) if why.contains("cluster is read-only")))
     );
 
     let view = view_when(&session, |_| true).await;
@@ -171,7 +171,7 @@ async fn an_engine_that_reports_almost_nothing_is_never_shown_as_healthy_without
     let shown = conforms(&view, session.capabilities);
     assert!(!["writes work", "may fail"].iter().any(|words| shown.contains(words)), "{shown}");
     assert!(
-        shown.contains("minimal reports indices, not entries") && shown.contains("does not report single messages"),
+        shown.contains("minimal reports indices, not entries") && shown.contains("does not report individual messages"),
         "{shown}"
     );
     let status = document(&view);

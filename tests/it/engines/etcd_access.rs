@@ -67,7 +67,7 @@ fn client_certificates_work_and_their_mistakes_are_named() {
         3,
         &["rejects the client certificate"],
     );
-    with(&["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &other_key], 3, &["the key that belongs to it"]);
+    with(&["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &other_key], 3, &["its matching key"]);
     etcd.until(0, &["check", "--expect", "3"], |ran| ran.code == 3 && ran.has(&["+tls"]));
 
     let url = format!("https://{}", etcd.address(1, CLIENT_PORT));

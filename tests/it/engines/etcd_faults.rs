@@ -15,7 +15,7 @@ use crate::support::terminal::Terminal;
 const CHECK: &[&str] = &["check", "--expect", "3"];
 
 fn blames_no_link(ran: &Ran) -> bool {
-    !["nothing passes", "pass nothing", "cut off", "network"].iter().any(|words| ran.text.contains(words))
+    !["is blocked", "are blocked", "cut off", "network"].iter().any(|words| ran.text.contains(words))
 }
 
 #[test]
@@ -39,10 +39,10 @@ fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
     let name = Etcd::name(follower);
     etcd.until(leader, &["why", &name], |ran| ran.has(&[&name, "is up"]));
     let other = Etcd::name((follower + 1) % 3);
-    etcd.until(leader, &["why", &format!("{name}>{other}")], |ran| ran.has(&["not known whether"]));
+    etcd.until(leader, &["why", &format!("{name}>{other}")], |ran| ran.has(&["unknown whether"]));
     assert_eq!(run(&["why", "nobody", "--endpoints", &etcd.endpoint(0)]).code, 1);
     let refused = run(&["submit", "SET a b", "--endpoints", &etcd.endpoint(0)]);
-    assert!(refused.code == 77 && refused.has(&["can only be watched"]), "{refused:?}");
+    assert!(refused.code == 77 && refused.has(&["cluster is read-only"]), "{refused:?}");
     let _writer = etcd.keep_writing(leader);
     etcd.until(follower, &["why"], |ran| ran.has(&["writes ok"]));
 }
@@ -53,7 +53,7 @@ fn members_that_die_are_named_until_the_majority_is_lost() {
     let (leader, follower) = etcd.leader();
     let (dead, last) = (Etcd::name(follower), (follower + 1) % 3);
     etcd.kill(follower);
-    let refused = format!("{dead} does not answer (connection refused)");
+    let refused = format!("{dead} does not respond (connection refused)");
     etcd.until(leader, &["why"], |ran| ran.has(&["writes idle", &refused, &format!("next: start {dead}")]));
     etcd.until(leader, &["status"], |ran| ran.has(&[&refused, "none may fail"]));
     etcd.until(leader, CHECK, |ran| ran.code == 1);
@@ -66,7 +66,7 @@ fn members_that_die_are_named_until_the_majority_is_lost() {
     etcd.until(last, CHECK, |ran| ran.code == 2);
 
     etcd.restart(last);
-    etcd.until(last, CHECK, |ran| ran.code == 3 && ran.has(&["frozen", "waits for a majority", "--metrics-port"]));
+    etcd.until(last, CHECK, |ran| ran.code == 3 && ran.has(&["frozen", "waiting for a majority", "--metrics-port"]));
     let port = METRICS_PORT.to_string();
     // etcd 3.4 opens this port only when it has joined a majority.
     if etcd.version() >= vec![3, 5] {
@@ -81,7 +81,7 @@ fn a_frozen_leader_is_named_with_its_successor() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
     etcd.signal(leader, Signal::STOP);
-    let frozen = format!("{} does not answer (connected, but timed out)", Etcd::name(leader));
+    let frozen = format!("{} does not respond (connected, but timed out)", Etcd::name(leader));
     etcd.until(follower, &["status"], |ran| ran.has(&["leads term", "writes idle", &frozen, "none may fail"]));
     etcd.until(follower, CHECK, |ran| ran.code == 1);
 }
@@ -95,7 +95,7 @@ fn a_cut_link_is_named_with_its_direction_although_nobody_writes() {
         let (leader, follower) = etcd.leader();
         let (from, to) = if is_from_leader { (leader, follower) } else { (follower, leader) };
         etcd.cut(&[(from, to)]);
-        let link = format!("nothing passes from {} to {}", Etcd::name(from), Etcd::name(to));
+        let link = format!("traffic from {} to {} is blocked", Etcd::name(from), Etcd::name(to));
         let unserved = format!("{} does not serve clients", Etcd::name(follower));
         let why = etcd
             .until(leader, &["why"], |ran| ran.has(&["writes idle", &link]) && (!has_probe || ran.has(&[&unserved])));
@@ -175,7 +175,7 @@ fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
     etcd.post(0, "/v3/kv/compaction", &json!({"revision": revision, "physical": true}));
     until("the advice changes", || {
         (0..3).for_each(|member| drop(etcd.post(member, "/v3/maintenance/defragment", &json!({}))));
-        run(&["why", "--endpoints", &etcd.endpoint(0)]).has(&["next: all databases have room again"]).then_some(())
+        run(&["why", "--endpoints", &etcd.endpoint(0)]).has(&["next: all databases are below their quota again"]).then_some(())
     });
 }
 
@@ -188,7 +188,7 @@ fn the_dashboard_shows_a_one_way_cut_and_its_recording_says_the_same() {
     let mut terminal = Terminal::start(140, 40, &["attach", &etcd.endpoint(leader), "--record", file]);
     terminal.until_shown("1 more node may fail");
     etcd.cut(&[(follower, leader)]);
-    let link = format!("nothing passes from {} to {}", Etcd::name(follower), Etcd::name(leader));
+    let link = format!("traffic from {} to {} is blocked", Etcd::name(follower), Etcd::name(leader));
     terminal.until_shown(&format!("{}: {link}", Etcd::name(follower)));
     terminal.close();
     assert!(terminal.end().0.success());

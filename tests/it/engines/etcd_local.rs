@@ -68,7 +68,7 @@ fn a_drill_whose_fault_is_left_out_is_inconclusive() {
         ("I08", "overload"),
     ] {
         for ran in drills.split(' ').filter_map(|name| drill(name, &[("RAFT_TUI_VARIANT", variant)])) {
-            assert!(ran.code == 7 && ran.has(&["the fault was not proved"]), "{}", ran.text);
+            assert!(ran.code == 7 && ran.has(&["the fault could not be verified"]), "{}", ran.text);
         }
     }
 }

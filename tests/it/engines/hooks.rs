@@ -55,7 +55,7 @@ fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
         assert!(report.contains("\"aborted\"") && report.contains("has not finished"), "{report}");
         let next = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
         assert!(next.code == 77 && next.has(&["drill undo --context lan"]), "{next:?}");
-        assert!(cluster.run("drill undo").has(&["is undone"]) && cluster.run("drill undo").has(&["no fault is left"]));
+        assert!(cluster.run("drill undo").has(&["is undone"]) && cluster.run("drill undo").has(&["no fault to undo"]));
     }
 }
 
@@ -64,7 +64,7 @@ fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
 fn shipped_drills_hold_with_hooks_on_both_engines() {
     for cluster in [Hooked::native, Hooked::etcd].into_iter().filter_map(|start| start()) {
         for drill in ["kill-leader", "rolling-restart"] {
-            holds(&cluster, drill, "has started again");
+            holds(&cluster, drill, "has restarted");
         }
         for drill in ["isolate-leader", "cut-one-follower"] {
             holds(&cluster, drill, "no message arrived");
@@ -86,7 +86,7 @@ fn a_hook_that_does_nothing_is_inconclusive_and_a_frozen_console_leaves_no_fault
     fs::write(&file, fs::read_to_string(&file).expect("it exists").replace("./service", "true"))
         .expect("it is written");
     let ran = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
-    assert!(ran.code == 7 && ran.has(&["was not seen to be down"]), "{ran:?}");
+    assert!(ran.code == 7 && ran.has(&["was not reported down"]), "{ran:?}");
     let drill = begin(&cluster, "isolate follower", "10s");
     kill_process(Pid::from_child(&drill.0), Signal::STOP).expect("a process of our own");
     cluster.0.until("the end of the fault", |_| !cluster.has_fault());

@@ -5,7 +5,7 @@ use crate::support::command::{run, run_with};
 #[test]
 fn settings_that_cannot_work_are_refused_with_what_to_write() {
     let cases: [(&[&str], i32, &str); 10] = [
-        (&["--endpoints", "http://127.0.0.1:1"], 64, "write etcd://HOST:PORT or etcd+tls://HOST:PORT"),
+        (&["--endpoints", "http://127.0.0.1:1"], 64, "use etcd://HOST:PORT or etcd+tls://HOST:PORT"),
         (&["--endpoints", "etcd://127.0.0.1:1,etcd+tls://127.0.0.1:2"], 64, "one scheme"),
         (&["--endpoints", "etcd://root:hunter2@127.0.0.1:1"], 64, "without a user"),
         (&["--endpoints", "etcd://"], 64, "ETCDCTL_ENDPOINTS"),

@@ -111,7 +111,7 @@ async fn a_bad_network_is_measured_and_survived() {
     let report = run_on(three(), &drill("max_faults = 4", step)).await;
     assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
     let proof = report.steps[0].proof.as_ref().expect("it was judged");
-    for words in ["longer", "were lost", "arrived twice", "were overtaken"] {
+    for words in ["longer", "were lost", "arrived twice", "were reordered"] {
         assert!(proof.evidence.contains(words), "{proof:?}");
     }
 }
@@ -126,9 +126,9 @@ async fn bad_disks_and_worse_links_are_proved_and_survived() {
     assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
     let proofs: Vec<_> = report.steps.iter().filter_map(|step| step.proof.as_ref()).collect();
     let [stalled, full, damaged, narrow] = proofs.as_slice() else { panic!("{report:#?}") };
-    assert!(stalled.evidence.contains("had waited"), "{stalled:?}");
-    assert!(full.evidence.contains("started again"), "{full:?}");
-    assert!(damaged.evidence.contains("damaged"), "{damaged:?}");
+    assert!(stalled.evidence.contains("the median wait for a disk write"), "{stalled:?}");
+    assert!(full.evidence.contains("has restarted"), "{full:?}");
+    assert!(damaged.evidence.contains("corrupted in transit"), "{damaged:?}");
     assert!(narrow.evidence.contains("carried"), "{narrow:?}");
 }
 
@@ -156,7 +156,7 @@ async fn a_fault_that_does_nothing_is_never_survived() {
             let session = without_injectors(session);
             let report = run_over(session, &drill("", &step), Box::pin(std::future::pending())).await;
             assert_eq!(report.verdict, DrillVerdict::Inconclusive, "{fault}: {report:#?}");
-            assert!(report.reason.contains("not proved"), "{fault}: {report:#?}");
+            assert!(report.reason.contains("could not be verified"), "{fault}: {report:#?}");
         }
     };
     // Not all at once: a cluster that has no time says nothing.
@@ -168,12 +168,12 @@ async fn a_fault_that_does_nothing_is_never_survived() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_may_not_or_cannot_be_is_refused_before_anything_moves() {
     for (more, fault, words) in [
-        ("cluster = \"prod\"", "crash leader", "may run on the cluster `prod` alone"),
-        ("nodes = \">=5\"", "crash leader", "takes 5 nodes"),
+        ("cluster = \"prod\"", "crash leader", "is restricted to the cluster `prod`"),
+        ("nodes = \">=5\"", "crash leader", "needs 5 nodes"),
         ("never = [\"lose-quorum\"]", "isolate all", "forbids it"),
-        ("", "pause leader", "cannot be paused one by one"),
-        ("steady_state = [\"up == 4\"]", "crash leader", "cannot be"),
-        ("abort_if = [\"leaders > 1\"]", "crash leader", "cannot be"),
+        ("", "pause leader", "cannot be paused individually"),
+        ("steady_state = [\"up == 4\"]", "crash leader", "can never be true"),
+        ("abort_if = [\"leaders > 1\"]", "crash leader", "can never be true"),
         ("", "isolate n9", "the nodes are n1 n2 n3"),
     ] {
         let step = format!("fault = \"{fault}\"\nexpect = [\"leaders == 1\"]");
@@ -203,7 +203,7 @@ async fn guards_and_signals_abort_it_and_leave_nothing() {
     session.ask(Operation::Status).await.expect("it lives");
     let report = run_over(session, &drill("", step), interrupt).await;
     assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
-    assert!(report.reason.ends_with("it was interrupted"), "{report:#?}");
+    assert!(report.reason.ends_with("the drill was interrupted"), "{report:#?}");
     observed.wait_for(|view| view.faults.is_empty()).await.expect("the cluster is still there");
     drop(operations);
     guard.ended().await;

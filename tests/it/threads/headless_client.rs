@@ -206,7 +206,7 @@ async fn members_are_forced_only_by_the_name_of_their_cluster() {
     let went = ctl::run(session, &arguments, &plan, &mut Vec::new(), &mut Vec::new(), &End::never()).await;
     let error = went.expect_err("it is not allowed");
     assert!(Exit::of(&error) == Exit::Refused, "{error}");
-    assert!(error.to_string().ends_with(&format!("Add --confirm {name} to do it")), "{error}");
+    assert!(error.to_string().ends_with(&format!("Add --confirm {name} to proceed")), "{error}");
     assert_eq!(view.borrow().members.voters().len(), 3);
     guard.ended().await;
 }

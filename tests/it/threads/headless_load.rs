@@ -147,6 +147,6 @@ fn a_mix_is_parts_of_known_operations() {
     assert!("set=50,get=40,cas=5,incr=3,del=2".parse::<Mix>().is_ok());
     for wrong in ["", "set", "set=x", "jump=1", "set=0,get=0", "set=-1"] {
         let error = wrong.parse::<Mix>().expect_err(wrong);
-        assert!(error.0.contains("is not part of a mix"), "{error}");
+        assert!(error.0.contains("is not a valid mix entry"), "{error}");
     }
 }

@@ -100,7 +100,7 @@ async fn a_load_sends_what_the_machine_generates_and_refuses_the_stores_options(
     let (session, guard) = ledger().await;
     let arguments = load_arguments(&["--mix", "get=1", "--duration", "100ms"]);
     let error = load::run(session, &arguments, &mut out, &mut err, &End::never()).await.expect_err("no such thing");
-    assert!(error.to_string().contains("this cluster runs the machine `ledger`"), "{error}");
+    assert!(error.to_string().contains("this cluster runs the state machine `ledger`"), "{error}");
     guard.ended().await;
 
     let (session, guard) = ledger().await;

@@ -111,7 +111,7 @@ fn the_table_of_a_status_fits_80_columns_and_names_who_is_not_reached() {
 fn told_of_faults(view: &ClusterView) -> Option<String> {
     let text = table(view).join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
     let (_, from) = text.split_once("fault injection is allowed: ")?;
-    Some(from.split_once(" in force").expect("it ends so").0.to_owned())
+    Some(from.split_once(" active").expect("it ends so").0.to_owned())
 }
 
 #[test]
@@ -139,9 +139,9 @@ fn the_table_says_where_faults_can_be_injected_and_how_many_are_in_force() {
     let told = |on, allowed| told_of_faults(&with(on, allowed));
     assert_eq!(told([no, no, no], false), None);
     assert_eq!(told_of_faults(&healthy(3)), None, "in one process nobody asks");
-    assert_eq!(told([yes, yes, yes], true), Some("on at n1 n2 n3; no fault".into()));
-    assert_eq!(told([no, yes, unknown], true), Some("on at n2, off at n1, unknown at n3; no fault".into()));
-    assert_eq!(told([no, no, no], true), Some("off at n1 n2 n3; no fault".into()));
+    assert_eq!(told([yes, yes, yes], true), Some("enabled on n1 n2 n3; no faults".into()));
+    assert_eq!(told([no, yes, unknown], true), Some("enabled on n2, disabled on n1, unknown on n3; no faults".into()));
+    assert_eq!(told([no, no, no], true), Some("disabled on n1 n2 n3; no faults".into()));
     let document = serde_json::to_value(StatusDocument::of(&with([no, yes, unknown], true))).expect("it is written");
     assert_eq!((&document["cluster"]["chaos"], &document["cluster"]["chaos_allowed"]), (&true.into(), &true.into()));
     let of_nodes: Vec<_> = (0..3).map(|node| document["nodes"][node]["chaos"].as_bool()).collect();
@@ -180,7 +180,7 @@ fn check_warns_of_each_thing_that_is_missing_or_behind() {
     told(&view, |_| {}, "n1 is in quarantine");
     let mut view = healthy(5);
     view.alarms = vec![Alarm::new(view.nodes[0].id, "wrong | store".into())];
-    told(&view, |_| {}, "alarm of n1: wrong / store");
+    told(&view, |_| {}, "alarm on n1: wrong / store");
     let mut view = healthy(5);
     view.nodes[0] = leader(1, 5);
     change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
@@ -218,7 +218,7 @@ fn check_is_critical_without_a_majority_a_leader_or_writes_and_unknown_when_nobo
     assert!(
         verdict
             .line
-            .starts_with("CRITICAL - writes stalled: 2 of 5 nodes run, 3 needed: n3 n4 n5 are down; try `restart n3`"),
+            .starts_with("CRITICAL - writes stalled: 2 of 5 nodes running, 3 needed: n3 n4 n5 are down; try `restart n3`"),
         "{}",
         verdict.line
     );

@@ -65,7 +65,7 @@ fn a_later_run_reads_what_was_before_and_whether_it_ended_well() {
     run(folder.path(), [started(2)], false);
     run(folder.path(), [started(3)], true);
     let all = sentences(&read_folder(folder.path()));
-    let sudden: Vec<_> = (0..).zip(&all).filter(|(_, text)| text.contains("ended without notice")).collect();
+    let sudden: Vec<_> = (0..).zip(&all).filter(|(_, text)| text.contains("stopped unexpectedly")).collect();
     assert_eq!(sudden.len(), 1, "only the second run was killed: {all:#?}");
     assert_eq!(sudden[0].0, 5, "it is told when the next begins: {all:#?}");
 }
@@ -139,7 +139,7 @@ fn a_journal_that_cannot_be_written_says_so_and_stops_nobody() {
     let journal = Journal::open(N1, folder.path()).expect("a thread");
     journal.tell(1, started(1), false);
     assert_eq!(journal.read().blocking_recv().map(|part| part.entries.len()), Ok(0));
-    assert!(journal.alarm().is_some_and(|text| text.contains("cannot be written")));
+    assert!(journal.alarm().is_some_and(|text| text.contains("cannot write")));
     journal.close();
 }
 
@@ -196,7 +196,7 @@ async fn a_console_that_starts_again_shows_what_was_before() {
     for wanted in ["n3 crashed", "delay n1>n2 1ms", "n2: it is shutting down on request"] {
         assert_eq!(told.iter().filter(|text| text.contains(wanted)).count(), 1, "{wanted}: {told:#?}");
     }
-    assert!(!told.iter().any(|text| text.contains("SET a") || text.contains("without notice")), "{told:#?}");
+    assert!(!told.iter().any(|text| text.contains("SET a") || text.contains("stopped unexpectedly")), "{told:#?}");
     assert!(view.past.before.events.windows(2).all(|pair| pair[0].unix_us <= pair[1].unix_us));
     cluster.end().await;
 }

@@ -26,7 +26,7 @@ async fn a_node_is_added_and_another_replaced() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "submit SET a 1"]).await;
     let Answer::Done(said) = cluster.good("member add n4").await else { panic!("a sentence") };
-    assert_eq!(said, "n4 votes now; 4 voters tolerate 1 failure, as 3 did");
+    assert_eq!(said, "n4 is a voter now; 4 voters tolerate 1 failure, as 3 did");
     cluster.good("wait converged").await;
     assert_eq!(cluster.value("read via n4 a").await, "1");
     cluster.all_good(&["member replace n1 n5", "submit SET a 2", "wait converged"]).await;

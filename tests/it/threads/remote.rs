@@ -203,7 +203,7 @@ async fn a_crash_carries_the_facts_on_which_it_was_decided() {
     assert!(ask(&mut session, "arm drill 5m a test").await.is_good());
     // This one says that it crashes, and stays.
     let answer = ask(&mut session, "crash leader").await;
-    assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains("still answers")), "{answer:?}");
+    assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains("is still responding")), "{answer:?}");
     let said = wished(&mut nodes[0], |request| matches!(request, ControlRequest::Crash)).await;
     let FromConsole::Ask { if_unchanged: Some(standing), .. } = said else { panic!("{said:?}") };
     assert_eq!((standing.term, standing.role), (Term(4), Role::Leader));

@@ -182,7 +182,7 @@ async fn what_was_recorded_on_one_connection_is_worth_nothing_on_another() {
         hung_up(&mut stream).await;
     }
     assert!(nothing_bad(&mut one));
-    until("it is named", || one.alarmed("replays an old handshake of n3")).await;
+    until("it is named", || one.alarmed("replayed an old handshake of n3")).await;
 
     // Nor does it help to be let in first.
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
@@ -204,7 +204,7 @@ async fn two_troubles_in_the_name_of_one_peer_are_both_told_and_each_once() {
             assert!(greeted(wire, wrong).await.is_err());
         }
     }
-    let both = || one.alarmed("belongs to another cluster") && one.alarmed("supports none of the wire versions");
+    let both = || one.alarmed("belongs to another cluster") && one.alarmed("supports none of the peer protocol versions");
     until("both are told", both).await;
     assert_eq!(one.peers.alarms().len(), 2, "{:?}", one.peers.alarms());
     unharmed(one, two).await;

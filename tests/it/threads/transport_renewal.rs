@@ -99,7 +99,7 @@ fn what_does_not_fit_leaves_the_old_in_force_and_is_an_alarm_until_it_does() {
     let wrong = |words: &[&str]| {
         let told = look();
         assert!(words.iter().all(|word| told.contains(word)), "{told}");
-        assert!(told.contains("the previous ones stay in force"), "{told}");
+        assert!(told.contains("the previous ones remain in use"), "{told}");
         assert_eq!(look(), told, "for as long as it holds");
         assert!(!told.contains("BEGIN") && told.lines().count() == 1, "{told}");
         back();
@@ -116,7 +116,7 @@ fn what_does_not_fit_leaves_the_old_in_force_and_is_an_alarm_until_it_does() {
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
     wrong(&["n1.key", "chmod 600"]);
     fs::copy(live.file("n2.pem"), &cert).unwrap();
-    wrong(&["n1.pem", "n1.key", "the key that belongs to it"]);
+    wrong(&["n1.pem", "n1.key", "its matching key"]);
     fs::copy(live.file("n2.key"), &key).unwrap();
     fs::copy(live.file("n2.pem"), &cert).unwrap();
     wrong(&["n1.pem is not the certificate of n1"]);
@@ -145,8 +145,8 @@ fn a_certificate_that_ends_within_thirty_days_is_named_with_what_to_do() {
         format!("the certificate in {file} expires on 2130-01-02 (29 days left); {remedy}")
     );
     assert!(at(before_the_end(1)).contains("(1 day left)"));
-    assert!(at(THE_END).contains("ends on 2130-01-02 (less than a day left)"));
-    assert!(at(THE_END + Duration::from_secs(1)).contains("has expired: it ended on 2130-01-02 (less than a day ago)"));
+    assert!(at(THE_END).contains("expires on 2130-01-02 (less than a day left)"));
+    assert!(at(THE_END + Duration::from_secs(1)).contains("has expired: it was valid until 2130-01-02 (less than a day ago)"));
     assert!(at(THE_END + 3 * DAY).contains("(2 days ago)"));
     // Replaced, it is no longer told of.
     live.sign(N1, THE_END + 90 * DAY);
@@ -154,7 +154,7 @@ fn a_certificate_that_ends_within_thirty_days_is_named_with_what_to_do() {
     // Both, when the CA's own end comes near.
     let told = at(THE_END + 80 * DAY);
     assert_eq!(told.lines().count(), 2, "{told}");
-    assert!(told.contains("ca.pem ends on 2130-04-12 (20 days left); add the certificate of a new CA"), "{told}");
+    assert!(told.contains("ca.pem expires on 2130-04-12 (20 days left); add the certificate of a new CA"), "{told}");
     // Another CA in the file does not help until it has signed the certificate.
     let next = fs::read(Authority::new(THE_END + 900 * DAY).file("ca.pem")).unwrap();
     fs::write(live.file("ca.pem"), [fs::read(live.file("ca.pem")).unwrap(), next].concat()).unwrap();
@@ -316,11 +316,11 @@ fn what_cannot_be_renewed_is_left_as_it_was() {
     assert!(again.contains("--renew"), "{again}");
     let of_nodes = fs::read(out.join("n2.key")).unwrap();
     fs::write(out.join("n2.key"), "nothing").unwrap();
-    why("n2.key does not hold a key");
+    why("n2.key does not contain a key");
     fs::write(out.join("n2.key"), of_nodes).unwrap();
     let of_ca = fs::read(out.join("ca.key")).unwrap();
     fs::copy(out.join("n2.key"), out.join("ca.key")).unwrap();
-    why("ca.pem was not made by `raft-tui certs` with the key beside it");
+    why("ca.pem was not created by `raft-tui certs` with the key in this directory");
     fs::write(out.join("ca.key"), of_ca).unwrap();
     made(out.clone(), true).unwrap();
     fs::remove_file(out.join("ca.key")).unwrap();

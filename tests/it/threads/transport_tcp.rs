@@ -76,7 +76,7 @@ async fn nobody_is_let_in_before_the_node_is_attached() {
     let mut one = End::plain(&book, N1).await;
     let peers = open(spec(book.clone(), N2)).await.unwrap();
     book.put("n2", peers.address());
-    until("it was tried", || one.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("no answer")))
+    until("it was tried", || one.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("no response")))
         .await;
     assert!(!one.is_connected(N2));
     let link = peers.attach(Epoch(1), store(N2));
@@ -204,7 +204,7 @@ async fn a_wiped_or_copied_store_is_refused_and_named_on_both_sides() {
     known.remember(&KnownPeer { node: N2, store: 5, control: String::new(), incarnation: None }).unwrap();
     let mut one = End::open(&book, TcpSpec { known, ..spec(book.clone(), N1) }).await;
     let mut two = End::plain(&book, N2).await;
-    refused(&mut one, "has a different store than before", &mut two, "remembers a different store of this node").await;
+    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node").await;
     two.live(2, 5);
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
@@ -232,7 +232,7 @@ async fn what_a_folder_remembers_of_peers_holds_in_the_next_process() {
     assert!(control.is_some_and(|control| control.ends_with(":7002")), "it is known before it is met");
     let mut two = End::plain(&book, N2).await;
     two.live(2, 5);
-    refused(&mut one, "has a different store than before", &mut two, "remembers a different store of this node").await;
+    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node").await;
 }
 
 #[tokio::test]
@@ -256,7 +256,7 @@ async fn who_is_no_member_is_refused_and_named_on_both_sides() {
     let mut one = End::plain(&book, N1).await;
     let mut nine = End::open(&book, spec(book.clone(), n9)).await;
     until("here", || one.alarmed("n9 at 127.0.0.1")).await;
-    until("there", || nine.alarmed("does not know this node as a member")).await;
+    until("there", || nine.alarmed("does not recognize this node as a member")).await;
     nine.say(N1);
     assert!(one.heard().is_empty());
 }
@@ -271,7 +271,7 @@ async fn of_two_processes_with_one_identity_neither_is_heard_until_one_starts_ag
     let own = Book::default();
     own.put("n1", one.peers.address());
     let mut copy = End::plain(&own, N2).await;
-    until("here", || one.alarmed("two processes run as n2")).await;
+    until("here", || one.alarmed("two processes are running as n2")).await;
     one.heard();
     until("there", || {
         two.say(N1);
@@ -291,7 +291,7 @@ async fn of_two_processes_with_one_identity_neither_is_heard_until_one_starts_ag
     until_heard(&mut one, &mut two).await;
     assert!(!one.alarmed("two processes"));
     copy.live(1, store(N2));
-    until("the copy is old", || copy.alarmed("knows start 2 of this node")).await;
+    until("the copy is old", || copy.alarmed("has already seen epoch 2 of this node")).await;
     until("here too", || one.alarmed("an older copy of its data directory")).await;
     copy.say(N1);
     until_heard(&mut two, &mut one).await;
@@ -326,7 +326,7 @@ async fn a_restored_folder_is_refused_however_often_both_sides_start_again() {
         one = on(&book, &first, N1).await;
         let mut restored = on(&book, &backup, N2).await;
         assert_eq!(restored.epoch, Epoch(start));
-        refused(&mut one, "an older copy of its data directory", &mut restored, "knows start 2 of this node").await;
+        refused(&mut one, "an older copy of its data directory", &mut restored, "has already seen epoch 2 of this node").await;
         assert!(!one.alarmed("two processes"), "there is one: {:?}", one.peers.alarms());
     }
     // The right folder is taken, although the other one has been started more often.
@@ -352,7 +352,7 @@ async fn a_copy_of_a_running_nodes_folder_does_not_take_its_place() {
     assert_eq!(clone.epoch, Epoch(2));
     until("both are named", || {
         two.say(N1);
-        one.alarmed("two processes run as n2")
+        one.alarmed("two processes are running as n2")
     })
     .await;
     drop(clone);

@@ -56,7 +56,7 @@ async fn the_certificate_of_another_node_is_refused_and_named_on_both_sides() {
     let mut two = End::open(&book, with(&book, N2, load(&folder, "n3"))).await;
     until("here", || {
         one.say(N2);
-        one.alarmed("is not that of n2")
+        one.alarmed("does not belong to n2")
     })
     .await;
     until("there", || {
@@ -172,7 +172,7 @@ fn files_that_do_not_fit_are_named() {
     let folder = made();
     let (ca, cert, key) = (file(&folder, "ca.pem"), file(&folder, "n1.pem"), file(&folder, "n1.key"));
     assert!(refused(&file(&folder, "none.pem"), &cert, &key).to_string().contains("none.pem"));
-    assert!(refused(&ca, &cert, &file(&folder, "n2.key")).to_string().contains("the key that belongs to it"));
+    assert!(refused(&ca, &cert, &file(&folder, "n2.key")).to_string().contains("its matching key"));
     assert!(matches!(refused(&key, &cert, &key), TlsError::Pem { wanted: "certificate", .. }));
     assert!(matches!(refused(&ca, &cert, &ca), TlsError::Open { .. }));
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
