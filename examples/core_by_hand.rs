@@ -1,7 +1,7 @@
 //! Three Raft cores elect a leader and replicate a command, message by message.
 //!
-//! A core is Raft as a value: inputs go in, effects come out. There is no clock, no disk and no network, so nothing
-//! happens until a line of this program makes it happen.
+//! A core turns inputs into effects. It has no clock, disk or network, so this program drives every
+//! step explicitly.
 //!
 //! `cargo run --example core_by_hand`
 #![expect(clippy::print_stdout, reason = "it shows what happens")]
@@ -35,7 +35,7 @@ fn main() {
     }
 }
 
-/// Delivers the oldest message until none is left, and prints each with what it makes its receiver do.
+/// Delivers messages in order until none remain, printing each one and the events it causes.
 fn deliver_all(cores: &mut Cores) {
     while let Some(message) = cores.wire.first() {
         println!("{message}");
@@ -46,7 +46,7 @@ fn deliver_all(cores: &mut Cores) {
     }
 }
 
-/// Prints the events of a node but for the first `seen`.
+/// Prints a node's events, skipping the first `seen`.
 fn print_events(cores: &Cores, id: NodeId, seen: usize) {
     for event in &cores.node(id).events[seen..] {
         println!("    {id}: {event}");

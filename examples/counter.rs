@@ -1,4 +1,4 @@
-//! A machine of your own, replicated by three nodes in this process: `cargo run --example counter`.
+//! Replicates a custom state machine on three in-process nodes: `cargo run --example counter`.
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]
 
 use std::io::{self, Read, Write};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft_tui::Cluster;
 use raft_tui::machine::{ApplyContext, Bytes, Frozen, StateMachine};
 
-/// Adds up numbers. A command is a number as text; the reply and every query give the sum.
+/// A running total. Each command is a decimal number to add. Commands and queries return the sum.
 #[derive(Default)]
 struct Counter(i64);
 
@@ -15,7 +15,7 @@ impl StateMachine for Counter {
     fn apply(&mut self, command: &[u8], _context: ApplyContext) -> Bytes {
         match str::from_utf8(command).map(str::parse::<i64>) {
             Ok(Ok(number)) => self.0 = self.0.wrapping_add(number),
-            // All nodes must give the same answer to bytes that are no command.
+            // Invalid commands must produce the same reply on every node.
             _ => return "not a number".into(),
         }
         self.0.to_string().into()

@@ -1,6 +1,6 @@
-//! A machine of your own in three processes, over TCP: a registry in which each name is taken once.
+//! Replicates a custom state machine, a registry of unique names, across three processes over TCP.
 //!
-//! In three terminals, with `--bootstrap` at the first start only:
+//! Run each node in its own terminal. Pass `--bootstrap` on the first start only:
 //!
 //! ```text
 //! cargo run --example three_processes -- 1 --bootstrap        and the same for 2 and 3
@@ -15,7 +15,7 @@ use std::io::{self, BufRead as _, BufReader, Read, Write};
 use raft_tui::machine::{ApplyContext, Bytes, CommandSet, Frozen, StateMachine};
 use raft_tui::{Client, Server};
 
-/// A command is a name to take, a query one to look up.
+/// A set of names. A command claims a name, and a query looks one up.
 #[derive(Default)]
 struct Registry {
     names: BTreeSet<String>,
@@ -26,7 +26,7 @@ impl Registry {
     fn take(&mut self, name: &str) -> bool {
         let is_new = self.names.insert(name.to_owned());
         if is_new {
-            // A sum, so that it depends on the names and not on their order.
+            // Summing the hashes makes the digest independent of insertion order.
             let hash = name.bytes().fold(7_u128, |hash, byte| hash.wrapping_mul(1_000_003) ^ u128::from(byte));
             self.digest = self.digest.wrapping_add(hash);
         }
@@ -69,7 +69,8 @@ impl StateMachine for Registry {
     }
 }
 
-/// How people write the commands. Consoles ask the nodes, so `raft-tui submit alice` works, and `submit 'a b'` is refused.
+/// The command syntax. Nodes parse commands for consoles, so `raft-tui submit alice` works and
+/// `submit 'a b'` is rejected.
 struct Names;
 
 impl CommandSet for Names {
@@ -88,10 +89,10 @@ impl CommandSet for Names {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
-    // Node 1 listens to its peers at `base + 1` and to clients at `base + 11`.
+    // Node 1 listens for peers on port `base + 1` and for clients on port `base + 11`.
     let base: u16 = std::env::var("BASE_PORT").map_or(Ok(7200), |port| port.parse())?;
     let address = |port: u64| format!("127.0.0.1:{}", u64::from(base) + port);
-    // Without one, everybody on this machine may do everything but inject faults.
+    // Without a token file, any local user can do everything except inject faults.
     let token_file = std::env::var_os("TOKEN_FILE");
     if let [verb, name] = arguments.as_slice()
         && verb == "take"

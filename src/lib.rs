@@ -1,7 +1,7 @@
-//! Raft as a library, and the console that shows it at work.
+//! A Raft consensus library with a terminal console.
 //!
-//! Replicate any deterministic state machine over several nodes: in one process, or as servers over TCP with TLS. The
-//! program `raft-tui` watches such a cluster, and breaks it on purpose.
+//! Replicate any deterministic state machine across several nodes, either in one process or as
+//! servers over TCP with TLS. The `raft-tui` binary monitors these clusters and injects faults.
 //!
 //! ```
 //! use raft_tui::Cluster;
@@ -21,15 +21,18 @@
 //!
 //! # Where to go next
 //!
-//! | you want | see |
+//! | Task | See |
 //! | --- | --- |
-//! | to replicate your own data | [`machine::StateMachine`], `examples/counter.rs` |
-//! | a cluster in this process, with crashes and partitions for tests | [`Cluster`] |
-//! | one server in each process | [`Server`], `examples/three_processes.rs` |
-//! | to submit commands and read | [`Client`] |
-//! | the protocol alone, without threads, clocks or disks | [`raft`], [`cores`], `examples/core_by_hand.rs` |
-//! | to keep logs elsewhere than in a folder | [`storage::Storage`] |
-//! | how it is built | `docs/internals/architecture.md` |
+//! | Replicate your own data | [`machine::StateMachine`], `examples/counter.rs` |
+//! | Test crashes and partitions in one process | [`Cluster`] |
+//! | Run one server per process | [`Server`], `examples/three_processes.rs` |
+//! | Embed a server in your own service | [`ServerHandle`], `examples/lock_service.rs` |
+//! | Submit commands and queries | [`Client`] |
+//! | Change membership, transfer leadership or take a backup | [`ClusterAdmin`] |
+//! | Use a custom storage backend | [`storage::Storage`], [`ServerBuilder::storage`] |
+//! | Test a storage backend | [`storage::contract`] |
+//! | Use the protocol without I/O | [`raft`], [`cores`], `examples/core_by_hand.rs` |
+//! | Learn about the architecture | `docs/internals/architecture.md` |
 
 // What has no documentation here is `pub` for the program and its tests. It is no interface and may change at any time.
 // Each module imports only those above it in this list.

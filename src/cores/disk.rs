@@ -14,10 +14,10 @@ use crate::raft::{
     PersistSnapshot, Recovered, SnapshotMeta, SnapshotPiece, SnapshotRequest,
 };
 
-/// What a disk holds.
+/// The durable contents of a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
-    /// How often the node has started.
+    /// The number of times the node has started.
     pub epoch: Epoch,
     /// Term and vote.
     pub hard_state: HardState,
@@ -25,15 +25,16 @@ pub struct Stored {
     pub snapshot: Option<(SnapshotMeta, Bytes)>,
     /// The entry before the first of `entries`.
     pub base: Base,
-    /// The log, from `base` on.
+    /// The log entries after `base`.
     pub entries: Vec<Entry>,
 }
 
 impl Stored {
-    /// A log with one command for each of `terms`, from index 1 on, in the term of its last entry, without a vote.
+    /// Creates a log with one command per item of `terms`, starting at index 1. The current term is
+    /// that of the last entry, with no vote.
     ///
-    /// A command that `commands` does not give is the place of its entry as text: equal prefixes of terms are equal
-    /// histories.
+    /// Commands missing from `commands` default to the entry's position as text, so equal prefixes
+    /// of `terms` produce equal logs.
     #[must_use]
     pub fn from_terms(terms: &[u64], commands: &[Bytes]) -> Self {
         let mut stored = Self::default();
@@ -63,13 +64,13 @@ impl Stored {
         self
     }
 
-    /// Place of the last entry.
+    /// Returns the position of the last entry.
     #[must_use]
     pub fn last(&self) -> LogPosition {
         self.entries.last().map_or(self.base.position, Entry::position)
     }
 
-    /// Whether entry `index` with this chain is here, or was before a snapshot took its place.
+    /// Returns `true` if the entry at `index` has this hash chain or is covered by a snapshot.
     #[must_use]
     pub fn holds(&self, index: Index, chain: Digest) -> bool {
         let base = &self.base;
@@ -78,7 +79,7 @@ impl Stored {
         here.map_or(index < base.position.index, |here| here == chain)
     }
 
-    /// What a core starts from. `quarantine`: why the log may hold less than was promised.
+    /// Returns the initial state for a core. `quarantine` is the reason the log may be incomplete.
     #[must_use]
     pub fn recovered(&self, quarantine: Option<String>) -> Recovered {
         Recovered {
@@ -122,10 +123,10 @@ impl Stored {
     }
 }
 
-/// A disk, and what was asked of it.
+/// A simulated disk and its pending writes.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
-    /// What survives a crash.
+    /// The state that survives a crash.
     pub synced: Stored,
     /// Writes that are not synced yet, oldest first.
     pub queue: VecDeque<Persist>,
@@ -133,11 +134,12 @@ pub struct Disk {
     pub held: bool,
     /// Whether the store knows that it lost entries which no leader has restored yet.
     pub lost: bool,
-    /// If it does: the last entry that it had, if it knows that exactly.
+    /// If `lost` is set, the last entry before the loss, if known exactly.
     pub promised: Option<LogPosition>,
     /// Bodies of the newest snapshot and of those that are not named in `synced` yet, by their last entry.
     pub files: BTreeMap<LogPosition, Bytes>,
-    /// What has come of a leader's snapshot, apart from `files`: the node may take one of the same entry itself.
+    /// A partially received snapshot. It is separate from `files` because the node may take its own
+    /// snapshot at the same position.
     pub incoming: Option<(LogPosition, Vec<u8>)>,
 }
 

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::raft::{Digest, Entry, EntryKind, Index, SnapshotMeta, SnapshotRequest};
 use crate::util::codec;
 
-/// A machine whose state is the list of its commands.
+/// A state machine that records the commands it applies.
 #[derive(Clone, Debug, Default)]
 pub struct Machine {
     /// Every command that was applied, with its place in the log.
@@ -39,7 +39,7 @@ impl Machine {
         self.commands.push((index, command));
     }
 
-    /// The machine as it was when `index` had been applied.
+    /// Returns the state as of `index`.
     #[must_use]
     pub fn at(&self, index: Index) -> Self {
         let mut machine = Self { applied: index.min(self.applied), ..Self::default() };
@@ -49,10 +49,11 @@ impl Machine {
         machine
     }
 
-    /// A snapshot of the present state, which is that after the last entry of the `request`.
+    /// Takes a snapshot of the current state, which corresponds to the last entry of `request`.
     ///
     /// # Panics
-    /// When the commands take more than [`codec::LIMIT_BYTES`].
+    ///
+    /// Panics if the commands exceed [`codec::LIMIT_BYTES`].
     #[must_use]
     pub fn snapshot(&self, request: SnapshotRequest) -> (SnapshotMeta, Bytes) {
         let SnapshotRequest { last, chain, configuration, proposed_at_us } = request;
@@ -71,7 +72,7 @@ impl Machine {
         (meta, body)
     }
 
-    /// The machine that a snapshot was taken of.
+    /// Restores a state machine from a snapshot.
     #[must_use]
     pub fn restore(meta: &SnapshotMeta, body: &[u8]) -> Self {
         let mut machine = Self { applied: meta.last.index, ..Self::default() };

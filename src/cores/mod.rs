@@ -1,15 +1,14 @@
-//! Raft cores that are moved by hand: message by message, disk write by disk write.
+//! A deterministic harness for stepping Raft cores one message or disk write at a time.
 //!
-//! For teaching, for tests, for a debugger. A [`Core`] is a [`Raft`] with a disk, which forgets what was not synced when
-//! the node crashes, and a machine, which remembers its commands. [`Cores`] is a cluster of them and the messages between
-//! them. There is no clock, no thread and no network: nothing happens until a method is called, and the same calls have
-//! the same results. `examples/core_by_hand.rs` shows how to begin; [`json`] does the same by JSON commands.
+//! Use it for teaching, testing and debugging. A [`Core`] combines a [`Raft`] with a simulated disk
+//! and a state machine that records its commands. [`Cores`] holds a cluster of them and the
+//! messages in flight. Nothing happens until you call a method. See `examples/core_by_hand.rs` to
+//! get started, or [`json`] for a JSON interface.
 //!
-//! A disk syncs and a machine applies at once, unless they are held.
+//! Writes are synced and entries are applied immediately unless the disk or state machine is held.
 //!
-//! Kept true: a crash loses exactly what was not synced; a message leaves when the write that it waits for is synced
-//! (`Send::after`); it is on the wire once, until it is delivered or dropped.
-//! Not here: nodes that run by themselves (`node/`), random faults (`sim/`).
+//! Invariants: a crash loses exactly the unsynced writes. A message is sent once the write it
+//! depends on is synced (`Send::after`), and stays in flight until it is delivered or dropped.
 
 mod disk;
 pub mod json;
@@ -33,24 +32,24 @@ use crate::raft::{
 /// Deliveries after which [`Cores::stabilize`] gives up.
 const DELIVERIES_MAX: usize = 100_000;
 
-/// A Raft core and what surrounds it.
+/// A Raft core with its simulated environment.
 #[derive(Clone, Debug)]
 pub struct Core {
-    /// What it was started with.
+    /// The options the node was started with.
     pub options: Options,
     /// `None` while the node is crashed.
     pub raft: Option<Raft>,
     /// Its clock, in microseconds. It moves only with [`Cores::tick`].
     pub clock_us: u64,
-    /// What survives a crash, and what waits to be synced.
+    /// The simulated disk.
     pub disk: Disk,
-    /// What the committed commands are applied to.
+    /// The state machine.
     pub machine: Machine,
     /// Messages that wait for a write, oldest first.
     pub outbox: Vec<Send>,
-    /// Answers to clients since the node was made, oldest first.
+    /// All responses to clients, oldest first.
     pub answers: Vec<(Ticket, Outcome)>,
-    /// Events since the node was made, oldest first.
+    /// All events, oldest first.
     pub events: Vec<EventKind>,
     /// Whether the core's own requests for snapshots are ignored.
     pub snapshots_held: bool,
@@ -76,7 +75,7 @@ impl Core {
         }
     }
 
-    /// Places of the entries in its log; of a crashed node, those on its disk.
+    /// Returns the positions of the log entries. For a crashed node, they are read from its disk.
     #[must_use]
     pub fn log(&self) -> Vec<LogPosition> {
         let Some(raft) = &self.raft else {
@@ -113,23 +112,23 @@ impl Core {
     }
 }
 
-/// A cluster of cores. Methods that name a node panic when there is no such node.
+/// A cluster of cores. Methods that take a node ID panic if the node does not exist.
 #[derive(Clone, Debug)]
 pub struct Cores<O = ()> {
-    /// All nodes, the crashed ones too.
+    /// All nodes, including crashed ones.
     pub nodes: BTreeMap<NodeId, Core>,
-    /// Messages that have left their sender and have not arrived, oldest first.
+    /// Messages in flight, oldest first.
     pub wire: Vec<Envelope>,
     /// Links that lose every message: sender and receiver.
     pub cuts: BTreeSet<(NodeId, NodeId)>,
-    /// Sees everything that happens.
+    /// The observer that is notified of all activity.
     pub observer: O,
     seed: u64,
     tickets: u64,
 }
 
 impl Cores {
-    /// Nodes n1 to n`count`, just started for the first time.
+    /// Creates a cluster of `count` new nodes, numbered from 1.
     #[must_use]
     pub fn new(count: u64) -> Self {
         let configuration = Configuration::first(count);
@@ -138,7 +137,8 @@ impl Cores {
 }
 
 impl<O: Observer> Cores<O> {
-    /// One node for each of `options`, just started. `seed` fixes the election timeouts.
+    /// Creates an observed cluster with one node per item of `options`. `seed` determines the
+    /// election timeouts.
     pub fn observed(options: impl IntoIterator<Item = Options>, seed: u64, observer: O) -> Self {
         let nodes: BTreeMap<_, _> = options.into_iter().map(|options| (options.id, Core::new(options))).collect();
         let mut cores = Self { nodes, wire: Vec::new(), cuts: BTreeSet::new(), observer, seed, tickets: 0 };
@@ -148,43 +148,43 @@ impl<O: Observer> Cores<O> {
         cores
     }
 
-    /// All nodes, by number.
+    /// Returns all node IDs in ascending order.
     pub fn ids(&self) -> Vec<NodeId> {
         self.nodes.keys().copied().collect()
     }
 
-    /// A node, running or crashed.
+    /// Returns a node, whether running or crashed.
     pub fn node(&self, id: NodeId) -> &Core {
         self.nodes.get(&id).unwrap_or_else(|| panic!("there is no {id}"))
     }
 
-    /// A node, to be changed by hand.
+    /// Returns a mutable reference to a node.
     pub fn node_mut(&mut self, id: NodeId) -> &mut Core {
         self.nodes.get_mut(&id).unwrap_or_else(|| panic!("there is no {id}"))
     }
 
-    /// The core of a node; panics when the node has crashed.
+    /// Returns a node's core. Panics if the node has crashed.
     pub fn raft(&self, id: NodeId) -> &Raft {
         self.node(id).raft.as_ref().unwrap_or_else(|| panic!("{id} has crashed"))
     }
 
-    /// The state of a node; panics when the node has crashed.
+    /// Returns a node's status. Panics if the node has crashed.
     pub fn status(&self, id: NodeId) -> Status {
         self.raft(id).status()
     }
 
-    /// Whether a node runs.
+    /// Returns `true` if the node is running.
     pub fn is_up(&self, id: NodeId) -> bool {
         self.node(id).raft.is_some()
     }
 
-    /// The leader of the highest term that has one.
+    /// Returns the leader with the highest term, if any.
     pub fn leader(&self) -> Option<NodeId> {
         let leading = self.nodes.values().filter_map(|node| node.raft.as_ref()).filter(|raft| raft.is_leader());
         leading.max_by_key(|raft| raft.current_term()).map(Raft::id)
     }
 
-    /// The last answer to a client's request.
+    /// Returns the latest outcome of a client request.
     pub fn answer(&self, id: NodeId, ticket: Ticket) -> Option<&Outcome> {
         self.node(id).answers.iter().rev().find(|(other, _)| *other == ticket).map(|(_, outcome)| outcome)
     }
@@ -192,7 +192,7 @@ impl<O: Observer> Cores<O> {
 
 // Time and clients.
 impl<O: Observer> Cores<O> {
-    /// Gives a node an input and does all that follows from it. A crashed node takes none.
+    /// Passes an input to a node and performs its effects. A crashed node ignores the input.
     pub fn step(&mut self, id: NodeId, input: Input) {
         if self.is_up(id) {
             self.take_input(id, input);
@@ -201,14 +201,14 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Lets time pass for one node.
+    /// Advances one node's clock.
     pub fn tick(&mut self, id: NodeId, ticks: Ticks) {
         for _ in 0..ticks {
             self.step(id, Input::Tick);
         }
     }
 
-    /// Lets time pass for all nodes.
+    /// Advances every node's clock.
     pub fn tick_all(&mut self, ticks: Ticks) {
         for _ in 0..ticks {
             for id in self.ids() {
@@ -217,7 +217,7 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Lets time pass for all nodes, and delivers all messages after each tick.
+    /// Advances every node's clock, delivering all messages after each tick.
     pub fn run(&mut self, ticks: Ticks) {
         for _ in 0..ticks {
             self.tick_all(1);
@@ -225,9 +225,10 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Lets time pass for one node until its election timer fires and it campaigns, or asks whether it could win. Returns
-    /// the ticks that it took; `None` when the node does not campaign within three of the longest timeouts that it ever
-    /// draws.
+    /// Advances a node's clock until it starts an election or a pre-vote.
+    ///
+    /// Returns the elapsed ticks, or `None` if it does not campaign within three times its maximum
+    /// election timeout.
     pub fn campaign(&mut self, id: NodeId) -> Option<Ticks> {
         let seen = self.node(id).events.len();
         let ticks_max = 3 * self.node(id).options.longest_election_timeout_after(u32::MAX);
@@ -246,7 +247,7 @@ impl<O: Observer> Cores<O> {
         ticket
     }
 
-    /// Asks a node to change the members, if they are still those that it knows now.
+    /// Requests a membership change, conditional on the node's current configuration.
     pub fn change_members(&mut self, id: NodeId, changes: impl IntoIterator<Item = MemberChange>) -> Ticket {
         let ticket = self.next_ticket();
         let changes = changes.into_iter().collect();
@@ -255,7 +256,7 @@ impl<O: Observer> Cores<O> {
         ticket
     }
 
-    /// Starts a new node that knows no members.
+    /// Starts a new node with an empty configuration.
     pub fn join(&mut self, options: &Options) {
         let id = options.id;
         self.nodes.insert(id, Core::new(Options { configuration: Configuration::unknown(), ..options.clone() }));
@@ -269,7 +270,7 @@ impl<O: Observer> Cores<O> {
         ticket
     }
 
-    /// Asks a node to hand leadership over, to `to` or to whoever is best prepared.
+    /// Requests a leadership transfer to `to`, or to the best candidate if `to` is `None`.
     pub fn transfer(&mut self, id: NodeId, to: Option<NodeId>) -> Ticket {
         let ticket = self.next_ticket();
         self.step(id, Input::Transfer { ticket, to });
@@ -284,12 +285,12 @@ impl<O: Observer> Cores<O> {
 
 // Crashes, disks and machines.
 impl<O: Observer> Cores<O> {
-    /// A node loses everything that was not synced.
+    /// Crashes a node, discarding its unsynced writes.
     pub fn crash(&mut self, id: NodeId) {
         self.node_mut(id).crash();
     }
 
-    /// Starts a node from its disk; one that runs crashes first.
+    /// Restarts a node from its disk, crashing it first if it is running.
     pub fn restart(&mut self, id: NodeId) {
         let seed = self.seed;
         let node = self.node_mut(id);
@@ -298,7 +299,7 @@ impl<O: Observer> Cores<O> {
         self.settle(id);
     }
 
-    /// Starts a node from another disk. Only the number of its starts stays.
+    /// Starts a node from different disk contents, preserving only its epoch counter.
     pub fn start_from(&mut self, id: NodeId, stored: Stored) {
         let disk = &mut self.node_mut(id).disk;
         let epoch = disk.synced.epoch;
@@ -306,30 +307,30 @@ impl<O: Observer> Cores<O> {
         self.restart(id);
     }
 
-    /// From now on a node's writes wait for [`Cores::sync`] or [`Cores::release_disk`].
+    /// Queues a node's writes until [`Cores::sync`] or [`Cores::release_disk`] is called.
     pub fn hold_disk(&mut self, id: NodeId) {
         self.node_mut(id).disk.held = true;
     }
 
-    /// Syncs all writes that wait, and from now on each at once.
+    /// Syncs all queued writes and resumes automatic syncing.
     pub fn release_disk(&mut self, id: NodeId) {
         self.node_mut(id).disk.held = false;
         self.sync(id, usize::MAX);
     }
 
-    /// Syncs the oldest `count` writes that wait, as one group.
+    /// Syncs the oldest `count` queued writes as one group.
     pub fn sync(&mut self, id: NodeId, count: usize) {
         for input in self.sync_writes(id, count) {
             self.step(id, input);
         }
     }
 
-    /// From now on a node's machine applies nothing.
+    /// Pauses a node's state machine.
     pub fn hold_machine(&mut self, id: NodeId) {
         self.node_mut(id).machine.held = true;
     }
 
-    /// The machine applies what waits, and from now on each entry at once.
+    /// Resumes a node's state machine and applies the queued entries.
     pub fn release_machine(&mut self, id: NodeId) {
         self.node_mut(id).machine.held = false;
         if let Some(input) = self.apply_queue(id) {
@@ -337,7 +338,7 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Installs the received snapshot that waits, and from now on each at once.
+    /// Installs the pending snapshot and resumes automatic installation.
     pub fn release_install(&mut self, id: NodeId) {
         self.node_mut(id).installs_held = false;
         if let Some(input) = self.install(id) {
@@ -345,7 +346,7 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Takes a snapshot of the state after entry `at`; panics when that is not applied or has left the log.
+    /// Takes a snapshot as of entry `at`. Panics if that entry is unapplied or compacted.
     pub fn snapshot(&mut self, id: NodeId, at: Index) {
         let last = self.raft(id).entry(at).unwrap_or_else(|| panic!("entry {at} is not in the log of {id}"));
         let node = self.node(id);
@@ -358,13 +359,13 @@ impl<O: Observer> Cores<O> {
 
 // Messages.
 impl<O: Observer> Cores<O> {
-    /// Delivers the message at this place of the wire.
+    /// Delivers the message at index `place` of `wire`.
     pub fn deliver_at(&mut self, place: usize) {
         let envelope = self.wire.remove(place);
         self.deliver_message(envelope);
     }
 
-    /// Gives a message to its receiver, wherever it came from. It is lost when the link is cut or the receiver has crashed.
+    /// Delivers an arbitrary message. It is lost if the link is cut or the receiver has crashed.
     pub fn deliver_message(&mut self, envelope: Envelope) {
         let to = envelope.to;
         if self.cuts.contains(&(envelope.from, to)) {
@@ -376,20 +377,20 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Drops the message at this place of the wire.
+    /// Drops the message at index `place` of `wire`.
     pub fn drop_at(&mut self, place: usize) {
         let envelope = self.wire.remove(place);
         self.lose(&envelope, LossReason::Dropped);
     }
 
-    /// Takes messages off the wire, to be delivered later or never.
+    /// Removes and returns the matching in-flight messages.
     pub fn take_where(&mut self, wanted: impl Fn(&Envelope) -> bool) -> Vec<Envelope> {
         let (taken, left) = std::mem::take(&mut self.wire).into_iter().partition(wanted);
         self.wire = left;
         taken
     }
 
-    /// Delivers the wanted messages that are on the wire now, not those that follow from them. Returns how many.
+    /// Delivers the matching messages that are already in flight, and returns their count.
     pub fn deliver_where(&mut self, wanted: impl Fn(&Envelope) -> bool) -> usize {
         let messages = self.take_where(wanted);
         let count = messages.len();
@@ -399,7 +400,7 @@ impl<O: Observer> Cores<O> {
         count
     }
 
-    /// Drops the wanted messages that are on the wire now. Returns how many.
+    /// Drops the matching in-flight messages and returns their count.
     pub fn drop_where(&mut self, wanted: impl Fn(&Envelope) -> bool) -> usize {
         let messages = self.take_where(wanted);
         for envelope in &messages {
@@ -408,15 +409,16 @@ impl<O: Observer> Cores<O> {
         messages.len()
     }
 
-    /// Delivers messages until none is left; panics when the nodes do not come to rest.
+    /// Delivers messages until none remain. Panics if the cluster never becomes idle.
     pub fn stabilize(&mut self) {
         let is_stable = self.stabilize_among(&self.ids());
         let next = self.wire.iter().take(5).map(Envelope::to_string).collect::<Vec<_>>().join("\n");
         assert!(is_stable, "{DELIVERIES_MAX} messages were delivered and there are always new ones:\n{next}");
     }
 
-    /// Delivers messages among these nodes until none is left. What they send to other nodes is dropped, what other nodes
-    /// sent to them stays on the wire. Returns whether they came to rest.
+    /// Delivers messages among the given nodes, and returns `true` if they become idle.
+    ///
+    /// Messages to other nodes are dropped, and messages from other nodes stay in flight.
     pub fn stabilize_among(&mut self, ids: &[NodeId]) -> bool {
         for _ in 0..DELIVERIES_MAX {
             let moves = |envelope: &Envelope| ids.contains(&envelope.from) || !ids.contains(&envelope.to);
@@ -441,7 +443,7 @@ impl<O: Observer> Cores<O> {
         self.partition(&[vec![id], others]);
     }
 
-    /// Mends all links.
+    /// Restores all links.
     pub fn heal(&mut self) {
         self.cuts.clear();
     }

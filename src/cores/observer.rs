@@ -9,28 +9,28 @@ use std::collections::BTreeMap;
 use super::Core;
 use crate::raft::{Envelope, Event, Input, NodeId, Outcome, Persist, Send, Ticket};
 
-/// Something that happens to one node.
+/// An activity on one node, reported to an [`Observer`].
 #[derive(Clone, Copy, Debug)]
 pub enum Activity<'a> {
-    /// Its core is about to take this input; a message that arrives is one too.
+    /// The core is about to process this input, which may be an incoming message.
     Input(&'a Input),
-    /// All that followed from an input has been done.
+    /// All effects of an input have been performed.
     Settled,
     /// Its core reports an event.
     Event(&'a Event),
-    /// Its core answers a client's request.
+    /// The core responded to a client request.
     Answer(Ticket, &'a Outcome),
     /// Its core asks for this write.
     Write(&'a Persist),
     /// Its disk has synced this write.
     Synced(&'a Persist),
-    /// This message leaves it.
+    /// The node sent this message.
     Sent(&'a Send),
-    /// This message, which it had sent, will not arrive.
+    /// A message from the node was lost.
     Lost(&'a Envelope, LossReason),
 }
 
-/// Why a message does not arrive.
+/// The reason a message was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LossReason {
     /// It was dropped by hand.
@@ -41,9 +41,9 @@ pub enum LossReason {
     ReceiverCrashed,
 }
 
-/// Sees everything that happens to the nodes of a cluster; `()` ignores it.
+/// Receives all activity in a cluster. The implementation for `()` ignores it.
 pub trait Observer {
-    /// `activity` happens to `node`; `nodes` are all nodes at this moment.
+    /// Reports `activity` on `node`. `nodes` holds the current state of every node.
     fn observe(&mut self, node: NodeId, activity: Activity<'_>, nodes: &BTreeMap<NodeId, Core>);
 }
 

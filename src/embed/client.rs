@@ -1,8 +1,7 @@
-//! Clients: they submit commands and read, and know what became of each.
+//! A client for submitting commands and queries.
 //!
-//! Kept true: a command is applied at most once for each time it was submitted; what is certain is told apart from what is
-//! not.
-//! Not here: how the leader is found (`session/hub/clients.rs`).
+//! Invariants: each submission is applied at most once. Errors distinguish a definite failure from
+//! an unknown outcome.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -31,10 +30,10 @@ const ARM_FOR: Duration = Duration::from_hours(1);
 /// How long that may take.
 const ARM_WITHIN: Duration = Duration::from_secs(5);
 
-/// A client of a cluster. Clones are cheap, share its connections, and can be used by many tasks at once.
+/// A cluster client. Clones are cheap, share connections, and can be used concurrently.
 ///
-/// It finds the leader, also after elections, and answers each request within its time-out. Get one from
-/// [`Cluster::client`](crate::Cluster::client), or connect to [`Server`](crate::Server)s:
+/// The client follows leader changes automatically and applies a timeout to each request. Get one
+/// from [`Cluster::client`](crate::Cluster::client), or connect to [`Server`](crate::Server)s:
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -50,10 +49,10 @@ pub struct Client {
     pub(super) session: SessionHandle,
 }
 
-/// A command that is replicated on a majority and applied.
+/// The result of a command that was committed and applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// What the machine replied.
+    /// The state machine's reply.
     pub reply: Bytes,
     /// Index of the command's log entry.
     pub index: u64,
@@ -61,43 +60,47 @@ pub struct Applied {
     pub term: u64,
 }
 
-/// Why it is not certain that a command was applied.
+/// An error returned by [`Client::submit`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
     /// The command was not applied and never will be. It is safe to submit it again.
     #[error("not applied: {0}; it is safe to submit it again")]
     NotApplied(String),
-    /// The command may have been applied, may be applied later, or never. Read before you submit it again, or use commands
-    /// that do no harm when they are applied twice.
+    /// The outcome is unknown: the command may have been applied, or may still be applied later.
+    /// Check the state before retrying, or use idempotent commands.
     #[error("it is unknown whether the command was applied: {0}; check with a read before you submit it again")]
     Unknown(String),
 }
 
-/// Why a query was not answered. It is always safe to read again.
+/// An error returned when a read fails. It is always safe to retry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("read failed: {0}; it is safe to read again")]
 pub struct ReadError(String);
 
-/// Why a client cannot connect. The message says what to try.
+/// An error returned when a client cannot connect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ConnectError(String);
 
 impl Client {
-    /// Connects to a cluster of servers, given the control addresses (`host:port`) of some. Without a token or encryption;
-    /// for those see [`Client::builder`]. Fails after five seconds if none answers.
+    /// Connects to a cluster through one or more control addresses (`host:port`).
+    ///
+    /// Returns an error if no server responds within 5 s. To use a token or TLS, see
+    /// [`Client::builder`].
     pub async fn connect<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> Result<Self, ConnectError> {
         Self::builder(addresses).connect().await
     }
 
-    /// Connects with a token or encryption.
+    /// Returns a builder for configuring a token, TLS or the request timeout.
     pub fn builder<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> ClientBuilder {
         let addresses = addresses.into_iter().map(Into::into).collect();
         ClientBuilder { addresses, client_timeout: CLIENT_TIMEOUT, token_file: None, tls_ca: None }
     }
 
-    /// Replicates a command and waits until it is applied. It acts once, although it is sent again when a leader crashes or falls
-    /// silent.
+    /// Replicates a command and waits until it is applied.
+    ///
+    /// The client retries if the leader crashes or becomes unreachable, but the command is applied
+    /// at most once.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Applied, SubmitError> {
         let operation = Operation::Submit { command: command.into(), via: None };
         let mut asked = self.session.ask(operation.clone(), None).await;
@@ -118,20 +121,24 @@ impl Client {
         }
     }
 
-    /// Reads from the machine. The answer has the effect of every command that was acknowledged before this was called
-    /// (linearizable; it takes a leader and a majority).
+    /// Performs a linearizable read of the state machine.
+    ///
+    /// The reply reflects every command acknowledged before this call. This requires a leader that
+    /// can reach a majority.
     pub async fn read(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
         self.read_at(query.into(), Level::Linearizable).await
     }
 
-    /// Reads like [`read`](Self::read), but a leader that a majority has just answered does not ask it again. That relies on
-    /// clocks: the answer may miss what another leader has acknowledged if the clocks of two members run at speeds that
-    /// differ by more than a fifth. Where a cluster does not allow it, this is the same as `read`.
+    /// Like [`read`](Self::read), but skips the round trip to a majority while the leader holds a
+    /// lease.
+    ///
+    /// The reply may be stale if the clock rates of two members differ by more than 20%. If lease
+    /// reads are disabled, this is equivalent to `read`.
     pub async fn read_by_lease(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
         self.read_at(query.into(), Level::Lease).await
     }
 
-    /// Reads from one node's machine. The answer may be old, and needs neither a leader nor a majority.
+    /// Reads from a single node, without requiring a leader or a majority. The reply may be stale.
     pub async fn read_stale(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
         self.read_at(query.into(), Level::Local).await
     }
@@ -178,7 +185,7 @@ pub(super) fn why(answer: &Answer) -> String {
     }
 }
 
-/// Connects a [`Client`] with a token or encryption.
+/// A builder for a [`Client`].
 #[derive(Clone, Debug)]
 #[must_use = "the builder does nothing until you call `connect`"]
 pub struct ClientBuilder {
@@ -189,26 +196,28 @@ pub struct ClientBuilder {
 }
 
 impl ClientBuilder {
-    /// Proves itself with a token of this file, which must allow `operator` access. `raft-tui token` writes such files.
+    /// Authenticates with a token from `file`, which must grant `operator` access. Create the file
+    /// with `raft-tui token`.
     pub fn token_file(mut self, file: impl Into<PathBuf>) -> Self {
         self.token_file = Some(file.into());
         self
     }
 
-    /// Encrypts, and trusts servers whose certificates are signed by the CA in this PEM file.
+    /// Enables TLS and trusts server certificates signed by the CA in this PEM file.
     pub fn tls_ca(mut self, file: impl Into<PathBuf>) -> Self {
         self.tls_ca = Some(file.into());
         self
     }
 
-    /// How long a request waits for its answer at most, also while no node leads; five seconds unless it is set. Rounded up
-    /// to 10 ms.
+    /// Sets the request timeout, rounded up to a multiple of 10 ms. The default is 5 s.
+    ///
+    /// The timeout includes any time spent waiting for a leader.
     pub fn client_timeout(mut self, at_most: Duration) -> Self {
         self.client_timeout = at_most;
         self
     }
 
-    /// Connects; fails after five seconds if no server answers.
+    /// Connects to the cluster. Returns an error if no server responds within 5 s.
     pub async fn connect(self) -> Result<Client, ConnectError> {
         self.connect_on(Arc::new(Tcp)).await
     }

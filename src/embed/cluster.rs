@@ -1,7 +1,6 @@
 //! A cluster whose nodes all run in this process.
 //!
-//! Kept true: an operation has taken effect when its method returns `Ok`.
-//! Not here: the nodes (`engine/native/in_process.rs`), servers in processes of their own (`server.rs`).
+//! Invariants: an operation has taken effect when its method returns `Ok`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,10 +23,10 @@ const FIRST_LEADER_WITHIN: Duration = Duration::from_secs(30);
 /// Notifications that wait for a slow program at most.
 const NOTIFICATIONS_MAX: usize = 4_096;
 
-/// A cluster in this process: for tests of your own machine, and for programs that need no second machine.
+/// An in-process cluster, for testing a state machine or running on a single host.
 ///
-/// Its nodes are real ones with a log, elections and snapshots, over a network in memory. They are called 1, 2, 3 and so on.
-/// The cluster runs until [`Cluster::shut_down`], or until it and all its clients are dropped.
+/// The nodes run the full protocol over an in-memory network and are numbered from 1. The cluster
+/// runs until [`Cluster::shut_down`] is called, or until it and all its clients are dropped.
 ///
 /// ```
 /// use std::time::Duration;
@@ -41,7 +40,7 @@ const NOTIFICATIONS_MAX: usize = 4_096;
 /// let client = cluster.client();
 /// client.submit(KvCommand::Set { key: "city".into(), value: "Porto".into() }.encode()).await?;
 ///
-/// // What was acknowledged survives the loss of any one node.
+/// // Acknowledged writes survive the loss of any one node.
 /// let leader = cluster.wait_for_leader(Duration::from_secs(10)).await?;
 /// cluster.crash(leader).await?;
 /// cluster.wait_for_leader(Duration::from_secs(10)).await?;
@@ -59,56 +58,56 @@ pub struct Cluster {
     guard: Guard,
 }
 
-/// Why an operation on a [`Cluster`] failed. The message says what to try.
+/// An error returned by an operation on a [`Cluster`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OperationError {
-    /// It cannot be done, for example because no node has this id.
+    /// The operation was rejected, for example because the node does not exist.
     #[error("{0}")]
     Refused(String),
-    /// What was waited for did not happen in time.
+    /// The operation timed out.
     #[error("timed out: {0}")]
     TimedOut(String),
-    /// A node stopped by itself: its disk failed, or a rule of Raft was broken.
+    /// A node halted because of a disk failure or a safety violation.
     #[error("a node halted: {0}; see the log (`tracing`) for the cause")]
     Halted(String),
-    /// The cluster has ended.
+    /// The cluster has shut down.
     #[error("the cluster has stopped; start another one")]
     Ended,
 }
 
 impl Cluster {
-    /// Three nodes with the key-value store and logs in a temporary folder, until the builder is told otherwise.
+    /// Returns a builder. The default is a three-node key-value store in a temporary directory.
     pub fn builder() -> ClusterBuilder {
         let spec = Spec::new(3).real_time();
         ClusterBuilder { spec }.client_timeout(CLIENT_TIMEOUT)
     }
 
-    /// A client of this cluster.
+    /// Returns a client for this cluster.
     #[must_use]
     pub fn client(&self) -> Client {
         self.client.clone()
     }
 
-    /// What happens from now on: elections, crashes, applied commands.
+    /// Subscribes to future events, such as elections, crashes and applied commands.
     #[must_use]
     pub fn events(&self) -> Notifications {
         Notifications { received: self.events.resubscribe(), _listening: Arc::clone(&self.listeners) }
     }
 
-    /// The node that leads, as far as is known: an election may be under way.
+    /// Returns the ID of the leader, if one is known. The result may be stale during an election.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
         self.client.session.now().leader().map(|node| node.id.0)
     }
 
-    /// Waits at most so long until a node leads with a majority behind it, and gives its id.
+    /// Waits up to `at_most` for a leader that can reach a majority, and returns its ID.
     pub async fn wait_for_leader(&self, at_most: Duration) -> Result<u64, OperationError> {
         self.wait(Condition::Leader, at_most).await?;
         self.leader().ok_or_else(|| OperationError::TimedOut("the leader was lost again".to_owned()))
     }
 
-    /// Waits at most so long until all running nodes have applied the same commands.
+    /// Waits up to `at_most` until all running nodes have applied the same commands.
     pub async fn wait_for_equal_nodes(&self, at_most: Duration) -> Result<(), OperationError> {
         self.wait(Condition::Converged, at_most).await
     }
@@ -117,17 +116,18 @@ impl Cluster {
         self.operate(Operation::Wait { condition, timeout_us: at_most.as_micros() as u64 }).await
     }
 
-    /// Stops a node as if its power had failed: what it had not synced to its disk is lost.
+    /// Crashes a node as in a power failure, discarding its unsynced writes.
     pub async fn crash(&self, node: u64) -> Result<(), OperationError> {
         self.operate(Operation::Crash(Target::Node(NodeId(node)))).await
     }
 
-    /// Starts a crashed node again, from what is on its disk.
+    /// Restarts a crashed node from its durable state.
     pub async fn restart(&self, node: u64) -> Result<(), OperationError> {
         self.operate(Operation::Restart(Target::Node(NodeId(node)))).await
     }
 
-    /// Cuts the network between these groups of nodes, until [`Cluster::heal`]. A node that is in no group is alone.
+    /// Partitions the network into `groups` until [`Cluster::heal`] is called. Nodes that are not
+    /// listed are isolated.
     ///
     /// `partition(&[&[1], &[2, 3]])` separates node 1 from the others.
     pub async fn partition(&self, groups: &[&[u64]]) -> Result<(), OperationError> {
@@ -156,7 +156,7 @@ impl Cluster {
         super::admin::result_of(self.client.session.ask(operation, None).await)
     }
 
-    /// Stops all nodes and closes their logs. Clients that are left get errors from then on.
+    /// Stops all nodes and closes their logs. Later requests from remaining clients fail.
     pub async fn shut_down(self) -> Result<(), OperationError> {
         let asked = self.operate(Operation::Quit).await;
         match self.guard.ended().await {
@@ -166,7 +166,7 @@ impl Cluster {
     }
 }
 
-/// Starts a [`Cluster`].
+/// A builder for a [`Cluster`].
 #[derive(Clone)]
 #[must_use = "the builder does nothing until you call `start`"]
 pub struct ClusterBuilder {
@@ -174,55 +174,58 @@ pub struct ClusterBuilder {
 }
 
 impl ClusterBuilder {
-    /// How many nodes: 1 to 25.
+    /// Sets the number of nodes, from 1 to 25. The default is 3.
     pub fn nodes(mut self, nodes: u64) -> Self {
         self.spec.nodes = nodes;
         self
     }
 
-    /// Keeps the logs in memory. A crashed node still finds what it had synced.
+    /// Stores the logs in memory. Synced writes still survive [`Cluster::crash`].
     pub fn in_memory(mut self) -> Self {
         self.spec.disks = Disks::Memory;
         self
     }
 
-    /// Keeps the logs in this folder, where the next start finds them. It is made if it is absent.
+    /// Stores the logs in a directory that persists across runs. It is created if necessary.
     pub fn data_dir(mut self, folder: impl Into<PathBuf>) -> Self {
         self.spec.disks = Disks::Folder(folder.into());
         self
     }
 
-    /// Replicates another machine than the key-value store. `new` makes an empty one, for each start of a node.
+    /// Sets the state machine. The default is the key-value store.
+    ///
+    /// `new` creates an empty instance each time a node starts.
     pub fn machine<M: StateMachine>(mut self, new: impl Fn() -> M + Send + Sync + 'static) -> Self {
         self.spec = self.spec.with_machine(new);
         self
     }
 
-    /// How long a client waits for an answer at most; five seconds unless it is set. Rounded up to 10 ms.
+    /// Sets the client request timeout, rounded up to a multiple of 10 ms. The default is 5 s.
     pub fn client_timeout(mut self, at_most: Duration) -> Self {
         self.spec.client_timeout_ticks = ticks(at_most);
         self
     }
 
-    /// How long each message between nodes takes; no time unless it is set.
+    /// Sets the one-way delay of messages between nodes. The default is zero.
     pub fn link_delay(mut self, delay: Duration) -> Self {
         self.spec.link_delay_us = delay.as_micros() as u64;
         self
     }
 
-    /// Lets leaders answer [`Client::read_by_lease`] without asking a majority each time, which trusts the machine's clock.
+    /// Allows the leader to serve [`Client::read_by_lease`] without contacting a majority for each
+    /// read. This relies on the host's clock.
     pub fn lease_reads(mut self, allowed: bool) -> Self {
         self.spec.timing.lease_reads = allowed;
         self
     }
 
-    /// Seed of election time-outs and faults; 0 unless it is set.
+    /// Sets the random seed for election timeouts and faults. The default is 0.
     pub fn seed(mut self, seed: u64) -> Self {
         self.spec.seed = seed;
         self
     }
 
-    /// Starts the nodes and waits for their first leader. Must be called within a tokio runtime.
+    /// Starts the nodes and waits until they elect a leader. Must be called within a Tokio runtime.
     pub async fn start(self) -> Result<Cluster, NodeError> {
         let (publish, events) = broadcast::channel(NOTIFICATIONS_MAX);
         let listeners = Arc::new(());

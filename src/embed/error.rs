@@ -1,30 +1,28 @@
-//! Why a node does not start, or stopped by itself.
+//! Errors from starting or running a node.
 //!
-//! The rooms below name the flag that helps. Each flag is a method of the builders, and an error of the library names that.
-//!
-//! Kept true: every message says what to try.
-//! Not here: errors of clients (`client.rs`) and of operations (`cluster.rs`).
+//! Messages from lower layers suggest command-line flags. This module replaces each flag with the
+//! corresponding builder method.
 
 use crate::server::host::{HostError, Trouble};
 use crate::session::ClusterError;
 
-/// Why a node does not start, or stopped by itself. The message says what to try.
+/// An error returned when a node fails to start or halts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeError {
-    /// A setting is missing, or contradicts another one.
+    /// A setting is missing or conflicts with another.
     #[error("{0}")]
     Settings(String),
-    /// The data folder cannot be used: it is locked, damaged, full, or belongs to another node.
+    /// The data directory is locked, corrupt or full, or belongs to another node.
     #[error("{0}")]
     Folder(String),
-    /// An address cannot be listened on.
+    /// A listen address could not be bound.
     #[error("{0}")]
     Address(String),
-    /// The node stopped by itself: its disk failed, or a rule of Raft was broken.
+    /// The node halted because of a disk failure or a safety violation.
     #[error("{0}")]
     Halted(String),
-    /// The nodes run, but have not elected a leader in time.
+    /// The nodes started but did not elect a leader in time.
     #[error("no leader was elected: {0}; check that the machine is not overloaded")]
     NoLeader(String),
 }

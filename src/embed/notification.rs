@@ -1,7 +1,6 @@
-//! What happens in a cluster, for programs that watch it.
+//! Cluster event notifications.
 //!
-//! Kept true: a program that is too slow loses the oldest notifications and never delays the cluster.
-//! Not here: how events become sentences (`model/narrate.rs`).
+//! Invariants: a slow subscriber misses the oldest notifications and never blocks the cluster.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,38 +10,38 @@ use tokio::sync::broadcast;
 use crate::model::{ClusterEvent, ClusterEventKind, RunState, narrate};
 use crate::raft::EventKind;
 
-/// Something that happened in a [`Cluster`](crate::Cluster). Its [`Display`](fmt::Display) is one sentence.
+/// An event in a [`Cluster`](crate::Cluster). [`Display`](fmt::Display) formats it as a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notification {
-    /// When, as time since the cluster started.
+    /// The time of the event, relative to the start of the cluster.
     pub at: Duration,
-    /// What happened, as data.
+    /// The kind of event and its details.
     pub kind: NotificationKind,
     text: String,
 }
 
-/// The kind of a [`Notification`]. Kinds may be added.
+/// The kind of a [`Notification`]. More variants may be added in the future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NotificationKind {
     /// A node was elected leader.
     Elected {
-        /// Id of the node, from 1.
+        /// The ID of the new leader.
         node: u64,
-        /// The term that it leads.
+        /// The term in which it was elected.
         term: u64,
     },
-    /// A command was applied. One node reports it, though all apply it.
+    /// A command was applied. This is reported by one node only.
     Applied {
         /// Index of its log entry.
         index: u64,
     },
-    /// A node crashed, or stopped by itself.
+    /// A node crashed or halted.
     Stopped {
-        /// Id of the node, from 1.
+        /// The ID of the node.
         node: u64,
     },
-    /// Anything else; the sentence says what.
+    /// Any other event. Display the notification for a description.
     Other,
 }
 
@@ -70,7 +69,7 @@ impl fmt::Display for Notification {
     }
 }
 
-/// The notifications of a cluster from the moment on at which [`Cluster::events`](crate::Cluster::events) was called.
+/// A subscription to cluster events, created by [`Cluster::events`](crate::Cluster::events).
 #[derive(Debug)]
 pub struct Notifications {
     pub(super) received: broadcast::Receiver<Notification>,
@@ -78,7 +77,9 @@ pub struct Notifications {
 }
 
 impl Notifications {
-    /// Waits for the next one; `None` when the cluster has ended. A caller that is thousands behind loses the oldest.
+    /// Waits for the next notification. Returns `None` once the cluster has shut down.
+    ///
+    /// A subscriber that falls thousands of notifications behind misses the oldest ones.
     pub async fn next(&mut self) -> Option<Notification> {
         loop {
             match self.received.recv().await {

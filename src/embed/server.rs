@@ -1,8 +1,7 @@
-//! One node in a process of its own, with any machine.
+//! A standalone node that replicates any state machine.
 //!
-//! Kept true: nothing has a default that could lose data or let strangers in: a new node takes
-//! [`ServerBuilder::bootstrap`], addresses that other machines reach take TLS and tokens.
-//! Not here: the node (`server/host/`), the same by flags (`cli/node.rs`).
+//! Invariants: creating a node requires an explicit setting such as [`ServerBuilder::bootstrap`].
+//! Non-loopback addresses require TLS and tokens by default.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -30,8 +29,9 @@ const SNAPSHOT_ENTRIES: u64 = 50_000;
 /// Of so many entries in a log, one is kept behind a snapshot, for followers that lag a little.
 const KEEP_ONE_IN: u64 = 10;
 
-/// One node of a cluster, in a process of its own: over TCP, with its log on disk, and a control port for
-/// [`Client`](crate::Client)s and for `raft-tui attach`.
+/// A single cluster node that communicates over TCP and stores its log on disk.
+///
+/// It has a control port for [`Client`](crate::Client)s and `raft-tui attach`.
 ///
 /// ```no_run
 /// use raft_tui::Server;
@@ -51,7 +51,7 @@ const KEEP_ONE_IN: u64 = 10;
 /// # }
 /// ```
 ///
-/// The first start of each node takes [`ServerBuilder::bootstrap`] too.
+/// The first start of each node also requires [`ServerBuilder::bootstrap`].
 pub struct Server {
     host: Host,
     handle: ServerHandle,
@@ -60,7 +60,9 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server with the key-value store. It needs at least an id, peers and a folder.
+    /// Returns a builder for a server, which runs the key-value store by default.
+    ///
+    /// An ID, a data directory, and either peers or addresses to join are required.
     pub fn builder() -> ServerBuilder {
         ServerBuilder {
             id: None,
@@ -90,13 +92,13 @@ impl Server {
         }
     }
 
-    /// Where it listens to its peers.
+    /// Returns the address that accepts peer connections.
     #[must_use]
     pub fn peer_address(&self) -> SocketAddr {
         self.host.peer_address()
     }
 
-    /// Where it listens to clients and consoles.
+    /// Returns the address that accepts client and console connections.
     #[must_use]
     pub fn control_address(&self) -> SocketAddr {
         self.host.control_address()
@@ -120,8 +122,9 @@ impl Server {
         self.run_until(std::future::pending()).await
     }
 
-    /// Runs until `stop` is ready, then hands leadership over if it leads, and closes the log. An error says why the node
-    /// stopped by itself.
+    /// Runs until `stop` completes, then transfers leadership if necessary and closes the log.
+    ///
+    /// Returns an error if the node halts.
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<(), NodeError> {
         let mut stopped = self.handle.stop.subscribe();
         let stop = async {
@@ -137,8 +140,10 @@ impl Server {
     }
 }
 
-/// Starts a [`Server`]. Its methods correspond to the flags of `raft-tui node`, except those for demos (pace, link delay and
-/// seed) and for log and trace files. A server logs through `tracing`.
+/// A builder for a [`Server`].
+///
+/// Its methods correspond to the flags of `raft-tui node`, except those for demos (pace, link delay
+/// and seed) and for log and trace files. A server logs through `tracing`.
 #[derive(Clone)]
 #[must_use = "the builder does nothing until you call `start` or `serve`"]
 pub struct ServerBuilder {
@@ -169,95 +174,110 @@ pub struct ServerBuilder {
 }
 
 impl ServerBuilder {
-    /// Which member this node is. Required; at least 1.
+    /// Sets the node ID, which is required and must be at least 1.
     pub fn id(mut self, id: u64) -> Self {
         self.id = Some(id);
         self
     }
 
-    /// All members and their addresses (`host:port`), this node too. Required, and the same on all nodes.
+    /// Sets the IDs and peer addresses (`host:port`) of all members, including this node.
+    ///
+    /// The list must be the same on all nodes. It is required unless [`join`](Self::join) is set.
     pub fn peers<A: Into<String>>(mut self, peers: impl IntoIterator<Item = (u64, A)>) -> Self {
         self.peers = peers.into_iter().map(|(id, address)| (NodeId(id), address.into())).collect();
         self
     }
 
-    /// The folder of this node's log. Required; it is made if it is absent.
+    /// Sets the data directory, which is required. It is created if it does not exist.
     pub fn data_dir(mut self, folder: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(folder.into());
         self
     }
 
-    /// Replicates another machine than the key-value store; the same on all nodes. `new` makes an empty one.
+    /// Sets the state machine, which must be the same on all nodes.
+    ///
+    /// `new` creates an empty instance. The default is the key-value store.
     pub fn machine<M: StateMachine>(mut self, new: impl Fn() -> M + Send + Sync + 'static) -> Self {
         self.machine = Arc::new(move || Box::new(new()));
         self
     }
 
-    /// Makes a new node where the folder is empty. Say it at the first start only: a node that has lost its disk must not
-    /// come back under its old id, because it has forgotten its votes.
+    /// Sets whether to create a new node if the data directory is empty.
+    ///
+    /// Enable this for the first start only. A node that has lost its disk has also lost its votes,
+    /// so it must not rejoin under its old ID.
     pub fn bootstrap(mut self, bootstrap: bool) -> Self {
         self.bootstrap = bootstrap;
         self
     }
 
-    /// Where it listens to its peers (`host:port`), if not at its own address in [`ServerBuilder::peers`].
+    /// Sets the listen address (`host:port`) for peers. The default is this node's address in
+    /// [`ServerBuilder::peers`].
     pub fn listen(mut self, address: impl Into<String>) -> Self {
         self.listen = Some(address.into());
         self
     }
 
-    /// Where it listens to clients and consoles (`host:port`); a free port of this machine unless it is set.
+    /// Sets the listen address (`host:port`) for clients and consoles. The default is a free local
+    /// port.
     pub fn control(mut self, address: impl Into<String>) -> Self {
         self.control = address.into();
         self
     }
 
-    /// The cluster's name, the same on all nodes; `cluster` unless it is set.
+    /// Sets the cluster name, which must be the same on all nodes. The default is `cluster`.
     pub fn cluster(mut self, name: impl Into<String>) -> Self {
         self.cluster = name.into();
         self
     }
 
-    /// Encrypts all connections with TLS 1.3: PEM files of the cluster's CA, of this node's certificate and of its key.
-    /// `raft-tui certs` creates them for development.
+    /// Enables TLS 1.3 for peer and control connections.
+    ///
+    /// The arguments are PEM files with the cluster's CA certificate, this node's certificate and
+    /// its private key. `raft-tui certs` creates them for development.
     pub fn tls(mut self, ca: impl Into<PathBuf>, cert: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         self.tls = Some(TlsFiles { ca: ca.into(), cert: cert.into(), key: key.into() });
         self
     }
 
-    /// Lets only those clients and consoles in that prove a token of this file. `raft-tui token` writes such files.
+    /// Requires clients and consoles to authenticate with a token from `file`. Create the file with
+    /// `raft-tui token`.
     pub fn token_file(mut self, file: impl Into<PathBuf>) -> Self {
         self.token_file = Some(file.into());
         self
     }
 
-    /// Listens beyond this machine without TLS or tokens: everybody who reaches the ports can do everything.
+    /// Allows listening on non-loopback addresses without TLS or tokens. Anyone who can reach the
+    /// ports then has full access.
     pub fn insecure(mut self, insecure: bool) -> Self {
         self.insecure = insecure;
         self
     }
 
-    /// Lets consoles with a `chaos` token crash this node and cut its links. A cluster that was bootstrapped without this
-    /// never allows it.
+    /// Allows consoles with a `chaos` token to inject faults, such as crashes and partitions. A
+    /// cluster that was bootstrapped without this setting never allows them.
     pub fn chaos(mut self, chaos: bool) -> Self {
         self.chaos = chaos;
         self
     }
 
-    /// Takes a snapshot each time so many entries were applied, and shortens the log; 50,000 unless it is set.
+    /// Sets the number of applied entries after which the node takes a snapshot and compacts its
+    /// log. The default is 50,000.
     pub fn snapshot_entries(mut self, entries: u64) -> Self {
         self.snapshot_entries = entries;
         self
     }
 
-    /// Lets a leader answer [`Client::read_by_lease`](crate::Client::read_by_lease) without asking a majority each time. This
-    /// trusts the clocks of all members; set the same on each.
+    /// Allows the leader to serve [`Client::read_by_lease`](crate::Client::read_by_lease) without
+    /// contacting a majority for each read.
+    ///
+    /// This relies on bounded clock drift. Use the same setting on all nodes.
     pub fn lease_reads(mut self, allowed: bool) -> Self {
         self.lease_reads = allowed;
         self
     }
 
-    /// How long a client waits for an answer at most; five seconds unless it is set. Rounded up to 10 ms.
+    /// Sets the client request timeout, rounded up to a multiple of 10 ms. The default is 5 s.
     pub fn client_timeout(mut self, at_most: Duration) -> Self {
         self.client_timeout = at_most;
         self
@@ -396,8 +416,10 @@ impl ServerBuilder {
         })
     }
 
-    /// Starts the node: its log is open, both of its ports listen, and it takes part in elections. Call
-    /// [`Server::run_until`] right after. Must be called within a tokio runtime.
+    /// Opens the log, binds the ports and starts the node.
+    ///
+    /// Call [`Server::run`] or [`Server::run_until`] immediately afterward. Must be called within a
+    /// Tokio runtime.
     pub async fn start(self) -> Result<Server, NodeError> {
         let net = Arc::new(ShortcutNet::default());
         let host = host::start_on(Arc::clone(&net) as _, self.clone().spec()?).await?;
@@ -422,8 +444,9 @@ impl ServerBuilder {
         })
     }
 
-    /// Starts the node and runs it until it stops by itself. Ending the process is safe at any time: what was acknowledged
-    /// is on disk.
+    /// Starts the node and runs it until it halts.
+    ///
+    /// It is safe to kill the process at any time, because acknowledged writes are durable.
     pub async fn serve(self) -> Result<(), NodeError> {
         self.start().await?.run_until(std::future::pending()).await
     }

@@ -22,80 +22,84 @@ use crate::util::text::{cut_mark, safe};
 /// How much of a command, a query or a reply one line shows, in bytes.
 const PREVIEW_BYTES: usize = 100;
 
-/// How a machine's commands, queries and replies are written.
+/// Parses and formats a state machine's commands, queries and replies.
 ///
-/// It is part of the program, hence `&'static` wherever it is held.
+/// Only `name` is required. The defaults treat commands as plain text. Formatted output is
+/// displayed without further escaping, so it must be safe to print to a terminal.
 pub trait CommandSet: Send + Sync + 'static {
-    /// Tells consoles which machine a node runs ([`by_name`](super::by_name)). Must stay the same in all versions.
+    /// Returns the name that identifies the state machine to consoles (see
+    /// [`by_name`](super::by_name)). It must be stable across versions.
     fn name(&self) -> &'static str;
 
-    /// The bytes of the command that was typed after `submit`. An error is shown as it is, so it must be safe to show.
+    /// Parses the argument of `submit` into a command. Errors must be safe to print unescaped.
     fn parse_command(&self, text: &str) -> Result<Bytes, String> {
         Ok(Bytes::copy_from_slice(text.trim().as_bytes()))
     }
 
-    /// The bytes of the query that was typed after `read`. An error is shown as it is, so it must be safe to show.
+    /// Parses the argument of `read` into a query. Errors must be safe to print unescaped.
     fn parse_query(&self, text: &str) -> Result<Bytes, String> {
         Ok(Bytes::copy_from_slice(text.trim().as_bytes()))
     }
 
-    /// The words of a shell's command line as one line for the two parsers above.
+    /// Joins shell arguments into one line for `parse_command` or `parse_query`.
     fn join_words(&self, words: &[String]) -> String {
         words.join(" ")
     }
 
-    /// One line for a command, as [`CommandSet::parse_command`] reads it. A long one may be cut.
+    /// Formats a command as one line, possibly truncated, in [`CommandSet::parse_command`] syntax.
     fn describe_command(&self, command: &[u8]) -> String {
         describe(command)
     }
 
-    /// A word or two for a command, which the dashboard shows in a cell of the log. It is cut to 12 columns.
+    /// Returns a short label for a command in the dashboard's log. It is truncated to 12 columns.
     fn label_command(&self, command: &[u8]) -> String {
         self.describe_command(command)
     }
 
-    /// One line for a query, as [`CommandSet::parse_query`] reads it. A long one may be cut.
+    /// Formats a query as one line, possibly truncated, in [`CommandSet::parse_query`] syntax.
     fn describe_query(&self, query: &[u8]) -> String {
         describe(query)
     }
 
-    /// One line for a reply. A long one may be cut.
+    /// Formats a reply as one line, possibly truncated.
     fn describe_reply(&self, reply: &[u8]) -> String {
         describe(reply)
     }
 
-    /// The whole reply, on as many lines as it takes.
+    /// Formats a reply in full, on multiple lines if necessary.
     fn print_reply(&self, reply: &[u8]) -> String {
         print(reply)
     }
 
-    /// The reply as a value, for JSON and for `--raw`.
+    /// Converts a reply to a structured value for JSON and `--raw` output.
     fn reply_value(&self, reply: &[u8]) -> ReplyValue {
         ReplyValue::Bytes(Bytes::copy_from_slice(reply))
     }
 
-    /// Whether a compare-and-swap has swapped; `None` for the reply to anything else. Programs that were to swap and did not
-    /// end with an error, so that scripts can take a lock with them.
+    /// Returns whether a compare-and-swap succeeded, or `None` for any other reply.
+    ///
+    /// The CLI exits with an error after a failed swap, so scripts can use it to acquire a lock.
     fn swapped(&self, _reply: &[u8]) -> Option<bool> {
         None
     }
 
-    /// What [`CommandSet::describe_command`] gave, without what users stored. What is not understood is hidden as a whole.
+    /// Redacts user data in the output of [`CommandSet::describe_command`]. Unrecognized text is
+    /// redacted entirely.
     fn mask_values(&self, described: &str) -> String {
         hidden(described.len())
     }
 
-    /// A command for automatic load. A load counts its commands from 0.
+    /// Returns a command for the load generator. `number` starts at 0.
     fn generate(&self, number: u64) -> Bytes {
         Bytes::from(number.to_string())
     }
 
-    /// Commands that work, one of each kind, for help and error messages. The most common one comes first.
+    /// Returns one valid command of each kind, most common first, for help and error messages.
     fn command_examples(&self) -> &'static [&'static str] {
         &["some text"]
     }
 
-    /// Queries that work, one of each kind, for help and error messages. The most common one comes first.
+    /// Returns one valid query of each kind, most common first, for help and error messages.
     fn query_examples(&self) -> &'static [&'static str] {
         &["some text"]
     }
@@ -107,31 +111,31 @@ impl fmt::Debug for dyn CommandSet {
     }
 }
 
-/// A reply in terms that need no knowledge of the machine.
+/// A structured reply that is independent of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReplyValue {
-    /// The command is applied, and there is no more to say.
+    /// The command was applied and returned no value.
     Done,
-    /// Nothing is stored under what was asked for.
+    /// The requested item does not exist.
     Missing,
-    /// Yes or no.
+    /// A boolean.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Number(i64),
     /// Text, or any bytes.
     Bytes(Bytes),
     /// Keys and their values.
     Entries {
-        /// In the order of the machine.
+        /// The entries, in the order the state machine returned them.
         entries: Vec<(Bytes, Bytes)>,
-        /// Whether there are more than these.
+        /// Whether the list was truncated.
         more: bool,
     },
-    /// The machine refused the request and changed nothing. Says why; not yet safe to show.
+    /// The request was rejected and had no effect. Escape the reason before displaying it.
     Refused(String),
 }
 
-/// Commands that are text. Bytes that are not UTF-8 are shown in hexadecimal.
+/// A command set for plain text. Invalid UTF-8 is displayed in hexadecimal.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PlainText;
 

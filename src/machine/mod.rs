@@ -1,17 +1,15 @@
-//! What is replicated: a deterministic state machine (paper §2, §8).
+//! The replicated state machine (paper §2, §8).
 //!
-//! Bring your own by implementing [`StateMachine`]; the one that ships is the key-value store in [`kv`]. Commands,
-//! queries and replies are bytes, so that Raft never looks into them. What people see of them is a [`CommandSet`].
+//! Implement [`StateMachine`] to replicate your own data, or use the key-value store in [`kv`].
+//! Commands, queries and replies are opaque bytes to Raft. A [`CommandSet`] parses and formats
+//! them.
 //!
-//! A command's effect must depend on nothing but the state, the command and its [`ApplyContext`]: no clock, no randomness,
-//! no iteration order of a hash map, no floating point that differs between machines. `digest` is how a cluster notices
-//! that this rule was broken: nodes with equal applied index must have equal digests.
+//! A command's effect must depend only on the state, the command and its [`ApplyContext`]. Avoid
+//! clocks, randomness, hash map iteration order and platform-dependent floating point. The cluster
+//! detects divergence by comparing each node's `digest` at the same applied index.
 //!
-//! Beside the machine a node keeps the [`sessions`] of its clients, which make a command that is sent again act once; a
-//! machine does not see them.
-//!
-//! Kept true: no-ops of the protocol never reach a machine.
-//! Not here: when a machine is called (`node/`).
+//! Nodes deduplicate retried commands using client [`sessions`]. Neither sessions nor Raft's no-op
+//! entries are visible to the state machine.
 
 mod command_set;
 pub mod kv;
@@ -29,90 +27,92 @@ pub use replicated::{InSession, ReplicatedState};
 #[doc(hidden)]
 pub use translation::{DescribedReply, ForeignCommands, Translation};
 
-/// The machine of clusters that are started without one of their own.
+/// The state machine used when none is configured.
 pub type DefaultMachine = kv::KvStore;
 
-/// Writes a snapshot that was frozen at one applied index, whatever happened since; may run on another thread.
+/// A closure that serializes the state as of one applied index, regardless of later commands. It
+/// may run on another thread.
 pub type Frozen = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send>;
 
-/// What the log knows about a command besides its bytes; the same on every node.
+/// Metadata of a command's log entry, identical on every node.
 ///
-/// Plain numbers, so that a machine can be written without knowing Raft's types. Fields may be added.
+/// More fields may be added in the future.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ApplyContext {
-    /// Index of the entry. It rises from command to command, with gaps where the protocol has entries of its own.
+    /// Index of the entry. Indexes increase, with gaps for Raft's internal entries.
     pub index: u64,
     /// Term of the leader that appended the entry.
     pub term: u64,
-    /// Cluster time at which the leader received the command. It never falls from one command to the next.
+    /// Cluster time at which the leader received the command. It never decreases.
     ///
-    /// This is not the time of day: it counts from the start of the first leader's process. A new leader counts on from the
-    /// last command, and adds at most the time that it has seen pass since then.
+    /// This is not wall-clock time: it is measured from the start of the first leader's process. A
+    /// new leader continues from the last command, adding at most the elapsed time it has observed.
     pub time: Duration,
 }
 
 impl ApplyContext {
-    /// The context of a command that stands at `index`, was appended in `term` and was proposed at `time`.
+    /// Creates the context for a command at `index`, appended in `term` and proposed at `time`.
     #[must_use]
     pub const fn new(index: u64, term: u64, time: Duration) -> Self {
         Self { index, term, time }
     }
 }
 
-/// A deterministic machine that is given the committed commands, in order, on every node.
+/// A deterministic state machine that applies committed commands in order on every node.
 pub trait StateMachine: Send + 'static {
-    /// Applies a command and returns the reply for the client who proposed it.
+    /// Applies a command and returns the reply for the client.
     ///
-    /// Any bytes may come. Answer those that are no command with a reply that says so, the same on all nodes.
+    /// `command` may contain arbitrary bytes. If it is invalid, return a deterministic error reply.
     fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes;
 
-    /// Answers a query from the present state without changing it.
+    /// Evaluates a read-only query against the current state.
     fn query(&self, query: &[u8]) -> Bytes;
 
-    /// A frozen view of the present state. Must be cheap: the node waits for it.
+    /// Captures the current state for a snapshot. This blocks the node, so it must be cheap.
     fn snapshot(&self) -> Frozen;
 
-    /// Replaces the state by a snapshot's. After an error the machine is not used any more.
+    /// Replaces the state with a snapshot. The state machine is not used again after an error.
     fn restore(&mut self, body: &mut dyn io::Read) -> io::Result<()>;
 
-    /// Fingerprint of the present state. Must be cheap: it is taken after every command.
+    /// Returns a hash of the state. This is called after every command, so it must be cheap.
     fn digest(&self) -> u128;
 
-    /// Whether each command and query takes much less than a millisecond, whatever the state holds.
+    /// Returns `true` if every command and query takes well under a millisecond in any state.
     ///
-    /// Such a machine works on the task of the protocol, which saves its clients the way to another thread and back. All others
-    /// have a thread of their own: however long a command takes, heartbeats go on. So if in doubt, leave the default.
+    /// If so, the state machine runs on the protocol task, which avoids two thread switches.
+    /// Otherwise it runs on a dedicated thread, where slow commands cannot delay heartbeats. If in
+    /// doubt, keep the default.
     fn is_quick(&self) -> bool {
         false
     }
 
-    /// How much there is in the present state, in a few words for people, such as `12 keys`. Must be cheap. Nothing that users
-    /// stored belongs here.
+    /// Returns a short description of the state's size, such as `12 keys`. This must be cheap and
+    /// must not include user data.
     fn summary(&self) -> String {
         String::new()
     }
 
-    /// How people write and read the commands. The default takes them as text.
+    /// Returns the parser and formatter for commands. The default treats them as plain text.
     fn commands(&self) -> &'static dyn CommandSet {
         &PlainText
     }
 }
 
-/// The commands of [`DefaultMachine`].
+/// Returns the command set of [`DefaultMachine`].
 #[must_use]
 pub fn default_commands() -> &'static dyn CommandSet {
     &kv::KvCommands
 }
 
-/// Whether these are the commands of [`DefaultMachine`].
+/// Returns `true` if `commands` is the command set of [`DefaultMachine`].
 #[must_use]
 pub fn is_default(commands: &dyn CommandSet) -> bool {
     commands.name() == default_commands().name()
 }
 
-/// The commands of the machine of this name ([`CommandSet::name`]), for a console without a machine. Those that this program
-/// lacks are translated by a node.
+/// Looks up a command set by its [`CommandSet::name`]. If it is not built in, the console relies on
+/// a node to parse and format commands.
 #[must_use]
 pub fn by_name(name: &str) -> &'static dyn CommandSet {
     let known: [&'static dyn CommandSet; 2] = [default_commands(), &PlainText];

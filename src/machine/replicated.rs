@@ -28,42 +28,42 @@ pub struct ReplicatedState {
     sessions: Sessions,
 }
 
-/// What became of an entry of a session.
+/// The result of applying a session entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InSession {
     /// A session was opened.
     Opened,
     /// The machine applied the command.
     Applied {
-        /// For the machine, without the stamp.
+        /// The command, without its stamp.
         command: Bytes,
-        /// What it replied.
+        /// The state machine's reply.
         reply: Bytes,
     },
-    /// The command had acted before, and did nothing now.
+    /// The command was a duplicate and was not applied again.
     Repeated(KeptReply),
     /// The session does not exist any more.
     Expired,
-    /// The command was not applied now, and its reply is not kept any more.
+    /// The command was skipped, and its reply is no longer cached.
     Forgotten,
-    /// The command was not applied: too many others of the session are unanswered.
+    /// The command was rejected because the session has too many unacknowledged replies.
     TooMany,
 }
 
 impl ReplicatedState {
-    /// This machine, and no sessions yet.
+    /// Wraps a state machine with an empty session table.
     #[must_use]
     pub fn new(machine: Box<dyn StateMachine>) -> Self {
         Self::with_limits(machine, SessionLimits::DEFAULT)
     }
 
-    /// The same with other bounds for sessions, for tests. They must be the same on all nodes.
+    /// Like `new`, but with custom session limits for tests. They must match on all nodes.
     #[must_use]
     pub fn with_limits(machine: Box<dyn StateMachine>, limits: SessionLimits) -> Self {
         Self { machine, sessions: Sessions::new(limits) }
     }
 
-    /// The machine.
+    /// Returns the state machine.
     #[must_use]
     pub fn machine(&self) -> &dyn StateMachine {
         &*self.machine
@@ -73,7 +73,7 @@ impl ReplicatedState {
         &mut *self.machine
     }
 
-    /// The sessions.
+    /// Returns the session table.
     #[must_use]
     pub fn sessions(&self) -> &Sessions {
         &self.sessions
@@ -107,7 +107,7 @@ impl ReplicatedState {
         }
     }
 
-    /// A frozen view of the present state.
+    /// Captures the current state for a snapshot.
     #[must_use]
     pub fn snapshot(&self) -> Frozen {
         let machine = self.machine.snapshot();
@@ -124,7 +124,7 @@ impl ReplicatedState {
         })
     }
 
-    /// Replaces the state by a snapshot's. After an error the state is not used any more.
+    /// Replaces the state with a snapshot. The state must not be used after an error.
     pub fn restore(&mut self, body: &mut dyn Read) -> io::Result<()> {
         let limits = self.sessions.limits();
         let mut start = Vec::with_capacity(MAGIC.len());
@@ -145,7 +145,7 @@ impl ReplicatedState {
         self.machine.restore(body)
     }
 
-    /// Fingerprint of the present state: the machine's own while no session is open.
+    /// Returns a hash of the state. With no open sessions, this is the state machine's digest.
     #[must_use]
     pub fn digest(&self) -> u128 {
         let machine = self.machine.digest();

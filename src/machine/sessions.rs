@@ -1,14 +1,13 @@
-//! Client sessions: a command that is sent again acts once (paper §8; thesis 6.3).
+//! Client sessions, which deduplicate retried commands (paper §8; thesis 6.3).
 //!
-//! A client opens a session by an entry of the log; the index of that entry is the session's id. Each command then
-//! carries a [`Stamp`]: the session, a number, and the lowest number that the client still waits for. The table keeps the
-//! reply to each number until the client has it. A command that comes again, through whichever leader, gets the kept
-//! reply and does not act.
+//! A client opens a session with a log entry, whose index becomes the session ID. Each command then
+//! carries a [`Stamp`]. The session table caches each reply until the client acknowledges it. A
+//! retry through any leader returns the cached reply instead of applying the command again.
 //!
-//! Time is that of the log's entries, which never falls and is the same on every node; no clock is read here.
+//! Expiration uses the timestamps of log entries, which are monotonic and identical on every node.
 //!
-//! Kept true: a number acts once at most; equal entries make equal tables, so sessions end at the same entry everywhere.
-//! Not here: the machine (`replicated.rs`), how clients number and repeat their commands (`session/hub/sessions.rs`).
+//! Invariants: each sequence number is applied at most once. Identical logs produce identical
+//! tables, so a session expires at the same entry on every node.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,25 +30,25 @@ const STAMP_BYTES: usize = 24;
 /// What a kept reply costs besides its own length.
 const REPLY_COST_BYTES: u64 = 64;
 
-/// Which command of which session this is.
+/// Identifies a command by its session and sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
     /// Index of the entry that opened the session.
     pub session: u64,
-    /// Number of the command. A command that is sent again has the same one.
+    /// The command's sequence number. Retries reuse it.
     pub number: u64,
-    /// The lowest number that the client still waits for: replies to lower ones need not be kept.
+    /// The lowest sequence number still awaiting a reply. Earlier replies can be discarded.
     pub unanswered: u64,
 }
 
-/// What a client asks for in an entry of a session.
+/// The request in a session log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionRequest {
     /// Open a session. Its id is the index of the entry.
     Open,
     /// Apply a command, unless it was applied before.
     Submit {
-        /// Which one it is.
+        /// The command's session and sequence number.
         stamp: Stamp,
         /// Bytes for the state machine.
         command: Bytes,
@@ -57,7 +56,7 @@ pub enum SessionRequest {
 }
 
 impl SessionRequest {
-    /// The bytes of the log entry: nothing to open a session, else the stamp, little endian, and the command.
+    /// Encodes the request. `Open` is empty, and `Submit` is a little-endian stamp and the command.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         self.encode_in(&mut BytesMut::new(), 0)
@@ -77,7 +76,7 @@ impl SessionRequest {
         block.split().freeze()
     }
 
-    /// What an entry asks for; `None` if its bytes are too short for a stamp.
+    /// Decodes a request. Returns `None` if the stamp is truncated.
     #[must_use]
     pub fn decode(entry: &Bytes) -> Option<Self> {
         if entry.is_empty() {
@@ -89,49 +88,51 @@ impl SessionRequest {
     }
 }
 
-/// Bounds of the table. They decide what becomes of an entry, so they must be the same on all nodes of a cluster, and in all
-/// versions that may run in one: a change of [`SessionLimits::DEFAULT`] needs an entry of a new kind.
+/// Limits on the session table.
+///
+/// These affect how entries are applied, so they must match across all nodes and versions in a
+/// cluster. Changing [`SessionLimits::DEFAULT`] requires a new entry kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionLimits {
-    /// Most open sessions. One more closes the one that was idle for longest.
+    /// Maximum number of open sessions. Opening another evicts the least recently used.
     pub sessions: usize,
-    /// Most commands of a session whose replies are kept. Another one does not act.
+    /// Maximum number of cached replies per session. Further commands are rejected.
     pub in_flight: usize,
-    /// Most bytes of kept replies, in all sessions. Beyond that the sessions that were idle for longest are closed.
+    /// Maximum total size of cached replies. Exceeding it evicts the least recently used sessions.
     pub kept_bytes: u64,
-    /// A session without an entry for longer than this has expired.
+    /// Idle time after which a session expires.
     pub idle: Duration,
 }
 
 impl SessionLimits {
-    /// The bounds in every cluster.
+    /// The limits used by every cluster.
     pub const DEFAULT: Self =
         Self { sessions: 10_000, in_flight: 4_096, kept_bytes: 16 << 20, idle: Duration::from_hours(1) };
 }
 
-/// The reply to a command, and the entry by which it acted.
+/// A cached reply and the log entry that produced it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptReply {
     /// Index of that entry.
     pub index: u64,
     /// Term of that entry.
     pub term: u64,
-    /// What the machine replied.
+    /// The state machine's reply.
     pub reply: Bytes,
 }
 
-/// What is to be done with a command.
+/// The result of checking a command against the session table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// It is new: apply it, and [`keep`](Sessions::keep) the reply.
     Act,
-    /// It acted before, with this reply.
+    /// The command was already applied and produced this reply.
     Repeated(KeptReply),
-    /// There is no such session any more. Whether the command acted before is not known.
+    /// The session has expired. The command may or may not have been applied earlier.
     Expired,
-    /// The client has had its answer, or has given up waiting. It does not act any more.
+    /// The client already acknowledged or abandoned the command, so it is skipped.
     Forgotten,
-    /// Too many replies of the session are kept. It does not act.
+    /// The session has too many cached replies, so the command is rejected.
     TooMany,
 }
 
@@ -161,7 +162,7 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// No sessions.
+    /// Creates an empty session table.
     #[must_use]
     pub fn new(limits: SessionLimits) -> Self {
         Self { limits, open: Open::new(), by_activity: BTreeMap::new(), kept_bytes: 0, digest: 0 }
@@ -171,19 +172,19 @@ impl Sessions {
         self.limits
     }
 
-    /// Number of open sessions.
+    /// Returns the number of open sessions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.open.len()
     }
 
-    /// Whether no session is open.
+    /// Returns `true` if no session is open.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.open.is_empty()
     }
 
-    /// Fingerprint of the table; 0 if no session is open.
+    /// Returns a hash of the table, or 0 if it is empty.
     #[must_use]
     pub fn digest(&self) -> u128 {
         self.digest
@@ -198,7 +199,7 @@ impl Sessions {
         self.hold_limits();
     }
 
-    /// Decides about the command of an entry.
+    /// Determines whether a command should be applied.
     pub fn decide(&mut self, stamp: Stamp, context: ApplyContext) -> Decision {
         self.expire(context);
         let Some(session) = self.touch(stamp.session, stamp.unanswered, context) else { return Decision::Expired };
@@ -211,7 +212,7 @@ impl Sessions {
         if session.replies.len() >= self.limits.in_flight { Decision::TooMany } else { Decision::Act }
     }
 
-    /// Keeps the reply to a command that has just acted.
+    /// Caches the reply to a command that was just applied.
     pub fn keep(&mut self, stamp: Stamp, context: ApplyContext, reply: &Bytes) {
         let Some(session) = self.open.get_mut(&stamp.session) else { return };
         let kept = KeptReply { index: context.index, term: context.term, reply: reply.clone() };

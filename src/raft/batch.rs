@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::entry::{Entry, EntryKind};
 use super::types::{Digest, Index, Term};
 
-/// Entries that are shared, not copied, by a clone. They are freed together, with the last batch that has any of them.
+/// A reference-counted sequence of entries, freed when its last clone or slice is dropped.
 #[derive(Clone, Default)]
 pub struct Batch {
     /// `None` if there are none, so that a heartbeat allocates nothing.
@@ -26,10 +26,11 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// A part of it, without a copy.
+    /// Returns a subrange without copying.
     ///
     /// # Panics
-    /// When `places` are not all in it.
+    ///
+    /// Panics if `places` is out of bounds.
     #[must_use]
     pub fn slice(&self, places: Range<usize>) -> Self {
         if self[places.clone()].is_empty() {
@@ -39,10 +40,11 @@ impl Batch {
         Self { shared: self.shared.clone(), places: start + places.start..start + places.end }
     }
 
-    /// Leaves out its first `count` entries.
+    /// Removes the first `count` entries.
     ///
     /// # Panics
-    /// When it has fewer.
+    ///
+    /// Panics if there are fewer than `count` entries.
     pub fn advance(&mut self, count: usize) {
         assert!(count <= self.places.len(), "a batch of {} has no {count} entries", self.places.len());
         self.places.start += count;

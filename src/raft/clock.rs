@@ -72,8 +72,9 @@ impl Raft {
         log_from_us.saturating_add(own_us.saturating_sub(own_from_us)).max(last_us)
     }
 
-    /// For so many ticks only time passes, unless there is another input; 0 where that is not certain. A caller may sleep through
-    /// them, and step them before the next input.
+    /// Returns how many ticks will have no effect unless another input arrives, or 0 if unknown.
+    ///
+    /// The caller may sleep through these ticks and step them before the next input.
     #[must_use]
     pub fn idle_ticks(&self) -> Ticks {
         let (last, heartbeat) = (self.log.last().index, self.options.heartbeat_ticks);

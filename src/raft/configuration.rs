@@ -1,16 +1,14 @@
-//! The members of a cluster, and what a majority of them is (paper §5.1 to §5.3, §6; thesis 4.2, 4.3).
+//! Cluster membership and quorums (paper §5.1 to §5.3, §6; thesis 4.2, 4.3).
 //!
 //! Voters elect leaders and commit entries. Learners only receive the log (thesis 4.2.1). While voters change, the
 //! configuration is *joint*: every decision needs a majority of the former voters and one of the new voters, so that the
 //! two can never decide differently.
 //!
-//! A configuration is an entry of the log. It has the entry's index, and the highest id of all members so far: ids are
-//! never used again, because a node that comes back would have forgotten its votes. It also says what all members read
-//! (`versions.rs`).
+//! A configuration is stored as a log entry. It records its index, the log version that all members
+//! support, and the highest node ID so far. IDs are never reused, because a replacement node would
+//! not have its predecessor's votes.
 //!
-//! Kept true: any two majorities of a configuration share a member, and so do those of two configurations that follow
-//! each other.
-//! Not here: which configuration is in force (`members.rs`), when it changes (`membership.rs`).
+//! Invariants: any two majorities of the same or consecutive configurations overlap.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,7 +26,7 @@ use crate::util::mutants::mutant;
 /// Longest address of a member in bytes.
 pub(crate) const ADDRESS_BYTES_MAX: usize = 255;
 
-/// The members of a cluster at one place in its log. Clones share their content.
+/// The cluster membership at a log position. Clones share their contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Configuration(Arc<Content>);
 
@@ -54,14 +52,14 @@ struct Content {
     members_since: Option<Index>,
 }
 
-/// One change of the members.
+/// A single membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberChange {
     /// Adds a new member, which receives the log and does not vote.
     Add {
-        /// Its id, above those of all members so far.
+        /// The new member's ID, which must exceed all previous IDs.
         node: NodeId,
-        /// Where its peers reach it; empty if they need no address.
+        /// The peer address, or empty if the transport does not need one.
         address: String,
     },
     /// Makes a learner a voter.
@@ -70,7 +68,7 @@ pub enum MemberChange {
     Demote(NodeId),
     /// Removes a member. Its id is never used again.
     Remove(NodeId),
-    /// Changes where the peers of a member reach it.
+    /// Changes a member's peer address.
     Move {
         /// The member.
         node: NodeId,
@@ -92,7 +90,7 @@ impl fmt::Display for MemberChange {
     }
 }
 
-/// Why the members do not change. Nothing was written to the log.
+/// The reason a membership change was rejected. Nothing was written to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ChangeRefusal {
     /// There is nothing to change.
@@ -104,40 +102,40 @@ pub enum ChangeRefusal {
         /// Lowest id that is free.
         next: NodeId,
     },
-    /// Somebody is not a member.
+    /// The node is not a member.
     #[error("{0} is not a member")]
     NotAMember(NodeId),
-    /// Somebody is a voter already.
+    /// The node is already a voter.
     #[error("{0} is already a voter")]
     IsVoter(NodeId),
-    /// Somebody is a learner already.
+    /// The node is already a learner.
     #[error("{0} is already a learner")]
     IsLearner(NodeId),
-    /// Nobody could elect a leader.
+    /// The change would leave no voters.
     #[error("no voter would be left")]
     NoVoters,
     /// The address is too long.
     #[error("an address can be at most {ADDRESS_BYTES_MAX} bytes long")]
     Address,
-    /// Only one change can be under way.
+    /// Another change is in progress.
     #[error("another change of the members is under way: wait until it is complete")]
     UnderWay,
-    /// The leader is handing over.
+    /// A leadership transfer is in progress.
     #[error("leadership is being transferred: try again")]
     Transfer,
     /// The leader does not know yet which configuration is committed (the correction of 2015 to thesis 4.1).
     #[error("the leader has just been elected: try again")]
     NotReady,
-    /// The members are not those that the request was made for.
+    /// The membership has changed since the request was created.
     #[error("the membership has since changed, at entry {now}: review the members and try again")]
     Changed {
-        /// Index of the configuration in force.
+        /// Index of the active configuration.
         now: Index,
     },
-    /// A learner that is to be promoted does not answer.
+    /// The learner to be promoted is not responding.
     #[error("{0} is not responding, so it cannot become a voter")]
     Silent(NodeId),
-    /// A member may not read entries with other members.
+    /// A member may not support membership changes.
     #[error(
         "{0} is not connected, or runs an older version without membership changes: start it, upgrade \
          it, or remove it first"
@@ -148,7 +146,7 @@ pub enum ChangeRefusal {
     Behind {
         /// The learner.
         node: NodeId,
-        /// Rounds that were given to it (thesis 4.2.1).
+        /// The number of catch-up rounds attempted (thesis 4.2.1).
         rounds: u32,
     },
 }
@@ -166,7 +164,7 @@ impl fmt::Display for Configuration {
 }
 
 impl Configuration {
-    /// The first configuration of a cluster, with these voters.
+    /// Creates an initial configuration with the given voters.
     ///
     /// # Panics
     /// If `voters` is empty.
@@ -185,73 +183,73 @@ impl Configuration {
         Self(Arc::new(Content { voters, learners, index, last_id: last.0, ..Content::default() }))
     }
 
-    /// Voters `n1` to `n{count}`.
+    /// Creates an initial configuration with voters `n1` to `n{count}`.
     #[must_use]
     pub fn first(count: u64) -> Self {
         Self::new((1..=count).map(NodeId))
     }
 
-    /// The configuration of a node that joins a cluster: it knows nobody, and learns the members from the log.
+    /// Creates an empty configuration for a joining node, which learns the membership from the log.
     #[must_use]
     pub fn unknown() -> Self {
         Self(Arc::default())
     }
 
-    /// The voters in rising order; while joint, those after the change.
+    /// Returns the voters in ascending order. In a joint configuration, these are the new voters.
     #[must_use]
     pub fn voters(&self) -> &[NodeId] {
         &self.0.voters
     }
 
-    /// While joint: the voters before the change.
+    /// Returns the old voters of a joint configuration.
     #[must_use]
     pub fn outgoing(&self) -> &[NodeId] {
         &self.0.outgoing
     }
 
-    /// The members that do not vote, or will not after the change.
+    /// Returns the learners, including voters that are being demoted.
     #[must_use]
     pub fn learners(&self) -> &[NodeId] {
         &self.0.learners
     }
 
-    /// Index of its entry in the log; zero for the members that a cluster started with.
+    /// Returns the index of this configuration's entry, or zero for the initial configuration.
     #[must_use]
     pub fn index(&self) -> Index {
         self.0.index
     }
 
-    /// Index of the entry that made these the members. Entries after it have raised the log version at most.
+    /// Returns the index of the last membership change, ignoring changes to the log version.
     #[must_use]
     pub fn members_since(&self) -> Index {
         self.0.members_since.unwrap_or(self.0.index)
     }
 
-    /// The newest version of entries that all members read, if an entry has said it; otherwise zero.
+    /// Returns the highest entry version that all members support, or zero if none is recorded.
     #[must_use]
     pub fn log_version(&self) -> u16 {
         self.0.log_version
     }
 
-    /// The lowest id that a new member can get.
+    /// Returns the lowest ID available to a new member.
     #[must_use]
     pub fn next_id(&self) -> NodeId {
         NodeId(self.0.last_id + 1)
     }
 
-    /// Where peers reach members, as far as the log says it.
+    /// Returns the peer addresses recorded in the log.
     #[must_use]
     pub fn addresses(&self) -> &BTreeMap<NodeId, String> {
         &self.0.addresses
     }
 
-    /// Whether voters are changing.
+    /// Returns `true` if this is a joint configuration.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.0.outgoing.is_empty()
     }
 
-    /// Everybody who receives the log, in rising order.
+    /// Returns all voters and learners in ascending order.
     #[must_use]
     pub fn members(&self) -> Vec<NodeId> {
         sorted(self.0.voters.iter().chain(&self.0.outgoing).chain(&self.0.learners).copied())
@@ -262,36 +260,36 @@ impl Configuration {
         self.members().into_iter().filter(|member| *member != node).collect()
     }
 
-    /// Whether `node` votes, before or after the change that is under way.
+    /// Returns `true` if `node` is in the old or the new voter set.
     #[must_use]
     pub fn is_voter(&self, node: NodeId) -> bool {
         has(&self.0.voters, node) || has(&self.0.outgoing, node)
     }
 
-    /// Whether `node` receives the log.
+    /// Returns `true` if `node` is a voter or a learner.
     #[must_use]
     pub fn is_member(&self, node: NodeId) -> bool {
         self.is_voter(node) || has(&self.0.learners, node)
     }
 
-    /// Whether `node` was a member once and is none any more.
+    /// Returns `true` if `node` is a former member.
     #[must_use]
     pub fn has_removed(&self, node: NodeId) -> bool {
         node.0 <= self.0.last_id && !self.is_member(node)
     }
 
-    /// Number of voters in a majority of [`Self::voters`].
+    /// Returns the size of a majority of [`Self::voters`].
     #[must_use]
     pub fn majority(&self) -> usize {
         majority_of(self.0.voters.len())
     }
 
-    /// Whether `says_yes` holds for a majority of the voters; while joint, for a majority of both.
+    /// Returns `true` if `says_yes` holds for a majority of each voter set.
     pub fn is_majority(&self, says_yes: impl Fn(NodeId) -> bool) -> bool {
         self.halves().all(|half| half.iter().filter(|voter| says_yes(**voter)).count() >= majority_of(half.len()))
     }
 
-    /// The voters that are nearest to having no majority: while joint, the set that lacks more for it. `says_yes` as above.
+    /// Returns the voter set that is furthest from having a majority that satisfies `says_yes`.
     pub fn weakest(&self, says_yes: impl Fn(NodeId) -> bool) -> &[NodeId] {
         let spare = |half: &&[NodeId]| {
             let yes = half.iter().filter(|voter| says_yes(**voter)).count();
@@ -300,8 +298,8 @@ impl Configuration {
         self.halves().min_by_key(spare).unwrap_or_default()
     }
 
-    /// The highest index, or other number, that a majority has reached, and while joint a majority of both; `reached`
-    /// returns that of each voter.
+    /// Returns the highest value reached by a majority of each voter set. `reached` returns the
+    /// value for one voter.
     pub fn reached_by_majority<T: Copy + Default + Ord>(&self, reached: impl Fn(NodeId) -> T) -> T {
         let reached_by_half = |half: &[NodeId]| {
             let mut all: Vec<_> = half.iter().map(|voter| reached(*voter)).collect();
@@ -318,7 +316,7 @@ impl Configuration {
         std::iter::once(&self.0.voters[..]).chain(mutant!("M34", outgoing, None))
     }
 
-    /// The configuration after these changes. It is joint if voters change.
+    /// Returns the configuration after `changes`. It is joint if the voters change.
     pub fn changed(&self, changes: &[MemberChange]) -> Result<Self, ChangeRefusal> {
         if self.is_joint() {
             return Err(ChangeRefusal::UnderWay);
@@ -340,7 +338,7 @@ impl Configuration {
         Ok(Self(Arc::new(next)))
     }
 
-    /// The configuration after a joint one: only the new voters decide.
+    /// Returns the configuration that follows a joint one, with only the new voters.
     #[must_use]
     pub fn after_joint(&self) -> Self {
         Self(Arc::new(Content { outgoing: Vec::new(), members_since: None, ..Content::clone(&self.0) }))
@@ -352,20 +350,20 @@ impl Configuration {
         Self(Arc::new(Content { log_version, members_since, ..Content::clone(&self.0) }))
     }
 
-    /// The configuration of a cluster in which `node` goes on alone. The ids of the others stay used.
+    /// Returns a configuration with `node` as its only member. The other IDs remain reserved.
     #[must_use]
     pub fn only(&self, node: NodeId) -> Self {
         let (last_id, log_version) = (self.0.last_id.max(node.0), self.0.log_version);
         Self(Arc::new(Content { voters: vec![node], last_id, log_version, ..Content::default() }))
     }
 
-    /// The same as the entry at `index`.
+    /// Returns a copy of this configuration for the entry at `index`.
     #[must_use]
     pub fn at(&self, index: Index) -> Self {
         Self(Arc::new(Content { index, ..Content::clone(&self.0) }))
     }
 
-    /// The configuration in an entry of the log; `None` for other entries, and if it does not decode.
+    /// Decodes the configuration in `entry`. Returns `None` for other or malformed entries.
     #[must_use]
     pub fn of(entry: &Entry) -> Option<Self> {
         match entry.kind {
@@ -376,8 +374,8 @@ impl Configuration {
         }
     }
 
-    /// Whether it is the first one of a cluster, so that its voters say everything. Only then can versions of this program
-    /// read it that know no other.
+    /// Returns `true` for an initial configuration, which is fully described by its voters.
+    /// Versions without membership changes can read only these.
     #[must_use]
     pub fn is_first(&self) -> bool {
         let (outgoing, learners) = (self.0.outgoing.is_empty(), self.0.learners.is_empty());

@@ -1,29 +1,28 @@
 //! A log entry (paper §5.3), and the hash chain over all entries up to it.
 //!
-//! Kept true: two entries with equal `chain` have equal logs before them, so one comparison checks Log Matching (Figure
-//! 3) and detects damaged entries.
-//! Not here: the log itself (`log.rs`); what a command means (`machine/`).
+//! Invariants: entries with the same `chain` have identical log prefixes, so one comparison
+//! verifies Log Matching (Figure 3) and detects corruption.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::types::{Digest, Index, LogPosition, Term};
 
-/// What an entry is for.
+/// The kind of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryKind {
     /// An empty entry that each new leader appends (§8). The state machine does not see it.
     NoOp,
     /// A client's command.
     Command,
-    /// Other members (§6): a [`Configuration`](super::Configuration). The state machine does not see it.
+    /// A new [`Configuration`](super::Configuration) (§6). The state machine does not see it.
     Configuration,
-    /// Of a client's session (thesis 6.3): opens one, or holds a command with its number there.
+    /// A request to open a client session or apply a command in one (thesis 6.3).
     Session,
 }
 
 impl EntryKind {
-    /// Whether a client proposed it.
+    /// Returns `true` if clients propose entries of this kind.
     #[must_use]
     pub const fn is_from_client(self) -> bool {
         matches!(self, Self::Command | Self::Session)
@@ -35,20 +34,20 @@ impl EntryKind {
 pub struct Entry {
     /// Term of the leader that created it.
     pub term: Term,
-    /// Its place in the log, counting from 1.
+    /// The log index, starting at 1.
     pub index: Index,
-    /// What it is for.
+    /// The kind of entry.
     pub kind: EntryKind,
-    /// Cluster time in microseconds when the leader appended it. It never falls along the log.
+    /// Cluster time at which the leader appended the entry, in microseconds. It never decreases.
     pub proposed_at_us: u64,
-    /// Bytes for the state machine; for a configuration its encoded form, for a no-op nothing.
+    /// The payload: a command or an encoded configuration. Empty for a no-op.
     pub command: Bytes,
     /// Hash of the log up to and including this entry.
     pub chain: Digest,
 }
 
 impl Entry {
-    /// An entry after a log whose last chain is `before`.
+    /// Creates an entry that extends the hash chain `before`.
     #[must_use]
     pub fn chained(
         before: Digest,
@@ -61,19 +60,19 @@ impl Entry {
         Self { term: position.term, index: position.index, kind, proposed_at_us, command, chain }
     }
 
-    /// Its index and term.
+    /// Returns the index and term.
     #[must_use]
     pub const fn position(&self) -> LogPosition {
         LogPosition { index: self.index, term: self.term }
     }
 
-    /// Whether its chain is right after a log whose last chain is `before`.
+    /// Returns `true` if this entry correctly extends the hash chain `before`.
     #[must_use]
     pub fn continues(&self, before: Digest) -> bool {
         self.chain == chain(before, self.position(), self.kind, self.proposed_at_us, &self.command)
     }
 
-    /// Its approximate size in bytes, in a message and in memory.
+    /// Returns the approximate size in bytes, in a message or in memory.
     #[must_use]
     pub fn cost_bytes(&self) -> u64 {
         self.command.len() as u64 + 48

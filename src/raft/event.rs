@@ -1,10 +1,8 @@
 //! Events that a node reports, each with its cause.
 //!
-//! `Display` is the short form, for golden transcripts and traces. `model/narrate.rs` makes whole sentences of the
-//! same values.
+//! `Display` produces the short form used in transcripts and traces.
 //!
-//! Kept true: an event reports what has happened, never what was requested.
-//! Not here: how events are shown (`tui/`, `cli/`).
+//! Invariants: events report completed actions, never requests.
 
 use std::fmt;
 
@@ -70,13 +68,13 @@ pub struct Event {
 pub enum StepDownReason {
     /// Another node is in a higher term (§5.1).
     HigherTerm,
-    /// No majority answered within an election timeout (CheckQuorum, thesis 6.2).
+    /// No majority responded within an election timeout (`CheckQuorum`, thesis 6.2).
     LostQuorum,
     /// Its disk is stalled while a majority of the others makes progress.
     DiskStalled,
     /// A candidate received a message from the leader of its term (§5.2).
     LeaderExists,
-    /// The node that it has told to lead campaigns (thesis 3.10).
+    /// The target of a leadership transfer started its election (thesis 3.10).
     HandedOver,
     /// It has committed a configuration in which it does not vote (thesis 4.2.2).
     NotAVoter,
@@ -95,7 +93,7 @@ pub enum VoteRefusal {
     HearsLeader(NodeId),
     /// The voter's own log may be incomplete.
     Quarantined,
-    /// The voter has just started, and may have heard a leader before (thesis 6.4.1).
+    /// The voter just started, so an earlier leader's lease may still be valid (thesis 6.4.1).
     JustStarted,
 }
 
@@ -118,7 +116,7 @@ pub enum IgnoreReason {
     Malformed,
     /// A checksum or the chain of an entry does not match.
     Corrupt,
-    /// Its receiver is told to campaign, and lacks entries or cannot write.
+    /// The receiver was asked to campaign, but is missing entries or cannot write.
     NotReady,
 }
 
@@ -294,12 +292,12 @@ pub enum EventKind {
         from: NodeId,
         /// Kind of the message.
         message: MessageKind,
-        /// Reason why it had none.
+        /// The reason it was ignored.
         why: IgnoreReason,
     },
-    /// Another node broke a rule of Raft, so this node stops.
+    /// This node halted because it detected a safety violation by another node.
     Violated {
-        /// The broken rule, and what this node has observed.
+        /// The violated safety property and the evidence.
         evidence: String,
     },
     /// The file of this node's newest snapshot is damaged or gone, so a new one is taken at once.
@@ -307,12 +305,12 @@ pub enum EventKind {
         /// Last entry that it covers.
         last: LogPosition,
     },
-    /// Another configuration is in force on this node. It may not be committed yet.
+    /// A new configuration is active on this node. It may not be committed yet.
     MembersChanged {
-        /// The members from now on.
+        /// The new configuration.
         configuration: Configuration,
     },
-    /// This node was removed from the cluster, for good.
+    /// This node was permanently removed from the cluster.
     Removed {
         /// Index of a committed configuration without it.
         index: Index,
@@ -322,14 +320,14 @@ pub enum EventKind {
         /// An applied index after which the digests differ.
         index: Index,
     },
-    /// This leader hands over, and appends no more commands (thesis 3.10).
+    /// The leader started a leadership transfer and stopped accepting commands (thesis 3.10).
     TransferStarted {
-        /// Who is to lead.
+        /// The target node.
         to: NodeId,
     },
-    /// Nobody has taken over in time.
+    /// A leadership transfer timed out.
     TransferFailed {
-        /// Who was to lead.
+        /// The target node.
         to: NodeId,
     },
 }
@@ -377,7 +375,8 @@ impl fmt::Display for IgnoreReason {
 }
 
 impl EventKind {
-    /// Whether it is about who leads: whoever hears of it and asks for the state of the node must not get the former one.
+    /// Returns `true` if this event concerns leadership. The node's new status must be visible
+    /// before such an event is delivered.
     #[must_use]
     pub const fn is_about_leadership(&self) -> bool {
         matches!(self, Self::BecameLeader | Self::BecameFollower { .. } | Self::SteppedDown { .. })

@@ -1,7 +1,6 @@
 //! The inputs and effects of the core, as plain data.
 //!
-//! Kept true: the core learns of everything through an [`Input`], and asks for everything through [`Effects`].
-//! Not here: what the core does with an input (`mod.rs` and the files it names).
+//! Invariants: the core interacts with its environment only through [`Input`] and [`Effects`].
 
 use std::collections::BTreeMap;
 
@@ -25,12 +24,13 @@ const DOUBLINGS_MAX: u32 = 5;
 pub struct Options {
     /// Id of this node.
     pub id: NodeId,
-    /// The members of a new cluster. Those in its log and in a snapshot take precedence.
+    /// The initial membership. A configuration in the log or a snapshot takes precedence.
     pub configuration: Configuration,
-    /// Shortest election timeout. Also how long a follower that hears a leader refuses other candidates.
+    /// Minimum election timeout. A follower also rejects candidates for this long after a message
+    /// from the leader.
     pub election_timeout_ticks: Ticks,
-    /// Longest election timeout; with `None` it is one tick less than twice the shortest. Also how long a leader stays
-    /// leader without answers from a majority.
+    /// Maximum election timeout, or `None` for twice the minimum less one tick. A leader also steps
+    /// down after this long without responses from a majority.
     pub election_timeout_max_ticks: Option<Ticks>,
     /// Time between heartbeats.
     pub heartbeat_ticks: Ticks,
@@ -40,45 +40,46 @@ pub struct Options {
     pub pre_vote: bool,
     /// Step down without answers from a majority, and refuse candidates while a leader is in contact (thesis 6.2).
     pub check_quorum: bool,
-    /// Make lease reads possible: as a voter, give no vote for one shortest election timeout after a start (thesis 6.4.1).
+    /// Enables lease reads. A voter then withholds its vote for the minimum election timeout after
+    /// starting (thesis 6.4.1).
     pub leases: bool,
-    /// The newest version of entries that this node reads: [`VERSION`], except in tests of upgrades.
+    /// The highest entry version this node supports: [`VERSION`], except in upgrade tests.
     pub reads: u16,
-    /// The newest version of entries that all members of a new cluster read for certain. Whoever starts all of them knows it;
-    /// nodes on machines of their own begin with 1, and raise it when they have heard each other (`versions.rs`).
+    /// The highest entry version that all initial members are known to support. Independently
+    /// started nodes begin with 1 and negotiate a higher version after connecting.
     pub log_version: u16,
-    /// By how much clocks of members may run at different speeds, in thousandths. A lease is shorter by that.
+    /// Maximum clock drift between members, in thousandths. Leases are shortened accordingly.
     pub clock_drift_permille: u32,
-    /// Most entries in one AppendEntries.
+    /// Maximum number of entries per `AppendEntries`.
     pub append_entries_max: usize,
-    /// Most bytes of entries in one AppendEntries. A single entry may exceed it.
+    /// Maximum bytes of entries per `AppendEntries`. A single entry may exceed this.
     pub append_bytes_max: u64,
-    /// Most AppendEntries in flight to one follower.
+    /// Maximum number of `AppendEntries` in flight per follower.
     pub window_messages: usize,
-    /// Most bytes of entries in flight to one follower.
+    /// Maximum bytes of entries in flight per follower.
     pub window_bytes: u64,
-    /// Most bytes of a snapshot in one message.
+    /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: usize,
     /// Proposals are refused while this many bytes or more are uncommitted, or not applied by the leader.
     pub uncommitted_bytes_max: u64,
     /// Proposals are refused while the leader's state machine has this many entries or more to apply.
     pub unapplied_entries_max: u64,
-    /// Entries applied since the last snapshot after which the next is due. After a snapshot of more than 32 MiB they must also
-    /// add up to a quarter of its size.
+    /// Number of applied entries that triggers a snapshot. If the last snapshot exceeded 32 MiB,
+    /// the entries must also total a quarter of its size.
     pub snapshot_entries: u64,
-    /// Bytes of entries applied since the last snapshot after which the next is due.
+    /// Total size of applied entries that triggers a snapshot, in bytes.
     pub snapshot_bytes: u64,
-    /// Entries that are kept in the log behind a snapshot, for followers that are slightly behind; 32 MiB of them at most.
+    /// Number of entries retained after compaction for lagging followers, capped at 32 MiB.
     pub keep_entries: u64,
     /// Bytes of applied entries that stay in memory once a snapshot is more than four times as large. A leader keeps more while a
     /// follower lacks them.
     pub keep_in_memory_bytes: u64,
-    /// Most bytes of entries handed to the state machine at once.
+    /// Maximum bytes of entries passed to the state machine per batch.
     pub apply_bytes_max: u64,
 }
 
 impl Options {
-    /// The default settings for node `id` in a cluster with these members.
+    /// Returns the default options for node `id` with the given membership.
     #[must_use]
     pub fn new(id: NodeId, configuration: Configuration) -> Self {
         Self {
@@ -109,15 +110,15 @@ impl Options {
         }
     }
 
-    /// Longest election timeout; never below the shortest.
+    /// Returns the maximum election timeout, which is never less than the minimum.
     #[must_use]
     pub fn longest_election_timeout_ticks(&self) -> Ticks {
         let shortest = self.election_timeout_ticks;
         self.election_timeout_max_ticks.unwrap_or(2 * shortest - 1).max(shortest)
     }
 
-    /// Longest election timeout after this many terms without a leader: the range doubles with each, up to
-    /// five times.
+    /// Returns the maximum election timeout with backoff. The range doubles for each term without a
+    /// leader, up to five times.
     #[must_use]
     pub fn longest_election_timeout_after(&self, terms: u32) -> Ticks {
         let range = self.longest_election_timeout_ticks() - self.election_timeout_ticks + 1;
@@ -134,10 +135,10 @@ pub struct Base {
     pub chain: Digest,
 }
 
-/// What a store gives back when a node starts.
+/// The state recovered from storage when a node starts.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Recovered {
-    /// Number of this start; higher than at every earlier start.
+    /// The number of times the store has been opened, starting at 1.
     pub epoch: Epoch,
     /// The last durable term and vote.
     pub hard_state: HardState,
@@ -147,14 +148,14 @@ pub struct Recovered {
     pub base: Base,
     /// The log without gaps. It may start before the end of the snapshot, but not after it.
     pub entries: Vec<Entry>,
-    /// Why the log may be incomplete; `None` if it is whole.
+    /// The reason the log may be incomplete, or `None` if it is intact.
     pub quarantine: Option<String>,
-    /// If it may be incomplete: the last entry that it had, if that is known exactly.
+    /// For a quarantined log, the last entry before the data loss, if known exactly.
     pub promised: Option<LogPosition>,
 }
 
 impl Recovered {
-    /// The members by the newest configuration in the log; `first` are those of the new cluster.
+    /// Returns the latest configuration, falling back to the initial one, `first`.
     #[must_use]
     pub fn configuration(&self, first: &Configuration) -> Configuration {
         let newest = self.entries.iter().rev().find_map(Configuration::of);
@@ -166,32 +167,32 @@ impl Recovered {
 /// A client's command that is to be appended to the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
-    /// Names the request in [`Effects::replies`].
+    /// Identifies the request in [`Effects::replies`].
     pub ticket: Ticket,
-    /// A command, or of a session.
+    /// The entry kind: a plain command or a session request.
     pub kind: EntryKind,
-    /// What the entry holds.
+    /// The entry's payload.
     pub command: Bytes,
     /// Cluster time of the proposal in microseconds.
     pub proposed_at_us: u64,
 }
 
-/// A request to change the members (§6).
+/// A membership change request (§6).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeMembers {
-    /// Names the request in [`Effects::replies`].
+    /// Identifies the request in [`Effects::replies`].
     pub ticket: Ticket,
     /// The changes, which take effect together.
     pub changes: Vec<MemberChange>,
-    /// Index of the configuration that they were decided on. If another one is in force, nothing changes, so that a request
-    /// that is repeated acts once.
+    /// The expected index of the active configuration. A mismatch rejects the request, which makes
+    /// retries safe.
     pub decided_on: Option<Index>,
 }
 
-/// Everything that can happen to the core.
+/// An input to the core.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Time has passed: the timers are looked at. Expected about once a tick; a few more or less do no harm.
+    /// Checks the timers. Send this approximately once per tick.
     Tick,
     /// A message arrived.
     Receive(Envelope),
@@ -199,18 +200,18 @@ pub enum Input {
     Propose(Proposal),
     /// An operator changes the members.
     ChangeMembers(ChangeMembers),
-    /// A client wants to read, linearizably.
+    /// A client requests a linearizable read.
     Read(Ticket),
-    /// The same, if the leader may rely on its lease, and so on the clocks of the members.
+    /// A client requests a read that may use the leader's lease, which relies on clocks.
     LeaseRead(Ticket),
-    /// An operator wants another node to lead (thesis 3.10).
+    /// An operator requests a leadership transfer (thesis 3.10).
     Transfer {
-        /// Names the request in [`Effects::replies`].
+        /// Identifies the request in [`Effects::replies`].
         ticket: Ticket,
-        /// Who is to lead; `None`: whoever is best prepared.
+        /// The target node, or `None` to let the leader choose.
         to: Option<NodeId>,
     },
-    /// Which version of entries the other members read, those that are connected. Only a leader uses it.
+    /// The entry version supported by each connected peer. Only the leader uses this.
     Versions(BTreeMap<NodeId, u16>),
     /// The disk has made this write, and all before it, durable.
     Persisted(SyncPoint),
@@ -228,20 +229,20 @@ pub enum Input {
         to: NodeId,
         /// Offset of the chunk in the snapshot, in bytes.
         offset: u64,
-        /// Bytes from there on.
+        /// The chunk's contents.
         chunk: Bytes,
     },
-    /// The file of a snapshot of this node is damaged or gone.
+    /// A local snapshot file is corrupt or missing.
     SnapshotDamaged {
         /// Last entry of the snapshot.
         last: LogPosition,
     },
 }
 
-/// A message, with the write that must be durable before it leaves.
+/// An outgoing message and the write that must be durable before it is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Send {
-    /// Number of the sync point to wait for; with `None` it may leave at once.
+    /// The number of the sync point to wait for, or `None` to send immediately.
     pub after: Option<u64>,
     /// The message.
     pub envelope: Envelope,
@@ -249,7 +250,10 @@ pub struct Send {
     pub cause: Cause,
 }
 
-/// One atomic disk write. Its parts apply in this order: hard state, truncation, entries, pieces, snapshot, compaction.
+/// An atomic disk write.
+///
+/// The fields apply in this order: `hard_state`, `truncate_from`, `entries`, `pieces`, `snapshot`,
+/// `compact_to`. See `Storage::persist` for details.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Persist {
     /// The sync point to return in [`Input::Persisted`].
@@ -274,7 +278,7 @@ pub struct Persist {
 pub struct SnapshotPiece {
     /// Last entry of the snapshot.
     pub last: LogPosition,
-    /// Where it begins. Zero begins the snapshot anew; all others continue it.
+    /// The byte offset in the body. Zero starts a new body, and any other offset continues it.
     pub offset: u64,
     /// The bytes.
     pub bytes: Bytes,
@@ -293,27 +297,27 @@ pub struct PersistSnapshot {
 #[doc(hidden)]
 pub const COMMAND_BYTES_MAX: usize = 4 << 20;
 
-/// The core's answer to a client's request.
+/// The outcome of a client request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The command, or the new configuration, is in the leader's log. It has succeeded when the entry at this position is
     /// applied.
     Appended(LogPosition),
-    /// This node does not lead, so it has appended nothing.
+    /// This node is not the leader, so nothing was appended.
     NotLeader {
         /// The leader, if it is known.
         leader: Option<NodeId>,
     },
-    /// The members do not change.
+    /// The membership change was rejected.
     ChangeRefused(ChangeRefusal),
-    /// Not every member is known to read an entry of this kind, so it was not appended.
+    /// The entry was not appended because some members may not support its kind.
     Unread,
-    /// The command is longer than [`COMMAND_BYTES_MAX`], so it was not appended.
+    /// The command was not appended because it exceeds 4 MiB.
     TooLong {
         /// Its length in bytes.
         bytes: usize,
     },
-    /// Too much waits to be committed or applied, so the command was not appended.
+    /// The command was not appended because the commit or apply backlog is too large.
     Busy {
         /// Bytes in the leader's log that are uncommitted, or that it has not applied.
         uncommitted_bytes: u64,
@@ -325,11 +329,11 @@ pub enum Outcome {
         /// The leader, if it is known.
         leader: Option<NodeId>,
     },
-    /// Another node leads, or why leadership was not transferred.
+    /// The result of a leadership transfer: the new leader, or an error.
     Transferred(Result<NodeId, TransferError>),
 }
 
-/// Everything that the core asks for after a number of steps.
+/// The actions that the caller must perform after one or more steps.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Effects {
     /// Messages to send, in order.
@@ -338,7 +342,7 @@ pub struct Effects {
     pub persist: Option<Persist>,
     /// Committed entries to apply to the state machine, in order.
     pub apply: Batch,
-    /// Answers to clients.
+    /// Responses to clients.
     pub replies: Vec<(Ticket, Outcome)>,
     /// Events since the last call, in order.
     pub events: Vec<Event>,
@@ -370,6 +374,6 @@ pub struct ChunkRequest {
     pub to: NodeId,
     /// Offset in the snapshot, in bytes.
     pub offset: u64,
-    /// Most bytes to read.
+    /// Maximum number of bytes to read.
     pub length: usize,
 }

@@ -62,7 +62,8 @@ impl Raft {
         promised_us * u64::from(1000 - drift_permille) / 1000
     }
 
-    /// Until when this node certainly is the only leader, in microseconds of cluster time; `None`: it is not certain.
+    /// Returns when this node's leader lease expires, in microseconds of cluster time, or `None` if
+    /// it has no lease.
     #[must_use]
     pub fn lease_until_us(&self) -> Option<u64> {
         let RoleState::Leader(leader) = &self.role else { return None };

@@ -3,8 +3,8 @@
 //! A request and its reply are two messages; the names of replies end in `Reply`. Every message is sent in an
 //! [`Envelope`].
 //!
-//! Kept true: a message has everything that its receiver needs to detect an old one: term, epoch, stream and round.
-//! Not here: encoding (`util/codec.rs`), when a message may leave (`Send::after`).
+//! Invariants: a message carries everything needed to detect that it is stale: term, epoch, stream
+//! and round.
 
 use std::fmt;
 
@@ -69,7 +69,7 @@ pub enum Message {
     InstallSnapshotReply(InstallSnapshotReply),
     /// A follower asks the leader for the index at which a read is linearizable (thesis 6.4).
     ReadIndex {
-        /// The read, as the follower names it.
+        /// The follower's identifier for the read.
         ticket: Ticket,
     },
     /// Reply to [`Message::ReadIndex`].
@@ -81,26 +81,28 @@ pub enum Message {
         /// The follower may read once it has applied this index.
         index: Index,
     },
-    /// The leader tells a follower that it had more before its last start than it has now. Without a reply. Since version 2 of
-    /// the wire.
+    /// Notifies a restarted follower that it has lost acknowledged entries. There is no reply.
+    /// Requires peer protocol version 2.
     LostEntries {
         /// The follower had acknowledged entries up to here.
         had: Index,
         /// The follower's epoch, as the leader knows it.
         your_epoch: Epoch,
     },
-    /// The leader hands over: the receiver is to campaign at once (thesis 3.10). Without a reply. Since version 3 of the wire.
+    /// Asks the target of a leadership transfer to campaign immediately (thesis 3.10). There is no
+    /// reply. Requires peer protocol version 3.
     TimeoutNow {
-        /// Last entry of the leader's log. It appends nothing more while it hands over.
+        /// Last entry of the leader's log, which does not grow during the transfer.
         last: LogPosition,
     },
-    /// A [`Message::RequestVote`] of a candidate that the leader has told to campaign: voters need not protect that leader
-    /// from it (thesis 3.10, 4.2.3). Since version 3 of the wire.
+    /// A [`Message::RequestVote`] for a leadership transfer, which voters may grant even while in
+    /// contact with the leader (thesis 3.10, 4.2.3). Requires peer protocol version 3.
     TransferVote {
         /// See [`Message::RequestVote`].
         last: LogPosition,
     },
-    /// Tells a node that asks for votes that it was removed from the cluster. Without a reply. Since version 3 of the wire.
+    /// Notifies a candidate that it was removed from the cluster. There is no reply. Requires peer
+    /// protocol version 3.
     Removed {
         /// Index of a committed configuration without it.
         index: Index,
@@ -159,7 +161,8 @@ pub enum AppendOutcome {
     },
     /// The request was not checked, because its term is old or the receiver is installing a snapshot.
     NotChecked,
-    /// As [`Self::Accepted`], but the follower's state machine differs from the leader's. Since version 2 of the wire.
+    /// Like [`Self::Accepted`], but the follower's state machine differs from the leader's.
+    /// Requires peer protocol version 2.
     Disputed {
         /// At most the last index of the request.
         match_index: Index,
@@ -236,7 +239,7 @@ pub enum SnapshotOutcome {
         /// The last index of the snapshot, or the follower's commit index if that is higher.
         match_index: Index,
     },
-    /// All chunks have arrived, but they do not have the checksum that was announced. Since version 2 of the wire.
+    /// The received snapshot failed its checksum. Requires peer protocol version 2.
     Corrupt,
 }
 
@@ -281,7 +284,7 @@ impl MessageKind {
         Self::Removed,
     ];
 
-    /// Its name as in the paper.
+    /// Returns the name used in the paper.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -311,7 +314,7 @@ impl fmt::Display for MessageKind {
 }
 
 impl Message {
-    /// The kind of this message; an AppendEntries without entries is a heartbeat.
+    /// Returns the kind of this message. An empty `AppendEntries` is a heartbeat.
     #[must_use]
     pub fn kind(&self) -> MessageKind {
         match self {
@@ -333,7 +336,7 @@ impl Message {
         }
     }
 
-    /// Approximate size on the wire in bytes.
+    /// Returns the approximate encoded size in bytes.
     #[must_use]
     pub fn cost_bytes(&self) -> u64 {
         64 + match self {
@@ -440,7 +443,8 @@ impl Message {
         }
     }
 
-    /// This message for a receiver that speaks an older `version` of the wire; `None` if that has no word for it.
+    /// Converts this message to an older peer protocol `version`. Returns `None` if that version
+    /// has no equivalent.
     #[must_use]
     pub fn for_version(mut self, version: u16) -> Option<Self> {
         if version >= self.needed_version() {

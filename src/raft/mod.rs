@@ -1,4 +1,4 @@
-//! The Raft consensus protocol, as a value without clock, disk or network.
+//! The Raft consensus protocol, implemented without I/O.
 //!
 //! This text is for readers who do not know the paper. It explains what Raft does and names the file for each part. "§"
 //! is a section of the paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", extended
@@ -40,8 +40,9 @@
 //! A voter refuses a candidate whose log is less up to date than its own (§5.4.1). The log whose last entry has the
 //! higher term is more up to date; if the terms are equal, the longer log is. The next sections show why this matters.
 //!
-//! Two additions help when the network is cut. Before a node raises its term, it asks whether it could win (PreVote,
-//! thesis 9.6). And a leader that no longer reaches a majority steps down (CheckQuorum, thesis 6.2). (`election.rs`)
+//! Two extensions help during network partitions. A node checks that it could win before it
+//! increments its term (`PreVote`, thesis 9.6), and a leader that cannot reach a majority steps
+//! down (`CheckQuorum`, thesis 6.2). (`election.rs`)
 //!
 //! # Why a majority
 //!
@@ -98,8 +99,9 @@
 //! returns [`Effects`]: messages to send, entries to write, commands to apply. It has no clock, disk, network or
 //! thread. Time is a count of ticks and randomness comes from a seed, so the same inputs always give the same effects.
 //!
-//! The disk is treated like another peer: a [`Persist`] goes out, and its [`SyncPoint`] comes back when the write is
-//! durable. Every message that promises something durable names the sync point that it must wait for.
+//! Disk writes are asynchronous: the core emits a [`Persist`], and the caller returns its
+//! [`SyncPoint`] once it is durable. A message that depends on a write carries the sync point it
+//! must wait for.
 //!
 //! # Files
 //!
@@ -123,8 +125,7 @@
 //! | limits that are not options | `limits.rs` |
 //! | Figure 3 properties | `invariants.rs` |
 //!
-//! Kept true: no message leaves before what it promises is durable.
-//! Not here: calling this module (`node/`); what commands mean (`machine/`).
+//! Invariants: no message is sent before the state it depends on is durable.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -191,7 +192,7 @@ use members::Members;
 use progress::Progress;
 use rng::Rng;
 
-/// One node's part in the protocol, from its start to its end.
+/// The protocol state of a single node.
 #[derive(Clone, Debug)]
 pub struct Raft {
     options: Options,
@@ -297,7 +298,7 @@ struct Leader {
 }
 
 impl Raft {
-    /// A node at its start, with what its store gave back. The same seed gives the same election timeouts.
+    /// Creates a node from its recovered state. The seed determines its election timeouts.
     #[must_use]
     pub fn new(options: Options, recovered: Recovered, seed: u64) -> Self {
         Self::resume(options, recovered, Remembered::default(), seed)
@@ -384,8 +385,10 @@ impl Raft {
         }
     }
 
-    /// Processes one input that was taken at `now_us`, in microseconds of cluster time: they go on while the node or its
-    /// machine is suspended. Never blocks or fails; [`Raft::take_effects`] returns what follows from it.
+    /// Processes one input without blocking. Call [`Raft::take_effects`] to collect the results.
+    ///
+    /// `now_us` is the cluster time in microseconds. It must keep advancing while the process or
+    /// host is suspended.
     pub fn step(&mut self, now_us: u64, input: Input) {
         if self.halted.is_some() {
             return;
@@ -415,7 +418,8 @@ impl Raft {
         invariants::check(self, &before);
     }
 
-    /// The effects of all steps since the last call. Messages may wait for the write in it, by its number.
+    /// Returns the effects accumulated since the last call. Messages may depend on the included
+    /// write (see `Send::after`).
     pub fn take_effects(&mut self) -> Effects {
         if self.halted.is_none() {
             self.flush_leader();

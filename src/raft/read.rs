@@ -16,7 +16,7 @@ use super::types::{Epoch, Index, NodeId, Ticket, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// Most waiting reads of a node's own clients, and most waiting reads in a leader.
+/// Maximum number of pending reads. It applies separately to local clients and to a leader's queue.
 pub const READS_WAITING_MAX: usize = 65_536;
 
 /// Ticks after which a forwarded read is given up, at least: it takes two round trips, and those may be long.

@@ -1,7 +1,8 @@
 //! A small seeded random number generator (xoshiro256++, seeded by splitmix64).
 //!
-//! Kept true: a seed gives the same numbers in every version of this program.
-//! Not here: secrets; its numbers can be predicted.
+//! It is not cryptographically secure.
+//!
+//! Invariants: a seed produces the same sequence in every version of this crate.
 
 /// A stream of random numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -10,21 +11,21 @@ pub struct Rng {
 }
 
 impl Rng {
-    /// The stream that belongs to `seed`.
+    /// Creates a generator from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let mut mixer = seed;
         Self { state: std::array::from_fn(|_| splitmix64(&mut mixer)) }
     }
 
-    /// An independent stream for one purpose. It does not depend on what is drawn from other streams.
+    /// Derives an independent generator for `label`.
     #[must_use]
     pub fn fork(&self, label: u64) -> Self {
         let mut mixer = self.state[0] ^ self.state[3].rotate_left(17) ^ label.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         Self { state: std::array::from_fn(|_| splitmix64(&mut mixer)) }
     }
 
-    /// A random number of 64 bits.
+    /// Returns a random `u64`.
     pub fn next_u64(&mut self) -> u64 {
         let [a, b, c, d] = &mut self.state;
         let result = a.wrapping_add(*d).rotate_left(23).wrapping_add(*a);
@@ -38,7 +39,7 @@ impl Rng {
         result
     }
 
-    /// A random number below `bound`.
+    /// Returns a random number in `0..bound`.
     ///
     /// # Panics
     /// If `bound` is zero.
@@ -47,12 +48,12 @@ impl Rng {
         ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// True with a probability of `numerator / denominator`.
+    /// Returns `true` with probability `numerator / denominator`.
     pub fn chance(&mut self, numerator: u64, denominator: u64) -> bool {
         self.below(denominator) < numerator
     }
 
-    /// True with a probability of `per_million` in a million.
+    /// Returns `true` with probability `per_million / 1_000_000`.
     pub fn chance_per_million(&mut self, per_million: u32) -> bool {
         self.chance(u64::from(per_million), 1_000_000)
     }

@@ -157,8 +157,8 @@ impl Raft {
         self.effects.take_snapshot = Some(request);
     }
 
-    /// What a snapshot of the present state of the machine covers. `None` while that state is being replaced, or differs from
-    /// that of other nodes.
+    /// Returns the metadata for a snapshot of the current state, or `None` while that state is
+    /// being replaced or differs from that of other nodes.
     #[must_use]
     pub fn snapshot_request(&self) -> Option<SnapshotRequest> {
         if self.installing.is_some() || self.dispute.is_some() || self.is_new() {

@@ -1,7 +1,4 @@
 //! The status of a node's core, as plain data for observers.
-//!
-//! Kept true: reading the status changes nothing.
-//! Not here: rates and latencies (`node/meters.rs`), whether the node runs (`model/observation.rs`).
 
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +23,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// Its name in lower case.
+    /// Returns the role's name in lowercase.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -47,7 +44,7 @@ pub struct TermRun {
     pub term: Term,
 }
 
-/// What a leader knows of a follower.
+/// A follower's replication progress, as tracked by the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerStatus {
     /// The follower.
@@ -81,9 +78,9 @@ pub struct Status {
     pub role: Role,
     /// Current term, and the vote in it. They may not be durable yet.
     pub hard_state: HardState,
-    /// The members, by the newest configuration in its log.
+    /// The latest configuration in the log.
     pub configuration: Configuration,
-    /// Leader of its term, as far as it knows; its own id when it leads.
+    /// The leader of the current term, if known. This may be the node itself.
     pub leader: Option<NodeId>,
     /// While campaigning: voters that have granted their vote or pre-vote.
     pub votes: Vec<NodeId>,
@@ -125,66 +122,66 @@ pub struct Status {
     pub peers: Vec<PeerStatus>,
     /// Number of waiting reads.
     pub pending_reads: usize,
-    /// What all members read.
+    /// The log version that all members support.
     pub log_version: LogVersion,
 }
 
 impl Raft {
-    /// This node's id.
+    /// Returns this node's ID.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.options.id
     }
 
-    /// Whether this node is the leader of its term.
+    /// Returns `true` if this node is the leader of its term.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         matches!(self.role, RoleState::Leader(_))
     }
 
-    /// Whether this node is a candidate; a pre-candidate is not.
+    /// Returns `true` if this node is a candidate (not a pre-candidate).
     #[must_use]
     pub fn is_candidate(&self) -> bool {
         matches!(self.role, RoleState::Candidate)
     }
 
-    /// The latest term that this node has seen.
+    /// Returns the latest term this node has seen.
     #[must_use]
     pub fn current_term(&self) -> Term {
         self.hard_state.current_term
     }
 
-    /// Last index of the log that is durable.
+    /// Returns the last durable log index.
     #[must_use]
     pub fn durable(&self) -> Index {
         self.log.durable()
     }
 
-    /// Last index that the state machine has applied.
+    /// Returns the last applied log index.
     #[must_use]
     pub const fn applied(&self) -> Index {
         self.applied
     }
 
-    /// The violation that stopped this node, if there was one.
+    /// Returns the safety violation that halted this node, if any.
     #[must_use]
     pub fn halted(&self) -> Option<&str> {
         self.halted.as_deref()
     }
 
-    /// The members after the entry at `index`, which is not far behind the applied one.
+    /// Returns the configuration as of `index`, which must not be far behind the applied index.
     #[must_use]
     pub fn configuration_at(&self, index: Index) -> &Configuration {
         self.members.at(index)
     }
 
-    /// The entry at `index`, if it is in memory.
+    /// Returns the entry at `index`, if it is in memory.
     #[must_use]
     pub fn entry(&self, index: Index) -> Option<&Entry> {
         self.log.get(index)
     }
 
-    /// The current status.
+    /// Returns the current status.
     #[must_use]
     pub fn status(&self) -> Status {
         let (role, votes, leader) = match &self.role {

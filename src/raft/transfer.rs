@@ -22,40 +22,40 @@ const ROUND_TRIPS: Ticks = 10;
 /// Disk writes in a row that a transfer also waits for: the last entries, the candidate's vote, the others' votes, and one spare.
 const WRITES: Ticks = 4;
 
-/// Why leadership was not transferred.
+/// An error from a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum TransferError {
-    /// Only the leader can hand over.
+    /// This node is not the leader.
     #[error("this node is not the leader")]
     NotLeader {
         /// The leader, if it is known.
         leader: Option<NodeId>,
     },
-    /// It leads already.
+    /// The target is already the leader.
     #[error("{0} is already the leader")]
     LeadsAlready(NodeId),
-    /// One transfer at a time.
+    /// Another transfer is in progress.
     #[error("leadership is already being transferred to {0}")]
     UnderWay(NodeId),
-    /// Only voters can lead.
+    /// The target is not a voter.
     #[error("{0} is not a voter")]
     NotAVoter(NodeId),
-    /// The leader has not heard from it for an election timeout.
+    /// The target has not responded within an election timeout.
     #[error("{0} is not responding to the leader")]
     NotInContact(NodeId),
-    /// It may have lost a part of its log, or its state differs from the leader's.
+    /// The target may have lost log entries, or its state differs from the leader's.
     #[error("{0} is in quarantine, or its state differs from the leader's")]
     Quarantined(NodeId),
-    /// The entries that it needs are compacted.
+    /// The target needs entries that have been compacted.
     #[error("{0} is receiving a snapshot")]
     NeedsSnapshot(NodeId),
-    /// It lacks more entries than can be on their way to it at once.
+    /// The target lags by more than one replication window.
     #[error("{0} is too far behind")]
     Behind(NodeId),
-    /// No other voter could lead.
+    /// No other voter is eligible.
     #[error("no other node can take over as leader right now")]
     Nobody,
-    /// It did not win an election in time. It may still do so.
+    /// The target did not win an election in time, but may still win it.
     #[error("{0} did not take over in time")]
     TookTooLong(NodeId),
 }

@@ -1,10 +1,7 @@
 //! The basic types of the protocol (paper §5.1 and Figure 2).
 //!
-//! Each is a type of its own, so that a term cannot be used as an index. They print as on screens, in golden
-//! transcripts and in logs: `n3`, `7`, `9@7` (index at term).
-//!
-//! Kept true: these are plain values; nothing here depends on a clock, a disk or a network.
-//! Not here: log entries (`entry.rs`), the members of a cluster (`configuration.rs`).
+//! These are distinct types, so a term cannot be used as an index. They display as `n3` (a node),
+//! `7` (a term or index) and `9@7` (index 9 in term 7).
 
 use std::fmt;
 use std::str::FromStr;
@@ -34,7 +31,7 @@ pub fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
     nodes.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
-/// A text that is not a node id.
+/// An error from parsing a node ID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a node id: use a form such as n1 or 1; ids start at 1")]
 pub struct InvalidNodeId(pub String);
@@ -61,13 +58,13 @@ macro_rules! counter {
             /// Zero, the value before the first.
             pub const ZERO: Self = Self(0);
 
-            /// The next number.
+            /// Returns the next value.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0.saturating_add(1))
             }
 
-            /// The previous number, or zero.
+            /// Returns the previous value, saturating at zero.
             #[must_use]
             pub const fn previous(self) -> Self {
                 Self(self.0.saturating_sub(1))
@@ -95,10 +92,10 @@ counter! {
     Epoch
 }
 
-/// One start of a store. Two copies of a folder count on from the same epoch, but with other random numbers.
+/// Identifies one opening of a store. Copies of a directory can share an epoch, but not `boot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incarnation {
-    /// How many starts the store has had, with this one.
+    /// The number of times the store has been opened, including this one.
     pub epoch: Epoch,
     /// Random for each start.
     pub boot: u128,
@@ -107,7 +104,7 @@ pub struct Incarnation {
 /// A duration in ticks. One tick is 10 ms of cluster time.
 pub type Ticks = u64;
 
-/// Names a client's request, so that its outcome can be matched to it. Unique between two starts of a node.
+/// Matches a client request to its outcome. It is unique until the node restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ticket(pub u64);
 
@@ -130,7 +127,7 @@ impl LogPosition {
     /// The position before the first entry.
     pub const ZERO: Self = Self { index: Index::ZERO, term: Term::ZERO };
 
-    /// The position of an entry, from plain numbers.
+    /// Creates a position from an index and a term.
     #[must_use]
     pub const fn new(index: u64, term: u64) -> Self {
         Self { index: Index(index), term: Term(term) }
@@ -155,10 +152,10 @@ impl fmt::Display for LogPosition {
     }
 }
 
-/// Identifies a disk write. It goes out with the write and comes back when the write is durable.
+/// Identifies a disk write. The caller returns it to the core once the write is durable.
 ///
-/// An index alone would not do: the suffix that a write made durable may have been overwritten since. Numbers rise by
-/// one from a node's start on, and the completion of a write includes all earlier ones.
+/// An index alone is ambiguous because entries can be overwritten. Writes are numbered
+/// consecutively from the node's start, and completing one also completes all earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncPoint {
     /// Number of the write since the node's start.

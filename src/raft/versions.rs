@@ -22,21 +22,21 @@ use super::types::NodeId;
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The newest version of messages, entries and snapshots that this program reads.
+/// The highest supported version of messages, entries and snapshots.
 pub const VERSION: u16 = 5;
-/// Since then members can change.
+/// The first version that supports membership changes.
 pub const MEMBERS_SINCE: u16 = 3;
-/// Since then clients have sessions.
+/// The first version that supports client sessions.
 pub const SESSIONS_SINCE: u16 = 4;
-/// Since then a configuration says the log version.
+/// The first version that records the log version in configurations.
 pub const LOG_VERSION_SINCE: u16 = 5;
 
-/// What the log may have, as one node knows it.
+/// A node's view of the cluster's log version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogVersion {
-    /// The newest version of entries that every member reads.
+    /// The highest entry version that every member supports.
     pub version: u16,
-    /// On a leader that cannot raise it yet: the member that reads least, or is not connected.
+    /// On a leader, the outdated or disconnected member that blocks a version upgrade, if any.
     pub waits_for: Option<NodeId>,
 }
 
@@ -65,7 +65,7 @@ pub(super) fn version_of<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> u1
 }
 
 impl Entry {
-    /// The version that it takes to read it.
+    /// Returns the minimum version required to read this value.
     #[must_use]
     pub fn version(&self) -> u16 {
         match self.kind {
@@ -78,7 +78,7 @@ impl Entry {
 }
 
 impl Configuration {
-    /// The version that it takes to read it.
+    /// Returns the minimum version required to read this value.
     #[must_use]
     pub fn version(&self) -> u16 {
         if self.log_version() > 0 {
@@ -92,20 +92,21 @@ impl Configuration {
 }
 
 impl Raft {
-    /// The newest version of entries that every member reads for certain. A leader appends nothing newer.
+    /// Returns the highest entry version that all members are known to support. A leader never
+    /// appends newer entries.
     #[must_use]
     pub fn log_version(&self) -> u16 {
         let decided = self.members.at(self.commit).log_version();
         decided.max(self.options.log_version).max(self.present_version())
     }
 
-    /// The version that it takes to read the log and the state as they are.
+    /// Returns the minimum version required to read the current log and state.
     #[must_use]
     pub fn present_version(&self) -> u16 {
         self.versions.log.max(self.versions.state)
     }
 
-    /// The state has something that takes this version to read, so every member reads it already.
+    /// Records that the state already requires this version, so every member supports it.
     pub fn has_version(&mut self, version: u16) {
         self.versions.state = self.versions.state.max(version);
     }
@@ -126,7 +127,7 @@ impl Raft {
         self.raise_log_version();
     }
 
-    /// Whether it leads, and reads newer entries than it may append.
+    /// Returns `true` if this node is the leader and supports a version above the log version.
     #[must_use]
     pub fn wants_versions(&self) -> bool {
         self.is_leader() && self.log_version() < self.options.reads

@@ -1,7 +1,7 @@
-//! Damage on purpose: one byte of a closed store is flipped, as a disk may do it by itself.
+//! Corruption injection: flips one byte in a closed store.
 //!
-//! Kept true: the byte is one that was written, so the next opening meets it; the length of a file stays.
-//! Not here: how damage is noticed (`judge.rs`, `salvage.rs`), disks that answer badly (`faults.rs`).
+//! Invariants: the byte is part of the stored data, so it is read when the store is next opened.
+//! File sizes do not change.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -13,12 +13,12 @@ use super::folder::Folder;
 /// What is read of a file at a time.
 const BLOCK_BYTES: usize = 64 << 10;
 
-/// Flips a byte in the middle of the log of the node that has its store in `dir`; says where.
+/// Flips a byte in the middle of the log in `dir` and returns a description of its location.
 pub fn flip_log_byte(dir: &Path) -> Result<String, String> {
     flip(dir, &Folder::new(dir).database, "jnl", "log")
 }
 
-/// The same in its snapshot.
+/// Flips a byte of the snapshot in `dir` and returns a description of its location.
 pub fn flip_snapshot_byte(dir: &Path) -> Result<String, String> {
     flip(dir, &Folder::new(dir).snapshots, "snap", "snapshot")
 }

@@ -179,7 +179,8 @@ impl Folder {
     }
 }
 
-/// Whether a folder is missing, or has nothing in it but what is left of a first start that was interrupted.
+/// Returns `true` if a directory is missing, empty, or contains only files from an interrupted
+/// first start.
 #[must_use]
 pub fn holds_nothing(path: &Path) -> bool {
     let Ok(entries) = fs::read_dir(path) else { return !path.exists() };

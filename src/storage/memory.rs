@@ -1,11 +1,10 @@
-//! A store in memory that can crash, and then loses what was not synced.
+//! An in-memory store with simulated crashes.
 //!
-//! A [`MemoryDisk`] survives crashes of its node, as a disk does. [`MemoryStorage`] is the handle that one incarnation of the
-//! node has on it; [`MemoryDisk::crash`] makes the handle useless and keeps or loses each unsynced write as the caller
-//! decides. It has a fence and a mark of its own, so that the judge of real folders finds lost entries here too.
+//! A [`MemoryDisk`] persists across node restarts, and a [`MemoryStorage`] is an open handle to it.
+//! [`MemoryDisk::crash`] invalidates the handle and lets the caller choose which unsynced writes
+//! survive. Lost entries are detected by the same checks as in the on-disk store.
 //!
-//! Kept true: an unsynced write survives only if all before it do.
-//! Not here: how slow or faulty a disk is (`faults.rs`).
+//! Invariants: an unsynced write survives only if all earlier writes do.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{Cursor, Read};
@@ -107,14 +106,14 @@ impl Disk {
     }
 }
 
-/// A disk in memory; clones are the same disk.
+/// An in-memory disk. Clones share the same contents.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk {
     state: Arc<Mutex<Disk>>,
 }
 
 impl MemoryDisk {
-    /// An empty disk.
+    /// Creates an empty disk.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -124,7 +123,7 @@ impl MemoryDisk {
         lock(&self.state)
     }
 
-    /// Opens it for an incarnation of the node; formats it the first time.
+    /// Opens the store, initializing it on first use.
     pub fn open(&self, identity: &Identity) -> Result<MemoryStorage, StorageError> {
         let mut state = self.lock();
         if state.open {
@@ -142,8 +141,10 @@ impl MemoryDisk {
         Ok(MemoryStorage { disk: self.clone(), handle: state.handle })
     }
 
-    /// Crashes the machine. `choose` decides what is left of each unsynced write, by its place (the oldest is 0); after one
-    /// that is not kept whole, all later ones are lost. The open handle cannot be used any more.
+    /// Simulates a power failure and invalidates the open handle.
+    ///
+    /// `choose` receives the index of each unsynced write (0 is the oldest) and returns its
+    /// outcome. All writes after a torn or lost one are lost.
     pub fn crash(&self, mut choose: impl FnMut(usize) -> Survival) {
         let mut state = self.lock();
         let unsynced = std::mem::take(&mut state.unsynced);
@@ -173,7 +174,7 @@ impl MemoryDisk {
         state.handle += 1;
     }
 
-    /// Another disk with the same contents, as a backup of a node that does not run.
+    /// Returns an independent copy of the disk, like a backup of a stopped node.
     #[must_use]
     pub fn copy(&self) -> Self {
         Self { state: Arc::new(Mutex::new(self.lock().clone())) }
@@ -187,13 +188,13 @@ impl MemoryDisk {
         copy
     }
 
-    /// The number of unsynced writes.
+    /// Returns the number of unsynced writes.
     #[must_use]
     pub fn unsynced(&self) -> usize {
         self.lock().unsynced.len()
     }
 
-    /// Damage: synced entries from `from` on are lost, without a trace in the log. Only for a disk that is not open.
+    /// Silently discards synced entries at or after `from`. The disk must not be open.
     pub fn lose_synced_from(&self, from: Index) {
         let mut state = self.lock();
         state.synced.cut_from(from);
@@ -201,7 +202,7 @@ impl MemoryDisk {
         state.written = state.synced.clone();
     }
 
-    /// Damage: a bit of a synced entry flips, if there is such an entry.
+    /// Flips a bit in the synced entry at `index`, if there is one.
     pub fn rot_entry(&self, index: Index) {
         let mut state = self.lock();
         let Disk { synced, written, .. } = &mut *state;
@@ -212,12 +213,12 @@ impl MemoryDisk {
         }
     }
 
-    /// The mark may be older than the last promise, as after a power cut.
+    /// Marks the last acknowledged log position as possibly stale, as after a power failure.
     pub fn doubt_mark(&self) {
         self.lock().is_mark_doubtful = true;
     }
 
-    /// The same in the middle of the log; says where.
+    /// Corrupts an entry in the middle of the log and returns a description of the change.
     pub fn flip_log_byte(&self) -> Result<String, String> {
         let (first, last) = {
             let state = self.lock();
@@ -231,7 +232,7 @@ impl MemoryDisk {
         Ok(format!("a byte of entry {index} is flipped"))
     }
 
-    /// The same in its snapshots.
+    /// Corrupts the snapshots and returns a description of the change.
     pub fn flip_snapshot_byte(&self) -> Result<String, String> {
         if self.lock().bodies.is_empty() {
             return Err("there is no snapshot on its disk yet".to_owned());
@@ -240,7 +241,7 @@ impl MemoryDisk {
         Ok("a byte of its snapshot is flipped".to_owned())
     }
 
-    /// Damage: a bit of each snapshot body flips.
+    /// Flips a bit in each snapshot body.
     pub fn rot_snapshots(&self) {
         for body in self.lock().bodies.values_mut() {
             let mut bytes = body.to_vec();
@@ -252,12 +253,12 @@ impl MemoryDisk {
         }
     }
 
-    /// Damage: term and vote are unreadable.
+    /// Makes the term and vote unreadable.
     pub fn lose_fence(&self) {
         self.lock().vote_lost = true;
     }
 
-    /// What survives every crash: term and vote, the last entry, and the fingerprint of the log up to it.
+    /// Returns the durable term and vote, last log position, and log hash.
     #[must_use]
     pub fn durable(&self) -> (HardState, LogPosition, Digest) {
         let state = self.lock();
@@ -270,7 +271,7 @@ fn path() -> PathBuf {
     PathBuf::from("memory")
 }
 
-/// A handle on a [`MemoryDisk`], until that crashes or is opened again.
+/// An open handle to a [`MemoryDisk`], valid until the disk crashes or is reopened.
 #[derive(Debug)]
 pub struct MemoryStorage {
     disk: MemoryDisk,
@@ -278,7 +279,7 @@ pub struct MemoryStorage {
 }
 
 impl MemoryStorage {
-    /// The disk that it writes to.
+    /// Returns the underlying disk.
     #[must_use]
     pub fn disk(&self) -> MemoryDisk {
         self.disk.clone()
@@ -295,7 +296,7 @@ impl MemoryStorage {
         Ok(state)
     }
 
-    /// Writes without making anything durable.
+    /// Applies `writes` without syncing them.
     pub fn write(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
         let mut state = self.state()?;
         for write in writes {
@@ -346,7 +347,7 @@ impl MemoryStorage {
         }
     }
 
-    /// Makes all that was written durable.
+    /// Makes all previous writes durable.
     pub fn sync(&mut self) -> Result<(), StorageError> {
         let mut state = self.state()?;
         state.settle();

@@ -1,25 +1,17 @@
-//! Storage: what a node still has after a crash (paper Figure 2, persistent state; §7).
+//! Durable storage for a node's log, term, vote and snapshots (paper Figure 2, §7).
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `fjall/` | a node's folder, with the log in a database |
-//! | `memory.rs` | the same in memory, for simulations and clusters without a disk |
-//! | `fence.rs`, `mark.rs` | term and vote; how far the log was promised |
-//! | `commit_bound.rs` | how far the log was known to be committed |
-//! | `snapshots.rs` | bodies of snapshots |
-//! | `known.rs` | the stores of a node's peers |
-//! | `backup.rs`, `founding.rs` | the state of a cluster in a file; a folder that begins with a state |
-//! | `folder.rs`, `files.rs`, `slots.rs`, `records.rs` | folder, files and bytes under these |
-//! | `log_shape.rs`, `judge.rs` | what a group of writes does to a log; whether a log is what was promised |
-//! | `salvage.rs`, `strays.rs` | opening a damaged database; files of other programs in it |
-//! | `faults.rs`, `faulty.rs` | what a bad disk does; a store with such a disk |
+//! [`FjallStorage`](self::fjall::FjallStorage) stores data on disk, and [`memory`] simulates a
+//! disk. To add a backend, implement [`Storage`] and [`Snapshots`], test it with [`contract`], and
+//! pass it to `ServerBuilder::storage`.
 //!
-//! The crash contract: when [`Storage::persist`] returns `Ok`, all its writes survive any crash, of the process or of the
-//! machine. When the node crashes before that, each write survives whole or not at all, and none survives without the
-//! earlier ones. After an error the store is not used any more: nothing is retried, above all no sync.
+//! # Crash safety
 //!
-//! Kept true: a store that has less than it promised is detected ([`Recovered::quarantine`]).
-//! Not here: the threads that call this, and what waits for it (`node/`).
+//! Once [`Storage::persist`] returns `Ok`, its writes must survive a process crash or power
+//! failure. After an earlier crash, a prefix of the writes survives, each one atomically. The only
+//! exception is that a write's term and vote may survive without its log changes. A store is not
+//! used again after an error, and a failed sync is never retried.
+//!
+//! Invariants: a store that has lost acknowledged entries reports it in [`Recovered::quarantine`].
 
 #[doc(hidden)]
 pub mod backup;
@@ -65,20 +57,52 @@ use crate::machine::Frozen;
 use crate::raft::{Base, Configuration, Digest, LogPosition, Persist, Recovered, SnapshotMeta};
 use crate::util::units::size;
 
-/// The store of one node: log, term and vote, snapshots.
+/// Durable storage for one node's log, term, vote and snapshots.
+///
+/// # Implementing
+///
+/// The function that opens a store must:
+///
+/// - Record the [`Identity`] and a random, nonzero store ID when it creates the store.
+/// - Return [`StorageError::WrongIdentity`] if the store belongs to another node or cluster.
+/// - Return [`StorageError::Locked`] if the store is already open. Dropping it releases the lock.
+///
+/// The store also keeps an epoch, which counts successful openings from 1. See the [module
+/// documentation](self) for crash safety, and test your store with [`contract::check`].
 pub trait Storage: Send {
-    /// Returns what is on the disk. To be called once, before anything is persisted; the epoch has been raised durably.
+    /// Returns the stored state. This is called once per opening, before any write.
+    ///
+    /// The incremented [`Recovered::epoch`] must be durable before this returns. Entries must be
+    /// returned unchanged and without gaps, starting right after [`Recovered::base`]. A new store
+    /// returns epoch 1, the default hard state and base, and no entries or snapshot.
     fn load(&mut self) -> Result<Loaded, StorageError>;
 
-    /// Makes `writes` durable, in order, as one group with one sync.
+    /// Applies `writes` in order and makes them durable. One sync is enough for the whole slice,
+    /// which may be empty.
+    ///
+    /// Apply the fields of each [`Persist`] in this order, skipping those that are `None`:
+    ///
+    /// 1. `hard_state`: replace the term and vote.
+    /// 2. `truncate_from`: remove all entries at or after this index.
+    /// 3. `entries`: append these to the log.
+    /// 4. `pieces`: append these to the incoming snapshot body. Offset 0 starts a new body. Pieces
+    ///    need not be durable until their snapshot is recorded.
+    /// 5. `snapshot`: record `meta` as the latest snapshot. Use the body from [`Snapshots::write`]
+    ///    if one matches `meta`, and the incoming body otherwise. If `discard_log` is set, remove
+    ///    all entries and set the log's base to `meta.last` and `meta.chain`.
+    /// 6. `compact_to`: remove all entries up to and including this position, and store it as the
+    ///    log's base.
+    ///
+    /// Delete older snapshot bodies once the new snapshot is durable. `point` need not be stored.
     fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError>;
 
-    /// Does what may follow an acknowledgement, such as writing second copies. Called after each [`Storage::persist`].
+    /// Performs work that can wait until after the acknowledgment, such as writing redundant
+    /// copies. This is called after each [`Storage::persist`].
     fn settle(&mut self) -> Result<(), StorageError> {
         Ok(())
     }
 
-    /// Syncs what only the next write would have synced. Called when none has come for [`mark::SYNC_EVERY`].
+    /// Syncs any data that was deferred to the next write. This is called when the store is idle.
     fn idle(&mut self) -> Result<(), StorageError> {
         Ok(())
     }
@@ -101,45 +125,57 @@ pub trait Storage: Send {
         None
     }
 
-    /// Ends the quarantine durably, when a leader has restored what this store had promised. Until then every opening
-    /// reports it again.
+    /// Durably clears the quarantine after a leader has restored the lost entries.
+    ///
+    /// Until then, every [`Storage::load`] must report the quarantine again.
     fn end_quarantine(&mut self) -> Result<(), StorageError>;
 
-    /// The snapshots of this store, for use on other threads.
+    /// Returns a handle to the snapshot bodies, for concurrent use on other threads.
     fn snapshots(&self) -> Arc<dyn Snapshots>;
 }
 
-/// The bodies of snapshots. One is used only after a [`Persist`] has named it.
+/// Storage for snapshot bodies, keyed by the position of the last entry they cover.
+///
+/// A body becomes the current snapshot only when a [`Persist`] records it, so writing one must
+/// leave the previous body readable. Bodies received in [`Persist::pieces`] must also be readable
+/// through this trait once they are recorded.
 pub trait Snapshots: Send + Sync {
-    /// Writes the body of the snapshot that ends at `last`, durably; returns its size in bytes and its checksum.
+    /// Calls `body` and durably stores its output as the snapshot that ends at `last`.
+    ///
+    /// Returns the size in bytes and the checksum, which must be the unseeded XXH3-128 of the body.
     fn write(&self, last: LogPosition, body: Frozen) -> Result<(u64, Digest), StorageError>;
 
-    /// Reads `length` bytes of a body from `offset` on; fewer at its end.
+    /// Reads `length` bytes of a body, starting at `offset`.
+    ///
+    /// Returns fewer bytes if the body ends first, and none if `offset` is past the end.
     fn read(&self, meta: &SnapshotMeta, offset: u64, length: usize) -> Result<Bytes, StorageError>;
 
-    /// Opens a body for reading, after checking all of it against its checksum.
+    /// Verifies a whole body against the size and checksum in `meta`, and returns a reader for it.
+    ///
+    /// Returns an error if the body is missing, and [`StorageError::Corrupt`] on a mismatch.
     fn open(&self, meta: &SnapshotMeta) -> Result<Box<dyn Read + Send>, StorageError>;
 }
 
-/// What a store found when it was opened.
+/// The state returned by [`Storage::load`].
 #[derive(Debug)]
 pub struct Loaded {
-    /// What the core starts with.
+    /// The initial state for the Raft core.
     pub recovered: Recovered,
-    /// What was repaired or is unusual, a sentence each, for people.
+    /// Human-readable messages about repairs and anomalies. Normally empty.
     pub notes: Vec<String>,
-    /// Id of the store: random, drawn when it was formatted. A wiped disk gets another one.
+    /// The store ID, chosen randomly at creation. It must be nonzero and stable across openings. A
+    /// wiped store must get a new ID.
     pub store: u128,
 }
 
-/// The node that a store belongs to; written when it is formatted, checked at each opening.
+/// The owner of a store, recorded at creation and verified each time the store is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Id of the cluster, random.
+    /// The cluster ID.
     pub cluster: u128,
-    /// Id of the node.
+    /// The node ID.
     pub node: crate::raft::NodeId,
-    /// The members that the node knew when it was new; none if it was to learn them from the log.
+    /// The initial membership. Empty for a node that learns the membership from the log.
     pub configuration: Configuration,
 }
 
@@ -160,7 +196,7 @@ impl Identity {
 }
 
 impl StorageError {
-    /// Whether the reason is a full disk or a used up quota.
+    /// Returns `true` if the error was caused by a full disk or an exceeded quota.
     #[must_use]
     pub fn is_no_space(&self) -> bool {
         match self {
@@ -173,7 +209,7 @@ impl StorageError {
     }
 }
 
-/// Why a store cannot be opened, read or written. The node stops with each of them.
+/// An error from opening, reading or writing a store. It causes the node to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// A file operation failed.
@@ -181,7 +217,7 @@ pub enum StorageError {
     Io {
         /// The operation, as in "reading".
         doing: &'static str,
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The operating system's error.
         #[source]
@@ -201,25 +237,25 @@ pub enum StorageError {
         size(*.free_bytes), size(*.needed_bytes)
     )]
     NoSpace {
-        /// The node's folder.
+        /// The node's directory.
         path: PathBuf,
         /// Free bytes on its file system.
         free_bytes: u64,
         /// Bytes that must be free.
         needed_bytes: u64,
     },
-    /// Another process, or another store in this one, has the folder open.
+    /// The directory is already open in this or another process.
     #[error("{path} is in use by another process; stop it, or choose another directory with --data-dir")]
     Locked {
-        /// The node's folder.
+        /// The node's directory.
         path: PathBuf,
     },
-    /// The folder was not made by this program.
+    /// The directory was not created by raft-tui.
     #[error("{path} is not a raft-tui data directory: {why}; nothing was changed")]
     Foreign {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
-        /// The evidence, for people.
+        /// A description of the problem.
         why: String,
     },
     /// A file belongs to another cluster, node or store.
@@ -227,34 +263,33 @@ pub enum StorageError {
     WrongIdentity {
         /// The file.
         path: PathBuf,
-        /// To whom it belongs.
+        /// The actual owner.
         found: String,
-        /// To whom it should belong.
+        /// The expected owner.
         wanted: String,
     },
-    /// The folder belongs to a cluster of other members. A node that counts another majority than its peers could lead beside
-    /// their leader.
+    /// The stored membership differs from the configured one, which could allow two leaders.
     #[error(
         "{path} belongs to a cluster of {found}, but the node was started with {wanted}: pass the \
          cluster's initial or current members with --peers"
     )]
     OtherMembers {
-        /// The file that knows its members.
+        /// The file that records the membership.
         path: PathBuf,
-        /// The members that it knows.
+        /// The stored membership.
         found: Configuration,
-        /// The members that were named.
+        /// The configured membership.
         wanted: Configuration,
     },
-    /// The folder has less than the node had in it.
+    /// The directory is missing data that the node previously stored.
     #[error(
         "{path} {why}; the node cannot vote safely without its later votes and entries: restore its \
          latest data directory, or start a new cluster in another directory; nothing was changed"
     )]
     Outdated {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
-        /// The evidence, for people.
+        /// A description of the problem.
         why: String,
     },
     /// A newer version of this program wrote the file.
@@ -270,12 +305,12 @@ pub enum StorageError {
         /// The newest format that this program reads.
         supported: u32,
     },
-    /// A newer version of this program wrote something that this one does not know.
+    /// The store contains unsupported data written by a newer version.
     #[error("{path} was written by a newer version of raft-tui ({why}); use that version")]
     NewerData {
         /// The database.
         path: PathBuf,
-        /// What is not known.
+        /// A description of the unsupported data.
         why: String,
     },
     /// Term and vote are lost: the node must never vote again under its id.
@@ -284,23 +319,23 @@ pub enum StorageError {
          node from the cluster, delete its data directory, and add a new node"
     )]
     Amnesia {
-        /// The fence.
+        /// The file that stores the term and vote.
         path: PathBuf,
         /// How they were lost.
         why: String,
     },
-    /// A file is not what was written.
+    /// A file is corrupt.
     #[error("{path} is damaged: {why}")]
     Corrupt {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// The evidence, for people.
+        /// A description of the corruption.
         why: String,
     },
-    /// A fault was injected on purpose.
+    /// An injected fault caused the operation to fail.
     #[error("injected fault: {0}")]
     Injected(String),
-    /// The store failed before, and is not used any more.
+    /// The store is unusable because of an earlier failure.
     #[error("the store is unusable after an earlier failure: {0}")]
     Poisoned(String),
 }

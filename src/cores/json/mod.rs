@@ -1,11 +1,10 @@
-//! Cores moved by JSON commands, one object a line: what `raft-tui core` does.
+//! The JSON Lines interface to the harness, used by `raft-tui core`.
 //!
-//! For teaching (Figures 7 and 8 of the paper are worked examples in `docs/internals/core-harness.md`), for test suites in any language,
-//! for a debugger.
+//! Use it for teaching, debugging, or test suites in any language. `docs/internals/core-harness.md`
+//! works through Figures 7 and 8 of the paper.
 //!
-//! Kept true: one answer a command; an invalid command changes nothing and is answered with an error; the same commands
-//! have the same answers for ever.
-//! Not here: how cores behave (`cores/mod.rs`), standard input and output (`cli/core.rs`).
+//! Invariants: each command produces one response. An invalid command returns an error and has no
+//! effect. The same commands always produce the same responses.
 
 mod commands;
 mod dump;
@@ -21,19 +20,19 @@ use error::CommandError;
 use fields::Fields;
 use recorder::Recorder;
 
-/// Version of the commands and answers.
+/// The version of the command and response format.
 pub const VERSION: u64 = 1;
 
-/// The answer to one command.
+/// The response to one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
     /// The object to be written.
     pub json: Json,
-    /// Whether the command was carried out.
+    /// Whether the command succeeded.
     pub ok: bool,
 }
 
-/// Carries out commands on the cores that the first one makes.
+/// Executes JSON commands. The first command creates the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Interpreter {
     cores: Option<Cores<Recorder>>,
@@ -42,7 +41,7 @@ pub struct Interpreter {
 }
 
 impl Interpreter {
-    /// Carries out one line. `None` for an empty line and for a comment, which starts with `#`.
+    /// Executes one line. Returns `None` for an empty line or a `#` comment.
     pub fn run_line(&mut self, line: &str) -> Option<Response> {
         self.lines += 1;
         let line = line.trim();
@@ -53,7 +52,7 @@ impl Interpreter {
         Some(self.run_command(line, &mut name).unwrap_or_else(|error| self.error(name.as_deref(), &error)))
     }
 
-    /// Answers a line that is not text that could be read, with the reason.
+    /// Returns an error response for a line that could not be read.
     pub fn reject_line(&mut self, why: &str) -> Response {
         self.lines += 1;
         self.error(None, &CommandError::NotAnObject(why.to_owned()))

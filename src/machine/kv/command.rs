@@ -28,13 +28,13 @@ use crate::util::text::{nearest, sanitize_str};
 /// First byte of every encoded command, query and reply.
 pub const FORMAT_VERSION: u8 = 1;
 
-/// How many entries LIST returns when no limit is given.
+/// Default number of entries returned by `LIST`.
 pub const LIST_DEFAULT: u64 = 100;
 
-/// How many entries LIST returns at most.
+/// Maximum number of entries returned by `LIST`.
 pub const LIST_MAX: u64 = 1_000;
 
-/// How many bytes of keys and values LIST returns at most. The first entry is always returned.
+/// Maximum total size of the keys and values in a `LIST` reply. The first entry is always returned.
 pub const LIST_BYTES_MAX: usize = 1 << 20;
 
 /// How much of a key, and of a value, a line of the log shows, in cells.
@@ -43,10 +43,10 @@ const PREVIEW_CELLS: usize = 40;
 /// How many entries of a LIST a line of the log shows.
 const PREVIEW_ENTRIES: usize = 8;
 
-/// Changes the store.
+/// A command that modifies the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KvCommand {
-    /// Gives a key a value.
+    /// Sets the value of a key.
     Set {
         /// At most [`KEY_MAX`] bytes.
         key: Bytes,
@@ -58,16 +58,16 @@ pub enum KvCommand {
         /// At most [`KEY_MAX`] bytes.
         key: Bytes,
     },
-    /// Compare and set: gives a key a new value if it has the expected one.
+    /// Compare-and-swap: sets a key only if it has the expected value.
     Cas {
         /// At most [`KEY_MAX`] bytes.
         key: Bytes,
-        /// The value that the key must have; `None`: the key must not exist.
+        /// The expected value, or `None` if the key must not exist.
         expected: Option<Bytes>,
         /// At most [`VALUE_MAX`] bytes.
         new: Bytes,
     },
-    /// Adds to a value that is a whole number of 64 bits, written in decimal. A key that does not exist counts as 0.
+    /// Increments a value stored as a decimal 64-bit integer. A missing key counts as 0.
     Incr {
         /// At most [`KEY_MAX`] bytes.
         key: Bytes,
@@ -76,51 +76,51 @@ pub enum KvCommand {
     },
 }
 
-/// Reads the store.
+/// A read-only query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KvQuery {
-    /// One value.
+    /// Returns the value of a key.
     Get {
         /// At most [`KEY_MAX`] bytes.
         key: Bytes,
     },
-    /// The entries whose keys begin with the prefix.
+    /// Returns the entries whose keys start with a prefix.
     List {
         /// Empty for all keys.
         prefix: Bytes,
-        /// How many entries at most; 1 to [`LIST_MAX`].
+        /// Maximum number of entries, from 1 to [`LIST_MAX`].
         limit: u64,
     },
 }
 
-/// What the store answers.
+/// A reply to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KvReply {
-    /// To SET.
+    /// The reply to `SET`.
     Stored,
-    /// To DELETE: whether the key existed.
+    /// The reply to `DELETE`: whether the key existed.
     Deleted(bool),
-    /// To CAS.
+    /// The reply to `CAS`.
     Swapped {
-        /// Whether the key has the new value.
+        /// Whether the swap succeeded.
         swapped: bool,
-        /// If not: the value that was found instead, `None` when the key does not exist.
+        /// If the swap failed, the current value, or `None` if the key does not exist.
         current: Option<Bytes>,
     },
-    /// To INCR: the new value.
+    /// The reply to `INCR`: the new value.
     Number(i64),
-    /// To GET: `None` when the key does not exist.
+    /// The reply to `GET`: the value, or `None` if the key does not exist.
     Value(Option<Bytes>),
-    /// To LIST: entries in the order of keys, and whether there are more.
+    /// The reply to `LIST`: the entries in key order, and whether more remain.
     Entries(Vec<(Bytes, Bytes)>, bool),
-    /// Why the request was refused. Nothing was changed.
+    /// The request was rejected for this reason and had no effect.
     Error(String),
 }
 
-/// Why bytes are not a command or a query; the text of [`KvReply::Error`].
+/// A decoding or validation error. Clients receive its message in [`KvReply::Error`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KvError {
-    /// There are no bytes.
+    /// The input is empty.
     #[error("empty request")]
     Empty,
     /// Written by a newer version, or by another program.
@@ -161,13 +161,13 @@ fn check(key: &[u8], values: &[&[u8]]) -> Result<(), KvError> {
 }
 
 impl KvCommand {
-    /// As bytes for the log.
+    /// Encodes the command.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encode(self)
     }
 
-    /// From bytes of the log, limits checked.
+    /// Decodes a command and checks its size limits.
     pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
         let command: Self = decode(bytes)?;
         match &command {
@@ -222,13 +222,13 @@ impl KvCommand {
 }
 
 impl KvQuery {
-    /// As bytes for a read.
+    /// Encodes the query.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encode(self)
     }
 
-    /// From bytes of a read, limits checked.
+    /// Decodes a query and checks its limits.
     pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
         let query: Self = decode(bytes)?;
         match &query {
@@ -256,14 +256,14 @@ impl KvQuery {
 }
 
 impl KvReply {
-    /// As bytes for the client.
+    /// Encodes the reply.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         // The usual reply needs no allocation.
         if *self == Self::Stored { Bytes::from_static(&[FORMAT_VERSION, 0]) } else { encode(self) }
     }
 
-    /// From bytes of a node.
+    /// Decodes a reply.
     pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
         decode(bytes)
     }
@@ -321,21 +321,22 @@ fn unreadable(what: &str, bytes: &[u8], why: &KvError) -> String {
     format!("({} bytes, not a {what}: {why})", bytes.len())
 }
 
-/// One safe line for the bytes of a command, long keys and values cut as `…(+n)`.
+/// Formats a command as one terminal-safe line, truncating long keys and values with `…(+n)`.
 #[must_use]
 pub fn describe_command(bytes: &[u8]) -> String {
     let command = KvCommand::decode(bytes).map(|command| command.print(PREVIEW_CELLS));
     command.unwrap_or_else(|why| unreadable("command", bytes, &why))
 }
 
-/// One safe line for the bytes of a query, a long key cut as `…(+n)`.
+/// Formats a query as one terminal-safe line, truncating a long key with `…(+n)`.
 #[must_use]
 pub fn describe_query(bytes: &[u8]) -> String {
     let query = KvQuery::decode(bytes).map(|query| query.print(PREVIEW_CELLS));
     query.unwrap_or_else(|why| unreadable("query", bytes, &why))
 }
 
-/// One safe line for the bytes of a reply, long values cut as `…(+n)` and long lists as `(and more)`.
+/// Formats a reply as one terminal-safe line, truncating long values with `…(+n)` and long lists
+/// with `(and more)`.
 #[must_use]
 pub fn describe_reply(bytes: &[u8]) -> String {
     let reply = KvReply::decode(bytes).map(|reply| reply.print(PREVIEW_CELLS, PREVIEW_ENTRIES, ", "));

@@ -16,13 +16,13 @@ use crate::util::text::{Escapes, Untrusted, cut_mark, escape_prefix};
 /// How much of a word an error shows, in cells.
 const SHOWN_CELLS: usize = 32;
 
-/// A line is not a command or a query. The message is safe to show.
+/// An error from parsing a command or query. The message is safe to print to a terminal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ParseError {
     /// Number of the word that is wrong or missing, counted from 1.
     pub word: usize,
-    /// Names the word and says what was expected.
+    /// A message that identifies the word and the expected input.
     pub message: String,
 }
 
@@ -140,10 +140,10 @@ fn escape(chars: &mut std::str::Chars<'_>, bytes: &mut Vec<u8>) -> Result<(), St
     Ok(())
 }
 
-/// Prints `bytes` as a word: bare if it is plain to read, else in double quotes with escapes.
+/// Formats `bytes` as one word, quoting and escaping it if necessary.
 ///
-/// A word of more than about `cells` cells is cut and ends in `…(+n)`, where n is the number of missing bytes. It does not
-/// parse back then.
+/// Output wider than about `cells` columns is truncated with `…(+n)`, where `n` is the number of
+/// omitted bytes. Truncated output does not round-trip.
 pub fn print_word(bytes: &[u8], cells: usize) -> String {
     let plain = |b: &u8| b.is_ascii_alphanumeric() || b"_-./:@%+,=*~^!?{}[]<>&|$".contains(b);
     let bare = !bytes.is_empty() && bytes.iter().all(plain);

@@ -11,7 +11,8 @@ use crate::machine::command_set::hidden;
 /// Follows a value that was cut; the number of missing bytes and `)` come next.
 const CUT: &str = "…(+";
 
-/// The text of [`describe_command`](super::describe_command) with a length in place of each value. Keys stay.
+/// Replaces each value in the output of [`describe_command`](super::describe_command) with its
+/// length. Keys remain visible.
 #[must_use]
 pub fn mask_values(described: &str) -> String {
     understood(described).unwrap_or_else(|| hidden(described.len()))

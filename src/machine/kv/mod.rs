@@ -1,17 +1,10 @@
-//! The key-value store: SET, DELETE, CAS and INCR change it, GET and LIST read it.
+//! The built-in key-value store.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `command.rs` | commands, queries and replies, as text and as bytes |
-//! | `lexer.rs` | how a line is split into words |
-//! | `mask.rs` | a described command without its values |
-//! | `pages.rs` | keys and values in memory |
-//! | `store.rs` | what commands do |
+//! [`KvStore`] supports the commands `SET`, `DELETE`, `CAS` and `INCR`, and the queries `GET` and
+//! `LIST`. [`KvCommands`] parses and formats them. Keys and values are arbitrary bytes, limited by
+//! [`KEY_MAX`] and [`VALUE_MAX`].
 //!
-//! Consoles use it through [`KvCommands`], as they use every machine's.
-//!
-//! Kept true: keys and values are any bytes within the limits; a printed command parses back to the same command.
-//! Not here: finding the leader and asking again (`session/`).
+//! Invariants: a printed command parses back to the same command.
 
 mod command;
 mod lexer;
@@ -31,10 +24,10 @@ pub use store::KvStore;
 
 use super::{CommandSet, ReplyValue};
 
-/// Longest key in bytes.
+/// Maximum key length in bytes.
 pub const KEY_MAX: usize = 1 << 10;
 
-/// Longest value in bytes.
+/// Maximum value length in bytes.
 pub const VALUE_MAX: usize = 64 << 10;
 
 /// Keys that automatic load writes to.
@@ -50,7 +43,7 @@ pub fn parse_query(line: &str) -> Result<Bytes, ParseError> {
     Ok(line.parse::<KvQuery>()?.encode())
 }
 
-/// How the store's commands are written.
+/// The command set of the key-value store.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KvCommands;
 

@@ -28,31 +28,31 @@ pub struct KvStore {
 }
 
 impl KvStore {
-    /// An empty store.
+    /// Creates an empty store.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Number of keys.
+    /// Returns the number of keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether the store has no keys.
+    /// Returns `true` if the store has no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The value of `key`.
+    /// Returns the value of `key`.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
         self.entries.get(key)
     }
 
-    /// Carries out a command.
+    /// Executes a command.
     pub fn execute(&mut self, command: KvCommand) -> KvReply {
         match command {
             KvCommand::Set { key, value } => self.set(&key, &value),
@@ -85,7 +85,7 @@ impl KvStore {
         }
     }
 
-    /// Answers a query without changing anything.
+    /// Evaluates a query.
     #[must_use]
     pub fn ask(&self, query: &KvQuery) -> KvReply {
         match query {

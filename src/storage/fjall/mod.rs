@@ -1,21 +1,19 @@
-//! A node's store on disk: the log in fjall, with fence, mark and snapshots beside it (paper Figure 2, §7).
+//! The on-disk store, which keeps the log in a fjall database (paper Figure 2, §7).
 //!
-//! `node-N/` holds `lock`, `fence`, `mark`, `commit`, `snap/` and `db/`.
+//! Each `node-N/` directory contains `lock`, `fence` (the term and vote), `mark` (the last
+//! acknowledged log position), `commit` (the known commit position), `snap/` and `db/`.
 //!
-//! One write: the fence, if term or vote change; pieces of a snapshot; the mark, if the log becomes shorter; one batch
-//! with one sync; the mark. A vote alone is durable with the fence; the copy in the database follows with the next batch.
+//! A write proceeds in this order:
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `opening.rs` | the order of one opening |
-//! | `database.rs` | the log as keys and records |
-//! | `segments.rs` | which entries share a key |
-//! | `false_quarantine.rs` | restoring a log that an earlier release set aside by mistake |
-//! | `engine.rs` | the database below: fjall |
-//! | `worker_failure.rs` | why a flush or compaction of it failed |
+//! 1. Update `fence` if the term or vote changed.
+//! 2. Write any snapshot pieces.
+//! 3. Lower `mark` if the log is being truncated.
+//! 4. Write and sync one database batch.
+//! 5. Update `mark`.
 //!
-//! Kept true: what `persist` has acknowledged is found again, or the node is in quarantine.
-//! Not here: opening a damaged database (`salvage.rs`), what counts as damage (`judge.rs`).
+//! A vote is durable once it is in `fence`. It is copied to the database with the next batch.
+//!
+//! Invariants: either every acknowledged write is recovered, or the node is quarantined.
 
 mod database;
 #[doc(hidden)]
@@ -47,17 +45,17 @@ use super::{Identity, Loaded, Snapshots, Storage, StorageError};
 use crate::raft::{Base, Configuration, Epoch, HardState, NodeId, Persist};
 use crate::util::mutants::mutant;
 
-/// Free space below which nothing is written, in bytes: 256 MiB.
+/// The default minimum free disk space required for writes: 256 MiB.
 pub const MIN_FREE_BYTES: u64 = 256 << 20;
 
-/// Settings of a store on disk.
+/// Options for [`FjallStorage`].
 #[derive(Clone, Debug)]
 pub struct FjallOptions {
-    /// Free space below which nothing is written, in bytes.
+    /// Minimum free disk space required for writes, in bytes.
     pub min_free_bytes: u64,
-    /// The file layer under fence, mark and snapshots.
+    /// The file system layer used for `fence`, `mark` and snapshots.
     pub files: Arc<dyn Files>,
-    /// The store that the node is known to have had; `None`: an empty folder becomes a new node.
+    /// The node's previously recorded store. If `None`, an empty directory becomes a new node.
     pub former: Option<Former>,
     /// What keeps the log; `None`: fjall. For tests on simulated disks.
     #[doc(hidden)]
@@ -67,12 +65,12 @@ pub struct FjallOptions {
     pub now: fn() -> Instant,
 }
 
-/// What is known of a node's store from outside its folder.
+/// Information about a node's store that was recorded outside its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Former {
-    /// Its id, if that is known.
+    /// The store ID, if known.
     pub store: Option<u128>,
-    /// How often it had been started at least.
+    /// A lower bound on the store's epoch.
     pub epoch: Epoch,
 }
 
@@ -112,15 +110,16 @@ impl std::fmt::Debug for FjallStorage {
 }
 
 impl FjallStorage {
-    /// Opens the folder of one node, or makes it when it is missing or empty; its parent must be there.
+    /// Opens the store in `dir`, creating it if `dir` is missing or empty. The parent must exist.
     ///
-    /// A folder that is foreign, locked, newer, or of another node or cluster stays as it was.
+    /// Fails without modifying the directory if it is locked, has a newer format, or belongs to
+    /// another program, node or cluster.
     pub fn open(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<Self, StorageError> {
         let min_free_bytes = options.min_free_bytes;
         opening::open(dir, identity, options).map_err(|error| explain(&Folder::new(dir), min_free_bytes, error))
     }
 
-    /// Id of the store, and how often it has been started.
+    /// Returns the store ID and epoch.
     #[must_use]
     pub fn store(&self) -> (u128, Epoch) {
         let record = self.fence.record();
@@ -244,7 +243,7 @@ impl FjallStorage {
 }
 
 impl FjallStorage {
-    /// The members by the newest configuration that was found; `first` are those that the node started with.
+    /// Returns the latest recovered configuration, falling back to the initial one, `first`.
     #[must_use]
     pub fn configuration(&self, first: &Configuration) -> Configuration {
         self.loaded.as_ref().map_or_else(|| first.clone(), |loaded| loaded.recovered.configuration(first))
@@ -341,7 +340,7 @@ fn leaves_log_alone(write: &Persist) -> bool {
     truncate_from.is_none() && entries.is_empty() && snapshot.is_none() && compact_to.is_none()
 }
 
-/// The folder of a node in a data folder.
+/// Returns the path of a node's directory within a data directory.
 #[must_use]
 pub fn node_dir(data: &Path, node: NodeId) -> PathBuf {
     data.join(format!("node-{}", node.0))
