@@ -50,7 +50,8 @@ impl Stored {
         stored
     }
 
-    /// Adds a snapshot of the first `count` entries of a log that begins at index 1; they stay in the log.
+    /// Adds a snapshot of the first `count` entries of a log that begins at index 1; they stay in
+    /// the log.
     #[must_use]
     pub fn with_snapshot(mut self, count: usize, configuration: Configuration) -> Self {
         let covered = &self.entries[..count.min(self.entries.len())];
@@ -136,7 +137,8 @@ pub struct Disk {
     pub lost: bool,
     /// If `lost` is set, the last entry before the loss, if known exactly.
     pub promised: Option<LogPosition>,
-    /// Bodies of the newest snapshot and of those that are not named in `synced` yet, by their last entry.
+    /// Bodies of the newest snapshot and of those that are not named in `synced` yet, by their last
+    /// entry.
     pub files: BTreeMap<LogPosition, Bytes>,
     /// A partially received snapshot. It is separate from `files` because the node may take its own
     /// snapshot at the same position.

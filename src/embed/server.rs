@@ -111,13 +111,15 @@ impl Server {
         self.monitoring.as_ref().map(host::Monitoring::address)
     }
 
-    /// Returns a handle for reading the node's state, submitting requests, administering the cluster and stopping the node.
+    /// Returns a handle for reading the node's state, submitting requests, administering the
+    /// cluster and stopping the node.
     #[must_use]
     pub fn handle(&self) -> ServerHandle {
         self.handle.clone()
     }
 
-    /// Runs until [`ServerHandle::stop`] is called or the node halts. This is usually spawned as a task.
+    /// Runs until [`ServerHandle::stop`] is called or the node halts. This is usually spawned as a
+    /// task.
     pub async fn run(self) -> Result<(), NodeError> {
         self.run_until(std::future::pending()).await
     }
@@ -283,16 +285,18 @@ impl ServerBuilder {
         self
     }
 
-    /// Joins a running cluster through the peer addresses of some of its nodes, instead of founding one with
-    /// [`peers`](Self::peers). This needs [`listen`](Self::listen). The node then waits for
-    /// [`ClusterAdmin::add_voter`](crate::ClusterAdmin::add_voter). Later starts may repeat this setting.
+    /// Joins a running cluster through the peer addresses of some of its nodes, instead of founding
+    /// one with [`peers`](Self::peers). This needs [`listen`](Self::listen). The node then waits
+    /// for [`ClusterAdmin::add_voter`](crate::ClusterAdmin::add_voter). Later starts may repeat
+    /// this setting.
     pub fn join<A: Into<String>>(mut self, addresses: impl IntoIterator<Item = A>) -> Self {
         self.join = addresses.into_iter().map(Into::into).collect();
         self
     }
 
-    /// Like [`bootstrap`](Self::bootstrap), but safe to set on every start. With an empty directory, the start first looks
-    /// for members for a few seconds, and fails if one remembers this node. A node that is not among its `peers` joins them.
+    /// Like [`bootstrap`](Self::bootstrap), but safe to set on every start. With an empty
+    /// directory, the start first looks for members for a few seconds, and fails if one remembers
+    /// this node. A node that is not among its `peers` joins them.
     pub fn bootstrap_once(mut self, once: bool) -> Self {
         self.bootstrap_once = once;
         self
@@ -304,7 +308,8 @@ impl ServerBuilder {
         self
     }
 
-    /// Sets the minimum election timeout; the maximum is twice that. The default is 300 ms. Use the same on all nodes.
+    /// Sets the minimum election timeout; the maximum is twice that. The default is 300 ms. Use the
+    /// same on all nodes.
     pub fn election_timeout(mut self, timeout: Duration) -> Self {
         self.election_timeout = Some(timeout);
         self
@@ -331,7 +336,8 @@ impl ServerBuilder {
 
     /// Keeps the log and snapshots in your own store. `open` creates or reopens it, and may block.
     ///
-    /// Test the store with [`storage::contract`](crate::storage::contract). The [`data_dir`](Self::data_dir) is still required.
+    /// Test the store with [`storage::contract`](crate::storage::contract). The
+    /// [`data_dir`](Self::data_dir) is still required.
     pub fn storage<S: Storage + 'static>(
         mut self,
         open: impl Fn(&Identity) -> Result<S, StorageError> + Send + Sync + 'static,
@@ -340,8 +346,9 @@ impl ServerBuilder {
         self
     }
 
-    /// Creates the data directory from a backup, as a member of a new cluster of the [`peers`](Self::peers). Do this on each
-    /// of them with the same file, then start them. The directory must be missing or empty. This blocks on the disk.
+    /// Creates the data directory from a backup, as a member of a new cluster of the
+    /// [`peers`](Self::peers). Do this on each of them with the same file, then start them. The
+    /// directory must be missing or empty. This blocks on the disk.
     pub fn restore(&self, backup: impl AsRef<Path>) -> Result<(), NodeError> {
         let HostSpec { data_dir, id, peers, cluster, storage, .. } = self.clone().spec()?;
         if storage.is_some() || peers.is_empty() {

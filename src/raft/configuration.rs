@@ -1,8 +1,8 @@
 //! Cluster membership and quorums (paper §5.1 to §5.3, §6; thesis 4.2, 4.3).
 //!
-//! Voters elect leaders and commit entries. Learners only receive the log (thesis 4.2.1). While voters change, the
-//! configuration is *joint*: every decision needs a majority of the former voters and one of the new voters, so that the
-//! two can never decide differently.
+//! Voters elect leaders and commit entries. Learners only receive the log (thesis 4.2.1). While
+//! voters change, the configuration is *joint*: every decision needs a majority of the former
+//! voters and one of the new voters, so that the two can never decide differently.
 //!
 //! A configuration is stored as a log entry. It records its index, the log version that all members
 //! support, and the highest node ID so far. IDs are never reused, because a replacement node would
@@ -123,7 +123,8 @@ pub enum ChangeRefusal {
     /// A leadership transfer is in progress.
     #[error("leadership is being transferred: try again")]
     Transfer,
-    /// The leader does not know yet which configuration is committed (the correction of 2015 to thesis 4.1).
+    /// The leader does not know yet which configuration is committed (the correction of 2015 to
+    /// thesis 4.1).
     #[error("the leader has just been elected: try again")]
     NotReady,
     /// The membership has changed since the request was created.

@@ -19,7 +19,8 @@ use super::versions::VERSION;
 /// How often the range of election timeouts doubles at most: to 5 s with the default options.
 const DOUBLINGS_MAX: u32 = 5;
 
-/// Settings of a node. The defaults are for ticks of 10 ms: heartbeats every 50 ms, election timeouts of 150 to 300 ms.
+/// Settings of a node. The defaults are for ticks of 10 ms: heartbeats every 50 ms, election
+/// timeouts of 150 to 300 ms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// Id of this node.
@@ -34,11 +35,13 @@ pub struct Options {
     pub election_timeout_max_ticks: Option<Ticks>,
     /// Time between heartbeats.
     pub heartbeat_ticks: Ticks,
-    /// How long a leader's disk may be stalled, while a majority of the others makes progress, before it steps down.
+    /// How long a leader's disk may be stalled, while a majority of the others makes progress,
+    /// before it steps down.
     pub disk_stall_ticks: Ticks,
     /// Start every campaign with a pre-vote (thesis 9.6).
     pub pre_vote: bool,
-    /// Step down without answers from a majority, and refuse candidates while a leader is in contact (thesis 6.2).
+    /// Step down without answers from a majority, and refuse candidates while a leader is in
+    /// contact (thesis 6.2).
     pub check_quorum: bool,
     /// Enables lease reads. A voter then withholds its vote for the minimum election timeout after
     /// starting (thesis 6.4.1).
@@ -60,9 +63,11 @@ pub struct Options {
     pub window_bytes: u64,
     /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: usize,
-    /// Proposals are refused while this many bytes or more are uncommitted, or not applied by the leader.
+    /// Proposals are refused while this many bytes or more are uncommitted, or not applied by the
+    /// leader.
     pub uncommitted_bytes_max: u64,
-    /// Proposals are refused while the leader's state machine has this many entries or more to apply.
+    /// Proposals are refused while the leader's state machine has this many entries or more to
+    /// apply.
     pub unapplied_entries_max: u64,
     /// Number of applied entries that triggers a snapshot. If the last snapshot exceeded 32 MiB,
     /// the entries must also total a quarter of its size.
@@ -71,8 +76,8 @@ pub struct Options {
     pub snapshot_bytes: u64,
     /// Number of entries retained after compaction for lagging followers, capped at 32 MiB.
     pub keep_entries: u64,
-    /// Bytes of applied entries that stay in memory once a snapshot is more than four times as large. A leader keeps more while a
-    /// follower lacks them.
+    /// Bytes of applied entries that stay in memory once a snapshot is more than four times as
+    /// large. A leader keeps more while a follower lacks them.
     pub keep_in_memory_bytes: u64,
     /// Maximum bytes of entries passed to the state machine per batch.
     pub apply_bytes_max: u64,
@@ -215,7 +220,8 @@ pub enum Input {
     Versions(BTreeMap<NodeId, u16>),
     /// The disk has made this write, and all before it, durable.
     Persisted(SyncPoint),
-    /// The state machine has applied entries. For each, in order: its index, and the digest of the state after it.
+    /// The state machine has applied entries. For each, in order: its index, and the digest of the
+    /// state after it.
     Applied(Vec<(Index, Digest)>),
     /// A snapshot of the state machine is durable in its file.
     SnapshotTaken(SnapshotMeta),
@@ -268,8 +274,8 @@ pub struct Persist {
     pub snapshot: Option<PersistSnapshot>,
     /// Last entry to remove from the start of the log; the snapshot covers it.
     pub compact_to: Option<Base>,
-    /// Parts of a snapshot from a leader, in order, for its file. They need not survive a crash before the snapshot is
-    /// recorded.
+    /// Parts of a snapshot from a leader, in order, for its file. They need not survive a crash
+    /// before the snapshot is recorded.
     pub pieces: Vec<SnapshotPiece>,
 }
 
@@ -289,7 +295,8 @@ pub struct SnapshotPiece {
 pub struct PersistSnapshot {
     /// Metadata of the snapshot.
     pub meta: SnapshotMeta,
-    /// Whether the snapshot replaces the whole log (Figure 13, rule 7). Its file is complete with this write.
+    /// Whether the snapshot replaces the whole log (Figure 13, rule 7). Its file is complete with
+    /// this write.
     pub discard_log: bool,
 }
 
@@ -300,8 +307,8 @@ pub const COMMAND_BYTES_MAX: usize = 4 << 20;
 /// The outcome of a client request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The command, or the new configuration, is in the leader's log. It has succeeded when the entry at this position is
-    /// applied.
+    /// The command, or the new configuration, is in the leader's log. It has succeeded when the
+    /// entry at this position is applied.
     Appended(LogPosition),
     /// This node is not the leader, so nothing was appended.
     NotLeader {

@@ -1,7 +1,8 @@
-//! Messages between nodes: the RPCs of Figures 2 and 13, PreVote (thesis 9.6) and ReadIndex (thesis 6.4).
+//! Messages between nodes: the RPCs of Figures 2 and 13, PreVote (thesis 9.6) and ReadIndex (thesis
+//! 6.4).
 //!
-//! A request and its reply are two messages; the names of replies end in `Reply`. Every message is sent in an
-//! [`Envelope`].
+//! A request and its reply are two messages; the names of replies end in `Reply`. Every message is
+//! sent in an [`Envelope`].
 //!
 //! Invariants: a message carries everything needed to detect that it is stale: term, epoch, stream
 //! and round.
@@ -23,12 +24,13 @@ pub struct Envelope {
     pub from: NodeId,
     /// Receiver of the message.
     pub to: NodeId,
-    /// Epoch of the sender. Receivers ignore messages from an earlier epoch than the newest they know.
+    /// Epoch of the sender. Receivers ignore messages from an earlier epoch than the newest they
+    /// know.
     pub epoch: Epoch,
     /// Number of the message in that epoch. Events and messages that it causes refer to it.
     pub number: u64,
-    /// The sender's current term. In a [`Message::PreVote`] and in a granted [`Message::PreVoteReply`] it is the term
-    /// of the election that would follow.
+    /// The sender's current term. In a [`Message::PreVote`] and in a granted
+    /// [`Message::PreVoteReply`] it is the term of the election that would follow.
     pub term: Term,
     /// The RPC with its fields.
     pub message: Message,
@@ -37,12 +39,14 @@ pub struct Envelope {
 /// An RPC of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// Asks whether the receiver would vote for the sender. Does not change the receiver's state (thesis 9.6).
+    /// Asks whether the receiver would vote for the sender. Does not change the receiver's state
+    /// (thesis 9.6).
     PreVote {
         /// Last entry of the sender's log.
         last: LogPosition,
     },
-    /// Reply to [`Message::PreVote`]. A grant has the requested term in its envelope, a refusal the voter's own term.
+    /// Reply to [`Message::PreVote`]. A grant has the requested term in its envelope, a refusal the
+    /// voter's own term.
     PreVoteReply {
         /// Term in the request.
         campaign_term: Term,
@@ -120,8 +124,8 @@ pub struct AppendEntries {
     pub entries: Batch,
     /// The leader's commit index.
     pub commit: Index,
-    /// Number of the stream to this follower. Each change of mode starts a new one. Stream zero is for keep-alives,
-    /// whose replies say nothing about the logs.
+    /// Number of the stream to this follower. Each change of mode starts a new one. Stream zero is
+    /// for keep-alives, whose replies say nothing about the logs.
     pub stream: u64,
     /// The leader's newest round of heartbeats. A reply confirms its leadership up to this round.
     pub round: u64,
@@ -159,7 +163,8 @@ pub enum AppendOutcome {
         /// The follower's last entry at or below `prev` with a term of at most that of `prev`.
         hint: LogPosition,
     },
-    /// The request was not checked, because its term is old or the receiver is installing a snapshot.
+    /// The request was not checked, because its term is old or the receiver is installing a
+    /// snapshot.
     NotChecked,
     /// Like [`Self::Accepted`], but the follower's state machine differs from the leader's.
     /// Requires peer protocol version 2.

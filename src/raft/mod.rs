@@ -1,44 +1,49 @@
 //! The Raft consensus protocol, implemented without I/O.
 //!
-//! This text is for readers who do not know the paper. It explains what Raft does and names the file for each part. "§"
-//! is a section of the paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", extended
-//! version, 2014), "thesis" one of Ongaro's dissertation ("Consensus: Bridging Theory and Practice", 2014).
+//! This text is for readers who do not know the paper. It explains what Raft does and names the
+//! file for each part. "§" is a section of the paper (Ongaro and Ousterhout, "In Search of an
+//! Understandable Consensus Algorithm", extended version, 2014), "thesis" one of Ongaro's
+//! dissertation ("Consensus: Bridging Theory and Practice", 2014).
 //!
 //! # The problem
 //!
-//! A service on one machine stops when that machine fails. So it runs on several machines, called nodes. Clients should
-//! not notice that there are several: whatever the service has confirmed must stay true, even though nodes crash,
-//! restart, and lose the connection to each other.
+//! A service on one machine stops when that machine fails. So it runs on several machines, called
+//! nodes. Clients should not notice that there are several: whatever the service has confirmed must
+//! stay true, even though nodes crash, restart, and lose the connection to each other.
 //!
-//! Raft does this with a replicated log (§2). The service is a state machine: it applies commands one after another,
-//! and the same commands in the same order always lead to the same state. The nodes agree on one list of commands, the
-//! log. Every node applies the log to its own copy of the state machine, so all copies go through the same states. Raft
-//! only keeps the logs equal. What a command means does not matter to it (`machine/`).
+//! Raft does this with a replicated log (§2). The service is a state machine: it applies commands
+//! one after another, and the same commands in the same order always lead to the same state. The
+//! nodes agree on one list of commands, the log. Every node applies the log to its own copy of the
+//! state machine, so all copies go through the same states. Raft only keeps the logs equal. What a
+//! command means does not matter to it (`machine/`).
 //!
 //! # Roles and terms
 //!
-//! A node is a follower, a candidate or a leader (§5.1). The leader takes commands from clients and sends them to the
-//! others. Followers answer leaders and candidates. A candidate wants to become the leader.
+//! A node is a follower, a candidate or a leader (§5.1). The leader takes commands from clients and
+//! sends them to the others. Followers answer leaders and candidates. A candidate wants to become
+//! the leader.
 //!
-//! Time is divided into terms, with numbers that rise. A term starts with an election and has at most one leader; it
-//! has none if nobody wins. Every message carries the term of its sender. A node that sees a higher term than its own
-//! moves to that term, and if it was leader or candidate it becomes a follower. A message from a lower term is refused.
-//! So a leader that was cut off for a while finds out that the others have moved on, and cannot do any harm.
-//! (`types.rs`, `receive.rs`)
+//! Time is divided into terms, with numbers that rise. A term starts with an election and has at
+//! most one leader; it has none if nobody wins. Every message carries the term of its sender. A
+//! node that sees a higher term than its own moves to that term, and if it was leader or candidate
+//! it becomes a follower. A message from a lower term is refused. So a leader that was cut off for
+//! a while finds out that the others have moved on, and cannot do any harm. (`types.rs`,
+//! `receive.rs`)
 //!
 //! # Elections
 //!
-//! A leader sends heartbeats. A follower that receives none for some time, the election timeout, assumes that the
-//! leader has failed. It becomes a candidate: it raises its term, votes for itself, and asks all others for their votes
-//! (§5.2). Each node has one vote per term. A candidate with the votes of a majority is the leader of that term. If the
-//! votes are split and nobody wins, a new election follows in the next term. The timeouts are random, so usually one
-//! node is first.
+//! A leader sends heartbeats. A follower that receives none for some time, the election timeout,
+//! assumes that the leader has failed. It becomes a candidate: it raises its term, votes for
+//! itself, and asks all others for their votes (§5.2). Each node has one vote per term. A candidate
+//! with the votes of a majority is the leader of that term. If the votes are split and nobody wins,
+//! a new election follows in the next term. The timeouts are random, so usually one node is first.
 //!
-//! A node writes its term and its vote to disk before it answers. Otherwise it could restart, forget its vote, and vote
-//! again.
+//! A node writes its term and its vote to disk before it answers. Otherwise it could restart,
+//! forget its vote, and vote again.
 //!
-//! A voter refuses a candidate whose log is less up to date than its own (§5.4.1). The log whose last entry has the
-//! higher term is more up to date; if the terms are equal, the longer log is. The next sections show why this matters.
+//! A voter refuses a candidate whose log is less up to date than its own (§5.4.1). The log whose
+//! last entry has the higher term is more up to date; if the terms are equal, the longer log is.
+//! The next sections show why this matters.
 //!
 //! Two extensions help during network partitions. A node checks that it could win before it
 //! increments its term (`PreVote`, thesis 9.6), and a leader that cannot reach a majority steps
@@ -46,58 +51,65 @@
 //!
 //! # Why a majority
 //!
-//! Three of five nodes are a majority, and so are two of three. Any two majorities of one cluster have at least one
-//! node in common. That is the idea behind everything else:
+//! Three of five nodes are a majority, and so are two of three. Any two majorities of one cluster
+//! have at least one node in common. That is the idea behind everything else:
 //!
 //! - Two candidates cannot both win a term. The common node would have to vote for both.
-//! - An entry that a majority has stored is not forgotten. Every later leader needs the votes of a majority, so at
-//!   least one of its voters has the entry, and that voter refuses candidates whose logs are less up to date. (The
-//!   section "Committed" has the one exception.)
+//! - An entry that a majority has stored is not forgotten. Every later leader needs the votes of a
+//!   majority, so at least one of its voters has the entry, and that voter refuses candidates whose
+//!   logs are less up to date. (The section "Committed" has the one exception.)
 //!
-//! A cluster of five therefore works with two nodes down, a cluster of three with one. When no majority can talk to
-//! each other, the cluster waits: it gives no answer rather than a wrong one. (`configuration.rs`)
+//! A cluster of five therefore works with two nodes down, a cluster of three with one. When no
+//! majority can talk to each other, the cluster waits: it gives no answer rather than a wrong one.
+//! (`configuration.rs`)
 //!
 //! # Replication
 //!
-//! The leader appends each command to its log, as an entry with an index (its place in the log) and a term. Then it
-//! sends the entry to its followers in an AppendEntries message (§5.3). The message also names the entry just before
-//! the new ones. A follower accepts it only if its own log has that entry. If not, it refuses, and the leader tries
-//! again from an earlier place until it has found where the two logs agree. From there on, the follower replaces
-//! whatever differs by the leader's entries. A leader never changes its own log; it only appends.
+//! The leader appends each command to its log, as an entry with an index (its place in the log) and
+//! a term. Then it sends the entry to its followers in an AppendEntries message (§5.3). The message
+//! also names the entry just before the new ones. A follower accepts it only if its own log has
+//! that entry. If not, it refuses, and the leader tries again from an earlier place until it has
+//! found where the two logs agree. From there on, the follower replaces whatever differs by the
+//! leader's entries. A leader never changes its own log; it only appends.
 //!
-//! This has a useful result, called Log Matching: if two logs have an entry with the same index and the same term, they
-//! are equal up to that entry. A heartbeat is an AppendEntries without entries. (`replication.rs`, `progress.rs`,
-//! `log.rs`)
+//! This has a useful result, called Log Matching: if two logs have an entry with the same index and
+//! the same term, they are equal up to that entry. A heartbeat is an AppendEntries without entries.
+//! (`replication.rs`, `progress.rs`, `log.rs`)
 //!
 //! # Committed
 //!
-//! An entry is committed when no failure that Raft tolerates can remove it any more. The leader knows this once a
-//! majority, which may include itself, has the entry on disk. Only then do nodes apply the entry to their state
-//! machines, and only then does the client get its answer. Before that, the leader could crash and the entry could be
-//! replaced by another one. The followers learn with the next messages how far the log is committed.
+//! An entry is committed when no failure that Raft tolerates can remove it any more. The leader
+//! knows this once a majority, which may include itself, has the entry on disk. Only then do nodes
+//! apply the entry to their state machines, and only then does the client get its answer. Before
+//! that, the leader could crash and the entry could be replaced by another one. The followers learn
+//! with the next messages how far the log is committed.
 //!
-//! There is one trap. An entry of an earlier term can be on a majority and still be replaced (§5.4.2, Figure 8). So a
-//! leader counts copies only for entries of its own term. When such an entry is committed, all entries before it are
-//! committed too. To have one, each new leader starts with an empty entry, the no-op (§8). (`commit.rs`)
+//! There is one trap. An entry of an earlier term can be on a majority and still be replaced
+//! (§5.4.2, Figure 8). So a leader counts copies only for entries of its own term. When such an
+//! entry is committed, all entries before it are committed too. To have one, each new leader starts
+//! with an empty entry, the no-op (§8). (`commit.rs`)
 //!
 //! # Reads
 //!
-//! A read changes nothing, so it needs no entry in the log. But a leader that was cut off may not know yet that there
-//! is a newer one, and its state may be out of date. So a leader answers a read only after a majority has answered a
-//! heartbeat that it sent after the read arrived (§8, thesis 6.4). (`read.rs`)
+//! A read changes nothing, so it needs no entry in the log. But a leader that was cut off may not
+//! know yet that there is a newer one, and its state may be out of date. So a leader answers a read
+//! only after a majority has answered a heartbeat that it sent after the read arrived (§8, thesis
+//! 6.4). (`read.rs`)
 //!
 //! # Snapshots
 //!
-//! The log grows with every command, but the disk does not. From time to time a node writes the state of its state
-//! machine to a file, the snapshot, and removes the entries that the snapshot covers (§7). After a restart the node
-//! loads the snapshot and applies only the entries after it. If a follower needs an entry that the leader has already
-//! removed, the leader sends its snapshot instead. (`snapshot.rs`)
+//! The log grows with every command, but the disk does not. From time to time a node writes the
+//! state of its state machine to a file, the snapshot, and removes the entries that the snapshot
+//! covers (§7). After a restart the node loads the snapshot and applies only the entries after it.
+//! If a follower needs an entry that the leader has already removed, the leader sends its snapshot
+//! instead. (`snapshot.rs`)
 //!
 //! # How this module is used
 //!
-//! [`Raft`] is one node's part in the protocol. [`Input`]s go in through [`Raft::step`], and [`Raft::take_effects`]
-//! returns [`Effects`]: messages to send, entries to write, commands to apply. It has no clock, disk, network or
-//! thread. Time is a count of ticks and randomness comes from a seed, so the same inputs always give the same effects.
+//! [`Raft`] is one node's part in the protocol. [`Input`]s go in through [`Raft::step`], and
+//! [`Raft::take_effects`] returns [`Effects`]: messages to send, entries to write, commands to
+//! apply. It has no clock, disk, network or thread. Time is a count of ticks and randomness comes
+//! from a seed, so the same inputs always give the same effects.
 //!
 //! Disk writes are asynchronous: the core emits a [`Persist`], and the caller returns its
 //! [`SyncPoint`] once it is durable. A message that depends on a write carries the sync point it

@@ -114,7 +114,8 @@ impl fmt::Display for Ticket {
     }
 }
 
-/// Index and term of an entry. Positions are ordered as elections compare logs: by term, then by index (paper §5.4.1).
+/// Index and term of an entry. Positions are ordered as elections compare logs: by term, then by
+/// index (paper §5.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogPosition {
     /// Index of the entry.
@@ -166,8 +167,8 @@ pub struct SyncPoint {
     pub index: Index,
 }
 
-/// Term and vote, which must be durable before a message that depends on them leaves (paper Figure 2, persistent
-/// state). They are always written together.
+/// Term and vote, which must be durable before a message that depends on them leaves (paper Figure
+/// 2, persistent state). They are always written together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardState {
     /// Latest term that the node has seen.
