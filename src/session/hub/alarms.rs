@@ -100,7 +100,7 @@ mod tests {
         assert_eq!((alarms.len(), told.len()), (1, 0), "a report may lack it");
         let (alarms, told) = log.merge(Vec::new(), at(2_000), 7_000_000);
         assert!(alarms.is_empty());
-        assert_eq!(told, [(NodeId(2), "alarm 1 is over after 2.0s".to_owned())]);
+        assert_eq!(told, [(NodeId(2), "alarm 1 cleared after 2.0s".to_owned())]);
         assert_eq!(log.merge(vec![alarm(1)], at(3_000), 8_000_000).0[0].number, 2);
         let about = |node: u64| Alarm { about: NodeId(node), ..Alarm::new(NodeId(2), "another clock".to_owned()) };
         assert_eq!(log.merge(vec![about(3), about(4), alarm(7), alarm(8)], at(3_100), 8_000_000).0.len(), 4);

@@ -30,7 +30,7 @@ fn what_is_done_in_vain_is_told_first_then_ever_less_often_and_its_count_in_the_
     let asks: Vec<_> = told.iter().filter(|line| line.contains("could win term 8")).collect();
     let ends: Vec<_> = asks.iter().map(|line| line.split(" (").nth(2).unwrap_or("told whole")).collect();
     assert_eq!(ends, ["told whole", "no. 4 since 00:03.000)", "no. 16 since 00:03.000)"], "{told:#?}");
-    assert!(told[0].starts_with("00:03.000 n3 heard no leader for 200ms"), "{told:#?}");
+    assert!(told[0].starts_with("00:03.000 n3 received no heartbeat for 200ms"), "{told:#?}");
     assert_eq!(told.len(), 6);
 
     let then = lines(&mut repeats, [happened(3, 8_000, EventKind::BecameCandidate)].into_iter());

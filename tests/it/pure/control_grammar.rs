@@ -164,7 +164,7 @@ fn errors_say_which_word_what_was_expected_and_what_to_try() {
             "missing argument after `submit`: expected a state machine command, for example `submit SET key \
              value`",
         ),
-        ("submit via nobody SET k v", 11, "`nobody` is not a node id: use a form such as n1 or 1; ids start at 1"),
+        ("submit via nobody SET k v", 11, "`nobody` is not a node: write n1 or 1, counting from 1"),
         ("read", 4, "missing argument after `read`: expected a state machine query, for example `read key`"),
         ("status now", 7, "`now` is unexpected after `status`"),
     ]);
@@ -176,11 +176,11 @@ fn errors_in_links_and_chances_say_so_too() {
         (
             "cut",
             3,
-            "something is missing after `cut`: expected links: n3>n2, n3<>n2 for both directions, n3 for all \
+            "missing argument after `cut`: expected links: n3>n2, n3<>n2 for both directions, n3 for all \
              links of a node, or all, for example `cut n3>n2`",
         ),
         ("cut n3>n3", 4, "`n3>n3` is a link from a node to itself: write two nodes, as in n3>n2"),
-        ("cut everything", 4, "`everything` is not a node id: use a form such as n1 or 1; ids start at 1"),
+        ("cut everything", 4, "`everything` is not a node: write n1 or 1, counting from 1"),
         (
             "cut n3>n2 type=RequestVot",
             10,

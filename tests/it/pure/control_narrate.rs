@@ -307,7 +307,7 @@ fn the_cluster_in_words() {
             "writes stopped 4.20s",
         ),
         (dropped(MessageKind::Heartbeat), Info, ""),
-        (dropped(MessageKind::RequestVoteReply), Info, "a fault on n3>n2 dropped 4 RequestVoteReply: n2 never sees it"),
+        (dropped(MessageKind::RequestVoteReply), Info, "a fault on n3>n2 dropped 4 RequestVoteReply"),
     ];
     for (what, expected, text) in table {
         let happened = happened(what);

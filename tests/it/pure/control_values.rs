@@ -82,8 +82,8 @@ fn nodes_groups_and_links_name_each_node_once() {
     assert_eq!(link("n3>n2"), Ok((NodeId(3), NodeId(2))));
     assert_eq!(link("3>2"), Ok((NodeId(3), NodeId(2))));
 
-    assert_eq!(says(node("leader")), "`leader` is not a node id: use a form such as n1 or 1; ids start at 1");
-    assert_eq!(says(nodes("1,0")), "`0` is not a node id: use a form such as n1 or 1; ids start at 1");
+    assert_eq!(says(node("leader")), "`leader` is not a node: write n1 or 1, counting from 1");
+    assert_eq!(says(nodes("1,0")), "`0` is not a node: write n1 or 1, counting from 1");
     assert_eq!(says(nodes("1,,2")), "`1,,2` is missing a node: write 1,2 or 1,2/3,4,5");
     assert_eq!(says(groups("1,2/")), "`1,2/` is missing a node: write 1,2 or 1,2/3,4,5");
     assert_eq!(

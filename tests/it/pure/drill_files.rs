@@ -36,32 +36,32 @@ fn mistakes_are_named_with_line_and_what_to_write() {
     for (old, new, line, words) in [
         ("steady_state", "steady_stat", 4, "did you mean `steady_state`?"),
         ("clients", "client", 7, "did you mean `clients`?"),
-        ("leaders == 1\"", "leader_count == 1\"", 4, "is no figure"),
+        ("leaders == 1\"", "leader_count == 1\"", 4, "is not a valid metric"),
         ("leaders == 1 within 1s", "leadrs == 1 within 1s", 12, "did you mean leaders?"),
         ("leaders == 1 within 1s", "leaders == 1 within 9s", 12, "raise ttl"),
-        ("leaders == 1 within 1s", "leaders 1", 12, "compares nothing"),
-        ("leaders == 1\"", "term > term0\"", 4, "speaks of a step"),
-        ("leaders == 1\"", "leaders == 1 within 3s\"", 4, "leave the end out"),
-        ("crash leader", "crash", 10, "something is missing after `crash`"),
+        ("leaders == 1 within 1s", "leaders 1", 12, "is not a comparison"),
+        ("leaders == 1\"", "term > term0\"", 4, "refers to a step"),
+        ("leaders == 1\"", "leaders == 1 within 3s\"", 4, "use `for` or no time qualifier"),
+        ("crash leader", "crash", 10, "missing argument after `crash`"),
         ("crash leader", "crush leader", 10, "did you mean `crash`?"),
-        ("crash leader", "loss n2 20%", 10, "at least 3s to be proved"),
-        ("crash leader", "loss n2 100%", 10, "no fault that a drill can prove"),
-        ("crash leader", "submit SET a b", 10, "no fault that a drill can prove"),
+        ("crash leader", "loss n2 20%", 10, "at least 3s to be verified"),
+        ("crash leader", "loss n2 100%", 10, "drills cannot verify this fault"),
+        ("crash leader", "submit SET a b", 10, "drills cannot verify this fault"),
         ("\"crash leader\"", "[\"crash leader\", \"crash follower\"]", 10, "max_faults"),
-        ("expect = [\"leaders == 1 within 1s\"]", "", 9, "cannot fail"),
-        ("fault = ", "prepare = \"crash n2\"\nfault = ", 10, "here stand transfer"),
+        ("expect = [\"leaders == 1 within 1s\"]", "", 9, "needs at least one expectation"),
+        ("fault = ", "prepare = \"crash n2\"\nfault = ", 10, "only transfer, step-down and member"),
         ("\"2s\"", "\"2\"", 11, "2"),
-        ("fault = ", "meanwhile = \"crash n2\"\nfault = ", 10, "here stand transfer"),
+        ("fault = ", "meanwhile = \"crash n2\"\nfault = ", 10, "only transfer, step-down and member"),
         ("crash leader", "overload 1x", 10, "write `overload 10x`"),
-        ("crash leader", "skew-clock n2 2", 10, "at least 3s to be proved"),
-        ("crash leader", "skew-clock n2 real", 10, "no fault that a drill can prove"),
+        ("crash leader", "skew-clock n2 2", 10, "at least 3s to be verified"),
+        ("crash leader", "skew-clock n2 real", 10, "drills cannot verify this fault"),
         ("clients = 2", "clients = 0", 7, "from 1 to 64"),
         ("expect =", "figures = [\"p98\"]\nexpect =", 12, "did you mean p99?"),
-        ("expect =", "figures = [\"lag\"]\nexpect =", 12, "does not say whose"),
+        ("expect =", "figures = [\"lag\"]\nexpect =", 12, "needs a node"),
         ("[[step]]", "[step]", 9, "write [[step]]"),
         ("crash leader", "isolate folower", 10, "did you mean `follower`?"),
         ("within 1s", "wthin 1s", 12, "did you mean within?"),
-        ("leaders == 1 within 1s", "lost_committed == 0", 12, "is judged in every drill"),
+        ("leaders == 1 within 1s", "lost_committed == 0", 12, "is checked in every drill"),
         ("[[step]]", "[alert]\nran = \"true\"\n[[step]]", 10, "did you mean `run`?"),
         ("[[step]]", "[alert]\nrun = \" \"\n[[step]]", 10, "a command is missing"),
     ] {
@@ -112,7 +112,7 @@ fn what_can_never_be_is_refused_by_the_members_that_there_are() {
     assert!(check("leaders >= 1").is_ok() && check("up != 3").is_ok() && check("claimants > 1").is_ok());
     for text in ["up == 4", "up > 3", "up < 0", "leaders > 1", "leaders == 2", "lag n4 == 0", "leader == n9"] {
         let error = check(text).expect_err(text).to_string();
-        assert!(error.contains("cannot be") || error.contains("the nodes are n1 n2 n3"), "{error}");
+        assert!(error.contains("can never be true") || error.contains("the nodes are n1 n2 n3"), "{error}");
     }
 }
 

@@ -81,10 +81,10 @@ fn a_cut_is_proved_by_receivers_alone() {
     let silent = proof("cut n3>n1", |_| ());
     assert!(silent.proved && silent.evidence.contains("had carried 40 messages"), "{silent:?}");
     let leaks = proof("cut n3>n1", |measured| measured.late = read(&received(61)));
-    assert!(!leaks.proved && leaks.evidence.contains("1 messages of n3 reached n1"), "{leaks:?}");
+    assert!(!leaks.proved && leaks.evidence.contains("1 messages from n3 reached n1"), "{leaks:?}");
     // No message ever went from n1 to n2.
     let idle = proof("cut n1>n2", |_| ());
-    assert!(!idle.proved && idle.evidence.contains("silence proves nothing"), "{idle:?}");
+    assert!(!idle.proved && idle.evidence.contains("already idle"), "{idle:?}");
 }
 
 /// Two nodes that have probed each other: what each counted, and how long a round trip took.
@@ -107,7 +107,7 @@ fn disturbed(fault: &str, counts: ProbeCounts) -> FaultProof {
         measured.early = measured.long_before.clone();
         measured.late = read(&probed(counts, 1_000));
     });
-    assert!(proof.evidence.contains("asked") || proof.evidence.contains("longer"), "{proof:?}");
+    assert!(proof.evidence.contains("requested") || proof.evidence.contains("longer"), "{proof:?}");
     proof
 }
 
@@ -165,7 +165,7 @@ fn little_bandwidth_is_not_proved_where_little_is_sent_anyway() {
         (measured.long_before, measured.before, measured.before_lasted_us) = (counted(0), counted(9_000), 1_000_000);
         (measured.early, measured.late) = (counted(9_000), counted(47_000));
     });
-    assert!(!idle.proved && idle.evidence.contains("do not need more"), "{idle:?}");
+    assert!(!idle.proved && idle.evidence.contains("the load is too low"), "{idle:?}");
 }
 
 #[test]
@@ -312,9 +312,9 @@ fn a_fault_is_over_when_nodes_measure_nothing_of_it() {
     let probes = |sent, arrived| ProbeCounts { sent, arrived, ..ProbeCounts::default() };
     for (fault, since, round_trip_us, words) in [
         ("cut n1<>n2", probes(2, 2), 1_000, None),
-        ("cut n1<>n2", probes(1, 0), 1_000, Some("no probe of")),
+        ("cut n1<>n2", probes(1, 0), 1_000, Some("no probe from")),
         ("loss n1<>n2 10%", probes(2, 1), 1_000, None),
-        ("loss n1<>n2 10%", probes(30, 27), 1_000, Some("still probed as in a fault")),
+        ("loss n1<>n2 10%", probes(30, 27), 1_000, Some("still probed at the rate used during faults")),
         ("delay n1<>n2 100ms", probes(2, 2), 3_000, None),
         ("delay n1<>n2 100ms", probes(2, 2), 201_000, Some("still took 200ms longer")),
     ] {
@@ -422,6 +422,6 @@ fn a_node_that_never_comes_back_is_proved_by_its_removal() {
             measured.after.remove(&NodeId(1));
         })
     };
-    assert!(removed(true).proved && removed(true).evidence.contains("removed for good"));
+    assert!(removed(true).proved && removed(true).evidence.contains("until it was removed"));
     assert!(!removed(false).proved, "it was removed while it ran");
 }

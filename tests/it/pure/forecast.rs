@@ -88,7 +88,7 @@ fn entries_that_only_the_old_leader_has_are_at_risk() {
     let said = expected(&view, &grammar::parse("isolate leader").expect("it is one"));
     assert_eq!(
         said,
-        "one of n1 n2 takes over, writes wait for 100ms to 890ms; n3 left behind; entries 132 to 133 of n3 can be \
+        "one of n1 n2 takes over, writes pause for 100ms to 890ms; n3 left behind; entries 132 to 133 of n3 can be \
          overwritten, and writes that n3 accepts before it steps down can be lost; remedy: `heal`"
     );
 }

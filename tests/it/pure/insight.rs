@@ -91,7 +91,7 @@ fn while_voters_change_the_set_that_lacks_a_majority_is_named() {
     }
     // Two of the three voters after the change run, but only two of the five before it.
     let why = explain(&view).expect("it waits").reason;
-    assert_eq!(why.brief(), "2 of 5 old voters run, 3 needed");
+    assert_eq!(why.brief(), "2 of 5 old voters running, 3 needed");
 }
 
 #[test]
@@ -196,11 +196,11 @@ fn each_cause_has_its_sentence_and_the_operation_that_mends_it() {
     view.nodes[1].run_state = RunState::Paused;
     says(
         &view,
-        "1 of 3 nodes run, 2 needed: n1 is down, n2 is paused",
+        "1 of 3 nodes running, 2 needed: n1 is down, n2 is paused",
         Some(Operation::Restart(Target::Node(NodeId(1)))),
     );
     view.session.hosting = Hosting::Attached;
-    says(&view, "1 of 3 nodes run, 2 needed: n1 is down, n2 is paused", None);
+    says(&view, "1 of 3 nodes running, 2 needed: n1 is down, n2 is paused", None);
 
     let mut view = deaf();
     for one in 1..=5 {
@@ -211,7 +211,7 @@ fn each_cause_has_its_sentence_and_the_operation_that_mends_it() {
 
     says(&deaf(), "n3 leads but reaches 1 of 3 needed: n1 n2 n4 n5 silent for 5.0s", None);
 
-    says(&election(), "no leader, n4 has 2 of 3 votes, no answer from n2 n3 n5", None);
+    says(&election(), "no leader, n4 has 2 of 3 votes, no response from n2 n3 n5", None);
     let mut view = election();
     view.faults = vec![fault("slow-disk all 1s")];
     let disks = "the disks of n1 n2 n4 n5 are slow (1.0s)";

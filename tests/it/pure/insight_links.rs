@@ -29,9 +29,9 @@ fn a_broken_link_between_followers_is_named_although_writes_go_on() {
     assert_eq!((broken_links(&view), spare(&view)), (String::new(), 1));
     silence(&mut view, 1, 2, 9_000_000);
     assert!(verdict(&view).is_good());
-    assert_eq!(broken_links(&view), "n2 does not hear n1 (no fault injected)");
-    assert!(why(&view, "").ends_with("but n2 does not hear n1 (no fault injected)"), "{}", why(&view, ""));
-    assert_eq!(why(&view, "n1"), "n2 does not hear n1 (no fault injected)");
+    assert_eq!(broken_links(&view), "n1 cannot reach n2 (no fault injected)");
+    assert!(why(&view, "").ends_with("but n1 cannot reach n2 (no fault injected)"), "{}", why(&view, ""));
+    assert_eq!(why(&view, "n1"), "n1 cannot reach n2 (no fault injected)");
     assert!(matches!(link(&view, N1, N2).reachability, Reachability::Closed { for_us: 9_000_000 }));
     assert!(matches!(link(&view, N2, N1).reachability, Reachability::Open { .. }));
     // If the leader fails, the other two cannot elect one.

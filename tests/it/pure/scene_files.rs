@@ -30,17 +30,17 @@ fn refused(old: &str, new: &str) -> String {
 fn mistakes_are_named_with_what_to_write() {
     file::parse(SCENE).expect("it is right");
     for (old, new, words) in [
-        ("{s1} crashes", "{s0} crashes", "{s0} stands for nothing"),
-        ("{term}", "{winner}", "{winner} stands for nothing"),
+        ("{s1} crashes", "{s0} crashes", "{s0} is not a valid placeholder"),
+        ("{term}", "{winner}", "{winner} is not a valid placeholder"),
         ("crash s1", "crsh s1", "did you mean"),
-        ("crash s1", "quit", "no place in a scene"),
+        ("crash s1", "quit", "not allowed in a scene"),
         ("leader != s1", "leadr != s1", "is not a valid metric: did you mean leader?"),
-        ("leader != s1", "writes > 0", "a scene has none"),
-        ("leader != s1", "leaders == 1 within 5s", "leave the end out"),
-        ("nodes = 3", "nodes = 30", "1 to 9 nodes"),
+        ("leader != s1", "writes > 0", "which scenes do not have"),
+        ("leader != s1", "leaders == 1 within 5s", "remove the time qualifier"),
+        ("nodes = 3", "nodes = 30", "from 1 to 9"),
         ("run =", "said = [\"a\"]\nrun =", "two to nine answers"),
         ("run =", "said = [\"a\", \"b\"]\nholds = \"leaders == 1\"\nrun =", "not both"),
-        ("ask = \"Who leads next?\"\n", "holds = \"leaders == 1\"\n", "an answer without a question"),
+        ("ask = \"Who leads next?\"\n", "holds = \"leaders == 1\"\n", "an answer needs a question"),
         ("say =", "sya =", "unknown field"),
     ] {
         let why = refused(old, new);

@@ -170,7 +170,7 @@ fn what_was_never_heard_is_not_drawn_as_a_number() {
     }
     let mut screen = Screen::new(80, 24, views::never_heard());
     screen.keys("5<enter>");
-    assert!(screen.shows(&["because", "no route to host", "cannot be known"]), "{}", screen.picture());
+    assert!(screen.shows(&["because", "no route to host", "may or may not"]), "{}", screen.picture());
     assert!(screen.shows(&["10.0.0.5:7300", "no report yet"]));
     assert!(!screen.shows(&["election"]) && !screen.shows(&["digest"]));
 }
@@ -249,7 +249,7 @@ fn only_what_the_console_may_is_offered_and_why_not_is_said() {
     screen.keys("A<right>game day");
     screen.view(view.clone());
     screen.keys("<enter>");
-    assert!(screen.shows(&["(drill)"]) && screen.shows(&["this choice is gone"]), "{}", screen.picture());
+    assert!(screen.shows(&["(drill)"]) && screen.shows(&["no longer available"]), "{}", screen.picture());
     assert_eq!(screen.asked(), []);
 
     view.session.may = Access::Viewer;
@@ -294,7 +294,7 @@ fn where_nothing_needs_arming_nobody_reads_of_it() {
     screen.keys("A");
     assert!(screen.shows(&["no need to arm"]), "{}", screen.picture());
     screen.keys("?arm");
-    assert!(!screen.shows(&["get permission"]), "{}", screen.picture());
+    assert!(!screen.shows(&["allow changes"]), "{}", screen.picture());
     screen.keys("<esc>?freeze");
     assert!(!screen.shows(&["freeze the selected node"]), "{}", screen.picture());
 }
@@ -310,7 +310,7 @@ fn a_node_is_paused_and_goes_on() {
     assert!(screen.shows(&["P freeze"]), "{}", screen.picture());
     screen.keys("1P2P3P");
     assert_eq!(screen.asked(), [Operation::Pause(n(1)), Operation::Unpause(n(2))]);
-    assert!(screen.shows(&["n3 does not answer", ":unpause n3"]), "{}", screen.picture());
+    assert!(screen.shows(&["n3 is not responding", ":unpause n3"]), "{}", screen.picture());
 }
 
 #[test]
@@ -318,13 +318,13 @@ fn what_takes_the_leader_wants_its_name() {
     let mut screen = armed("3c");
     assert_eq!(screen.asked(), []);
     let picture = screen.picture();
-    for text in ["crash n3", "takes the leader", "1 of 5 nodes", "prod-eu", "until it is restarted", "type n3"] {
+    for text in ["crash n3", "loses the leader", "1 of 5 nodes", "prod-eu", "until it is restarted", "type n3"] {
         assert!(picture.contains(text), "{text} is missing:\n{picture}");
     }
     assert!(picture.contains("one of n1 n2 n4 n5 takes over"), "{picture}");
     screen.keys("c<enter>");
     assert_eq!(screen.asked(), [], "the key that opened it does not confirm");
-    assert!(screen.shows(&["that is not n3"]), "{}", screen.picture());
+    assert!(screen.shows(&["type n3 to confirm, or press Esc"]), "{}", screen.picture());
     screen.keys("<ctrl-u>n3<enter>");
     assert_eq!(screen.asked(), [Operation::Crash(n(3))]);
 }
@@ -395,7 +395,7 @@ fn what_takes_the_quorum_wants_the_clusters_name() {
     let mut screen = Screen::new(80, 24, view);
     screen.keys("5c");
     assert!(screen.shows(&["QUORUM"]) && screen.shows(&["type prod-eu"]), "{}", screen.picture());
-    assert!(screen.shows(&["cannot tell"]), "who is not heard is not counted:\n{}", screen.picture());
+    assert!(screen.shows(&["effect on writes is unknown"]), "who is not heard is not counted:\n{}", screen.picture());
 }
 
 #[test]
@@ -429,7 +429,7 @@ fn what_takes_the_leader_is_known_by_what_it_does() {
         ("delay n3 2s", None),
     ] {
         let mut screen = armed(&format!(":{line}<enter>"));
-        assert!(screen.shows(&["takes the leader"]) && screen.shows(&["type n3"]), "{line}:\n{}", screen.picture());
+        assert!(screen.shows(&["loses the leader"]) && screen.shows(&["type n3"]), "{line}:\n{}", screen.picture());
         screen.keys("n3<enter>");
         let asked = screen.asked();
         assert_eq!(asked.len(), 1, "{line}");
@@ -458,7 +458,7 @@ fn what_takes_neither_and_is_written_out_runs_at_once() {
         assert_eq!(screen.asked().len(), 1, "{line}:\n{}", screen.picture());
     }
     let mut screen = armed("pp<enter>");
-    assert!(screen.shows(&["takes the leader"]), "the editor's partition is asked about too:\n{}", screen.picture());
+    assert!(screen.shows(&["loses the leader"]), "the editor's partition is asked about too:\n{}", screen.picture());
     screen.keys("n3<enter>");
     assert_eq!(screen.asked().len(), 1);
 }
@@ -516,7 +516,7 @@ fn quitting_with_faults_of_ones_own_asks_and_heals_first() {
             "{}",
             screen.picture()
         );
-        assert!(screen.shows(&["1 fault of this console"]), "alice's is hers:\n{}", screen.picture());
+        assert!(screen.shows(&["1 active fault from this console"]), "alice's is hers:\n{}", screen.picture());
         screen.keys("<enter>");
         assert_eq!(screen.asked(), [Operation::Heal]);
         answer(&mut screen, 1, Answer::Done(String::from("healed")));
@@ -586,7 +586,7 @@ fn every_state_can_be_said_in_lines() {
         "n2: last report 3.2s ago",
         "paused",
         "n5: unreachable at 10.0.0.5:7300: connection refused",
-        "alarm of n1: clock is 4.1 s ahead",
+        "alarm on n1: clock is 4.1 s ahead",
     ] {
         assert!(said.contains(text), "{text} is missing:\n{said}");
     }

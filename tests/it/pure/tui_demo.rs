@@ -41,11 +41,11 @@ fn an_election_is_not_a_stall_but_a_lost_majority_is() {
 fn the_help_opens_with_the_main_keys_and_explains_the_words_on_the_screen() {
     for keys in ["?", ":help<enter>"] {
         let mut screen = Screen::new(80, 24, views::healthy(5));
-        assert!(screen.keys(keys).shows(&["Main keys"]) && screen.shows(&["Words"]), "{}", screen.picture());
+        assert!(screen.keys(keys).shows(&["Main keys"]) && screen.shows(&["Glossary"]), "{}", screen.picture());
     }
     for word in ["term", "commit", "applied", "quorum", "pre-vote", "timeout", "heartbeat"] {
         let mut screen = Screen::new(120, 60, views::healthy(5));
-        assert!(screen.keys(&format!("?{word}")).shows(&["Words"]), "{}", screen.picture());
+        assert!(screen.keys(&format!("?{word}")).shows(&["Glossary"]), "{}", screen.picture());
     }
 }
 

@@ -91,7 +91,7 @@ fn drills_at_three_sizes_in_ascii_and_without_colours() {
 fn a_drill_is_looked_at_before_it_is_run_and_can_be_ended() {
     let mut screen = Screen::new(120, 40, views::healthy(5));
     screen.keys("D");
-    assert!(screen.shows(&["kill-leader", "another node leads"]), "{}", screen.picture());
+    assert!(screen.shows(&["kill-leader", "a new leader is elected"]), "{}", screen.picture());
     screen.keys("<enter>");
     // n3 leads.
     assert!(screen.shows(&["fault", "crash n3"]) && screen.shows(&["affects", "n3"]), "{}", screen.picture());
@@ -123,7 +123,7 @@ fn what_cannot_be_done_here_does_not_begin() {
     // Nodes in this process cannot be paused one by one.
     let mut screen = Screen::new(120, 40, views::healthy(5));
     screen.keys("Djj<enter>");
-    assert!(screen.shows(&["cannot be done here"]), "{}", screen.picture());
+    assert!(screen.shows(&["cannot run here"]), "{}", screen.picture());
     screen.keys("<enter>");
     assert!(screen.effects.is_empty() && screen.state.drill.is_none());
 }

@@ -22,7 +22,7 @@ fn wrong_forecasts_can_be_opened() {
     view.forecast_log = Arc::new(ForecastLog { forecasts, score });
     let mut screen = Screen::new(120, 40, view);
     screen.keys("gf");
-    for text in ["2 right, 1 wrong", "crash n1: as expected, n3 kept leading", "crash n2: the forecast was WRONG"] {
+    for text in ["2 right, 1 wrong", "crash n1: as expected, n3 stayed leader", "crash n2: the forecast was WRONG"] {
         assert!(screen.shows(&[text]), "{text}:\n{}", screen.picture());
     }
     screen.keys("<enter>");

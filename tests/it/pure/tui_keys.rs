@@ -205,12 +205,12 @@ fn what_cannot_be_seen_is_refused_and_not_rewritten() {
         screen.event(UiEvent::Paste(String::from(hidden)));
         let InputMode::Prompt(prompt) = &screen.state.mode else { panic!("the line is still open") };
         assert_eq!(prompt.input.value(), "", "{hidden:?}");
-        assert!(screen.shows(&["not pasted", "cannot be seen"]), "{}", screen.picture());
+        assert!(screen.shows(&["not pasted", "is invisible"]), "{}", screen.picture());
     }
     // Terminals without bracketed paste type it.
     screen.keys("SET \u{2066}x\u{2069} v<enter>");
     assert!(screen.asked().is_empty(), "another key than was meant");
-    assert!(screen.shows(&["U+2069 cannot be seen"]), "{}", screen.picture());
+    assert!(screen.shows(&["U+2069 is invisible"]), "{}", screen.picture());
     screen.keys("<ctrl-u>SET \"\\u{2066}x\" v<enter>");
     assert_eq!(screen.asked().len(), 1);
 }

@@ -67,8 +67,8 @@ fn what_no_command_does_or_the_cluster_would_not_survive_is_not_asked() {
     weak.nodes[0].run_state = RunState::Crashed { at_us: 0 };
     for (view, script, says) in [
         (views::healthy(5), "M<enter>", "nothing would change"),
-        (views::healthy(5), "M1x2x<enter>", "one change at a time"),
-        (weak, "M2x<enter>", "only 1 of the 2 voters would run"),
+        (views::healthy(5), "M1x2x<enter>", "make one change"),
+        (weak, "M2x<enter>", "only 1 of the 2 voters would be running"),
         (views::replacing(true), "M1x<enter>", "another change of the members is under way"),
     ] {
         assert_eq!(asked(view.clone(), script), None);

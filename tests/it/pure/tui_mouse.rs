@@ -132,5 +132,5 @@ fn u_takes_back_the_last_fault_that_is_in_force() {
     screen.keys("u");
     assert_eq!(screen.asked(), [Operation::Restart(Target::Node(leader))]);
     screen.keys("u");
-    assert!(screen.asked().is_empty() && screen.shows(&["nothing to take back"]), "{}", screen.picture());
+    assert!(screen.asked().is_empty() && screen.shows(&["nothing to undo"]), "{}", screen.picture());
 }

@@ -29,7 +29,7 @@ fn nodes_stand_by_id_then_trouble_first_then_by_lag() {
     assert_eq!(ids(&screen), [1, 2, 3, 4, 5]);
     screen.keys("os");
     assert_eq!((screen.state.order, ids(&screen)), (NodeOrder::TroubleFirst, vec![3, 5, 1, 2, 4]));
-    assert!(screen.shows(&["Nodes", "by trouble"]), "{}", screen.picture());
+    assert!(screen.shows(&["Nodes", "by health"]), "{}", screen.picture());
     screen.keys("ggj");
     assert_eq!(screen.state.selected, NodeId(5), "keys follow the order that is shown");
     screen.keys("os");

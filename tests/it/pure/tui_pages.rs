@@ -164,11 +164,11 @@ fn the_help_finds_operations_signs_and_words() {
         assert!(screen.shows(wanted), "{typed}: {}", screen.picture());
         screen
     };
-    found("disk", &["slow-disk NODE", "delay each write"]);
+    found("disk", &["slow-disk NODE", "delay each disk write"]);
     found("cut", &["cut LINKS"]);
     found("cut", &["Operations, typed after :"]);
     found("quarantine", &["Symbols"]);
-    found("quorum", &["Words"]);
+    found("quorum", &["Glossary"]);
     let mut screen = found("loss", &["loss LINKS PERCENT"]);
     while !screen.shows(&["▶", "loss LINKS"]) {
         screen.keys("<down>");

@@ -63,13 +63,13 @@ fn a_key_that_breaks_something_shows_first_what_it_does() {
 #[test]
 fn what_is_expected_follows_the_cluster() {
     let mut screen = armed("1c");
-    assert!(screen.shows(&["writes go on"]), "{}", screen.picture());
+    assert!(screen.shows(&["writes continue"]), "{}", screen.picture());
     let mut view = views::drill();
     for place in [1, 3] {
         view.nodes[place].run_state = RunState::Crashed { at_us: 0 };
     }
     screen.view(view);
-    assert!(!screen.shows(&["writes go on"]), "only two of five would be left:\n{}", screen.picture());
+    assert!(!screen.shows(&["writes continue"]), "only two of five would be left:\n{}", screen.picture());
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn after_the_crash() -> ClusterView {
 #[test]
 fn the_speaker_goes_on_and_the_cluster_does_what_the_scene_says() {
     let mut screen = presenting(80, 24);
-    assert!(screen.shows(&["1/2", "Lose the leader", "PgDn goes on"]), "{}", screen.picture());
+    assert!(screen.shows(&["1/2", "Lose the leader", "PgDn: next"]), "{}", screen.picture());
     assert!(screen.shows(&["n3 leads."]), "{}", screen.picture());
     screen.keys("<pgdn>");
     assert!(screen.shows(&["n3 crashes. Who leads next?"]) && screen.shows(&["1 n1", "5 n5", "0 nobody"]));
@@ -112,9 +112,9 @@ fn a_speaker_who_insists_is_never_stuck_and_can_go_back() {
 fn the_whole_dashboard_is_one_key_away_and_the_scenes_wait() {
     let mut screen = presenting(120, 40);
     screen.keys("<esc>");
-    assert!(screen.shows(&["What happened"]) && !screen.shows(&["PgDn goes on"]), "{}", screen.picture());
+    assert!(screen.shows(&["What happened"]) && !screen.shows(&["PgDn: next"]), "{}", screen.picture());
     screen.keys("<f5>");
-    assert!(screen.shows(&["PgDn goes on"]), "{}", screen.picture());
+    assert!(screen.shows(&["PgDn: next"]), "{}", screen.picture());
     // All other keys do what they do there.
     screen.keys("2c");
     assert_eq!(screen.asked(), [Operation::Crash(Target::Node(NodeId(2)))]);

@@ -108,13 +108,13 @@ fn themes_are_looked_for_in_the_configuration_first() {
 #[test]
 fn what_is_wrong_in_a_theme_is_said_with_its_place() {
     let bleu = "[slots]\n\"role.leader\" = { fg = \"bleu\" }\n";
-    assert_eq!(wrong(bleu), "themes/x.toml:2:24 unknown colour \"bleu\", did you mean \"blue\"");
+    assert_eq!(wrong(bleu), "themes/x.toml:2:24 unknown color \"bleu\", did you mean \"blue\"");
     let modifier = "[slots]\n\"ui.fg\" = { mod = [\"bald\"] }";
     assert_eq!(wrong(modifier), "themes/x.toml:2:20 unknown modifier \"bald\", did you mean \"bold\"");
     assert_eq!(wrong("[slotz]\n"), "themes/x.toml:1:2 unknown table [slotz], did you mean \"slots\"");
-    assert!(wrong("[slots]\n\"ui.fg\" = { fg = \"#12345\" }").contains("2:18 \"#12345\" is not a colour"));
+    assert!(wrong("[slots]\n\"ui.fg\" = { fg = \"#12345\" }").contains("2:18 \"#12345\" is not a valid color"));
     assert!(wrong("[slots\n").starts_with("themes/x.toml:1:"));
-    assert!(wrong("[meta]\nversion = 2\n").contains("themes of version 1"));
+    assert!(wrong("[meta]\nversion = 2\n").contains("only theme version 1"));
     let file = ThemeFile::parse("x", "[slots]\n\"role.leadr\" = \"red\"\n").unwrap_or_default();
     assert_eq!(file.warnings, ["x:2:1 unknown slot \"role.leadr\", did you mean \"role.leader\""]);
 }
@@ -138,7 +138,7 @@ fn a_slot_falls_back_to_its_prefix_then_to_the_parent_then_to_the_text() {
     write("b.toml", "[meta]\ninherits = \"a\"\n");
     let circle =
         Theme::load("a", &[folder.path()], Depth::True).err().map_or_else(String::new, |error| error.to_string());
-    assert!(circle.contains("circle"), "{circle}");
+    assert!(circle.contains("inheritance cycle"), "{circle}");
     write("blue.toml", "[meta]\ninherits = \"dark\"\n[palette]\nleader = \"#0A0B0C\"\n");
     let blue = |depth| Theme::load("blue", &[folder.path()], depth).expect("it can be read").style(Slot::Leader).fg;
     assert_eq!(blue(Depth::True), Some(Color::Rgb(10, 11, 12)), "by the palette");

@@ -71,7 +71,7 @@ fn a_moment_is_looked_at_marked_and_found_again_among_the_events() {
     let (from_us, to_us) = timeline(&screen).window(300_000_000);
     let at_us = timeline(&screen).at_us.expect("a moment");
     assert!(from_us <= at_us && at_us <= to_us && to_us - from_us == 900_000_000, "{from_us} {at_us} {to_us}");
-    assert!(screen.shows(&["before this console"]), "{}", screen.picture());
+    assert!(screen.shows(&["before attaching"]), "{}", screen.picture());
     screen.keys("<pgup><pgup><pgup>");
     assert_eq!(timeline(&screen).at_us, Some(-90_000_000), "nothing is known of the time before");
     assert!(screen.shows(&["n1 starts an election for term 6"]), "{}", screen.picture());

@@ -115,7 +115,7 @@ fn a_fault_that_does_nothing_never_counts_as_survived() {
             run_over(without_injectors(session), &one_step("", fault), *seed).await
         });
         assert_eq!(report.verdict, DrillVerdict::Inconclusive, "{fault}, seed {seed}: {report:#?}");
-        assert!(report.reason.contains("not proved"), "{fault}, seed {seed}: {report:#?}");
+        assert!(report.reason.contains("could not be verified"), "{fault}, seed {seed}: {report:#?}");
     });
 }
 
@@ -137,7 +137,7 @@ fn a_fault_that_does_not_end_never_counts_as_survived() {
         assert_ne!(report.verdict, DrillVerdict::Held, "{fault}: {report:#?}");
         let [step] = report.steps.as_slice() else { panic!("{fault}: {report:#?}") };
         assert_eq!(step.verdict, DrillVerdict::Inconclusive, "{fault}: {step:#?}");
-        assert!(step.reason.contains("did not end"), "{fault}: {step:#?}");
+        assert!(step.reason.contains("persisted after it was undone"), "{fault}: {step:#?}");
     });
 }
 
@@ -153,12 +153,12 @@ fn the_end_of_a_fault_is_measured_also_when_its_drill_is_aborted() {
     };
     let report = aborted(true);
     assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
-    let over = report.timeline.iter().any(|moment| moment.text.starts_with("over: isolate n"));
+    let over = report.timeline.iter().any(|moment| moment.text.starts_with("healed: isolate n"));
     assert!(over && report.notes.is_empty(), "{report:#?}");
     // The cluster is not as before then, which is worse.
     let report = aborted(false);
     assert_eq!(report.verdict, DrillVerdict::Broke, "{report:#?}");
-    assert!(report.notes.iter().any(|note| note.contains("did not end: no probe")), "{report:#?}");
+    assert!(report.notes.iter().any(|note| note.contains("persisted after it was undone: no probe")), "{report:#?}");
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_drill_ends_in_time_whatever_its_preparation_waits_for() {
         let (session, _guard) = native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("it starts");
         run_over(without(session, transfers, None), &drill, 1).await
     });
-    assert!(report.verdict == DrillVerdict::Aborted && report.reason.contains("time box"), "{report:#?}");
+    assert!(report.verdict == DrillVerdict::Aborted && report.reason.contains("time limit"), "{report:#?}");
 }
 
 #[test]

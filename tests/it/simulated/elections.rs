@@ -50,9 +50,9 @@ fn a_majority_that_is_left_elects_with_pre_votes_too() {
     assert!(run(&fewer).iter().all(|trial| trial.without_leader_us.is_some()));
     for (wrong, why) in [
         (ElectionSetting { failed: 3, ..fewer }, "majority"),
-        (ElectionSetting { failed: 0, ..fewer }, "the leader does"),
+        (ElectionSetting { failed: 0, ..fewer }, "the leader must fail"),
         (ElectionSetting { timeout_us: (155 * MS, 300 * MS), ..fewer }, "--tick"),
-        (ElectionSetting { latency_us: (2, 1), ..fewer }, "lower to the higher"),
+        (ElectionSetting { latency_us: (2, 1), ..fewer }, "start with the lower time"),
     ] {
         assert!(wrong.check().is_err_and(|said| said.contains(why)), "{wrong:?}");
     }

@@ -98,7 +98,7 @@ async fn a_run_goes_back_and_on_differently_and_both_futures_stay() {
     let before_us = cluster.until("a write is applied", |view| view.clients.applied == 1).await.now_us;
     cluster.all_good(&["submit SET a 2", "wait converged"]).await;
     let back = cluster.good(&format!("rewind {before_us}us other")).await;
-    assert!(said(&back).contains("on other") && said(&back).contains("main stays"), "{back:?}");
+    assert!(said(&back).contains("on other") && said(&back).contains("main is kept"), "{back:?}");
     let view = cluster.until("the other branch is seen", |view| view.branch == "other").await;
     assert!(view.now_us < before_us + 1_000_000, "{} {before_us}", view.now_us);
     assert_eq!(cluster.value("read a").await, "1");
@@ -112,10 +112,10 @@ async fn a_run_goes_back_and_on_differently_and_both_futures_stay() {
     cluster.good("branch other").await;
     assert_eq!(cluster.value("read a").await, "3");
     for (wrong, words) in [
-        ("rewind 10h", "write an earlier moment"),
+        ("rewind 10h", "specify an earlier time"),
         ("rewind 0s main", "branch main already exists"),
         ("branch nowhere", "there is no branch nowhere"),
-        ("compare other", "is the branch that you see"),
+        ("compare other", "is the current branch"),
     ] {
         let refused = cluster.ask(wrong).await;
         assert!(!refused.is_good() && said(&refused).contains(words), "{wrong}: {refused:?}");
@@ -138,7 +138,7 @@ async fn whoever_waits_in_a_branch_that_is_left_hears_so() {
             answers.insert(id, answer);
         }
     }
-    assert!(matches!(&answers[&1_001], Answer::TimedOut { why } if why.contains("another branch")), "{answers:?}");
+    assert!(matches!(&answers[&1_001], Answer::TimedOut { why } if why.contains("switched branches")), "{answers:?}");
     assert!(answers[&1_002].is_good(), "{answers:?}");
     cluster.end().await;
 }
@@ -159,11 +159,11 @@ async fn time_stops_where_somebody_waits_for_it_and_goes_on_in_steps() {
         assert!(cluster.view().now_us <= before_us + 1_000_000, "a step is short");
     }
     assert!(votes >= 2, "they are asked for, and answered");
-    assert!(cluster.heard.iter().any(|line| line.contains("the clock stops: term>=2")), "{:?}", cluster.heard);
+    assert!(cluster.heard.iter().any(|line| line.contains("the clock stopped at a breakpoint: term>=2")), "{:?}", cluster.heard);
     cluster.all_good(&["resume", "wait leader"]).await;
     cluster.good("break message all type=AppendEntries").await;
     let refused = cluster.ask("break term>=2").await;
-    assert!(said(&refused).contains("is so already"), "{refused:?}");
+    assert!(said(&refused).contains("is already true"), "{refused:?}");
     cluster.good("load 10/s").await;
     cluster.until("the breakpoint before still counts", |view| view.stopped).await;
     cluster.end().await;
@@ -174,24 +174,24 @@ async fn single_messages_wait_and_are_released_lost_or_doubled() {
     let mut cluster = simulated(5);
     let leader = cluster.until("somebody leads", |view| view.leader().is_some()).await.leader().expect("it leads").id;
     let refused = cluster.ask("release").await;
-    assert!(said(&refused).contains("no message is kept"), "{refused:?}");
+    assert!(said(&refused).contains("no message is being held"), "{refused:?}");
     for (release, what) in [("release", "arrives now"), ("release drop", "is lost"), ("release twice", "twice")] {
         cluster.good(&format!("hold {leader} type=AppendEntries")).await;
         // Two of the others have it all the same.
         cluster.good("submit SET a 1").await;
         let released = cluster.good(release).await;
-        assert!(said(&released).contains(&format!("AppendEntries of {leader}")), "{released:?}");
+        assert!(said(&released).contains(&format!("AppendEntries from {leader}")), "{released:?}");
         assert!(said(&released).contains(what), "{released:?}");
-        assert!(cluster.heard.iter().any(|line| line.contains("is kept: write release")), "{:?}", cluster.heard);
+        assert!(cluster.heard.iter().any(|line| line.contains("is being held: use release")), "{:?}", cluster.heard);
         cluster.good("wait converged").await;
     }
     let follower = (1..=5).map(NodeId).find(|node| *node != leader).expect("there are five");
     cluster.all_good(&[&format!("crash-after {follower} 3"), "submit SET b 1", &format!("wait down {follower}")]).await;
     let refused = cluster.ask(&format!("crash-after {follower} 1")).await;
-    assert!(said(&refused).contains("does not run"), "{refused:?}");
+    assert!(said(&refused).contains("is not running"), "{refused:?}");
     cluster.all_good(&[&format!("restart {follower}"), "wait converged"]).await;
     let ran_out = cluster.good(&format!("campaign {follower}")).await;
-    assert!(said(&ran_out).contains("ran out"), "{ran_out:?}");
+    assert!(said(&ran_out).contains("expired"), "{ran_out:?}");
     let refused = cluster.ask(&format!("campaign {leader}")).await;
     assert!(said(&refused).contains("leads"), "{refused:?}");
     assert!(cluster.heard.iter().any(|line| line.contains("BecamePreCandidate")), "{:?}", cluster.heard);
@@ -228,7 +228,7 @@ async fn the_run_of_a_seed_is_seen_with_its_clients_and_faults() {
     cluster.until("its clients write", is_written).await;
     cluster.until("its end is reached", |view| view.stopped).await;
     cluster.good("why").await;
-    assert!(cluster.heard.iter().any(|line| line.contains("the run of this seed is over")), "{:#?}", cluster.heard);
+    assert!(cluster.heard.iter().any(|line| line.contains("the run of this seed has finished")), "{:#?}", cluster.heard);
     assert!(cluster.heard.iter().any(|line| line.contains("fault injected by the seed: [")), "{:#?}", cluster.heard);
     cluster.end().await;
 }

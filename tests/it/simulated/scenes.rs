@@ -31,7 +31,7 @@ fn a_scene_that_gets_stuck_says_where_and_what_it_waits_for() {
         Arc::new(vec![file::parse(&text).expect("it can be read")])
     };
     let stuck = |scenes| play(&scenes, 1).expect("it starts").expect_err("it gets stuck").to_string();
-    assert_eq!(stuck(scene("", "\"up == 2\"")), "T, step 2: it waits for up == 2");
+    assert_eq!(stuck(scene("", "\"up == 2\"")), "T, step 2: waiting for up == 2");
     // What the cluster refuses is no scene either.
     let refused = stuck(scene("\"restart s2\"", ""));
     assert!(refused.starts_with("T, step 2: ") && refused.contains("n2 is running"), "{refused}");

@@ -46,7 +46,7 @@ async fn an_operator_can_do_everything() {
         ("submit SET k v", ""),
         ("read GET k", "v"),
         // Members, and who of them leads.
-        ("member add n4", "n4 votes now"),
+        ("member add n4", "n4 is a voter now"),
         ("transfer n4", "n4 leads now"),
         ("member remove n1", "n1 is removed"),
         // Nodes.
@@ -56,8 +56,8 @@ async fn an_operator_can_do_everything() {
         ("submit SET k w", ""),
         ("unpause n3", "n3 resumes"),
         // Links and disks.
-        ("delay n2 20ms", "in force"),
-        ("cut n2>n3", "in force"),
+        ("delay n2 20ms", "is active"),
+        ("cut n2>n3", "is active"),
         ("isolate n3", "cut off"),
         ("slow-disk n4 10ms", "takes 10ms longer"),
         ("submit SET k x", ""),
@@ -92,7 +92,7 @@ async fn a_paused_node_says_nothing_and_what_the_machine_does_not_know_is_refuse
     let garbage = Operation::Submit { command: bytes::Bytes::from_static(b"\xff\xff"), via: None };
     let answer = session.ask(garbage).await.expect("it lives");
     assert!(
-        !answer.is_good() && narrate::answer(&answer).contains("no command of the simulated machine"),
+        !answer.is_good() && narrate::answer(&answer).contains("not a valid command for the simulated state machine"),
         "{answer:?}"
     );
     drop(session);
@@ -118,7 +118,7 @@ async fn a_leader_whose_clock_runs_wrong_sends_its_heartbeats_by_it() {
     }
     let [usual, fast, slow] = sent[..] else { panic!("{sent:?}") };
     assert!(fast.abs_diff(2 * usual) < usual / 5 && slow.abs_diff(usual / 2) < usual / 5, "{sent:?}");
-    operate(&mut session, &[("skew-clock all real", "as fast as before")]).await;
+    operate(&mut session, &[("skew-clock all real", "back to normal speed")]).await;
     drop(session);
     assert_eq!(guard.ended().await, None);
 }
@@ -157,7 +157,7 @@ async fn with_a_slow_learner(fault: &str) -> (Session, session::Guard) {
 async fn a_promotion_waits_for_a_learner_that_needs_long() {
     let (mut session, _guard) = with_a_slow_learner("slow-disk n4 45s").await;
     let began = tokio::time::Instant::now();
-    operate(&mut session, &[("member promote n4", "n4 votes now")]).await;
+    operate(&mut session, &[("member promote n4", "n4 is a voter now")]).await;
     assert!(began.elapsed() > Duration::from_secs(40), "the learner was not slow");
 }
 

@@ -248,7 +248,7 @@ fn a_reader_that_does_not_read_is_bounded_and_hung_up_on() {
     let took = until(&mut sim, 60, "it is hung up on", || !one.is_connected(N2));
     assert!(took > Duration::from_secs(4), "{took:?}");
     let why = one.peer(N2).unwrap().connect_error.unwrap();
-    assert!(why.contains("it takes nothing"), "{why}");
+    assert!(why.contains("write timed out"), "{why}");
     pass(&mut sim, 30);
     let view = one.peer(N2).unwrap();
     assert!(view.queued <= QUEUE_MESSAGES_MAX);
@@ -307,7 +307,7 @@ fn without_a_common_version_both_sides_say_so() {
     let went = dialer(&mut sim, NEWER);
     until(&mut sim, 5, "it is refused", || went.lock().unwrap().is_some());
     let refusal = PeerRefusal::Version { supported: VERSIONS };
-    assert_eq!(*went.lock().unwrap(), Some(Err(format!("refused there: {refusal:?}"))));
+    assert_eq!(*went.lock().unwrap(), Some(Err(format!("refused by the peer: {refusal:?}"))));
     until(&mut sim, 5, "it is named", || one.alarmed("run compatible releases"));
     assert_eq!(one.count(N2), 0);
 }
@@ -327,7 +327,7 @@ fn a_acceptor_without_a_common_version_is_left_and_named() {
         }
     });
     let (theirs, ours) = (NEWER, VERSIONS);
-    let alarm = format!("supports wire versions {} to {}, this node {} to {}", theirs.0, theirs.1, ours.0, ours.1);
+    let alarm = format!("supports peer protocol versions {} to {}, but this node supports {} to {}", theirs.0, theirs.1, ours.0, ours.1);
     until(&mut sim, 5, "it is named", || one.alarmed(&alarm));
     assert!(!one.is_connected(N2));
 }
