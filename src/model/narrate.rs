@@ -341,6 +341,13 @@ fn event_sentence(node: NodeId, event: &Event) -> String {
         EventKind::Compacted { first } => {
             format!("{node} removes its log before entry {first}: the snapshot covers it (§7)")
         }
+        EventKind::Ignored { from, message, why } => ignored(node, *from, *message, *why),
+        kind => rare(node, kind),
+    }
+}
+
+fn rare(node: NodeId, kind: &EventKind) -> String {
+    match kind {
         EventKind::Quarantined => {
             format!(
                 "{node} may have lost part of its log: it does not campaign or count toward a majority until a \
@@ -350,13 +357,6 @@ fn event_sentence(node: NodeId, event: &Event) -> String {
         EventKind::QuarantineLeft => {
             format!("{node} leaves quarantine: its log is complete, so it votes and counts toward a majority again")
         }
-        EventKind::Ignored { from, message, why } => ignored(node, *from, *message, *why),
-        kind => rare(node, kind),
-    }
-}
-
-fn rare(node: NodeId, kind: &EventKind) -> String {
-    match kind {
         EventKind::MembersChanged { configuration } => members_changed(node, configuration),
         EventKind::Removed { index } => {
             format!("{node} was removed from the cluster by entry {index}: it no longer takes part (thesis 4.2.2)")

@@ -266,7 +266,7 @@ impl PeerRefusal {
             ),
             Self::OldEpoch { newest } => format!(
                 "{at} has already seen epoch {newest} of this node, so this data directory is an older copy (a \
-                 restored backup?) that is missing later votes and entries; stop this process, and start the \
+                 restored backup?) that is missing later votes and entries: stop this process, and start the \
                  node with its latest directory"
             ),
             Self::Duplicate => format!(

@@ -11,12 +11,12 @@
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
-    figure   p99: 9.0ms to 700ms, 12ms at the end
+    metric   p99: 9.0ms to 700ms, 12ms at the end
     outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: noticed after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
+  alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, linearizable
-  rules of Raft: 12,345 checks of the reports of 3 of 3 nodes
+  safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</skipped>
   </testcase>
   <testcase classname="drill" name="drill | inconclusive" time="12.346">
@@ -29,12 +29,12 @@
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
-    figure   p99: 9.0ms to 700ms, 12ms at the end
+    metric   p99: 9.0ms to 700ms, 12ms at the end
     outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: noticed after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
+  alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, linearizable
-  rules of Raft: 12,345 checks of the reports of 3 of 3 nodes
+  safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</error>
   </testcase>
   <testcase classname="drill" name="drill | aborted" time="12.346">
@@ -47,14 +47,14 @@
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
-    figure   p99: 9.0ms to 700ms, 12ms at the end
+    metric   p99: 9.0ms to 700ms, 12ms at the end
     outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
   steady state after the drill
     ok       leaders == 1: 1
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: noticed after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
+  alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, linearizable
-  rules of Raft: 12,345 checks of the reports of 3 of 3 nodes
+  safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</failure>
   </testcase>
   <testcase classname="drill" name="drill | broke" time="12.346">
@@ -67,14 +67,14 @@
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
-    figure   p99: 9.0ms to 700ms, 12ms at the end
+    metric   p99: 9.0ms to 700ms, 12ms at the end
     outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
   steady state after the drill
     FAILED   leaders == 1: 1
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: not noticed within 10s by `raft-tui check --expect 3`
+  alert: not detected within 10s by `raft-tui check --expect 3`
   clients: ok 500, failed 1, unknown 2, linearizable
-  rules of Raft: 12,345 checks of the reports of 3 of 3 nodes
+  safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</failure>
   </testcase>
   <testcase classname="drill" name="drill | violated" time="12.346">
@@ -87,12 +87,12 @@
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
-    figure   p99: 9.0ms to 700ms, 12ms at the end
+    metric   p99: 9.0ms to 700ms, 12ms at the end
     outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: noticed after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
+  alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, NOT linearizable
-  rules of Raft: 12,345 checks of the reports of 3 of 3 nodes
+  safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</error>
   </testcase>
 </testsuite>

@@ -175,7 +175,9 @@ fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
     etcd.post(0, "/v3/kv/compaction", &json!({"revision": revision, "physical": true}));
     until("the advice changes", || {
         (0..3).for_each(|member| drop(etcd.post(member, "/v3/maintenance/defragment", &json!({}))));
-        run(&["why", "--endpoints", &etcd.endpoint(0)]).has(&["next: all databases are below their quota again"]).then_some(())
+        run(&["why", "--endpoints", &etcd.endpoint(0)])
+            .has(&["next: all databases are below their quota again"])
+            .then_some(())
     });
 }
 

@@ -64,8 +64,13 @@ fn bad_replies_are_missing_sources() {
     let malformed = member!(|stream| reply(stream, 4, "\u{1b}[2J"));
     let redirected =
         member!(|stream| write!(stream, "HTTP/1.1 307 Moved\r\nLocation: /debug/vars\r\nContent-Length: 0\r\n\r\n"));
-    let cases =
-        [(huge, ""), (slow, "no response within"), (truncated, ""), (malformed, "unexpected reply"), (redirected, "307")];
+    let cases = [
+        (huge, ""),
+        (slow, "no response within"),
+        (truncated, ""),
+        (malformed, "unexpected reply"),
+        (redirected, "307"),
+    ];
     for (ran, why) in cases {
         assert!(
             ran.code == 0 && ran.has(&["leads term 2", "/metrics is missing", "Status is missing", why]),

@@ -252,7 +252,8 @@ fn errors_are_said_once_and_show_the_right_form() {
         let data = data.path().to_str().expect("text");
         says(program(&["--plain", "--nodes", "1", "--data-dir", data]), wanted);
     }
-    for (text, wanted) in [("{\"ev\":5}", "a field is missing or has the wrong type"), ("x", "invalid JSON at column")] {
+    for (text, wanted) in [("{\"ev\":5}", "a field is missing or has the wrong type"), ("x", "invalid JSON at column")]
+    {
         fs::write(&file, text).expect("written");
         says(program(&["trace", "check", path]), wanted);
     }

@@ -133,11 +133,7 @@ fn an_error_in_a_quoted_word_says_how_to_write_it() {
             3,
             r"word 3 `'\\u{d800}'` has \u without a code point in braces after it, as in \u{1f980}",
         ),
-        (
-            "SET k '\\u41'",
-            3,
-            r"word 3 `'\\u41'` has \u without a code point in braces after it, as in \u{1f980}",
-        ),
+        ("SET k '\\u41'", 3, r"word 3 `'\\u41'` has \u without a code point in braces after it, as in \u{1f980}"),
     ];
     for (line, word, message) in cases {
         let error = line.parse::<KvCommand>().expect_err(line);

@@ -159,7 +159,11 @@ async fn time_stops_where_somebody_waits_for_it_and_goes_on_in_steps() {
         assert!(cluster.view().now_us <= before_us + 1_000_000, "a step is short");
     }
     assert!(votes >= 2, "they are asked for, and answered");
-    assert!(cluster.heard.iter().any(|line| line.contains("the clock stopped at a breakpoint: term>=2")), "{:?}", cluster.heard);
+    assert!(
+        cluster.heard.iter().any(|line| line.contains("the clock stopped at a breakpoint: term>=2")),
+        "{:?}",
+        cluster.heard
+    );
     cluster.all_good(&["resume", "wait leader"]).await;
     cluster.good("break message all type=AppendEntries").await;
     let refused = cluster.ask("break term>=2").await;
@@ -228,7 +232,11 @@ async fn the_run_of_a_seed_is_seen_with_its_clients_and_faults() {
     cluster.until("its clients write", is_written).await;
     cluster.until("its end is reached", |view| view.stopped).await;
     cluster.good("why").await;
-    assert!(cluster.heard.iter().any(|line| line.contains("the run of this seed has finished")), "{:#?}", cluster.heard);
+    assert!(
+        cluster.heard.iter().any(|line| line.contains("the run of this seed has finished")),
+        "{:#?}",
+        cluster.heard
+    );
     assert!(cluster.heard.iter().any(|line| line.contains("fault injected by the seed: [")), "{:#?}", cluster.heard);
     cluster.end().await;
 }

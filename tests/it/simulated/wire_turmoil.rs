@@ -327,7 +327,10 @@ fn a_acceptor_without_a_common_version_is_left_and_named() {
         }
     });
     let (theirs, ours) = (NEWER, VERSIONS);
-    let alarm = format!("supports peer protocol versions {} to {}, but this node supports {} to {}", theirs.0, theirs.1, ours.0, ours.1);
+    let alarm = format!(
+        "supports peer protocol versions {} to {}, but this node supports {} to {}",
+        theirs.0, theirs.1, ours.0, ours.1
+    );
     until(&mut sim, 5, "it is named", || one.alarmed(&alarm));
     assert!(!one.is_connected(N2));
 }

@@ -112,7 +112,9 @@ impl Program {
         for _ in 0..20 {
             let answer = self.ask(line);
             // It may have taken over late.
-            if answer["ok"] == true || answer["text"].as_str().is_some_and(|text| text.contains("is already the leader")) {
+            if answer["ok"] == true
+                || answer["text"].as_str().is_some_and(|text| text.contains("is already the leader"))
+            {
                 return;
             }
             // On a busy machine leadership also moves by itself.

@@ -186,7 +186,11 @@ async fn a_node_whose_folder_was_wiped_or_rolled_back_stays_out() {
         let mut cluster = Driven::start(spec.clone());
         cluster.all_good(&["wait leader", "submit SET b 1"]).await;
         assert_eq!(cluster.value("read a").await, "2");
-        let why = if restored { "is an older copy of the node's data directory" } else { "is empty, but previously held this node's data" };
+        let why = if restored {
+            "is an older copy of the node's data directory"
+        } else {
+            "is empty, but previously held this node's data"
+        };
         match cluster.ask("restart n3").await {
             Answer::Refused { why: said, .. } => assert!(said.contains(why), "{said}"),
             other => panic!("{other:?}"),
@@ -201,7 +205,10 @@ async fn a_node_whose_folder_was_wiped_or_rolled_back_stays_out() {
     let mut cluster = Driven::start(spec);
     cluster.good("wait leader").await;
     let answer = cluster.ask("restart n3").await;
-    assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains("previously held this node's data")), "{answer:?}");
+    assert!(
+        matches!(&answer, Answer::Refused { why, .. } if why.contains("previously held this node's data")),
+        "{answer:?}"
+    );
     assert_eq!(cluster.value("read b").await, "1");
     cluster.good("quit").await;
 }

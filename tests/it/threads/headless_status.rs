@@ -216,9 +216,9 @@ fn check_is_critical_without_a_majority_a_leader_or_writes_and_unknown_when_nobo
     let verdict = judged(&view, |_| {});
     assert_eq!(verdict.exit, Exit::Critical);
     assert!(
-        verdict
-            .line
-            .starts_with("CRITICAL - writes stalled: 2 of 5 nodes running, 3 needed: n3 n4 n5 are down; try `restart n3`"),
+        verdict.line.starts_with(
+            "CRITICAL - writes stalled: 2 of 5 nodes running, 3 needed: n3 n4 n5 are down; try `restart n3`"
+        ),
         "{}",
         verdict.line
     );

@@ -204,7 +204,8 @@ async fn two_troubles_in_the_name_of_one_peer_are_both_told_and_each_once() {
             assert!(greeted(wire, wrong).await.is_err());
         }
     }
-    let both = || one.alarmed("belongs to another cluster") && one.alarmed("supports none of the peer protocol versions");
+    let both =
+        || one.alarmed("belongs to another cluster") && one.alarmed("supports none of the peer protocol versions");
     until("both are told", both).await;
     assert_eq!(one.peers.alarms().len(), 2, "{:?}", one.peers.alarms());
     unharmed(one, two).await;

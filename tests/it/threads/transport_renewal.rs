@@ -146,7 +146,10 @@ fn a_certificate_that_ends_within_thirty_days_is_named_with_what_to_do() {
     );
     assert!(at(before_the_end(1)).contains("(1 day left)"));
     assert!(at(THE_END).contains("expires on 2130-01-02 (less than a day left)"));
-    assert!(at(THE_END + Duration::from_secs(1)).contains("has expired: it was valid until 2130-01-02 (less than a day ago)"));
+    assert!(
+        at(THE_END + Duration::from_secs(1))
+            .contains("has expired: it was valid until 2130-01-02 (less than a day ago)")
+    );
     assert!(at(THE_END + 3 * DAY).contains("(2 days ago)"));
     // Replaced, it is no longer told of.
     live.sign(N1, THE_END + 90 * DAY);

@@ -76,8 +76,10 @@ async fn nobody_is_let_in_before_the_node_is_attached() {
     let mut one = End::plain(&book, N1).await;
     let peers = open(spec(book.clone(), N2)).await.unwrap();
     book.put("n2", peers.address());
-    until("it was tried", || one.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("no response")))
-        .await;
+    until("it was tried", || {
+        one.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("no response"))
+    })
+    .await;
     assert!(!one.is_connected(N2));
     let link = peers.attach(Epoch(1), store(N2));
     let mut two = End { node: N2, epoch: Epoch(1), peers, link, number: 0 };
@@ -204,7 +206,8 @@ async fn a_wiped_or_copied_store_is_refused_and_named_on_both_sides() {
     known.remember(&KnownPeer { node: N2, store: 5, control: String::new(), incarnation: None }).unwrap();
     let mut one = End::open(&book, TcpSpec { known, ..spec(book.clone(), N1) }).await;
     let mut two = End::plain(&book, N2).await;
-    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node").await;
+    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node")
+        .await;
     two.live(2, 5);
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
@@ -232,7 +235,8 @@ async fn what_a_folder_remembers_of_peers_holds_in_the_next_process() {
     assert!(control.is_some_and(|control| control.ends_with(":7002")), "it is known before it is met");
     let mut two = End::plain(&book, N2).await;
     two.live(2, 5);
-    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node").await;
+    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node")
+        .await;
 }
 
 #[tokio::test]
@@ -326,7 +330,13 @@ async fn a_restored_folder_is_refused_however_often_both_sides_start_again() {
         one = on(&book, &first, N1).await;
         let mut restored = on(&book, &backup, N2).await;
         assert_eq!(restored.epoch, Epoch(start));
-        refused(&mut one, "an older copy of its data directory", &mut restored, "has already seen epoch 2 of this node").await;
+        refused(
+            &mut one,
+            "an older copy of its data directory",
+            &mut restored,
+            "has already seen epoch 2 of this node",
+        )
+        .await;
         assert!(!one.alarmed("two processes"), "there is one: {:?}", one.peers.alarms());
     }
     // The right folder is taken, although the other one has been started more often.
