@@ -22,7 +22,8 @@ use crate::tui::{ExitReason, TuiOptions};
 #[derive(Clone, Debug, Args)]
 #[command(max_term_width = 100)]
 pub struct AttachArguments {
-    /// Node addresses; one is enough to discover the rest. For etcd, prefix with `etcd://` or `etcd+tls://`
+    /// Node addresses; one is enough to discover the rest. Other engines need a scheme: `etcd://`, `nats://`,
+    /// `vault://`, `nomad://` or `consul://`, each also with `+tls`
     /// [env: `RAFT_TUI_ENDPOINTS`] [default: from the context]
     #[arg(value_name = "HOST:PORT", value_delimiter = ',')]
     pub addresses: Vec<String>,
@@ -89,16 +90,18 @@ pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     show.run_with(
         None,
         start,
-        async |options, session, guard| arguments.serve(spec.clone(), options, (session, guard)).await,
+        async |options, session, guard| arguments.serve(found.clone(), spec.clone(), options, (session, guard)).await,
         || None,
     )
 }
 
 impl AttachArguments {
-    /// Attaches to a context. Credentials from the command line belong to the first cluster, but its limit on access stays.
-    async fn open_context(&self, name: &str) -> anyhow::Result<(ClusterTarget, AttachSpec, (Session, Guard))> {
-        let connect = ConnectArgs { context: Some(name.to_owned()), ..ConnectArgs::default() };
-        let found = connect.find(&[], &Environment::default())?;
+    /// Attaches to another context or group. The command line's limit on access stays.
+    async fn open(
+        &self,
+        found: anyhow::Result<ClusterTarget>,
+    ) -> anyhow::Result<(ClusterTarget, AttachSpec, (Session, Guard))> {
+        let found = found?;
         let mut spec = self.spec(&found)?;
         spec.access = self.connect.access.map_or(spec.access, |most| spec.access.min(most.into()));
         Ok((found, spec.clone(), attach(spec).await?))
@@ -107,20 +110,34 @@ impl AttachArguments {
     /// Serves dashboards until the user quits. If a context cannot be opened, the previous cluster is shown again.
     async fn serve(
         &self,
+        mut found: ClusterTarget,
         mut spec: AttachSpec,
         mut options: TuiOptions,
         mut attached: (Session, Guard),
     ) -> anyhow::Result<Exit> {
         loop {
             let mut attachment = options.attachment.clone();
+            options.groups = spec.groups().map(crate::session::groups::follow);
             let (reason, exit) = super::run::show(options, attached.0, attached.1).await?;
-            let ExitReason::SwitchContext(index) = reason else { return Ok(exit) };
-            let name = &attachment.contexts[index];
-            super::stdio::report(&format!("connecting to the context {name}"));
+            let (name, next) = match reason {
+                ExitReason::SwitchContext(index) => {
+                    // Credentials from the command line belong to the first cluster.
+                    let name = attachment.contexts[index].clone();
+                    let connect = ConnectArgs { context: Some(name.clone()), ..ConnectArgs::default() };
+                    (name, connect.find(&[], &Environment::default()))
+                }
+                ExitReason::OpenGroup(name) => {
+                    let mut next = found.clone();
+                    (next.cluster.group, next.cluster.production) = (Some(name.clone()), attachment.is_production);
+                    (crate::util::text::safe(&name), Ok(next))
+                }
+                _ => return Ok(exit),
+            };
+            super::stdio::report(&format!("connecting to {name}"));
             crate::util::labels::clear();
-            attached = match self.open_context(name).await {
-                Ok((found, next, attached)) => {
-                    spec = next;
+            attached = match self.open(next).await {
+                Ok((next_found, next_spec, attached)) => {
+                    (found, spec) = (next_found, next_spec);
                     attachment = Attachment {
                         arguments: found.arguments(),
                         is_production: found.cluster.production,

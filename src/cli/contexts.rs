@@ -60,6 +60,10 @@ pub struct ClusterContext {
     pub election_timeout: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_prefix: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls_server_name: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_discover: bool,
     /// The highest access to request.
@@ -131,8 +135,8 @@ pub enum TargetError {
     Endpoint(String),
     /// A URL whose scheme names no engine.
     #[error(
-        "unknown scheme `{}://`: use etcd://HOST:PORT or etcd+tls://HOST:PORT for etcd, or HOST:PORT for \
-         raft-tui nodes",
+        "unknown scheme `{}://`: use etcd://HOST:PORT or etcd+tls://HOST:PORT (likewise nats, vault, nomad and consul), \
+         or HOST:PORT for raft-tui nodes",
         sanitize_str(.0.split("://").next().unwrap_or_default())
     )]
     Scheme(String),

@@ -13,6 +13,10 @@ use crate::transport::address::{self, Purpose};
 use crate::util::secrets::{self, Unusable};
 use crate::util::units::exact_duration;
 
+/// Where systems keep the public CAs.
+const SYSTEM_CAS: [&str; 3] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
+
 /// How to reach a cluster of another engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct EngineArgs {
@@ -20,19 +24,27 @@ pub struct EngineArgs {
     #[arg(long, value_enum, value_name = "NAME")]
     pub preset: Option<EtcdPreset>,
 
-    /// etcd: client certificate [env: `ETCDCTL_CERT`]
+    /// Client certificate for another engine [env: as for its own client]
     #[arg(long, value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
 
-    /// etcd: key of the client certificate [env: `ETCDCTL_KEY`]
+    /// Key of the client certificate [env: as for the engine's own client]
     #[arg(long, value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
 
-    /// etcd: user to log in as [env: `ETCDCTL_USER`]
+    /// Name to verify in the server certificates of another engine [default: the host]
+    #[arg(long, value_name = "NAME")]
+    pub tls_server_name: Option<String>,
+
+    /// NATS: the Raft group to follow, as `raft-tui groups` names it [default: the metadata group]
+    #[arg(long, value_name = "NAME")]
+    pub group: Option<String>,
+
+    /// etcd, NATS: user to log in as [env: `ETCDCTL_USER`, `NATS_USER`]
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
 
-    /// etcd: file of mode 0600 with the user's password [env: `ETCDCTL_PASSWORD`, the password itself]
+    /// etcd, NATS: file of mode 0600 with the user's password [env: `ETCDCTL_PASSWORD` or `NATS_PASSWORD`, the password itself]
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
 
@@ -44,7 +56,7 @@ pub struct EngineArgs {
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub http_port: Option<u16>,
 
-    /// etcd: the members' election timeout [default: from their command line, or 1s]
+    /// Election timeout of another engine [default: as reported, or the engine's default]
     #[arg(long = "election-timeout", value_name = "TIME", value_parser = election_timeout)]
     pub member_election_timeout: Option<Duration>,
 
@@ -52,7 +64,7 @@ pub struct EngineArgs {
     #[arg(long, value_name = "PREFIX")]
     pub key_prefix: Option<String>,
 
-    /// etcd: use only the given addresses (useful with tunnels)
+    /// Use only the given addresses of another engine (useful with tunnels)
     #[arg(long)]
     pub no_discover: bool,
 }
@@ -101,6 +113,8 @@ impl EngineArgs {
         let timeout = self.member_election_timeout.map(|timeout| exact_duration(timeout.as_micros() as u64));
         set(&mut to.election_timeout, timeout.as_ref());
         set(&mut to.key_prefix, self.key_prefix.as_ref());
+        set(&mut to.group, self.group.as_ref());
+        set(&mut to.tls_server_name, self.tls_server_name.as_ref());
         to.no_discover |= self.no_discover;
     }
 }
@@ -111,6 +125,8 @@ pub(super) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Option<Strin
     let valued = [
         ("--tls-cert", path(&cluster.tls_cert)),
         ("--tls-key", path(&cluster.tls_key)),
+        ("--tls-server-name", cluster.tls_server_name.clone()),
+        ("--group", cluster.group.clone()),
         ("--user", cluster.user.clone()),
         ("--password-file", path(&cluster.password_file)),
         ("--metrics-port", cluster.metrics_port.map(|port| port.to_string())),
@@ -120,6 +136,27 @@ pub(super) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Option<Strin
     ];
     let set = valued.into_iter().filter(|(_, value)| value.is_some());
     set.chain(cluster.no_discover.then_some(("--no-discover", None))).collect()
+}
+
+/// Refuses a setting that the engine would ignore.
+pub(super) fn check_flags(cluster: &ClusterContext, engine: Option<EngineKind>) -> Result<(), TargetError> {
+    for (flag, _) in flags(cluster) {
+        let engines: &[EngineKind] = match flag {
+            "--metrics-port" | "--http-port" | "--key-prefix" => &[EngineKind::Etcd],
+            "--user" | "--password-file" => &[EngineKind::Etcd, EngineKind::Nats],
+            "--group" => &[EngineKind::Nats],
+            _ => &EngineKind::ALL,
+        };
+        if engine.is_none_or(|engine| !engines.contains(&engine)) {
+            let names: Vec<_> = engines.iter().map(|engine| engine.name()).collect();
+            return Err(TargetError::Setting(format!(
+                "{flag} is for {}: start the address with a scheme such as {}://",
+                names.join(", "),
+                names[0]
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Splits a list of endpoints into its scheme and addresses; `None` for raft-tui's own nodes. The first scheme holds for the
@@ -136,12 +173,15 @@ pub(super) fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Ve
     }
     let address = |endpoint: &String| {
         let rest = endpoint.split_once("://").map_or(endpoint.as_str(), |(_, rest)| rest).trim_end_matches('/');
-        let has_port = rest.rsplit(']').next().is_some_and(|end| end.contains(':'));
-        let address = if has_port { rest.to_owned() } else { format!("{rest}:{}", scheme.engine.default_port()) };
+        let address = if has_port(rest) { rest.to_owned() } else { format!("{rest}:{}", scheme.engine.default_port()) };
         let wrong = |_| TargetError::Address(format!("{scheme}HOST:{}", scheme.engine.default_port()));
         address::check(&address, Purpose::Connect).map(|()| address).map_err(wrong)
     };
     Ok(Some((scheme, endpoints.iter().map(address).collect::<Result<_, _>>()?)))
+}
+
+fn has_port(address: &str) -> bool {
+    address.rsplit(']').next().is_some_and(|end| end.contains(':'))
 }
 
 fn variable(name: &str) -> Option<String> {
@@ -154,27 +194,69 @@ pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec
     let Scheme { engine, tls } = Scheme::parse(only.strip_suffix("://")?)?;
     let name = engine.variables().endpoints;
     let Some(urls) = variable(name) else {
-        return Some(Err(TargetError::Setting(format!("{only} needs an address, or the variable {name}"))));
+        let or = if name.is_empty() { "" } else { ", or the variable " };
+        return Some(Err(TargetError::Setting(format!("{only} needs an address{or}{name}"))));
     };
+    let tls =
+        tls || variable(engine.variables().use_tls).is_some_and(|it| ["1", "t", "true"].contains(&&*it.to_lowercase()));
     let convert = |url: &str| {
         let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
         let tls = tls || scheme == "https" || scheme.is_empty() && variable(engine.variables().ca).is_some();
-        format!("{}{rest}", Scheme { engine, tls })
+        let rest = rest.trim_end_matches('/');
+        let port = match scheme {
+            _ if engine == EngineKind::Etcd || has_port(rest) => "",
+            "https" => ":443",
+            "http" => ":80",
+            _ => "",
+        };
+        format!("{}{rest}{port}", Scheme { engine, tls })
     };
     Some(Ok(super::config::list_parts(&urls).map(convert).collect()))
 }
 
+/// The first line of a file that only its owner can read.
+fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
+    let unusable = |error| match error {
+        Unusable::Io(error) => TargetError::Password(format!("cannot read {}: {error}", path.display())),
+        Unusable::Open(why) => TargetError::Password(format!("the {kind} file {} {why}", path.display())),
+    };
+    let bytes = secrets::read(path).map_err(unusable)?;
+    Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())
+}
+
+fn token(cluster: &ClusterContext, engine: EngineKind) -> Result<Option<String>, TargetError> {
+    let names = engine.variables();
+    let in_home = || Some(Path::new(&variable("HOME")?).join(names.token_in_home)).filter(|file| file.is_file());
+    let token = match (
+        cluster.token_file.clone().or_else(|| variable(names.token_file).map(PathBuf::from)),
+        variable(names.token),
+    ) {
+        _ if names.token.is_empty() => return Ok(None),
+        (None, Some(token)) => token,
+        (file, _) => match file.or_else(in_home) {
+            Some(file) => read_secret("token", &file)?,
+            None => return Ok(None),
+        },
+    };
+    let token = token.trim_start_matches('\u{feff}').trim();
+    // This also keeps a file of raft-tui's own tokens from being sent to another engine.
+    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(TargetError::Password(format!(
+            "the token must be a single word: check --token-file and {}",
+            names.token
+        )));
+    }
+    Ok(Some(token.to_owned()))
+}
+
 fn credentials(cluster: &ClusterContext, engine: EngineKind) -> Result<Option<Credentials>, TargetError> {
     let names = engine.variables();
-    let from_file = |path: &PathBuf| {
-        let unusable = |error| match error {
-            Unusable::Io(error) => TargetError::Password(format!("cannot read {}: {error}", path.display())),
-            Unusable::Open(why) => TargetError::Password(format!("the password file {} {why}", path.display())),
-        };
-        let bytes = secrets::read(path).map_err(unusable)?;
-        Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())
-    };
-    let password = cluster.password_file.as_ref().map(from_file).transpose()?.or_else(|| variable(names.password));
+    let password = cluster
+        .password_file
+        .as_ref()
+        .map(|path| read_secret("password", path))
+        .transpose()?
+        .or_else(|| variable(names.password));
     let (user, inline) = match (&cluster.user, variable(names.user)) {
         (Some(user), _) if user.contains(':') && password.is_none() => {
             return Err(TargetError::Setting(
@@ -208,14 +290,19 @@ fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<Client
     }
     let names = scheme.engine.variables();
     let file = |set: &Option<PathBuf>, name| set.clone().or_else(|| variable(name).map(PathBuf::from));
+    let system =
+        || SYSTEM_CAS.into_iter().map(PathBuf::from).find(|file| scheme.engine != EngineKind::Etcd && file.is_file());
     let ca = file(&cluster.tls_ca, names.ca)
+        .or_else(system)
         .ok_or_else(|| setting(format!("{secure} needs the cluster's CA: pass --tls-ca")))?;
     let identity = match (file(&cluster.tls_cert, names.cert), file(&cluster.tls_key, names.key)) {
         (Some(cert), Some(key)) => Some((cert, key)),
         (None, None) => None,
         _ => return Err(setting("--tls-cert and --tls-key must be used together".into())),
     };
-    Ok(Some(ClientTls::load(&ca, identity.as_ref().map(|(cert, key)| (cert.as_path(), key.as_path())))?))
+    let mut tls = ClientTls::load(&ca, identity.as_ref().map(|(cert, key)| (cert.as_path(), key.as_path())))?;
+    tls.server_name = cluster.tls_server_name.clone().or_else(|| variable(names.server_name));
+    Ok(Some(tls))
 }
 
 /// How to reach a cluster, with its files read.
@@ -229,6 +316,8 @@ pub(super) fn options(
         addresses,
         tls: tls(cluster, scheme)?,
         credentials: credentials(cluster, scheme.engine)?,
+        token: token(cluster, scheme.engine)?,
+        group: cluster.group.clone(),
         metrics_port: cluster.metrics_port,
         http_port: cluster.http_port,
         election_timeout: timeout

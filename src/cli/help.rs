@@ -10,7 +10,7 @@ use crate::util::text::shell_word;
 
 /// All subcommands by task, the most used first.
 pub const GROUPS: &[(&str, &[&str])] = &[
-    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "member", "context"]),
+    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "member", "groups", "context"]),
     ("Change and test", &["ctl", "drill", "forecast", "load", "upgrade-check"]),
     ("Read and write", &["submit", "read", "client"]),
     ("Run nodes", &["node", "certs", "token", "snapshot", "recover", "journal"]),
@@ -44,6 +44,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("attach", &["10.0.0.1:7101", "etcd://10.0.0.1:2379", "--context prod"]),
     ("node", &["--config node.toml --bootstrap --check", "--config node.toml --bootstrap"]),
     ("member", &["list"]),
+    ("groups", &["--endpoints nats://10.0.0.1,10.0.0.2,10.0.0.3"]),
     ("member list", &["--endpoints 10.0.0.1:7101"]),
     ("journal", &["--data-dir n1", "--data-dir n1 --audit -o jsonl"]),
     ("certs", &["--out certs --nodes 3", "--out certs --add 4", "--out certs --renew"]),
@@ -105,7 +106,7 @@ const MAIN_OPTIONS: &str = "Options:
   -n, --nodes <1..25>   Number of nodes [default: 5]
       --tour            Start with a guided tour of Raft
       --pace real       Run at full speed instead of in slow motion
-      --engine <NAME>   Start real servers of another engine, such as etcd
+      --engine <NAME>   Start real servers of another engine: etcd or nats
   -d, --data-dir <DIR>  Keep the cluster for the next run
 
 Use --help for all options, and `raft-tui <COMMAND> --help` for a command.";

@@ -6,12 +6,15 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use super::contexts::TargetError;
-use crate::engine::etcd::local::{self, LocalEtcdSpec};
+use crate::engine::etcd::local::EtcdServer;
+use crate::engine::local::{self, LocalServer, LocalSpec};
+use crate::engine::nats::local::NatsServer;
 use crate::session::{Guard, Session};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LocalEngine {
     Etcd,
+    Nats,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -26,20 +29,25 @@ pub struct LocalEngineArguments {
 }
 
 impl LocalEngineArguments {
-    /// Starts the cluster, and also returns its client addresses.
+    /// Starts the cluster, and also returns its endpoints.
     pub(super) fn start(
         &self,
         nodes: u64,
         election_timeout: Option<Duration>,
         seed: u64,
     ) -> anyhow::Result<(Session, Guard, Vec<String>)> {
-        let spec = LocalEtcdSpec {
-            program: self.program.clone().unwrap_or_else(|| "etcd".into()),
+        let (server, scheme): (&dyn LocalServer, _) = match self.engine {
+            Some(LocalEngine::Nats) => (&NatsServer, "nats"),
+            Some(LocalEngine::Etcd) | None => (&EtcdServer, "etcd"),
+        };
+        let spec = LocalSpec {
+            program: self.program.clone().unwrap_or_else(|| server.program().into()),
             nodes,
             election_timeout,
             seed,
         };
-        spec.check().map_err(TargetError::Setting)?;
-        Ok(local::start(spec)?)
+        server.check(&spec).map_err(TargetError::Setting)?;
+        let (session, guard, addresses) = local::start(server, spec)?;
+        Ok((session, guard, addresses.iter().map(|address| format!("{scheme}://{address}")).collect()))
     }
 }

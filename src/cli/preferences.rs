@@ -106,7 +106,7 @@ impl Preferences {
                 let names: Vec<_> = FLAGS.iter().map(|(flag, _)| *flag).chain(["keys"]).collect();
                 let meant = nearest(name, &names).map(|meant| format!("did you mean `{meant}`?"));
                 let meant = meant.unwrap_or_else(|| format!("expected one of {}", names.join(", ")));
-                return Err(wrong(name, format!("there is no setting `{}`: {meant}", sanitize_str(name))));
+                return Err(wrong(name, format!("unknown setting `{}`: {meant}", sanitize_str(name))));
             };
             let value = match value {
                 Value::Boolean(false) if *example == "true" => continue,

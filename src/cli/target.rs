@@ -23,7 +23,7 @@ use super::engine_args;
 use super::engine_args::EngineArgs;
 use super::errors::NotAllowed;
 use crate::engine::AttachSpec;
-use crate::engine::kind::EngineOptions;
+use crate::engine::kind::{EngineKind, EngineOptions};
 use crate::model::Access;
 use crate::server::control::tokens::{Tokens, is_name};
 use crate::session::member::READ_ONLY;
@@ -39,7 +39,7 @@ pub struct ConnectArgs {
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
 
-    /// File with your token (mode 0600), created by `raft-tui token`
+    /// File with your token (mode 0600) from `raft-tui token`, NATS, Vault, Nomad or Consul
     #[arg(long, value_name = "FILE", env = "RAFT_TUI_TOKEN_FILE", hide_env_values = true)]
     pub token_file: Option<PathBuf>,
 
@@ -47,7 +47,7 @@ pub struct ConnectArgs {
     #[arg(long, value_name = "FILE", env = "RAFT_TUI_TLS_CA", hide_env_values = true)]
     pub tls_ca: Option<PathBuf>,
 
-    /// Highest access level to request [default: the token's level; operator without a token; viewer for etcd]
+    /// Highest access level to request [default: the token's level; operator without a token; viewer for other engines]
     #[arg(long, value_name = "ACCESS", value_parser = Trimmed(EnumValueParser::<AccessArg>::new()), env = "RAFT_TUI_ACCESS",
         hide_env_values = true)]
     pub access: Option<AccessArg>,
@@ -193,7 +193,12 @@ impl ClusterTarget {
     /// Whether its members run another engine.
     #[must_use]
     pub fn is_foreign(&self) -> bool {
-        matches!(engine_args::parse_endpoints(&self.cluster.endpoints), Ok(Some(_)))
+        self.engine().is_some()
+    }
+
+    /// The engine of its members; `None` for raft-tui nodes.
+    pub(super) fn engine(&self) -> Option<EngineKind> {
+        Some(engine_args::parse_endpoints(&self.cluster.endpoints).ok()??.0.engine)
     }
 
     /// `lab:N`: the number of nodes of a new cluster in this process.
@@ -220,6 +225,13 @@ impl ClusterTarget {
     pub(super) fn engine_access(&self, choice: TokenChoice) -> Result<Access, NotAllowed> {
         let granted = self.cluster.access.map_or(Access::Viewer, Access::from);
         match choice {
+            _ if let Some(engine) = self.engine().filter(|engine| engine.is_read_only()) => match choice {
+                TokenChoice::For(Access::Viewer) | TokenChoice::Best => Ok(Access::Viewer),
+                TokenChoice::For(_) => Err(NotAllowed(format!(
+                    "raft-tui only watches this engine: use the `{}` command for changes",
+                    engine.name()
+                ))),
+            },
             TokenChoice::For(needed) if needed > granted => Err(NotAllowed(READ_ONLY.to_owned())),
             TokenChoice::For(Access::Viewer) | TokenChoice::Best => Ok(granted.min(Access::Operator)),
             TokenChoice::For(_) => Ok(granted),
@@ -285,11 +297,10 @@ impl ClusterTarget {
 
 /// Checks that the endpoints are valid, and that the other settings fit their engine.
 pub fn check_cluster(cluster: &ClusterContext) -> Result<(), TargetError> {
-    if engine_args::parse_endpoints(&cluster.endpoints)?.is_some() {
+    let engine = engine_args::parse_endpoints(&cluster.endpoints)?.map(|(scheme, _)| scheme.engine);
+    engine_args::check_flags(cluster, engine)?;
+    if engine.is_some() {
         return Ok(());
-    }
-    if let Some((flag, _)) = engine_args::flags(cluster).first() {
-        return Err(TargetError::Setting(format!("{flag} is for etcd: start the address with etcd:// or etcd+tls://")));
     }
     cluster.endpoints.iter().try_for_each(|endpoint| check_endpoint(endpoint))
 }

@@ -180,14 +180,14 @@ pub fn read(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
     let one = |node: &NodeView| {
         let traffic = node.own.as_ref().and_then(|own| own.traffic.as_ref());
         let polling = node.vitals.polling.as_ref();
-        let uptime = node.vitals.leaders_seen.zip(polling.and_then(|polling| polling.counters_age_us));
+        let uptime = polling.and_then(|polling| polling.uptime_us.zip(polling.counters_age_us));
         let messages = traffic.iter().flat_map(|traffic| &traffic.peers).map(|peer| (peer.id, peer.received));
         let bytes =
             node.vitals.traffic.iter().filter(|_| polling.is_some()).map(|link| (link.peer, link.received_bytes));
         let reading = Reading {
             is_leader: view.leader().is_some_and(|leader| leader.id == node.id),
             is_polled: polling.is_some(),
-            started_us: uptime.filter(|_| node.is_running()).map(|((_, up_us), age_us)| {
+            started_us: uptime.filter(|_| node.is_running()).map(|(up_us, age_us)| {
                 view.real_us.cast_signed().saturating_sub_unsigned(up_us.saturating_add(age_us))
             }),
             epoch: node.status().map(|status| status.epoch),

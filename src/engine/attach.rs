@@ -13,6 +13,7 @@ use crate::server::control::client::ConnectionSpec;
 use crate::server::control::protocol::FollowDetail;
 use crate::server::control::tokens::{Token, random_session};
 use crate::session::clock::SessionClock;
+use crate::session::groups::SurveyGroups;
 use crate::session::hub::{FaultsLast, Hub, HubSpec};
 use crate::session::launcher::{Launcher, Origin};
 use crate::session::member::Dial;
@@ -44,6 +45,8 @@ pub struct ForeignEngine {
     pub info: EngineInfo,
     /// Starts watching one cluster. Must be called within a tokio runtime.
     pub connect: Arc<dyn Fn() -> Dial + Send + Sync>,
+    /// Set if its clusters have many Raft groups.
+    pub groups: Option<Arc<dyn Fn() -> Box<dyn SurveyGroups> + Send + Sync>>,
 }
 
 #[derive(Clone)]
@@ -79,6 +82,12 @@ pub struct AttachSpec {
 }
 
 impl AttachSpec {
+    /// A reader of all Raft groups, if the engine has many.
+    #[must_use]
+    pub fn groups(&self) -> Option<Box<dyn SurveyGroups>> {
+        Some(self.engine.as_ref()?.groups.as_ref()?())
+    }
+
     /// Looks up the host names, and waits for the first answer. The other lookups continue.
     pub async fn look_up(&self) {
         if !self.addresses.is_empty() {
@@ -140,7 +149,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     spec.look_up().await;
     let (dial, hub) = spec.split();
     let advice = if spec.engine.is_some() {
-        "Check that a member is running there, and that this is its client address. List several \
+        "Check that a member is running there, and that this is its API address. List several \
          members, in case one is down"
     } else {
         "Check that a node is running there, and that this is its control address. For etcd, use \

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::ForeignEngine;
+use super::nomad::{CONSUL, NOMAD};
 use super::polled::tls::ClientTls;
 use crate::model::Access;
 use crate::raft::NodeId;
@@ -11,6 +12,10 @@ use crate::raft::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EngineKind {
     Etcd,
+    Nats,
+    Vault,
+    Nomad,
+    Consul,
 }
 
 /// The start of an address, such as `etcd+tls://`.
@@ -20,7 +25,7 @@ pub struct Scheme {
     pub tls: bool,
 }
 
-/// The names of the environment variables that an engine's own client reads.
+/// The names of the environment variables that an engine's own client reads; empty where it has none.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientVariables {
     pub endpoints: &'static str,
@@ -30,15 +35,47 @@ pub struct ClientVariables {
     /// It may hold `user:password`.
     pub user: &'static str,
     pub password: &'static str,
+    pub server_name: &'static str,
+    pub token: &'static str,
+    pub token_file: &'static str,
+    /// Not a variable: the file in the home directory where the client stores its token.
+    pub token_in_home: &'static str,
+    pub use_tls: &'static str,
+}
+
+impl ClientVariables {
+    pub(super) const NONE: Self = Self {
+        endpoints: "",
+        ca: "",
+        cert: "",
+        key: "",
+        user: "",
+        password: "",
+        server_name: "",
+        token: "",
+        token_file: "",
+        token_in_home: "",
+        use_tls: "",
+    };
 }
 
 impl EngineKind {
-    pub const ALL: [Self; 1] = [Self::Etcd];
+    pub const ALL: [Self; 5] = [Self::Etcd, Self::Nats, Self::Vault, Self::Nomad, Self::Consul];
+
+    /// Whether the console never changes anything in such a cluster.
+    #[must_use]
+    pub const fn is_read_only(self) -> bool {
+        matches!(self, Self::Vault | Self::Nomad | Self::Consul)
+    }
 
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Etcd => "etcd",
+            Self::Nats => "nats",
+            Self::Vault => "vault",
+            Self::Nomad => "nomad",
+            Self::Consul => "consul",
         }
     }
 
@@ -46,6 +83,10 @@ impl EngineKind {
     pub const fn default_port(self) -> u16 {
         match self {
             Self::Etcd => 2379,
+            Self::Nats => 8222,
+            Self::Vault => 8200,
+            Self::Nomad => 4646,
+            Self::Consul => 8500,
         }
     }
 
@@ -53,6 +94,10 @@ impl EngineKind {
     pub const fn variables(self) -> ClientVariables {
         match self {
             Self::Etcd => super::etcd::VARIABLES,
+            Self::Nats => super::nats::VARIABLES,
+            Self::Vault => super::vault::VARIABLES,
+            Self::Nomad => NOMAD.variables,
+            Self::Consul => CONSUL.variables,
         }
     }
 
@@ -61,6 +106,10 @@ impl EngineKind {
     pub fn with(self, options: EngineOptions) -> ForeignEngine {
         match self {
             Self::Etcd => super::etcd::engine(options),
+            Self::Nats => super::nats::engine(options),
+            Self::Vault => super::vault::engine(options),
+            Self::Nomad => super::nomad::engine(&NOMAD, options),
+            Self::Consul => super::nomad::engine(&CONSUL, options),
         }
     }
 }
@@ -95,6 +144,9 @@ pub struct EngineOptions {
     pub addresses: Vec<String>,
     pub tls: Option<ClientTls>,
     pub credentials: Option<Credentials>,
+    pub token: Option<String>,
+    /// The Raft group to follow, if the cluster has several.
+    pub group: Option<String>,
     /// Where members serve metrics and health, if not on the client port.
     pub metrics_port: Option<u16>,
     /// Where members serve all HTTP, if not on the client port.
@@ -109,4 +161,11 @@ pub struct EngineOptions {
     pub key_prefix: String,
     /// The engine's ids of the members that the console has started, with their numbers.
     pub own_members: Vec<(String, NodeId)>,
+}
+
+impl EngineOptions {
+    /// How often to ask a member for its position.
+    pub(super) fn poll_interval(&self) -> Duration {
+        Duration::from_millis(if self.access == Some(Access::Chaos) { 200 } else { 1_000 })
+    }
 }

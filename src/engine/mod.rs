@@ -5,10 +5,18 @@ pub mod attach;
 pub mod etcd;
 #[cfg(feature = "engines")]
 pub mod kind;
+#[cfg(feature = "engines")]
+pub mod local;
 pub mod native;
+#[cfg(feature = "engines")]
+pub mod nats;
+#[cfg(feature = "engines")]
+pub mod nomad;
 #[cfg(feature = "engines")]
 pub mod polled;
 #[cfg(feature = "engines")]
 mod relay;
+#[cfg(feature = "engines")]
+pub mod vault;
 
 pub use attach::{AttachSpec, ForeignEngine, attach};

@@ -36,6 +36,7 @@ pub enum Presence {
     Starting,
     /// It was frozen on purpose.
     Paused,
+    Sealed,
     /// Its process has ended.
     Down,
     Halted,
@@ -51,6 +52,7 @@ impl Presence {
             Self::Unheard => "unheard",
             Self::Starting => "starting",
             Self::Paused => "paused",
+            Self::Sealed => "sealed",
             Self::Down => "down",
             Self::Halted => "halted",
         }
@@ -58,7 +60,7 @@ impl Presence {
 
     /// Whether it certainly does not take part, by whoever started it or by its own last words.
     pub(super) const fn is_gone(self) -> bool {
-        matches!(self, Self::Paused | Self::Down | Self::Halted)
+        matches!(self, Self::Paused | Self::Sealed | Self::Down | Self::Halted)
     }
 }
 
@@ -172,6 +174,7 @@ impl<'a> Evidence<'a> {
         match &node.run_state {
             RunState::Crashed { .. } => return Presence::Down,
             RunState::Halted { .. } => return Presence::Halted,
+            RunState::Sealed => return Presence::Sealed,
             RunState::Paused => return Presence::Paused,
             RunState::Starting | RunState::Connecting if node.role.is_none() => return Presence::Starting,
             RunState::Starting | RunState::Connecting | RunState::Running | RunState::Unreachable { .. } => {}

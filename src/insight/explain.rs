@@ -272,6 +272,7 @@ impl Evidence<'_> {
             Presence::Down if self.has_not_joined(node) => Some(Hold::NotJoined),
             Presence::Down => Some(Hold::Down),
             Presence::Halted => Some(Hold::Halted),
+            Presence::Sealed => Some(Hold::Sealed),
             Presence::Paused => Some(Hold::Paused),
             Presence::Starting => Some(Hold::Starting),
             Presence::Unheard => Some(unreachable(node, None).unwrap_or(Hold::Unheard)),
@@ -317,6 +318,7 @@ impl Evidence<'_> {
         match hold {
             Hold::Halted if self.view.faults.iter().any(is_full) => Some(Operation::Heal),
             Hold::Down | Hold::Halted => is_own.then_some(Operation::Restart(Target::Node(node))),
+            Hold::Sealed => None,
             Hold::Paused => is_own.then_some(Operation::Unpause(Target::Node(node))),
             Hold::Cut { .. } | Hold::Link { .. } => Some(Operation::Heal),
             Hold::Disk { .. } => self.view.faults.iter().any(slows).then_some(Operation::Heal),

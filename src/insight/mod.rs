@@ -31,6 +31,7 @@ mod explain;
 mod findings;
 mod forecast;
 mod forecast_words;
+pub mod group_list;
 mod history;
 mod leaderless;
 mod links;
@@ -60,7 +61,7 @@ pub use moments::{Lately, lately};
 pub use next_step::NextStep;
 pub use reason::{Half, Hold, Reason};
 pub use score::{Scorekeeper, judge};
-pub use upkeep::{Upkeep, UpkeepLimits, database_words, missing_sources, mixed_versions, upkeep};
+pub use upkeep::{Upkeep, UpkeepLimits, database_words, engine_warnings, missing_sources, mixed_versions, upkeep};
 pub use verdict::{Verdict, as_running, is_electing, verdict, waiting_us};
 pub use words::stepped_down;
 

@@ -40,9 +40,11 @@ impl History {
     pub(super) fn see_faults(&mut self, view: &ClusterView) {
         let texts = view.faults.iter().map(|fault| fault.text.clone());
         let gone = view.nodes.iter().filter_map(|node| match node.run_state {
-            RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Paused | RunState::Unreachable { .. } => {
-                Some(format!("{} {}", node.id, node.run_state.name()))
-            }
+            RunState::Crashed { .. }
+            | RunState::Halted { .. }
+            | RunState::Paused
+            | RunState::Sealed
+            | RunState::Unreachable { .. } => Some(format!("{} {}", node.id, node.run_state.name())),
             RunState::Connecting | RunState::Starting | RunState::Running => None,
         });
         let now: Vec<_> = texts.chain(gone).collect();

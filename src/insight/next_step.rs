@@ -158,6 +158,7 @@ impl Evidence<'_> {
                 let command = self.procedure(Repair::Replace, node).and_then(|replace| replace.command);
                 return Some(NextStep { command, ..NextStep::say(format!("start {node}, or remove it")) });
             }
+            Hold::Sealed => return self.procedure(Repair::Unseal, node),
             Hold::Paused => format!("resume the process of {node}"),
             Hold::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
             Hold::Unreachable { failure: ConnectFailure::Refused, .. } => {

@@ -18,6 +18,7 @@ pub enum Hold {
     NotJoined,
     /// It was frozen on purpose.
     Paused,
+    Sealed,
     Halted,
     /// It opens its store.
     Starting,
@@ -405,6 +406,7 @@ impl Hold {
         match self {
             Self::Down | Self::NotJoined => "down",
             Self::Paused => "paused",
+            Self::Sealed => "sealed",
             Self::Halted => "halted",
             Self::Starting => "starting",
             Self::Unheard | Self::Unreachable { silent_us: None, .. } => "unheard",

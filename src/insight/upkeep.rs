@@ -166,7 +166,8 @@ pub fn mixed_versions(view: &ClusterView) -> Option<String> {
     differ.then(|| format!("the members run different versions: {}", each.collect::<Vec<_>>().join(", ")))
 }
 
-/// The calls that give no data on members that answer others, with the members on which they fail alike.
+/// The calls that give no data on members that answer others, with the members on which they fail alike,
+/// followed by the engine's warnings.
 #[must_use]
 pub fn missing_sources(view: &ClusterView) -> Vec<String> {
     let mut found: Vec<(&SourceStatus, Vec<NodeId>)> = Vec::new();
@@ -183,5 +184,14 @@ pub fn missing_sources(view: &ClusterView) -> Vec<String> {
         let why = missing.as_deref().unwrap_or_default();
         safe(&format!("{name} is missing on {} ({why}); it shows {provides}", names(&nodes)))
     };
-    found.into_iter().map(sentence).collect()
+    found.into_iter().map(sentence).chain(engine_warnings(view)).collect()
+}
+
+/// What the engine warns of on running members, each once.
+#[must_use]
+pub fn engine_warnings(view: &ClusterView) -> std::collections::BTreeSet<String> {
+    let running = view.nodes.iter().filter(|node| node.is_running());
+    running
+        .filter_map(|node| Some(format!("warning: {}", safe(node.vitals.polling.as_ref()?.warning.as_ref()?))))
+        .collect()
 }

@@ -21,6 +21,8 @@ pub enum Repair {
     EnablePreVote,
     /// Clear an alarm whose cause is gone.
     ClearAlarm,
+    /// Unseal a member.
+    Unseal,
 }
 
 /// How to carry out a [`Repair`] on one engine.

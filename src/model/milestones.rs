@@ -35,7 +35,10 @@ pub const fn is_milestone(what: &ClusterEventKind) -> bool {
     match what {
         ClusterEventKind::Node { event, .. } => marks(&event.kind),
         ClusterEventKind::RunState { run_state, .. } => {
-            matches!(run_state, RunState::Halted { .. } | RunState::Crashed { .. } | RunState::Paused)
+            matches!(
+                run_state,
+                RunState::Halted { .. } | RunState::Crashed { .. } | RunState::Paused | RunState::Sealed
+            )
         }
         ClusterEventKind::Note { .. } | ClusterEventKind::Faults { .. } => true,
         ClusterEventKind::Applied { .. }

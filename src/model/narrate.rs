@@ -52,7 +52,7 @@ pub fn severity(happened: &ClusterEvent) -> Severity {
         ClusterEventKind::Node { event, .. } => event_severity(&event.kind),
         ClusterEventKind::RunState { run_state: RunState::Halted { .. }, .. } => Severity::Error,
         ClusterEventKind::RunState {
-            run_state: RunState::Crashed { .. } | RunState::Paused | RunState::Unreachable { .. },
+            run_state: RunState::Crashed { .. } | RunState::Paused | RunState::Sealed | RunState::Unreachable { .. },
             ..
         }
         | ClusterEventKind::Note { .. }
@@ -104,6 +104,7 @@ pub fn sentence(happened: &ClusterEvent) -> Option<String> {
         ClusterEventKind::RunState { node, run_state } => match run_state {
             // The event `Started` says more.
             RunState::Connecting | RunState::Starting | RunState::Running => None,
+            RunState::Sealed => Some(format!("{node} is sealed")),
             RunState::Paused => Some(format!("{node} is paused: its process is frozen, its timers will fire late")),
             RunState::Unreachable { why, .. } => {
                 Some(format!("{node} is unreachable and may or may not be running: {}", safe(why)))
@@ -198,6 +199,7 @@ pub fn in_vain(happened: &ClusterEvent) -> Option<(NodeId, Term, Vain)> {
 pub fn returned(node: NodeId, before: &RunState, now: &RunState) -> Option<String> {
     match (before, now) {
         (RunState::Unreachable { .. }, RunState::Running) => Some(format!("{node} is reachable again")),
+        (RunState::Sealed, RunState::Running) => Some(format!("{node} is unsealed")),
         (RunState::Paused, RunState::Running) => Some(format!("{node} resumes where it was paused")),
         _ => None,
     }

@@ -107,6 +107,10 @@ pub struct Polling {
     /// How long ago the counters were read.
     pub counters_age_us: Option<u64>,
     pub sources: Vec<SourceStatus>,
+    /// The age of the process when its counters were read.
+    pub uptime_us: Option<u64>,
+    /// A risk in its settings, or a limit on what can be seen.
+    pub warning: Option<String>,
 }
 
 /// One of the calls by which a member is polled.

@@ -431,7 +431,7 @@ impl ClusterView {
         let is_heard = match node.run_state {
             RunState::Running => !node.is_stale(),
             // It has what it had.
-            RunState::Paused | RunState::Crashed { .. } | RunState::Halted { .. } => true,
+            RunState::Paused | RunState::Sealed | RunState::Crashed { .. } | RunState::Halted { .. } => true,
             RunState::Connecting | RunState::Starting | RunState::Unreachable { .. } => false,
         };
         Some(leader.commit?.0.saturating_sub(node.applied.filter(|_| is_heard)?.0))

@@ -36,6 +36,8 @@ pub enum RunState {
         /// What went wrong when it was asked last.
         why: String,
     },
+    /// Its process responds, but takes no part in Raft until it is unsealed.
+    Sealed,
 }
 
 impl RunState {
@@ -47,6 +49,7 @@ impl RunState {
             Self::Starting => "starting",
             Self::Running => "running",
             Self::Paused => "paused",
+            Self::Sealed => "sealed",
             Self::Crashed { .. } => "crashed",
             Self::Halted { .. } => "halted",
             Self::Unreachable { .. } => "unreachable",

@@ -8,6 +8,7 @@
 //! Every session works in the same way, and differs only in its capabilities.
 
 pub mod clock;
+pub mod groups;
 pub mod handle;
 pub(crate) mod hub;
 pub mod launcher;

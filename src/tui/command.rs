@@ -86,6 +86,7 @@ pub fn standing_still(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static
         RunState::Halted { .. } => {
             Some((node.id, "halted", if is_own { "r restarts it" } else { "start it on its host" }))
         }
+        RunState::Sealed => Some((node.id, "sealed", "unseal it")),
         RunState::Paused => Some((node.id, "paused", if is_own { "P resumes it" } else { "resume it on its host" })),
         RunState::Connecting | RunState::Starting | RunState::Running | RunState::Unreachable { .. } => None,
     };

@@ -56,4 +56,6 @@ pub enum Effect {
     Quit,
     /// Leave this cluster for the context at this index of the attachment.
     SwitchContext(usize),
+    /// End the dashboard, and attach to this Raft group.
+    OpenGroup(String),
 }

@@ -184,7 +184,7 @@ impl Glyphs {
         match (&node.run_state, node.role) {
             (RunState::Crashed { .. }, _) => self.down,
             (RunState::Halted { .. }, _) => self.halted,
-            (RunState::Paused, _) => self.paused,
+            (RunState::Paused | RunState::Sealed, _) => self.paused,
             (RunState::Unreachable { .. }, _) | (RunState::Running, None) => self.unheard,
             (RunState::Connecting | RunState::Starting, _) => self.starting,
             (RunState::Running, _) if node.is_quarantined() => self.quarantined,

@@ -120,6 +120,8 @@ pub struct TuiOptions {
     pub theme_folders: Vec<PathBuf>,
     /// How the cluster was reached, if it runs elsewhere.
     pub attachment: Attachment,
+    /// All Raft groups, if the cluster has many.
+    pub groups: Option<tokio::sync::watch::Receiver<crate::session::groups::SurveyResult>>,
     /// Keeps the reports of drills.
     pub write_report: Option<WriteReport>,
 }
@@ -142,6 +144,7 @@ impl Default for TuiOptions {
             record: None,
             theme_folders: theme::usual_folders(|name| std::env::var(name).ok()),
             attachment: Attachment::default(),
+            groups: None,
             write_report: None,
         }
     }
@@ -156,7 +159,7 @@ pub fn can_draw(term: Option<&str>) -> bool {
 }
 
 /// Why the console ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExitReason {
     /// The person wished it.
     Quit,
@@ -166,6 +169,8 @@ pub enum ExitReason {
     TerminalClosed,
     /// The user chose the context at this index of the attachment.
     SwitchContext(usize),
+    /// The user chose this Raft group of the cluster.
+    OpenGroup(String),
 }
 
 /// Why the console could not run.
@@ -448,6 +453,11 @@ impl Window {
         let mut frame_due = start + answers::WAIT;
         let mut second = 0;
         loop {
+            if let Some(groups) = &mut self.options.groups
+                && (self.state.groups.is_none() || groups.has_changed().unwrap_or(false))
+            {
+                update::groups::replace(&mut self.state, groups.borrow_and_update().clone());
+            }
             let is_playing = self.past.as_ref().is_some_and(|past| past.replay.position().is_playing);
             let wake = if self.is_dirty() || self.shown().is_moving() || is_playing {
                 frame_due
@@ -620,7 +630,7 @@ impl Window {
     /// Does what the state asks for, and gives what that leads to.
     fn perform(&mut self, effect: Effect) -> Result<Vec<Effect>, ExitReason> {
         match effect {
-            Effect::SwitchContext(_) if self.options.record.is_some() => {
+            Effect::SwitchContext(_) | Effect::OpenGroup(_) if self.options.record.is_some() => {
                 update::toast(
                     self.shown_mut(),
                     Tone::Warn,
@@ -628,6 +638,7 @@ impl Window {
                 );
             }
             Effect::SwitchContext(index) => return Err(ExitReason::SwitchContext(index)),
+            Effect::OpenGroup(name) => return Err(ExitReason::OpenGroup(name)),
             Effect::Quit => return Err(ExitReason::Quit),
             Effect::Ask(request) => {
                 if let Some(observed) = send(&self.session, request) {

@@ -59,6 +59,8 @@ pub enum InputMode {
     Drills(Drills),
     /// The list of keys.
     Help(Help),
+    /// The list of Raft groups.
+    Groups(Help),
     /// The detail of something, scrolled down by so many lines.
     Detail {
         of: Detail,
@@ -270,6 +272,8 @@ pub struct State {
     pub pins: Pins,
     /// How the cluster was reached, if it runs elsewhere.
     pub attachment: Attachment,
+    /// All Raft groups, if the cluster has many.
+    pub groups: Option<crate::session::groups::SurveyResult>,
     /// Something that a view shows has changed.
     pub dirty: bool,
     /// At least the header has to be drawn again.
@@ -332,6 +336,7 @@ impl State {
             run_states: BTreeMap::new(),
             gone: false,
             attachment: Attachment::default(),
+            groups: None,
             pins: Pins::default(),
             dirty: true,
             header_dirty: false,

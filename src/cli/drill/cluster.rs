@@ -10,8 +10,10 @@ use crate::cli::contexts::ClusterContext;
 use crate::cli::engine_args::parse_endpoints;
 use crate::cli::errors::NotAllowed;
 use crate::cli::headless::{self, SessionNeeds};
+use crate::cli::local_engine::LocalEngine;
 use crate::drill::command::CommandEnvironment;
 use crate::drill::{Drill, DrillSettings, needed_access};
+use crate::engine::kind::EngineKind;
 use crate::engine::native::{self, ProcessSpec, Spec};
 use crate::model::RunState;
 use crate::server::Timing;
@@ -52,6 +54,7 @@ pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
         )));
     }
     let nodes = match () {
+        () if arguments.local.engine == Some(LocalEngine::Nats) => "NATS servers on this machine",
         () if arguments.local.engine.is_some() => "etcd members on this machine",
         () if arguments.processes => "processes on this machine",
         () if arguments.simulated => "simulated nodes",
@@ -75,7 +78,7 @@ pub(super) async fn open(
     let (session, guard) = if arguments.local.engine.is_some() {
         let (session, guard, addresses) =
             arguments.local.start(arguments.nodes, arguments.endpoints.connect.engine.member_election_timeout, seed)?;
-        cluster.endpoints = addresses.iter().map(|address| format!("etcd://{address}")).collect();
+        cluster.endpoints = addresses;
         // The drill is scaled to the members' timers, which are known once they answer.
         let _ = tokio::time::timeout(
             STARTS_WITHIN,
@@ -100,6 +103,10 @@ pub(super) async fn open(
 
 async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Session, Guard, DrillSettings)> {
     let found = arguments.endpoints.find()?;
+    if found.engine().is_some_and(|engine| engine != EngineKind::Etcd) {
+        let why = "drills on a running cluster need raft-tui nodes or etcd; --engine nats starts a new NATS cluster";
+        return Err(NotAllowed(why.into()).into());
+    }
     let hooks = hooks::allowed(&found, drill, arguments)?;
     if found.is_foreign() && hooks.commands.is_empty() {
         return Err(NotAllowed("a drill on a running etcd cluster needs a context with hooks (docs/guide/hooks.md); --engine etcd starts a new cluster".into()).into());
@@ -126,7 +133,9 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
         ("RAFT_TUI_TOKEN_FILE", path(&cluster.token_file)),
         ("RAFT_TUI_TLS_CA", path(&cluster.tls_ca)),
     ];
-    if let Ok(Some((scheme, addresses))) = parse_endpoints(&cluster.endpoints) {
+    if let Ok(Some((scheme, addresses))) = parse_endpoints(&cluster.endpoints)
+        && scheme.engine == EngineKind::Etcd
+    {
         let urls: Vec<_> = addresses
             .iter()
             .map(|address| format!("{}://{address}", if scheme.tls { "https" } else { "http" }))

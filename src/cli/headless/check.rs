@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use super::super::Exit;
 use super::super::lines::Form;
 use super::{Endpoints, Output, OutputArguments, time};
+use crate::insight::group_list::{GroupList, GroupState};
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Presence, Reason, Upkeep, UpkeepLimits, Verdict};
 use crate::model::narrate::{safe, who_leads};
@@ -170,7 +171,13 @@ pub async fn run(session: Session, arguments: &CheckArguments, out: &mut dyn Wri
     let mut first_verdict = None;
     let verdict = loop {
         let view = hand.status(arguments.endpoints.patience()).await;
-        let verdict = judge(&view, arguments);
+        let wants_all =
+            arguments.endpoints.find().is_ok_and(|found| found.is_foreign() && found.cluster.group.is_none());
+        let verdict =
+            match if wants_all { super::groups::survey(&arguments.endpoints).await? } else { None }.transpose() {
+                Ok(groups) => judge_with_groups(&view, groups.as_deref(), arguments),
+                Err(why) => CheckVerdict::unknown(&format!("cannot read the groups: {why}"), arguments),
+            };
         let longest = view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us).max().unwrap_or(0);
         let began = *first_verdict.get_or_insert_with(Instant::now);
         if !verdict.may_pass || began.elapsed() >= ELECTION.max(Duration::from_micros(longest) * 2) {
@@ -412,6 +419,20 @@ impl Findings {
         }
     }
 
+    /// Adds each cause once, in place of the same finding about the followed group.
+    fn with_groups(mut self, groups: Option<&GroupList>) -> Self {
+        let Some(groups) = groups else { return self };
+        let stalled = groups.with_state(GroupState::Critical);
+        if !stalled.is_empty() {
+            self.critical.push(format!("writes are stalled in {}", GroupList::names(stalled.iter())));
+        }
+        for (cause, affected) in groups.causes() {
+            self.warnings.retain(|warning| !warning.starts_with(cause));
+            self.warnings.push(format!("{cause} in {affected}"));
+        }
+        self
+    }
+
     /// Adds a finding at the level of the highest threshold that `value` exceeds.
     fn add_excess<T: Copy + Ord>(&mut self, value: T, [warning, critical]: [Option<T>; 2], finding: String) {
         if critical.is_some_and(|most| value > most) {
@@ -465,13 +486,17 @@ impl Findings {
 /// Judges a view.
 #[must_use]
 pub fn judge(view: &ClusterView, arguments: &CheckArguments) -> CheckVerdict {
+    judge_with_groups(view, None, arguments)
+}
+
+fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: &CheckArguments) -> CheckVerdict {
     if !is_reached(view) {
         return CheckVerdict::unknown("no node was reached in time", arguments);
     }
     if let Verdict::Unknown { .. } = insight::verdict(view) {
         return CheckVerdict::unknown(&insight::sentence(view), arguments);
     }
-    let found = Findings::of(view, arguments);
+    let found = Findings::of(view, arguments).with_groups(groups);
     let state = match (found.critical.is_empty(), found.warnings.is_empty()) {
         (false, _) => "critical",
         (true, false) => "warning",
@@ -490,17 +515,9 @@ pub fn judge(view: &ClusterView, arguments: &CheckArguments) -> CheckVerdict {
     let lease_reads = reporting.peek().is_some().then(|| reporting.any(|node| node.surroundings.lease_reads));
     let leases = lease_reads.filter(|on| *on).map(|_| LEASE_READS.to_owned());
     let missing = insight::missing_sources(view);
-    let told = found
-        .critical
-        .iter()
-        .chain(&found.warnings)
-        .chain(&leads)
-        .chain(&facts)
-        .chain(&learners)
-        .chain(&safe)
-        .chain(&leases)
-        .chain(&missing);
-    let told: Vec<_> = told.cloned().collect();
+    let findings = found.critical.iter().chain(&found.warnings).cloned();
+    let notes = [groups.map(GroupList::summary), learners, safe, leases].into_iter().flatten();
+    let told: Vec<_> = findings.chain(leads).chain(facts).chain(notes).chain(missing).collect();
     // What is before the bar is for people; a bar in it would end it.
     let told = told.join(", ").replace('|', "/");
     let line = format!("{} - {told} | {}", state.to_ascii_uppercase(), found.figures(view, arguments));

@@ -15,6 +15,7 @@ use crate::cli::errors::{NotAllowed, NotReached, with_causes};
 use crate::cli::target::{ClusterTarget, TokenChoice};
 use crate::cli::{Exit, engine_args};
 use crate::engine::etcd::operate::{EtcdError, EtcdOperation, EtcdOperator, EtcdPlan, StepResult};
+use crate::engine::kind::EngineKind;
 use crate::model::Access;
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::server::control::tokens::is_name;
@@ -128,7 +129,7 @@ fn with_exit_code(error: EtcdError) -> anyhow::Error {
 impl EtcdRequest {
     /// The operation on etcd that a subcommand asks for, if it does.
     pub(super) fn of(command: &Headless) -> anyhow::Result<Option<Self>> {
-        let is_etcd = || command.endpoints().0.find().is_ok_and(|found| found.is_foreign());
+        let is_etcd = || command.endpoints().0.find().is_ok_and(|found| found.engine() == Some(EngineKind::Etcd));
         let new = |operation, plan: &PlanArguments, output: OutputArguments| Self {
             operation,
             plan: plan.clone(),
@@ -193,7 +194,9 @@ impl EtcdRequest {
         let found = endpoints.find()?;
         let not_etcd =
             || TargetError::Setting("this command requires etcd: start the address with etcd:// or etcd+tls://".into());
-        let (scheme, addresses) = engine_args::parse_endpoints(&found.cluster.endpoints)?.ok_or_else(not_etcd)?;
+        let (scheme, addresses) = engine_args::parse_endpoints(&found.cluster.endpoints)?
+            .filter(|(scheme, _)| scheme.engine == EngineKind::Etcd)
+            .ok_or_else(not_etcd)?;
         let options = engine_args::options(&found.cluster, scheme, addresses)?;
         let (mut operator, mut plan) = EtcdOperator::plan(options, &self.operation).await.map_err(with_exit_code)?;
         plan.notes.extend(found.cluster.production.then(|| "this cluster is in production".to_owned()));

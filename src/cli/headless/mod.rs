@@ -13,6 +13,7 @@ pub mod context;
 pub mod ctl;
 pub mod etcd;
 pub mod forecast;
+mod groups;
 pub mod load;
 pub mod manual;
 pub mod member;
@@ -50,6 +51,8 @@ pub enum Headless {
     Status(status::StatusArguments),
     /// List the members; `ctl member` changes them
     Member(member::MemberArguments),
+    /// List the Raft groups of a NATS cluster, the worst first
+    Groups(status::StatusArguments),
     /// Explain stalled writes, lag or an uncommitted entry
     #[command(after_help = why::EXAMPLE)]
     Why(why::WhyArguments),
@@ -276,6 +279,7 @@ impl Headless {
     /// Runs it; results go to `out`, and progress to `err`.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         match self {
+            Self::Groups(arguments) => groups::run(arguments, out),
             Self::Context(arguments) => context::run(arguments, &Settings::path()?, out),
             Self::Completions(arguments) => manual::completions(arguments, out),
             Self::Man(arguments) => manual::man(arguments, out),
@@ -290,7 +294,7 @@ impl Headless {
 
     fn endpoints(&self) -> (Endpoints, Access) {
         match self {
-            Self::Status(arguments) => (arguments.endpoints.clone(), Access::Viewer),
+            Self::Status(arguments) | Self::Groups(arguments) => (arguments.endpoints.clone(), Access::Viewer),
             Self::Member(arguments) => (arguments.list().endpoints.clone(), Access::Viewer),
             Self::Why(arguments) => (arguments.endpoints.clone(), Access::Viewer),
             Self::Forecast(arguments) => (arguments.endpoints.clone(), Access::Viewer),
@@ -368,6 +372,7 @@ impl Headless {
                 Self::Snapshot(arguments) => snapshot::save(session, arguments, out, &end).await,
                 Self::Client(_)
                 | Self::UpgradeCheck(_)
+                | Self::Groups(_)
                 | Self::Recover(_)
                 | Self::Context(_)
                 | Self::Completions(_)

@@ -36,8 +36,8 @@ pub const READ_EXAMPLE: &str = "Examples:
   raft-tui read photo --raw > photo.png
   raft-tui read city --level local --via n3
 
-Exit codes: 0 read; 1 the key does not exist or the read failed (the message says
-which); 5 no node responded.";
+Exit codes: 0 read; 1 the key does not exist or the read failed (the message
+says which); 5 no node responded.";
 
 /// A command.
 #[derive(Clone, Debug, Default, Args)]

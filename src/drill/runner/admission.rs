@@ -30,8 +30,9 @@ fn no_faults(view: &ClusterView) -> Result<(), Finding> {
         let by = fault.by.as_ref().map_or_else(String::new, |by| format!(" (injected by {by})"));
         return refused(format!("a fault is already active{by}: {}; heal it first", fault.text));
     }
-    let is_gone =
-        |state: &RunState| matches!(state, RunState::Paused | RunState::Crashed { .. } | RunState::Halted { .. });
+    let is_gone = |state: &RunState| {
+        matches!(state, RunState::Paused | RunState::Sealed | RunState::Crashed { .. } | RunState::Halted { .. })
+    };
     match view.nodes.iter().find(|node| is_gone(&node.run_state)) {
         Some(node) => refused(format!("{} is {}: fix that first", node.id, node.run_state.name())),
         None => Ok(()),

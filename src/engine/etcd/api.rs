@@ -8,10 +8,9 @@ use prost::Message;
 use super::calls::{Cluster, INVALID_ARGUMENT, Member, PERMISSION_DENIED, UNAUTHENTICATED};
 use crate::engine::polled::http::{Channel, GrpcStatus, Protocol};
 use crate::engine::polled::reading::SourceError;
-use crate::model::exchange::{NodeEvent, RequestError};
+use crate::model::ConnectFailure;
+use crate::model::exchange::RequestError;
 use crate::model::narrate::safe;
-use crate::model::{Access, ConnectFailure};
-use crate::session::member::{Administer, NodeHandle, ServeClients, Sighting};
 use crate::util::sync::lock;
 
 /// The most connections that are kept open between calls.
@@ -85,34 +84,5 @@ impl Api {
         let token = self.member.token(&mut channel, None).await?;
         let metadata: Vec<_> = token.iter().map(|token| ("token", token.as_str())).collect();
         Ok(channel.stream(&format!("/etcdserverpb.{method}"), &metadata, within, each).await??)
-    }
-}
-
-/// A polled member that also takes commands.
-pub(super) struct Operable {
-    pub(super) polled: Arc<dyn NodeHandle>,
-    pub(super) api: Api,
-    pub(super) access: Access,
-}
-
-impl NodeHandle for Operable {
-    fn sighting(&self) -> Sighting {
-        let mut sighting = self.polled.sighting();
-        if let Some(identity) = &mut sighting.identity {
-            Arc::make_mut(identity).access = self.access;
-        }
-        sighting
-    }
-
-    fn take_events(&self) -> Vec<NodeEvent> {
-        self.polled.take_events()
-    }
-
-    fn clients(&self) -> Option<&dyn ServeClients> {
-        Some(&self.api)
-    }
-
-    fn admin(&self) -> Option<&dyn Administer> {
-        Some(&self.api)
     }
 }

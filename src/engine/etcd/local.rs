@@ -1,321 +1,62 @@
-//! An etcd cluster that the console starts: unmodified processes on the loopback address, joined by the relay.
+//! etcd members that the console starts.
 
-use std::collections::BTreeMap;
-use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
-use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
-use rustix::process::{Pid, Signal, kill_process};
-use tempfile::TempDir;
-use tokio::net::TcpSocket;
-use tokio::task::JoinSet;
 
-use crate::engine::attach::{self, AttachSpec};
+use crate::engine::ForeignEngine;
 use crate::engine::kind::EngineOptions;
-use crate::engine::relay::Relay;
-use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, NodeView, RunState};
-use crate::raft::{Epoch, NodeId};
-use crate::session::clock::SessionClock;
-use crate::session::hub::Hub;
-use crate::session::launcher::{ALL_ENDED, Launcher, Origin};
-use crate::session::member::Dial;
-use crate::session::{ClusterError, Guard, Session};
-use crate::transport::clock::ClusterClock;
-use crate::transport::net::{BoxFuture, Tcp};
-use crate::util::durable;
-use crate::util::process_group::ProcessGroup;
-use crate::util::text::{clip, sanitize};
+use crate::engine::local::{LocalMember, LocalServer, LocalSpec};
+use crate::raft::NodeId;
 
-const CAPABILITIES: Capabilities = Capabilities {
-    restart: Can::Yes,
-    pause: Can::Yes,
-    links: if cfg!(target_os = "linux") { Can::Yes } else { Can::No("link faults on etcd require Linux") },
-    clock: Can::No("etcd runs in real time; `pause` freezes a member"),
-    pace: Can::No("etcd runs in real time; a longer --election-timeout slows elections down"),
-    disks: Can::No("the disks and clocks of etcd cannot be changed from outside"),
-    files: Can::No("the files of etcd cannot be damaged from here"),
-    arm: crate::engine::native::in_process::CAPABILITIES.arm,
-    is_own: true,
-    ..attach::CAPABILITIES
-};
-
-/// Each member preallocates 128 MiB of log.
-const MEMBERS_MAX: u64 = 9;
 const CLUSTER_TOKEN: &str = "raft-tui";
-/// A client waits for this many election timeouts.
-const CLIENT_TIMEOUTS: u64 = 5;
 
-#[derive(Clone, Debug)]
-pub struct LocalEtcdSpec {
-    pub program: PathBuf,
-    pub nodes: u64,
-    pub election_timeout: Option<Duration>,
-    /// For the jitter of delays.
-    pub seed: u64,
-}
+pub struct EtcdServer;
 
-/// A port that stays reserved while its member is down: the socket is bound, but does not listen.
-struct Port {
-    address: SocketAddr,
-    _reserved: Option<TcpSocket>,
-}
-
-impl Port {
-    fn bind() -> io::Result<TcpSocket> {
-        let socket = TcpSocket::new_v4()?;
-        socket.set_reuseaddr(true)?;
-        socket.bind(([127, 0, 0, 1], 0).into()).map(|()| socket)
+impl LocalServer for EtcdServer {
+    fn program(&self) -> &'static str {
+        "etcd"
     }
 
-    fn reserve() -> io::Result<Self> {
-        let socket = Self::bind()?;
-        // Only Linux lets the member listen on a port that is bound in this way.
-        Ok(Self { address: socket.local_addr()?, _reserved: cfg!(target_os = "linux").then_some(socket) })
-    }
-}
-
-struct Process {
-    client: Port,
-    peer: Port,
-    /// The URL of its relay.
-    advertised: String,
-    child: Option<Child>,
-    /// When it was last started or resumed.
-    started: Instant,
-    /// What the console did to it, or why it ended by itself.
-    state: Option<RunState>,
-}
-
-struct LocalEtcd {
-    spec: LocalEtcdSpec,
-    processes: BTreeMap<NodeId, Process>,
-    relay: Arc<Relay>,
-    dial: Dial,
-    clock: ClusterClock,
-    _relays: JoinSet<()>,
-    /// It is dropped before the directory, so no member writes there while that is removed.
-    group: ProcessGroup,
-    directory: TempDir,
-}
-
-/// The id that etcd derives for a founding member.
-fn member_id(peer_url: &str) -> String {
-    let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, [peer_url, CLUSTER_TOKEN].concat().as_bytes());
-    format!("{:x}", hash.as_ref()[..8].iter().fold(0, |id, byte| id << 8 | u64::from(*byte)))
-}
-
-impl LocalEtcdSpec {
-    /// etcd takes every `ETCD_*` variable for a flag, so it gets an empty environment.
-    fn command(&self) -> Command {
-        let mut command = Command::new(&self.program);
-        command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).stdin(Stdio::null());
-        // etcd 3.4 does not start on ARM without it.
-        command.envs(cfg!(target_arch = "aarch64").then_some(("ETCD_UNSUPPORTED_ARCH", "arm64")));
-        command
-    }
-
-    fn election_timeout_ms(&self) -> u64 {
-        self.election_timeout.map_or(super::ELECTION_TIMEOUT_US / 1_000, |timeout| timeout.as_millis() as u64)
-    }
-
-    /// Checks that the program is etcd, and that it accepts the settings.
-    pub fn check(&self) -> Result<(), String> {
-        if !(100..=50_000).contains(&self.election_timeout_ms()) {
+    fn check(&self, spec: &LocalSpec) -> Result<(), String> {
+        if !(100..=50_000).contains(&self.election_timeout(spec).as_millis()) {
             return Err("--election-timeout must be between 100ms and 50s for etcd".to_owned());
         }
-        let why = match self.command().arg("--version").output() {
-            Ok(output) if output.stdout.starts_with(b"etcd Version: 3.") => return Ok(()),
-            Ok(_) => "its --version does not report etcd 3".to_owned(),
-            Err(error) => error.to_string(),
-        };
-        Err(format!(
-            "cannot run {}: {why}. Install etcd (`apt install etcd-server`, `brew install etcd`, or a release from \
-             https://github.com/etcd-io/etcd/releases), or pass its path with --program",
-            self.program.display()
-        ))
+        spec.check_program(
+            "etcd Version: 3.",
+            "Install etcd (`apt install etcd-server`, `brew install etcd`, or a release from \
+             https://github.com/etcd-io/etcd/releases)",
+        )
     }
-}
 
-/// Starts the members, and also returns their client addresses. Must be called within a tokio runtime.
-pub fn start(spec: LocalEtcdSpec) -> Result<(Session, Guard, Vec<String>), ClusterError> {
-    if spec.nodes > MEMBERS_MAX {
-        return Err(ClusterError::Nodes { nodes: spec.nodes, max: MEMBERS_MAX });
+    fn election_timeout(&self, spec: &LocalSpec) -> Duration {
+        spec.election_timeout.unwrap_or(Duration::from_micros(super::ELECTION_TIMEOUT_US))
     }
-    launch(spec).map_err(|source| ClusterError::Io { doing: "starting etcd in", path: durable::temporary(), source })
-}
 
-fn launch(spec: LocalEtcdSpec) -> io::Result<(Session, Guard, Vec<String>)> {
-    let ids: Vec<_> = (1..=spec.nodes).map(NodeId).collect();
-    let (mut processes, mut listeners) = (BTreeMap::new(), Vec::new());
-    for id in &ids {
-        let (client, peer, listener) = (Port::reserve()?, Port::reserve()?, Port::bind()?.listen(128)?);
-        let advertised = format!("http://{}", listener.local_addr()?);
-        listeners.push((listener, *id, peer.address));
-        processes.insert(*id, Process { client, peer, advertised, child: None, started: Instant::now(), state: None });
+    fn member_id(&self, _: NodeId, advertised: SocketAddr) -> String {
+        let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, format!("http://{advertised}{CLUSTER_TOKEN}").as_bytes());
+        format!("{:x}", hash.as_ref()[..8].iter().fold(0, |id, byte| id << 8 | u64::from(*byte)))
     }
-    let addresses: Vec<_> = processes.values().map(|process| process.client.address.to_string()).collect();
-    let engine = Some(super::engine(EngineOptions {
-        addresses: addresses.clone(),
-        election_timeout: spec.election_timeout,
-        access: Some(Access::Chaos),
 
-        own_members: processes.iter().map(|(id, process)| (member_id(&process.advertised), *id)).collect(),
-        ..EngineOptions::default()
-    }));
-    let client_timeout_ticks = spec.election_timeout_ms() / 10 * CLIENT_TIMEOUTS;
-    let (dial, hub) = AttachSpec {
-        engine,
-        access: Access::Chaos,
-        client_timeout_ticks,
-        ..AttachSpec::new(Arc::new(Tcp), Vec::new())
+    fn engine(&self, options: EngineOptions) -> ForeignEngine {
+        super::engine(options)
     }
-    .split();
-    let relay = Relay::new(&ids, hub.session, spec.seed);
-    let mut cluster = LocalEtcd {
-        _relays: listeners
-            .into_iter()
-            .map(|(listener, id, peer)| Arc::clone(&relay).serve(listener, id, peer))
-            .collect(),
-        dial: Arc::clone(&relay).wrap(dial),
-        clock: ClusterClock::new(1, 1),
-        group: ProcessGroup::new()?,
-        directory: tempfile::Builder::new().prefix("raft-tui-etcd-").tempdir_in(durable::temporary())?,
-        spec,
-        processes,
-        relay,
-    };
-    for id in ids {
-        cluster.restart(id, None);
-    }
-    let (session, guard) = Hub::new(hub, Box::new(cluster)).serve();
-    Ok((session, guard, addresses))
-}
 
-impl LocalEtcd {
-    fn spawn(&self, id: NodeId, process: &Process) -> io::Result<Child> {
-        let (client, peer) = (format!("http://{}", process.client.address), format!("http://{}", process.peer.address));
-        let peers: Vec<_> = self.processes.iter().map(|(id, process)| format!("{id}={}", process.advertised)).collect();
-        let (data, timeout_ms) = (self.directory.path().join(id.to_string()), self.spec.election_timeout_ms());
-        let log = File::create(data.with_extension("log"))?;
-        let mut command = self.spec.command();
+    fn configure(&self, command: &mut Command, spec: &LocalSpec, member: &LocalMember) -> io::Result<()> {
+        let [client, peer, advertised] =
+            [member.polled, member.peer, member.advertised[&member.id]].map(|address| format!("http://{address}"));
+        let peers: Vec<_> = member.advertised.iter().map(|(id, address)| format!("{id}=http://{address}")).collect();
+        let timeout_ms = self.election_timeout(spec).as_millis();
         command
-            .args(["--name", &id.to_string(), "--data-dir"])
-            .arg(data)
+            .args(["--name", &member.id.to_string(), "--data-dir"])
+            .arg(&member.data)
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &process.advertised])
+            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &advertised])
             .args(["--initial-cluster", &peers.join(","), "--initial-cluster-token", CLUSTER_TOKEN])
             .args([format!("--election-timeout={timeout_ms}"), format!("--heartbeat-interval={}", timeout_ms / 10)]);
-        command.process_group(self.group.id()).stdout(Stdio::null()).stderr(log).spawn()
-    }
-}
-
-impl Launcher for LocalEtcd {
-    fn capabilities(&self) -> Capabilities {
-        CAPABILITIES
-    }
-
-    fn origin(&self) -> Origin {
-        let data_dir = format!("{} (removed on exit)", self.directory.path().display());
-        Origin { name: "etcd".into(), hosting: Hosting::Processes, seed: self.spec.seed, data_dir }
-    }
-
-    fn engine(&self) -> EngineInfo {
-        super::info(false)
-    }
-
-    fn clock(&self) -> Arc<dyn SessionClock> {
-        Arc::new(self.clock.clone())
-    }
-
-    fn dial(&self) -> Dial {
-        Arc::clone(&self.dial)
-    }
-
-    fn addresses(&self) -> Vec<String> {
-        self.processes.values().map(|process| process.client.address.to_string()).collect()
-    }
-
-    fn nodes(&self) -> Vec<NodeId> {
-        self.processes.keys().copied().collect()
-    }
-
-    fn poll(&mut self) -> Vec<(NodeId, String)> {
-        let ended = self.processes.iter_mut().filter_map(|(id, process)| {
-            let status = process.child.as_mut()?.try_wait().ok()??;
-            let log = std::fs::read(self.directory.path().join(format!("{id}.log"))).unwrap_or_default();
-            let last =
-                log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
-            let last = last.map(|line| format!(": {}", clip(&sanitize(line), 300))).unwrap_or_default();
-            (process.child, process.state) =
-                (None, Some(RunState::Halted { why: format!("etcd exited with {status}{last}") }));
-            Some((*id, String::new()))
-        });
-        ended.collect()
-    }
-
-    fn run_state(&self, view: &NodeView) -> Option<RunState> {
-        let process = self.processes.get(&view.id)?;
-        // etcd answers only after it has joined a majority.
-        let has_answered = view
-            .reach
-            .as_ref()
-            .and_then(|reach| reach.age_us)
-            .is_some_and(|us| Duration::from_micros(us) < process.started.elapsed());
-        process.state.clone().or_else(|| (!has_answered).then_some(RunState::Starting))
-    }
-
-    fn is_alive(&self, node: NodeId) -> bool {
-        self.processes.get(&node).is_some_and(|process| process.child.is_some())
-    }
-
-    fn kill(&mut self, node: NodeId) -> bool {
-        if let Some(process) = self.processes.get_mut(&node)
-            && let Some(mut child) = process.child.take()
-        {
-            // It may have ended just now.
-            let _ = child.kill().and_then(|()| child.wait());
-            process.state = Some(RunState::Crashed { at_us: self.clock.now_us() });
-        }
-        true
-    }
-
-    fn restart(&mut self, node: NodeId, _: Option<Epoch>) {
-        let spawned =
-            self.processes.get(&node).filter(|it| it.child.is_none()).map(|process| self.spawn(node, process));
-        match spawned.zip(self.processes.get_mut(&node)) {
-            Some((Ok(child), process)) => {
-                self.relay.set_process(node, child.id());
-                (process.child, process.started, process.state) = (Some(child), Instant::now(), None);
-            }
-            Some((Err(error), process)) => {
-                process.state = Some(RunState::Halted { why: format!("cannot start etcd: {error}") });
-            }
-            None => {}
-        }
-    }
-
-    fn pause(&mut self, node: NodeId, pause: bool) {
-        if let Some(Process { child: Some(child), state, started, .. }) = self.processes.get_mut(&node)
-            && kill_process(Pid::from_child(child), if pause { Signal::STOP } else { Signal::CONT }).is_ok()
-        {
-            (*state, *started) = (pause.then_some(RunState::Paused), Instant::now());
-        }
-    }
-
-    fn outlives_session(&self) -> bool {
-        false
-    }
-
-    fn end(&mut self) -> BoxFuture<'_, String> {
-        for node in self.nodes() {
-            self.kill(node);
-        }
-        Box::pin(std::future::ready(ALL_ENDED.to_owned()))
+        Ok(())
     }
 }

@@ -13,11 +13,11 @@ use std::sync::Arc;
 
 use super::kind::{ClientVariables, EngineOptions};
 use super::polled::directory::Directory;
+use super::polled::operable::operable;
 use super::polled::track::TrackSpec;
 use super::{ForeignEngine, polled};
-use crate::model::{Access, EngineInfo, Procedure, Repair};
-use crate::session::member::NodeHandle;
-use api::{Api, Operable};
+use crate::model::{EngineInfo, Procedure, Repair};
+use api::Api;
 
 pub(super) const VARIABLES: ClientVariables = ClientVariables {
     endpoints: "ETCDCTL_ENDPOINTS",
@@ -26,6 +26,7 @@ pub(super) const VARIABLES: ClientVariables = ClientVariables {
     key: "ETCDCTL_KEY",
     user: "ETCDCTL_USER",
     password: "ETCDCTL_PASSWORD",
+    ..ClientVariables::NONE
 };
 
 /// etcd's default for `--election-timeout`, in microseconds.
@@ -34,22 +35,16 @@ const ELECTION_TIMEOUT_US: u64 = 1_000_000;
 pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
     let info = info(options.tls.is_some());
     let spec = TrackSpec {
-        engine: info.name.clone(),
         every_us: calls::position_every(&options).as_micros() as u64,
-        election_timeout_us: options.election_timeout.map(|timeout| timeout.as_micros() as u64),
-        default_election_timeout_us: ELECTION_TIMEOUT_US,
+        ..TrackSpec::new(&info.name, &options, ELECTION_TIMEOUT_US)
     };
     let connect = move || {
         let cluster = Arc::new(calls::Cluster::new(options.clone()));
         let (directory, polls) = (Directory::with_numbers(&options.own_members), Arc::clone(&cluster));
         let dial = polled::dial(spec.clone(), directory, move |address| calls::sources(&polls, address));
-        let Some(access) = options.access.filter(|access| *access > Access::Viewer) else { return dial };
-        Arc::new(move |address: &str| {
-            Arc::new(Operable { polled: dial(address), api: Api::new(&cluster, address), access })
-                as Arc<dyn NodeHandle>
-        })
+        operable(dial, options.access, move |address| Api::new(&cluster, address))
     };
-    ForeignEngine { info, connect: Arc::new(connect) }
+    ForeignEngine { info, connect: Arc::new(connect), groups: None }
 }
 
 fn etcdctl(tls: bool, address: &str, rest: &str) -> String {

@@ -103,6 +103,7 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
     let member = hex_id(&status.id).ok_or_else(|| SourceError::malformed("`id` is not a member id"))?;
     let follower = |(id, progress): (&String, &Progress)| {
         Some(ListedFollower {
+            silent_us: None,
             id: hex_id(id).filter(|id| *id != member)?,
             // A new leader has zero for a member that has not answered yet.
             match_index: Some(progress.match_index).filter(|index| *index > 0),
@@ -119,7 +120,6 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
     // From 3.6 on, the leader's own `match` rises only after its sync, so its followers may be further.
     let sent = status.progress.values().map(|progress| progress.match_index).max();
     let position = RaftPosition {
-        role,
         term: Some(status.term),
         vote: hex_id(&status.vote),
         leader: hex_id(&status.lead),
@@ -128,6 +128,7 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
         // A leader's last entry is always of its own term.
         last: sent.filter(|_| leads).map(|index| (index.max(status.commit), status.term)),
         followers: leads.then(|| status.progress.iter().filter_map(follower).collect()),
+        ..RaftPosition::of(role)
     };
     let timeout_ms = flag(&cmdline, "election-timeout").and_then(|ms| ms.parse().ok());
     Ok(SourceReading {

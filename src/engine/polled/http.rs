@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::{http1, http2};
-use hyper::header::{HOST, HeaderMap, HeaderValue};
+use hyper::header::{AUTHORIZATION, HOST, HeaderMap, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::task::JoinSet;
@@ -56,6 +56,7 @@ pub(in crate::engine) struct Channel {
     /// What it may mean if the server accepts the connection and does not answer.
     if_silent: &'static str,
     open: Option<Open>,
+    limit: usize,
 }
 
 /// A complete reply.
@@ -133,11 +134,30 @@ impl Channel {
         tls: Option<ClientTls>,
         if_silent: &'static str,
     ) -> Self {
-        Self { address, protocol, tls, if_silent, open: None }
+        Self { address, protocol, tls, if_silent, open: None, limit: REPLY_BYTES_MAX }
+    }
+
+    /// Accepts replies of up to `limit` bytes.
+    pub(in crate::engine) fn with_limit(self, limit: usize) -> Self {
+        Self { limit, ..self }
     }
 
     pub(in crate::engine) async fn get(&mut self, path: &str, within: Duration) -> Result<Reply, SourceError> {
-        let request = Request::get(path).header(HOST, &self.address).body(Full::default());
+        self.get_as(path, None, within).await
+    }
+
+    /// The same with a bearer token.
+    pub(in crate::engine) async fn get_as(
+        &mut self,
+        path: &str,
+        token: Option<&str>,
+        within: Duration,
+    ) -> Result<Reply, SourceError> {
+        let mut request = Request::get(path).header(HOST, &self.address);
+        if let Some(token) = token {
+            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+        }
+        let request = request.body(Full::default());
         self.call(request.map_err(|error| SourceError::new(ConnectFailure::Other, error.to_string()))?, within).await
     }
 
@@ -213,7 +233,7 @@ impl Channel {
         };
         let exchange = async {
             let (head, body) = open.sender.send(request).await?.into_parts();
-            let collected = Limited::new(body, REPLY_BYTES_MAX).collect().await?;
+            let collected = Limited::new(body, self.limit).collect().await?;
             let mut headers = head.headers;
             headers.extend(collected.trailers().cloned().unwrap_or_default());
             Ok::<_, Box<dyn Error + Send + Sync>>((head.status, headers, collected.to_bytes()))
@@ -271,7 +291,7 @@ impl Channel {
 
     fn explain(&self, error: &(dyn Error + 'static), open: &Open) -> SourceError {
         if error.is::<http_body_util::LengthLimitError>() {
-            return SourceError::malformed(format!("it is larger than {}", size(REPLY_BYTES_MAX as u64))).lasting();
+            return SourceError::malformed(format!("it is larger than {}", size(self.limit as u64))).lasting();
         }
         match open.if_closed {
             _ if open.has_answered => SourceError::new(ConnectFailure::Other, innermost(error)),
@@ -280,7 +300,7 @@ impl Channel {
             None => {
                 let hint = match self.protocol {
                     Protocol::Grpc => "check that this is the client port; if it uses TLS, add `+tls` to the scheme",
-                    Protocol::Http1 => "if HTTP is served on another port, pass --http-port or --metrics-port",
+                    Protocol::Http1 => "check that this port serves HTTP (for etcd, see --http-port or --metrics-port)",
                 };
                 SourceError::new(ConnectFailure::Other, format!("{}; {hint}", innermost(error)))
             }

@@ -3,11 +3,15 @@
 //! An engine only translates: it lists its [`Source`]s and parses their replies. `track.rs` derives ages, rates and events in the same
 //! way for all engines, and `insight` draws the conclusions.
 
+pub mod addresses;
 mod counters;
 pub mod directory;
 pub(super) mod http;
+pub mod json;
+pub(super) mod operable;
 pub(super) mod prometheus;
 pub mod reading;
+pub mod snapshot;
 pub mod tls;
 pub mod track;
 

@@ -14,6 +14,11 @@ pub struct SourceReading {
     /// Its name, for the case that no member list can be read.
     pub name: Option<String>,
     pub cluster: Option<u128>,
+    pub cluster_name: Option<String>,
+    /// The process responds, but its Raft does not run until it is unsealed.
+    pub is_sealed: bool,
+    /// A risk in its settings, or a limit on what can be seen.
+    pub warning: Option<String>,
     pub version: Option<String>,
     pub position: Option<RaftPosition>,
     pub applied: Option<u64>,
@@ -37,6 +42,14 @@ pub struct SourceReading {
     pub bytes: u64,
 }
 
+impl SourceReading {
+    /// Identifies the cluster by its name, for engines that report no id.
+    #[must_use]
+    pub fn of_cluster(self, name: String) -> Self {
+        Self { cluster: Some(xxhash_rust::xxh3::xxh3_128(name.as_bytes())), cluster_name: Some(name), ..self }
+    }
+}
+
 /// A member's place in the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftPosition {
@@ -51,6 +64,12 @@ pub struct RaftPosition {
     pub last: Option<(u64, u64)>,
     /// On a leader, if the engine shows them.
     pub followers: Option<Vec<ListedFollower>>,
+    /// The time since it heard from a leader, if the engine reports it.
+    pub leader_silent_us: Option<u64>,
+    /// The time since it heard from each peer, where the engine reports it.
+    pub heard: BTreeMap<String, u64>,
+    /// It leads, and would have stepped down promptly without a majority.
+    pub has_lease: bool,
 }
 
 impl RaftPosition {
@@ -66,6 +85,9 @@ impl RaftPosition {
             commit: None,
             last: None,
             followers: None,
+            leader_silent_us: None,
+            heard: BTreeMap::new(),
+            has_lease: false,
         }
     }
 }
@@ -76,6 +98,7 @@ pub struct ListedFollower {
     pub match_index: Option<u64>,
     pub next_index: Option<u64>,
     pub mode: Option<ProgressMode>,
+    pub silent_us: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

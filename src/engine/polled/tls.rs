@@ -18,6 +18,8 @@ use crate::transport::tls::{self, TlsError};
 /// The CAs to trust, and perhaps a client certificate.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
+    /// The name to verify instead of the host.
+    pub server_name: Option<String>,
     config: Arc<ClientConfig>,
     certificate: Option<Arc<CertifiedKey>>,
 }
@@ -41,8 +43,8 @@ impl ResolvesClientCert for Offer {
 }
 
 /// A connection whose handshake is complete on our side.
-pub(super) struct Secured {
-    pub(super) wire: Wire,
+pub(in crate::engine) struct Secured {
+    pub(in crate::engine) wire: Wire,
     /// When the server's certificate expires.
     pub(super) ends: Option<Ends>,
     /// What to say if the server closes the connection at once: with TLS 1.3, it rejects a client only after the handshake.
@@ -73,12 +75,17 @@ impl ClientTls {
             .expect("ring supports the default versions")
             .with_root_certificates(tls::read_roots(ca)?)
             .with_no_client_auth();
-        Ok(Self { config: Arc::new(config), certificate })
+        Ok(Self { server_name: None, config: Arc::new(config), certificate })
     }
 
     /// Makes the handshake. An error is a sentence, with whether it is about TLS at all.
-    pub(super) async fn connect(&self, wire: Wire, host: &str, protocol: &[u8]) -> Result<Secured, (String, bool)> {
-        let host = host.trim_start_matches('[').trim_end_matches(']');
+    pub(in crate::engine) async fn connect(
+        &self,
+        wire: Wire,
+        host: &str,
+        protocol: &[u8],
+    ) -> Result<Secured, (String, bool)> {
+        let host = self.server_name.as_deref().unwrap_or(host).trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(host.to_owned()).map_err(|error| (format!("{host}: {error}"), true))?;
         let offer = Arc::new(Offer { certificate: self.certificate.clone(), was_asked: AtomicBool::new(false) });
         let mut config = (*self.config).clone();
@@ -105,7 +112,9 @@ fn explain(error: &io::Error, host: &str, if_closed: Option<&str>) -> (String, b
         rustls::Error::InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
         ) => {
-            format!("its certificate is not valid for {host}: use a name or an address that the certificate lists")
+            format!(
+                "its certificate is not valid for {host}: use a name or an address that the certificate lists, or pass --tls-server-name"
+            )
         }
         rustls::Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "its certificate has expired: renew it on the server".to_owned()

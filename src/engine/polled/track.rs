@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use super::counters::Counters;
 use super::directory::Directory;
 use super::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
+use crate::engine::kind::EngineOptions;
 use crate::model::exchange::Member;
 use crate::model::{
     Access, Alarm, Backlog, ConnectFailure, DatabaseSize, FollowerProgress, Latency, LinkTraffic, NodeReport, Polling,
@@ -100,6 +101,18 @@ pub struct TrackSpec {
     pub default_election_timeout_us: u64,
 }
 
+impl TrackSpec {
+    #[must_use]
+    pub fn new(engine: &str, options: &EngineOptions, default_election_timeout_us: u64) -> Self {
+        Self {
+            engine: engine.to_owned(),
+            every_us: options.poll_interval().as_micros() as u64,
+            election_timeout_us: options.election_timeout.map(|timeout| timeout.as_micros() as u64),
+            default_election_timeout_us,
+        }
+    }
+}
+
 /// What has been derived from the readings of one process.
 #[derive(Debug, Default)]
 struct History {
@@ -117,7 +130,7 @@ struct History {
     counters: Option<Counters>,
     /// The last member list, and the commit index at that time. It outlasts a failure of its source.
     members: Option<(Vec<ListedMember>, u64)>,
-    cluster: Option<u128>,
+    cluster: Option<(u128, String)>,
 }
 
 /// All that is known about the member at one address.
@@ -199,7 +212,10 @@ impl Track {
 
     fn take(&mut self, source: usize, now_us: u64, reading: SourceReading, directory: &mut Directory) {
         let history = &mut self.history;
-        history.cluster = reading.cluster.or(history.cluster);
+        if let Some(id) = reading.cluster {
+            history.cluster =
+                Some((id, reading.cluster_name.as_deref().map_or_else(|| cluster_name(&self.spec.engine, id), text)));
+        }
         if let Some(members) = reading.members {
             directory.list(&members);
             let commit = history.position.as_ref().and_then(|(_, position)| position.commit);
@@ -363,13 +379,12 @@ impl Track {
             })
         };
         let members: Vec<_> = known.iter().filter_map(member).collect();
-        let counters = self.history.counters.as_ref();
         let peers = known.iter().filter(|(peer, _)| *peer != own);
         let traffic: Vec<_> =
-            peers.filter_map(|(peer, _)| counters?.traffic(peer, directory.id(peer)?, now_us)).collect();
+            peers.filter_map(|(peer, _)| self.traffic(position, peer, directory.id(peer)?, now_us)).collect();
         let report = NodeReport {
             epoch: self.epoch,
-            role: Some(position.role),
+            role: (!self.is_sealed()).then_some(position.role),
             term: position.term.map(Term),
             voted_for: position.vote.as_ref().and_then(|vote| directory.id(vote)),
             leader: position.leader.as_ref().and_then(|leader| directory.id(leader)),
@@ -383,7 +398,7 @@ impl Track {
         };
         let state = MemberState {
             id,
-            run_state: RunState::Running,
+            run_state: if self.is_sealed() { RunState::Sealed } else { RunState::Running },
             report: Some(report),
             own: None,
             now_us,
@@ -403,10 +418,33 @@ impl Track {
         Some((self.identity(id), state))
     }
 
+    fn is_sealed(&self) -> bool {
+        self.slots.iter().filter_map(Slot::reading).any(|reading| reading.is_sealed)
+    }
+
+    /// What passes between this member and a peer. An age that the engine reports replaces the one derived from counters.
+    fn traffic(&self, position: &RaftPosition, native_id: &str, peer: NodeId, now_us: u64) -> Option<LinkTraffic> {
+        let counted = self.history.counters.as_ref().and_then(|counters| counters.traffic(native_id, peer, now_us));
+        if position.leader_silent_us.is_none() {
+            return counted;
+        }
+        let age_us = position.heard.get(native_id).copied();
+        let (received_bytes, sent_bytes) =
+            counted.map(|it| (it.received_bytes, it.sent_bytes)).or(age_us.map(|_| (0, 0)))?;
+        Some(LinkTraffic {
+            peer,
+            received_bytes,
+            sent_bytes,
+            silent_us: age_us.unwrap_or(0),
+            heard_within_us: age_us,
+            sending_us: age_us.unwrap_or(0),
+        })
+    }
+
     fn identity(&self, node: NodeId) -> MemberIdentity {
         MemberIdentity {
             node,
-            cluster: self.history.cluster.map(|cluster| (cluster, cluster_name(&self.spec.engine, cluster))),
+            cluster: self.history.cluster.clone(),
             epoch: self.epoch,
             version: self.first(|reading| reading.version.as_deref()).map(text).unwrap_or_default(),
             machine: None,
@@ -462,7 +500,10 @@ impl Track {
                 next_index: follower.next_index.map(Index),
                 mode: follower.mode,
                 in_flight: None,
-                silent_us: traffic.iter().find(|link| link.peer == id).map(|link| link.silent_us.min(led_us)),
+                silent_us: follower.silent_us.or_else(|| {
+                    let link = traffic.iter().find(|link| link.peer == id && position.leader_silent_us.is_none())?;
+                    Some(link.silent_us.min(led_us))
+                }),
                 snapshot: None,
                 counted: true,
             });
@@ -493,13 +534,16 @@ impl Track {
         Vitals {
             election_timeout_us: Some(self.election_timeout_us()),
             since_leader_us: match history.leaderless_since_us {
-                Some(since_us) => Some(read_us.saturating_sub(since_us)),
+                Some(since_us) => Some(read_us.saturating_sub(since_us)).max(position.leader_silent_us),
+                None if position.role != Role::Leader && position.leader_silent_us.is_some() => {
+                    position.leader_silent_us
+                }
                 None => (position.reports_leader || position.role == Role::Leader).then_some(0),
             },
             in_role_us: Some(now_us.saturating_sub(history.role_since_us)),
             backlog: match history.backlog {
                 Some((_, since_us)) => Backlog::Waiting(read_us.saturating_sub(since_us)),
-                None if position.last.is_some() && position.commit.is_some() => Backlog::Empty,
+                None if position.has_lease || position.last.is_some() && position.commit.is_some() => Backlog::Empty,
                 None => Backlog::Unknown,
             },
             unsynced_us: history.stuck.and_then(|(_, since_us)| counters?.without_sync_us(since_us)),
@@ -551,12 +595,17 @@ impl Track {
             provides: slot.spec.provides.to_owned(),
             missing: slot.error().map(|error| text(&error.why)),
         };
+        let reports_ages = history.position.as_ref().is_some_and(|(_, position)| position.leader_silent_us.is_some());
         Polling {
             every_us: self.spec.every_us,
-            is_warm: history.first_us.is_some_and(|first_us| first_us + needed_us <= now_us)
-                && counters.map_or(has_failed, |counters| counters.span_us() >= needed_us),
+            is_warm: reports_ages
+                || self.is_sealed()
+                || history.first_us.is_some_and(|first_us| first_us + needed_us <= now_us)
+                    && counters.map_or(has_failed, |counters| counters.span_us() >= needed_us),
             counters_age_us: counters.map(|counters| now_us.saturating_sub(counters.last_us)),
             sources: self.slots.iter().map(source).collect(),
+            uptime_us: counters.and_then(|counters| counters.last.uptime_us),
+            warning: self.first(|reading| reading.warning.as_deref()).map(text),
         }
     }
 }

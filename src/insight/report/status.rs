@@ -292,9 +292,12 @@ impl StatusDocument {
 pub(super) fn why(run_state: &RunState) -> Option<String> {
     match run_state {
         RunState::Halted { why } | RunState::Unreachable { why, .. } => Some(safe(why)),
-        RunState::Connecting | RunState::Starting | RunState::Running | RunState::Paused | RunState::Crashed { .. } => {
-            None
-        }
+        RunState::Connecting
+        | RunState::Starting
+        | RunState::Running
+        | RunState::Paused
+        | RunState::Sealed
+        | RunState::Crashed { .. } => None,
     }
 }
 

@@ -106,8 +106,12 @@ fn own_report(own: &mut OwnReport) -> Result<(), TooMuch> {
 fn run_state(state: &mut RunState) {
     match state {
         RunState::Halted { why } | RunState::Unreachable { why, .. } => sentence(why),
-        RunState::Connecting | RunState::Starting | RunState::Running | RunState::Paused | RunState::Crashed { .. } => {
-        }
+        RunState::Connecting
+        | RunState::Starting
+        | RunState::Running
+        | RunState::Paused
+        | RunState::Sealed
+        | RunState::Crashed { .. } => {}
     }
 }
 

@@ -98,7 +98,11 @@ fn young<'a>(
             RunState::Running | RunState::Starting | RunState::Connecting => {
                 return Err(format!("{} has not sent a new report yet", node.id));
             }
-            RunState::Paused | RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Unreachable { .. } => {}
+            RunState::Paused
+            | RunState::Sealed
+            | RunState::Crashed { .. }
+            | RunState::Halted { .. }
+            | RunState::Unreachable { .. } => {}
         }
     }
     Ok(reports)
@@ -148,9 +152,9 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
         Condition::Down(node) => match view.node(node).map(|node| &node.run_state) {
             Some(RunState::Crashed { .. }) => Ok(format!("{node} is down")),
             Some(RunState::Halted { why }) => Ok(format!("{node} halted: {why}")),
-            Some(RunState::Running | RunState::Starting | RunState::Connecting | RunState::Paused) => {
-                Err(format!("{node} is running"))
-            }
+            Some(
+                RunState::Running | RunState::Starting | RunState::Connecting | RunState::Paused | RunState::Sealed,
+            ) => Err(format!("{node} is running")),
             Some(RunState::Unreachable { why, .. }) => Err(format!("it is unknown whether {node} is running: {why}")),
             None => Err(format!("there is no {node}")),
         },

@@ -101,7 +101,12 @@ fn board(judge: &SharedJudge, view: &ClusterView) -> SafetyView {
 /// For how long a node may have done something of which this console does not know, in microseconds of real time.
 fn unheard_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     let reach = node.reach.as_ref()?;
-    if view.stopped || matches!(node.run_state, RunState::Paused | RunState::Crashed { .. } | RunState::Halted { .. }) {
+    if view.stopped
+        || matches!(
+            node.run_state,
+            RunState::Paused | RunState::Sealed | RunState::Crashed { .. } | RunState::Halted { .. }
+        )
+    {
         return None;
     }
     reach.age_us.map_or(Some(view.real_us), |age_us| (age_us >= STALE_US).then_some(age_us))

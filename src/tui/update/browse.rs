@@ -37,6 +37,7 @@ pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effe
         BrowseAction::NextEntry => log::next_standout(state),
         BrowseAction::Follow => follow(state),
         BrowseAction::Back => back(state),
+        BrowseAction::Groups => super::groups::open(state),
         BrowseAction::Help => state.mode = InputMode::Help(Help::default()),
         BrowseAction::Why => ask_why(state),
         BrowseAction::Tour => tour::begin(state),
@@ -192,6 +193,7 @@ fn pause(state: &mut State) -> Vec<Effect> {
         }
         Some(
             RunState::Connecting
+            | RunState::Sealed
             | RunState::Starting
             | RunState::Running
             | RunState::Crashed { .. }

@@ -119,6 +119,7 @@ pub(super) fn swallows(state: &State) -> bool {
         | InputMode::Timeline(_)
         | InputMode::Drills(_)
         | InputMode::Help(_)
+        | InputMode::Groups(_)
         | InputMode::Detail { .. } => return false,
     };
     state.now_ms < opened + SWALLOW_MS

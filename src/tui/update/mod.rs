@@ -7,6 +7,7 @@
 mod browse;
 pub mod dialog;
 mod drills;
+pub mod groups;
 mod log;
 mod members;
 mod menu;
@@ -112,7 +113,7 @@ pub fn context(mode: &InputMode) -> Context {
         InputMode::Members(_) => Context::Members,
         InputMode::Timeline(_) => Context::Timeline,
         InputMode::Drills(_) => Context::Drills,
-        InputMode::Help(_) | InputMode::Detail { .. } => Context::Overlay,
+        InputMode::Help(_) | InputMode::Groups(_) | InputMode::Detail { .. } => Context::Overlay,
         InputMode::Dialog(Dialog::Pick(_) | Dialog::Preview(_)) => Context::Choice,
         InputMode::Dialog(Dialog::Arm(_) | Dialog::Confirm(_)) => Context::Form,
     }
@@ -120,7 +121,7 @@ pub fn context(mode: &InputMode) -> Context {
 
 fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     let context = context(&state.mode);
-    let typing = matches!(state.mode, InputMode::Prompt(_) | InputMode::Help(_));
+    let typing = matches!(state.mode, InputMode::Prompt(_) | InputMode::Help(_) | InputMode::Groups(_));
     if !typing && state.pasted_at_ms.is_some_and(|at| state.now_ms < at + PASTE_TAIL_MS) {
         return Vec::new();
     }
@@ -160,7 +161,7 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
         KeyMatch::Nothing => {
             match &mut state.mode {
                 InputMode::Prompt(_) => prompt::edit(state, key),
-                InputMode::Help(help) => overlay::filter(help, key),
+                InputMode::Help(help) | InputMode::Groups(help) => overlay::filter(help, key),
                 InputMode::Browse => toast(state, Tone::Warn, format!("{key} does nothing here; ? lists the keys")),
                 InputMode::Detail { .. } => return overlay::other_key(state, key),
                 InputMode::Dialog(_) => dialog::edit(state, key),
@@ -203,6 +204,7 @@ fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect> {
                 | InputMode::Timeline(_)
                 | InputMode::Drills(_)
                 | InputMode::Help(_)
+                | InputMode::Groups(_)
                 | InputMode::Detail { .. }
                 | InputMode::Dialog(_) => {}
             }
@@ -234,6 +236,7 @@ fn on_paste(state: &mut State, text: &str) {
         InputMode::Prompt(_) => prompt::paste(state, text),
         InputMode::Dialog(_) => dialog::paste(state, text),
         InputMode::Help(_)
+        | InputMode::Groups(_)
         | InputMode::Browse
         | InputMode::Partition(_)
         | InputMode::Members(_)

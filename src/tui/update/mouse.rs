@@ -42,7 +42,7 @@ pub(super) fn act(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     match (&state.mode, wheel) {
         (InputMode::Partition(_), _) => partition::on_mouse(state, mouse),
         _ if mouse.action == MouseAction::Drag => Vec::new(),
-        (InputMode::Help(_) | InputMode::Detail { .. }, Some((_, action))) => {
+        (InputMode::Help(_) | InputMode::Groups(_) | InputMode::Detail { .. }, Some((_, action))) => {
             (0..WHEEL).flat_map(|_| overlay::act(state, action)).collect()
         }
         (InputMode::Browse, _) if state::shown(state).is_some() => Vec::new(),

@@ -86,6 +86,7 @@ fn worst_link(state: &State) -> Option<Topic> {
 pub(super) fn act(state: &mut State, action: OverlayAction) -> Vec<Effect> {
     let page = state.height.saturating_sub(8).max(1);
     match (&mut state.mode, action) {
+        (InputMode::Groups(_), _) => return super::groups::act(state, action, page.into()),
         (InputMode::Help(help), OverlayAction::Run) => {
             let (selected, filter) = (help.selected, help.filter.value().to_owned());
             match find(state, &filter).into_iter().nth(selected) {

@@ -276,6 +276,7 @@ fn life_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line>
         RunState::Unreachable { why, .. } => {
             Some((format!("{}. It may or may not be running", clean(why)), Slot::Warn))
         }
+        RunState::Sealed => Some(("it does not vote or replicate until it is unsealed".to_owned(), Slot::Warn)),
         RunState::Paused => {
             let why = "frozen, as if by SIGSTOP: its timers will fire late. P resumes it";
             Some((String::from(why), Slot::Warn))

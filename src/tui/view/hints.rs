@@ -58,6 +58,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         | InputMode::Timeline(_)
         | InputMode::Drills(_)
         | InputMode::Help(_)
+        | InputMode::Groups(_)
         | InputMode::Detail { .. }
         | InputMode::Dialog(_) => match &state.search {
             Some(search) => draw_search(state, search, theme, area, buf),

@@ -13,6 +13,7 @@ mod drills;
 mod entry;
 mod events;
 mod forecasts;
+mod groups;
 mod header;
 mod health;
 mod heat;
@@ -69,6 +70,7 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         InputMode::Members(draft) => members::draw(state, draft, theme, areas.body, buf),
         InputMode::Drills(open) => drills::draw(state, open, theme, areas.body, buf),
         InputMode::Timeline(open) => timeline::draw(state, open, theme, areas.body, buf),
+        InputMode::Groups(list) => groups::draw(state, list, theme, areas.body, buf),
         InputMode::Help(help) => help::draw(state, help, theme, areas.body, buf),
         InputMode::Dialog(dialog) => dialog::draw(state, dialog, theme, areas.body, buf),
         InputMode::Detail { of, scroll } => detail::draw_over(state, *of, *scroll, theme, areas.body, buf),

@@ -100,6 +100,7 @@ impl<'a> Context<'a> {
             }
             (RunState::Connecting, _) => ("connecting", Slot::Muted),
             (RunState::Halted { .. }, _) => ("HALTED", Slot::Halted),
+            (RunState::Sealed, _) => ("SEALED", Slot::Paused),
             (RunState::Paused, _) => ("PAUSED", Slot::Paused),
             (RunState::Unreachable { since_us, .. }, _) => {
                 let since = seconds(self.state.real_us().saturating_sub(*since_us));

@@ -32,8 +32,26 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
             let tour = format!("New here? {} starts a tour.", state.keymap.key_of(BrowseAction::Tour));
             all.extend(is_first.then(|| say(1, vec![span(tour, theme.style(Slot::Muted))])));
         }
+        all.extend(about_engine(state).into_iter().map(|(text, slot)| say(5, vec![span(text, theme.style(slot))])));
         statements::write(&mut pen, all);
+    } else {
+        for (text, slot) in about_engine(state) {
+            pen.put(&text, theme.style(slot)).skip(2);
+        }
     }
+}
+
+/// The state of the cluster's other groups, and the engine's warnings.
+fn about_engine(state: &State) -> Vec<(String, Slot)> {
+    let groups = state.groups.as_ref().map(|groups| {
+        let is_well = groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
+        let summary = groups.as_ref().map_or_else(|_| "groups unknown".to_owned(), |all| all.summary());
+        (
+            format!("{summary} ({})", state.keymap.key_of(BrowseAction::Groups)),
+            if is_well { Slot::Muted } else { Slot::Warn },
+        )
+    });
+    groups.into_iter().chain(insight::engine_warnings(&state.view).into_iter().map(|text| (text, Slot::Warn))).collect()
 }
 
 /// The next thing to try. There is none while writes do not work, or after the user has tried everything.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use super::{files, read, subcommands};
 use crate::support::etcd::{self, Etcd};
 use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::servers::Servers;
 use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
 
@@ -43,7 +44,15 @@ fn run(shell: &Shell, script: &str) {
     if let Some(etcd) = &etcd {
         script = script.replace("10.0.0.1:2379", etcd.endpoint(etcd.leader().0).trim_start_matches("etcd://"));
     }
-    assert!(!script.replace("10.0.0.4:2380", "").contains("10.0."), "an example address has no cluster:\n{script}");
+    let nats = script.contains("nats://").then(Servers::nats);
+    if let Some(nats) = &nats {
+        let Some(nats) = nats else { return };
+        script = script.replace("nats://10.0.0.1,10.0.0.2,10.0.0.3", &nats.endpoints());
+    }
+    assert!(
+        !script.lines().any(|line| line.contains("raft-tui ") && line.replace("10.0.0.4:2380", "").contains("10.0.")),
+        "an example address has no cluster:\n{script}"
+    );
     shell.write("page.sh", format!("{PRELUDE}{setup}{script}"));
     let mut terminal = Terminal::other(120, 40, "bash", &["-eo", "pipefail", &format!("{home}page.sh")]);
     let started = Instant::now();
@@ -75,7 +84,7 @@ fn run_page(page: &str) {
             _ => {}
         }
     }
-    assert!(script.contains("raft-tui"), "{page} has no commands");
+    assert!(!script.is_empty(), "{page} has no commands");
     run(&shell, &script);
 }
 
@@ -89,7 +98,7 @@ macro_rules! pages {
 pages! {
     readme: "README.md",
     tutorial: "docs/tutorial.md",
-    dashboard: "docs/guide/dashboard.md",
+    nats: "docs/guide/nats.md",
     drills: "docs/guide/drills.md",
     etcd_guide: "docs/guide/etcd.md",
     hooks: "docs/guide/hooks.md",

@@ -71,6 +71,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
         })
     };
     let engine = ForeignEngine {
+        groups: None,
         info: EngineInfo { name: "minimal".into(), procedures: Vec::new() },
         connect: Arc::new(connect),
     };
@@ -102,7 +103,7 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
     let name = leader.id.to_string();
     assert_eq!((&status["cluster"]["leader"], &status["cluster"]["members"]), (&json!(name), &json!(3)));
     let mut shown = table(view).join("\n");
-    assert!(shown.contains(&format!("{name} leads term")), "{shown}");
+    assert!(shown.contains(&format!("{name} leads")), "{shown}");
 
     let (node, other) = (view.nodes[0].id, view.nodes[1].id);
     let general = [Topic::Writes, Topic::Reads, Topic::Refusals, Topic::Elections, Topic::Failures, Topic::Outage];
@@ -200,4 +201,24 @@ async fn etcd_conforms() {
     let view = view_when(&session, is_healthy).await;
     let shown = conforms(&view, session.capabilities);
     assert!(shown.contains("1 more node may fail") && shown.contains("etcd reports indices"), "{shown}");
+}
+
+/// Runs the suite on three healthy servers.
+#[cfg(target_os = "linux")]
+#[tokio::main(flavor = "current_thread")]
+pub async fn servers_conform(servers: &crate::support::servers::Servers) {
+    use raft_tui::engine::kind::EngineOptions;
+
+    let options = EngineOptions {
+        addresses: servers.addresses(),
+        token: Some(servers.token.clone()),
+        ..EngineOptions::default()
+    };
+    let spec = AttachSpec {
+        engine: Some(servers.engine.with(options)),
+        ..AttachSpec::new(Arc::new(Tcp), servers.addresses())
+    };
+    let session = SessionHandle::take(attach(spec).await.expect("it answers").0);
+    let shown = conforms(&*view_when(&session, is_healthy).await, session.capabilities);
+    assert!(shown.contains("1 more node may fail"), "{shown}");
 }

@@ -13,4 +13,9 @@ mod etcd_replies;
 #[cfg(target_os = "linux")]
 mod hooks;
 mod hostile;
+#[cfg(target_os = "linux")]
+mod nats;
+#[cfg(target_os = "linux")]
+mod read_only_servers;
+mod recorded_replies;
 mod settings;

@@ -48,14 +48,14 @@ fn the_dashboard_switches_contexts_and_returns_from_a_dead_one() {
     shell.ok("raft-tui context set dead --endpoints 127.0.0.1:1");
     let file = shell.path(".config/raft-tui/contexts.toml").display().to_string();
     let mut terminal = Terminal::start_in(120, 40, &["attach"], &[("RAFT_TUI_CONFIG", &file)]);
-    terminal.until_shown("1/1");
+    terminal.until_shown("1 of 1 up");
     terminal.press(":ctx\r");
     terminal.until_shown("dead, one, two");
     terminal.press(" two\r");
-    terminal.until_shown("2/2");
+    terminal.until_shown("2 of 2 up");
     terminal.press(":ctx dead\r");
     terminal.until_shown("cannot switch to dead");
-    terminal.until_shown("2/2");
+    terminal.until_shown("2 of 2 up");
     terminal.press("q");
     assert!(terminal.end().0.success());
 }

@@ -45,7 +45,7 @@ fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
     assert!(log.starts_with("leading in term"), "{log}");
 
     let terminal = Terminal::start(120, 40, &["attach", &control(follower)]);
-    terminal.until("a leader and a lost node", |screen| screen.contains("leads t") && screen.contains("2/3"));
+    terminal.until("a leader and a lost node", |screen| screen.contains("leads t") && screen.contains("2 of 3 up"));
 
     // The founder lists only itself, so only the calls of the later members reveal the cluster.
     nodes[0] = None;

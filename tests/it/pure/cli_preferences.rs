@@ -17,7 +17,7 @@ fn parse(text: &str) -> Result<Preferences, String> {
 #[test]
 fn mistakes_are_named_with_their_line_and_what_to_write() {
     for (text, said) in [
-        ("\nthem = \"nord\"", "config.toml:2: there is no setting `them`: did you mean `theme`?"),
+        ("\nthem = \"nord\"", "config.toml:2: unknown setting `them`: did you mean `theme`?"),
         ("nodes = 99", "config.toml:1: `99` is not valid for nodes: write nodes = 3"),
         ("ascii = 3", "config.toml:1: `ascii` has the wrong type: write ascii = true"),
         ("[keys]\ncrsh = \"x\"", "config.toml:2: unknown action `crsh`: did you mean `crash`?"),

@@ -99,22 +99,21 @@ fn a_proof_is_of_one_token_one_connection_one_session_and_one_access() {
 
 #[test]
 fn the_documentation_lists_every_refusal() {
-    let text = include_str!("../../../docs/reference/exit-codes.md");
+    let text = include_str!("../../../docs/reference/formats.md");
     let rows = RefusalCode::ALL.map(|code| format!("| `{code}` | {} |\n", code.meaning()));
     let table = format!("| `code` | meaning |\n| --- | --- |\n{}\n", rows.concat());
-    assert!(text.contains(&table), "docs/reference/exit-codes.md should have this table:\n{table}");
+    assert!(text.contains(&table), "docs/reference/formats.md should have this table:\n{table}");
 }
 
 #[test]
 fn the_documentation_lists_every_exit_code() {
-    let (source, text) =
-        (include_str!("../../../src/cli/exit.rs"), include_str!("../../../docs/reference/exit-codes.md"));
+    let (source, text) = (include_str!("../../../src/cli/exit.rs"), include_str!("../../../docs/reference/formats.md"));
     let codes =
         source.lines().filter_map(|line| line.trim().split_once(" = ")?.1.strip_suffix(',')?.parse::<u8>().ok());
     // Those of `check` are in its own section.
     let missing: Vec<_> =
         codes.filter(|code| !(2..=4).contains(code) && !text.contains(&format!("| {code} | "))).collect();
-    assert!(missing.is_empty(), "docs/reference/exit-codes.md lacks the exit codes {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/formats.md lacks the exit codes {missing:?}");
 }
 
 #[test]

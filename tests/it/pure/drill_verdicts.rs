@@ -107,7 +107,7 @@ fn disturbed(fault: &str, counts: ProbeCounts) -> FaultProof {
         measured.early = measured.long_before.clone();
         measured.late = read(&probed(counts, 1_000));
     });
-    assert!(proof.evidence.contains("requested") || proof.evidence.contains("longer"), "{proof:?}");
+    assert!(["requested", "longer", "limit"].iter().any(|word| proof.evidence.contains(word)), "{proof:?}");
     proof
 }
 

@@ -83,7 +83,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("hyper_util", &["server/host/monitoring/", "engine/"]),
     ("http_body_util", &["server/host/monitoring/", "engine/"]),
     ("prometheus_client", &["server/host/monitoring/"]),
-    ("ring", &["util/random.rs", "server/control/tokens.rs", "engine/etcd/"]),
+    ("ring", &["util/random.rs", "server/control/tokens.rs", "engine/etcd/", "engine/nats/"]),
     ("hdrhistogram", &["cli/"]),
     ("lz4_flex", &["recording/"]),
     ("imbl", &["machine/", "check/traces.rs"]),
@@ -157,6 +157,7 @@ const IMPURE: &[&str] = &[
 
 /// Who may name the key-value store. All others know a machine by its `CommandSet`.
 const NAME_THE_STORE: &[&str] = &[
+    "engine/nats/api.rs",
     "machine/",
     // It translates the store's commands into etcd's.
     "engine/etcd/clients.rs",

@@ -197,7 +197,7 @@ async fn single_messages_wait_and_are_released_lost_or_doubled() {
     let ran_out = cluster.good(&format!("campaign {follower}")).await;
     assert!(said(&ran_out).contains("expired"), "{ran_out:?}");
     let refused = cluster.ask(&format!("campaign {leader}")).await;
-    assert!(said(&refused).contains("leads"), "{refused:?}");
+    assert!(said(&refused).contains("is the leader"), "{refused:?}");
     assert!(cluster.heard.iter().any(|line| line.contains("BecamePreCandidate")), "{:?}", cluster.heard);
     cluster.end().await;
 }

@@ -12,7 +12,7 @@ pub enum Speaker {
 }
 
 /// What the console asks once, at its start: the background, synchronized output, the width of two signs, what the terminal is.
-const QUESTIONS: &[u8] = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1b[H\x1b[K\x1b[c".as_bytes();
+const QUESTIONS: &str = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1b[H\x1b[K\x1b[c";
 
 /// How a text for the clipboard begins, which is sent only with --clipboard.
 const COPY: &[u8] = b"\x1b]52;c;";
@@ -89,8 +89,13 @@ impl Allowed {
 
     /// Whether what was begun is whole now.
     fn judge(&mut self) -> Result<bool, String> {
-        if !self.asked && self.begun.len() > 2 && QUESTIONS.starts_with(&self.begun) {
-            self.asked = self.begun.len() == QUESTIONS.len();
+        if !self.asked
+            && self.begun.len() > 2
+            && let Some(questions) = [QUESTIONS.to_owned(), QUESTIONS.replace("●○", "  ")]
+                .iter()
+                .find(|it| it.as_bytes().starts_with(&self.begun))
+        {
+            self.asked = self.begun.len() == questions.len();
             return Ok(self.asked);
         }
         if let Some(copied) = self.begun.strip_prefix(COPY).filter(|_| self.may_copy) {

@@ -41,6 +41,8 @@ pub mod script;
 pub mod scripted;
 pub mod second_machine;
 pub mod served;
+#[cfg(target_os = "linux")]
+pub mod servers;
 pub mod session;
 pub mod shell;
 pub mod skip;

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
+use raft_tui::storage::fjall::{FjallOptions, FjallStorage};
 use raft_tui::storage::memory::MemoryDisk;
 use raft_tui::{Client, Cluster, NodeError, Server, ServerBuilder, ServerHandle, ServerStatus};
 use tokio::task::JoinHandle;
@@ -69,9 +70,10 @@ async fn a_server_with_its_own_storage_joins_leads_restarts_and_is_backed_up() -
     second_running.await??;
     assert_eq!((second.status(), second.is_leader(), second.wait_for(|_| true).await), (None, false, None));
 
-    assert!(
-        start(joining(MemoryDisk::new())).await.expect_err("its store was wiped").to_string().contains("another store")
-    );
+    let empty = shell.path("empty");
+    let wiped =
+        joining(disk.clone()).storage(move |identity| FjallStorage::open(&empty, identity, FjallOptions::default()));
+    assert!(start(wiped).await.expect_err("its store was wiped").to_string().contains("another store"));
     let restored = builder(7, &shell.path("n7")).peers([(7, "127.0.0.1:0")]);
     restored.restore(shell.path("backup"))?;
     for builder in [joining(disk).listen("127.0.0.1:0"), restored] {

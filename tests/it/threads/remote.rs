@@ -165,7 +165,7 @@ async fn a_fault_that_one_node_refuses_is_taken_from_the_others_again() {
     let (mut session, mut nodes) = three([yes, yes, no_faults]).await;
     assert!(ask(&mut session, "arm drill 5m a test").await.is_good());
     let answer = ask(&mut session, "isolate n2").await;
-    assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains("n3: not here") && why.contains("healed")));
+    assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains("n3: not here") && why.contains("undone")));
     for node in &mut nodes {
         let FromConsole::Ask { request: ControlRequest::Fault(fault), .. } =
             wished(node, |request| matches!(request, ControlRequest::Fault(_))).await

@@ -1,0 +1,43 @@
+//! `raft-tui groups`: all Raft groups of a cluster, the worst first.
+
+use std::io::Write;
+
+use super::status::StatusArguments;
+use super::{Endpoints, Output};
+use crate::cli::Exit;
+use crate::cli::errors::{NotReached, UsageError};
+use crate::cli::target::TokenChoice;
+use crate::insight::group_list::GroupHealth;
+use crate::insight::report::VERSION;
+use crate::model::Access;
+use crate::session::groups::{self, SurveyResult};
+use crate::util::text::columns;
+
+/// Reads all groups; `None` if the engine has only one.
+pub(super) async fn survey(endpoints: &Endpoints) -> anyhow::Result<Option<SurveyResult>> {
+    let spec = endpoints.find()?.spec(TokenChoice::For(Access::Viewer))?;
+    let Some(mut source) = spec.groups() else { return Ok(None) };
+    spec.look_up().await;
+    Ok(Some(groups::list(&mut *source).await))
+}
+
+pub(super) fn run(arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let single =
+        || UsageError("this cluster is a single Raft group: use `raft-tui status`, or a nats:// address".into());
+    let list = runtime.block_on(survey(&arguments.endpoints))?.ok_or_else(single)?.map_err(NotReached)?;
+    let document = || serde_json::json!({"version": VERSION, "groups": list.groups()});
+    match arguments.output.output {
+        Output::Table => {
+            let rows: Vec<_> = std::iter::once(GroupHealth::HEADING.map(String::from))
+                .chain(list.groups().iter().map(GroupHealth::cells))
+                .collect();
+            writeln!(out, "{}", list.summary())?;
+            list.causes().iter().try_for_each(|(cause, groups)| writeln!(out, "{cause} in {groups}"))?;
+            writeln!(out, "{}", columns(&rows).join("\n"))?;
+        }
+        Output::Json => writeln!(out, "{:#}", document())?,
+        Output::Jsonl => writeln!(out, "{}", document())?,
+    }
+    Ok(Exit::Fine)
+}

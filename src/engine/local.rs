@@ -1,0 +1,354 @@
+//! A cluster of another engine that the console starts: unmodified processes on the loopback address, joined by the relay.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
+use tokio::net::TcpSocket;
+use tokio::task::JoinSet;
+
+use crate::engine::attach::{self, AttachSpec, ForeignEngine};
+use crate::engine::kind::EngineOptions;
+use crate::engine::relay::Relay;
+use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, NodeView, RunState};
+use crate::raft::{Epoch, NodeId};
+use crate::session::clock::SessionClock;
+use crate::session::hub::Hub;
+use crate::session::launcher::{ALL_ENDED, Launcher, Origin};
+use crate::session::member::Dial;
+use crate::session::{ClusterError, Guard, Session};
+use crate::transport::clock::ClusterClock;
+use crate::transport::net::{BoxFuture, Tcp};
+use crate::util::durable;
+use crate::util::process_group::ProcessGroup;
+use crate::util::text::{clip, sanitize};
+
+const CAPABILITIES: Capabilities = Capabilities {
+    restart: Can::Yes,
+    pause: Can::Yes,
+    links: if cfg!(target_os = "linux") { Can::Yes } else { Can::No("link faults on other engines require Linux") },
+    clock: Can::No("this engine runs in real time; `pause` freezes a member"),
+    pace: Can::No("this engine runs in real time; on etcd, a longer --election-timeout slows elections down"),
+    disks: Can::No("the disks and clocks of this engine cannot be changed from outside"),
+    files: Can::No("the files of this engine cannot be damaged from here"),
+    arm: crate::engine::native::in_process::CAPABILITIES.arm,
+    is_own: true,
+    ..attach::CAPABILITIES
+};
+
+/// Each etcd member preallocates 128 MiB of log.
+const MEMBERS_MAX: u64 = 9;
+/// A client waits for this many election timeouts.
+const CLIENT_TIMEOUTS: u64 = 5;
+
+#[derive(Clone, Debug)]
+pub struct LocalSpec {
+    pub program: PathBuf,
+    pub nodes: u64,
+    pub election_timeout: Option<Duration>,
+    /// For the jitter of delays.
+    pub seed: u64,
+}
+
+/// What one member is started with.
+pub struct LocalMember {
+    pub id: NodeId,
+    /// Where the console polls it.
+    pub polled: SocketAddr,
+    /// Where it listens for its relay.
+    pub peer: SocketAddr,
+    /// A third port, if the engine needs one.
+    pub spare: SocketAddr,
+    /// The relays, through which members reach each other.
+    pub advertised: BTreeMap<NodeId, SocketAddr>,
+    pub data: PathBuf,
+}
+
+/// What differs between the servers that the console can start.
+pub trait LocalServer: Sync {
+    /// The usual name of the executable.
+    fn program(&self) -> &'static str;
+
+    /// Checks that the program is this server, and that it accepts the settings.
+    fn check(&self, spec: &LocalSpec) -> Result<(), String>;
+
+    fn election_timeout(&self, spec: &LocalSpec) -> Duration;
+
+    /// The id that the engine will derive for a member.
+    fn member_id(&self, id: NodeId, advertised: SocketAddr) -> String;
+
+    fn engine(&self, options: EngineOptions) -> ForeignEngine;
+
+    /// Adds a member's arguments, and writes its files.
+    fn configure(&self, command: &mut Command, spec: &LocalSpec, member: &LocalMember) -> io::Result<()>;
+
+    /// Runs once, while the members start.
+    fn prepare(&self, _options: EngineOptions) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+}
+
+/// A port that stays reserved while its member is down: the socket is bound, but does not listen.
+struct Port {
+    address: SocketAddr,
+    _reserved: Option<TcpSocket>,
+}
+
+impl Port {
+    fn bind() -> io::Result<TcpSocket> {
+        let socket = TcpSocket::new_v4()?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(([127, 0, 0, 1], 0).into()).map(|()| socket)
+    }
+
+    fn reserve() -> io::Result<Self> {
+        let socket = Self::bind()?;
+        // Only Linux lets the member listen on a port that is bound in this way.
+        Ok(Self { address: socket.local_addr()?, _reserved: cfg!(target_os = "linux").then_some(socket) })
+    }
+}
+
+struct Process {
+    client: Port,
+    peer: Port,
+    spare: Port,
+    /// The address of its relay.
+    advertised: SocketAddr,
+    child: Option<Child>,
+    /// When it was last started or resumed.
+    started: Instant,
+    /// What the console did to it, or why it ended by itself.
+    state: Option<RunState>,
+}
+
+struct LocalCluster {
+    server: &'static dyn LocalServer,
+    info: EngineInfo,
+    spec: LocalSpec,
+    processes: BTreeMap<NodeId, Process>,
+    relay: Arc<Relay>,
+    dial: Dial,
+    clock: ClusterClock,
+    _tasks: JoinSet<()>,
+    /// It is dropped before the directory, so no member writes there while that is removed.
+    group: ProcessGroup,
+    directory: TempDir,
+}
+
+impl LocalSpec {
+    /// etcd takes every `ETCD_*` variable for a flag, so servers get an empty environment.
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.program);
+        command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).stdin(Stdio::null());
+        // etcd 3.4 does not start on ARM without it.
+        command.envs(cfg!(target_arch = "aarch64").then_some(("ETCD_UNSUPPORTED_ARCH", "arm64")));
+        command
+    }
+
+    /// Checks that the output of `--version` starts with `prefix`.
+    pub(super) fn check_program(&self, prefix: &str, advice: &str) -> Result<(), String> {
+        let why = match self.command().arg("--version").output() {
+            Ok(output) if output.stdout.starts_with(prefix.as_bytes()) => return Ok(()),
+            Ok(_) => format!("its --version does not report `{prefix}`"),
+            Err(error) => error.to_string(),
+        };
+        Err(format!("cannot run {}: {why}. {advice}, or pass its path with --program", self.program.display()))
+    }
+}
+
+/// Starts the members, and also returns their client addresses. Must be called within a tokio runtime.
+pub fn start(server: &'static dyn LocalServer, spec: LocalSpec) -> Result<(Session, Guard, Vec<String>), ClusterError> {
+    if spec.nodes > MEMBERS_MAX {
+        return Err(ClusterError::Nodes { nodes: spec.nodes, max: MEMBERS_MAX });
+    }
+    launch(server, spec).map_err(|source| ClusterError::Io {
+        doing: "starting the servers in",
+        path: durable::temporary(),
+        source,
+    })
+}
+
+fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Session, Guard, Vec<String>)> {
+    let ids: Vec<_> = (1..=spec.nodes).map(NodeId).collect();
+    let (mut processes, mut listeners) = (BTreeMap::new(), Vec::new());
+    for id in &ids {
+        let (client, peer, listener) = (Port::reserve()?, Port::reserve()?, Port::bind()?.listen(128)?);
+        let (spare, advertised) = (Port::reserve()?, listener.local_addr()?);
+        listeners.push((listener, *id, peer.address));
+        processes.insert(
+            *id,
+            Process { client, peer, spare, advertised, child: None, started: Instant::now(), state: None },
+        );
+    }
+    let addresses: Vec<_> = processes.values().map(|process| process.client.address.to_string()).collect();
+    let options = EngineOptions {
+        addresses: addresses.clone(),
+        election_timeout: spec.election_timeout,
+        access: Some(Access::Chaos),
+        own_members: processes.iter().map(|(id, process)| (server.member_id(*id, process.advertised), *id)).collect(),
+        ..EngineOptions::default()
+    };
+    let engine = server.engine(options.clone());
+    let info = engine.info.clone();
+    let client_timeout_ticks = server.election_timeout(&spec).as_millis() as u64 / 10 * CLIENT_TIMEOUTS;
+    let (dial, hub) = AttachSpec {
+        engine: Some(engine),
+        access: Access::Chaos,
+        client_timeout_ticks,
+        ..AttachSpec::new(Arc::new(Tcp), Vec::new())
+    }
+    .split();
+    let relay = Relay::new(&ids, hub.session, spec.seed);
+    let mut tasks: JoinSet<()> =
+        listeners.into_iter().map(|(listener, id, peer)| Arc::clone(&relay).serve(listener, id, peer)).collect();
+    tasks.spawn(server.prepare(options));
+    let mut cluster = LocalCluster {
+        server,
+        info,
+        _tasks: tasks,
+        dial: Arc::clone(&relay).wrap(dial),
+        clock: ClusterClock::new(1, 1),
+        group: ProcessGroup::new()?,
+        directory: tempfile::Builder::new()
+            .prefix(&format!("raft-tui-{}-", server.program()))
+            .tempdir_in(durable::temporary())?,
+        spec,
+        processes,
+        relay,
+    };
+    for id in ids {
+        cluster.restart(id, None);
+    }
+    let (session, guard) = Hub::new(hub, Box::new(cluster)).serve();
+    Ok((session, guard, addresses))
+}
+
+impl LocalCluster {
+    fn spawn(&self, id: NodeId, process: &Process) -> io::Result<Child> {
+        let member = LocalMember {
+            id,
+            polled: process.client.address,
+            peer: process.peer.address,
+            spare: process.spare.address,
+            advertised: self.processes.iter().map(|(id, process)| (*id, process.advertised)).collect(),
+            data: self.directory.path().join(id.to_string()),
+        };
+        let log = File::create(member.data.with_extension("log"))?;
+        let mut command = self.spec.command();
+        self.server.configure(&mut command, &self.spec, &member)?;
+        command.process_group(self.group.id()).stdout(Stdio::null()).stderr(log).spawn()
+    }
+}
+
+impl Launcher for LocalCluster {
+    fn capabilities(&self) -> Capabilities {
+        CAPABILITIES
+    }
+
+    fn origin(&self) -> Origin {
+        let data_dir = format!("{} (removed on exit)", self.directory.path().display());
+        Origin { name: self.info.name.clone(), hosting: Hosting::Processes, seed: self.spec.seed, data_dir }
+    }
+
+    fn engine(&self) -> EngineInfo {
+        self.info.clone()
+    }
+
+    fn clock(&self) -> Arc<dyn SessionClock> {
+        Arc::new(self.clock.clone())
+    }
+
+    fn dial(&self) -> Dial {
+        Arc::clone(&self.dial)
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.processes.values().map(|process| process.client.address.to_string()).collect()
+    }
+
+    fn nodes(&self) -> Vec<NodeId> {
+        self.processes.keys().copied().collect()
+    }
+
+    fn poll(&mut self) -> Vec<(NodeId, String)> {
+        let ended = self.processes.iter_mut().filter_map(|(id, process)| {
+            let status = process.child.as_mut()?.try_wait().ok()??;
+            let log = std::fs::read(self.directory.path().join(format!("{id}.log"))).unwrap_or_default();
+            let last =
+                log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
+            let last = last.map(|line| format!(": {}", clip(&sanitize(line), 300))).unwrap_or_default();
+            (process.child, process.state) =
+                (None, Some(RunState::Halted { why: format!("{} exited with {status}{last}", self.info.name) }));
+            Some((*id, String::new()))
+        });
+        ended.collect()
+    }
+
+    fn run_state(&self, view: &NodeView) -> Option<RunState> {
+        let process = self.processes.get(&view.id)?;
+        // etcd answers only after it has joined a majority.
+        let has_answered = view
+            .reach
+            .as_ref()
+            .and_then(|reach| reach.age_us)
+            .is_some_and(|us| Duration::from_micros(us) < process.started.elapsed());
+        process.state.clone().or_else(|| (!has_answered).then_some(RunState::Starting))
+    }
+
+    fn is_alive(&self, node: NodeId) -> bool {
+        self.processes.get(&node).is_some_and(|process| process.child.is_some())
+    }
+
+    fn kill(&mut self, node: NodeId) -> bool {
+        if let Some(process) = self.processes.get_mut(&node)
+            && let Some(mut child) = process.child.take()
+        {
+            // It may have ended just now.
+            let _ = child.kill().and_then(|()| child.wait());
+            process.state = Some(RunState::Crashed { at_us: self.clock.now_us() });
+        }
+        true
+    }
+
+    fn restart(&mut self, node: NodeId, _: Option<Epoch>) {
+        let spawned =
+            self.processes.get(&node).filter(|it| it.child.is_none()).map(|process| self.spawn(node, process));
+        match spawned.zip(self.processes.get_mut(&node)) {
+            Some((Ok(child), process)) => {
+                self.relay.set_process(node, child.id());
+                (process.child, process.started, process.state) = (Some(child), Instant::now(), None);
+            }
+            Some((Err(error), process)) => {
+                process.state = Some(RunState::Halted { why: format!("cannot start {}: {error}", self.info.name) });
+            }
+            None => {}
+        }
+    }
+
+    fn pause(&mut self, node: NodeId, pause: bool) {
+        if let Some(Process { child: Some(child), state, started, .. }) = self.processes.get_mut(&node)
+            && kill_process(Pid::from_child(child), if pause { Signal::STOP } else { Signal::CONT }).is_ok()
+        {
+            (*state, *started) = (pause.then_some(RunState::Paused), Instant::now());
+        }
+    }
+
+    fn outlives_session(&self) -> bool {
+        false
+    }
+
+    fn end(&mut self) -> BoxFuture<'_, String> {
+        for node in self.nodes() {
+            self.kill(node);
+        }
+        Box::pin(std::future::ready(ALL_ENDED.to_owned()))
+    }
+}

@@ -1,0 +1,240 @@
+//! Requests to one server: moving a group's leader, and keys in the console's own stream.
+//!
+//! A key is a subject whose last message holds its value. `JetStream` does not confirm reads with
+//! a majority, so a read publishes the value again, on the condition that it is still the last one.
+
+use std::fmt::Write as _;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::client::Connection;
+use super::local::{STREAM, SUBJECTS};
+use super::monitor::Monitor;
+use super::read::peer_id;
+use super::source::{Cluster, Server};
+use crate::machine::Translation;
+use crate::machine::kv::{KvCommand, KvQuery, KvReply};
+use crate::machine::sessions::SessionRequest;
+use crate::model::exchange::{NodeReply, Precondition, RequestError};
+use crate::model::{Access, Level, RefusalCode};
+use crate::node::ClientOutcome;
+use crate::raft::{Index, LogPosition, MemberChange, NodeId};
+use crate::session::member::{Administer, Asked, ServeClients, asked, done, unsupported};
+use crate::transport::address;
+use crate::util::codec::from_base64;
+use crate::util::sync::lock;
+use crate::util::text::safe;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// An idle connection does not answer pings, so it is not reused after this time.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(12);
+/// The error codes for a subject without a message, and for a failed condition.
+const NO_MESSAGE: u64 = 10_037;
+const CONFLICTS: [u64; 2] = [10_071, 10_164];
+const ATTEMPTS: usize = 8;
+const COMMANDS: &str = "on NATS, SET, DELETE, CAS and GET work only in a cluster started with --engine nats";
+
+fn failed(maybe_acted: bool, why: impl ToString) -> RequestError {
+    RequestError { maybe_acted, why: safe(&why.to_string()) }
+}
+
+fn error_of(reply: &Value) -> Option<(u64, &str)> {
+    let error = reply.get("error")?;
+    Some((error["err_code"].as_u64().unwrap_or_default(), error["description"].as_str().unwrap_or_default()))
+}
+
+#[derive(Clone)]
+pub(super) struct Api {
+    cluster: Arc<Cluster>,
+    address: String,
+    idle: Arc<Mutex<Vec<(Connection, Instant)>>>,
+}
+
+impl Api {
+    pub(super) fn new(cluster: &Arc<Cluster>, address: &str) -> Self {
+        Self { cluster: Arc::clone(cluster), address: address.to_owned(), idle: Arc::default() }
+    }
+
+    async fn connection(&self) -> Result<Connection, RequestError> {
+        lock(&self.idle).retain(|(_, since)| since.elapsed() < IDLE_TIMEOUT);
+        if let Some((connection, _)) = lock(&self.idle).pop() {
+            return Ok(connection);
+        }
+        let options = &self.cluster.options;
+        let port = Monitor::new(options, &self.address)
+            .settings()
+            .await
+            .map_err(|error| failed(false, error.why))?
+            .client_port;
+        let address = format!("{}:{port}", address::host(&self.address));
+        let opened =
+            timeout(REQUEST_TIMEOUT, Connection::open(options, &address)).await.unwrap_or_else(|late| Err(late.into()));
+        opened.map_err(|error| failed(false, format!("{address}: {error}")))
+    }
+
+    pub(super) async fn request(&self, subject: &str, headers: &str, body: &[u8]) -> Result<Value, RequestError> {
+        let mut connection = self.connection().await?;
+        let reply = timeout(REQUEST_TIMEOUT, connection.request(subject, headers, body)).await;
+        let reply = reply.map_err(|_| failed(true, "the request timed out"))?.map_err(|error| failed(true, error))?;
+        lock(&self.idle).push((connection, Instant::now()));
+        reply.ok_or_else(|| failed(false, "no server handles the request"))
+    }
+
+    /// Publishes a value, or its absence. Returns false if `after` is no longer the subject's last sequence number.
+    async fn publish(&self, subject: &str, value: Option<&Bytes>, after: Option<u64>) -> Result<bool, RequestError> {
+        let headers = after.map(|seq| format!("Nats-Expected-Last-Subject-Sequence: {seq}\r\n")).unwrap_or_default();
+        let body = value.map_or_else(|| b"-".to_vec(), |value| [b"+", &value[..]].concat());
+        match error_of(&self.request(subject, &headers, &body).await?) {
+            None => Ok(true),
+            Some((code, _)) if after.is_some() && CONFLICTS.contains(&code) => Ok(false),
+            Some((_, why)) => Err(failed(true, why)),
+        }
+    }
+
+    /// Replaces the value of a key atomically, and returns the former one.
+    async fn update(
+        &self,
+        key: &[u8],
+        change: impl Fn(Option<Bytes>) -> Option<Bytes>,
+    ) -> Result<Option<Bytes>, RequestError> {
+        let (subject, get) = (subject_of(key), format!("$JS.API.STREAM.MSG.GET.{STREAM}"));
+        for _ in 0..ATTEMPTS {
+            let reply = self.request(&get, "", json!({"last_by_subj": subject}).to_string().as_bytes()).await;
+            let reply = reply.map_err(|error| failed(false, error.why))?;
+            if let Some((_, why)) = error_of(&reply).filter(|(code, _)| *code != NO_MESSAGE) {
+                return Err(failed(false, why));
+            }
+            let data = reply["message"]["data"].as_str().and_then(from_base64).unwrap_or_default();
+            let (old, seq) =
+                (data.strip_prefix(b"+").map(Bytes::copy_from_slice), reply["message"]["seq"].as_u64().unwrap_or(0));
+            if self.publish(&subject, change(old.clone()).as_ref(), Some(seq)).await? {
+                return Ok(old);
+            }
+        }
+        Err(failed(false, "other clients keep changing the key"))
+    }
+
+    async fn write(self, command: KvCommand) -> Result<ClientOutcome, RequestError> {
+        let reply = match command {
+            KvCommand::Set { key, value } => {
+                self.publish(&subject_of(&key), Some(&value), None).await.map(|_| KvReply::Stored)?
+            }
+            KvCommand::Delete { key } => KvReply::Deleted(self.update(&key, |_| None).await?.is_some()),
+            KvCommand::Cas { key, expected, new } => {
+                let old = self.update(&key, |old| if old == expected { Some(new.clone()) } else { old }).await?;
+                KvReply::Swapped { swapped: old == expected, current: old.clone().filter(|_| old != expected) }
+            }
+            KvCommand::Incr { .. } => {
+                return Ok(ClientOutcome::NotApplied { why: "INCR is not supported on NATS".into() });
+            }
+        };
+        Ok(ClientOutcome::Applied { position: LogPosition::ZERO, reply: reply.encode() })
+    }
+
+    /// Asks the leader to step down, and waits until this server reports another one.
+    async fn step_down(self, to: Option<String>) -> Result<String, RequestError> {
+        let group = lock(&self.cluster.group).clone().unwrap_or_default();
+        let (subject, account) = match &group.consumer {
+            _ if group.stream.is_empty() => ("$JS.API.META.LEADER.STEPDOWN".to_owned(), "the system account"),
+            Some(consumer) => {
+                (format!("$JS.API.CONSUMER.LEADER.STEPDOWN.{}.{consumer}", group.stream), &*group.account)
+            }
+            None => (format!("$JS.API.STREAM.LEADER.STEPDOWN.{}", group.stream), &*group.account),
+        };
+        let advised =
+            |error: RequestError| failed(error.maybe_acted, format!("{}; this needs a user of {account}", error.why));
+        // A user of another account would move the leader of that account's stream with the same name.
+        let user =
+            self.request("$SYS.REQ.USER.INFO", "", b"").await.map_err(|error| advised(failed(false, error.why)))?;
+        if !group.stream.is_empty() && user["data"]["account"] != account {
+            return Err(advised(failed(false, "the user belongs to another account")));
+        }
+        let mut server = Server::new(&self.cluster, &self.address);
+        let before = server.state().await.map_err(|error| failed(false, error.why))?.and_then(|state| state.leader);
+        let body = to.as_ref().map(|to| json!({"placement": {"preferred": to}}).to_string()).unwrap_or_default();
+        if let Some((_, why)) = error_of(&self.request(&subject, "", body.as_bytes()).await.map_err(advised)?) {
+            return Err(failed(false, why));
+        }
+        let deadline = Instant::now() + TRANSFER_TIMEOUT;
+        while Instant::now() < deadline {
+            match (server.state().await.ok().flatten().and_then(|state| state.leader), &to) {
+                (now, _) if now.is_none() || now == before => sleep(Duration::from_millis(100)).await,
+                (now, Some(to)) if now != Some(peer_id(to)) => {
+                    return Err(failed(true, format!("another server than {to} was elected")));
+                }
+                _ => return Ok(safe(&format!("{} leads {}", to.as_deref().unwrap_or("another server"), group.name()))),
+            }
+        }
+        Err(failed(true, "the leader stepped down, but no other server has taken over"))
+    }
+}
+
+fn subject_of(key: &[u8]) -> String {
+    key.iter().fold(format!("{SUBJECTS}.k"), |mut subject, byte| {
+        let _ = write!(subject, "{byte:02x}");
+        subject
+    })
+}
+
+impl ServeClients for Api {
+    fn submit(&self, command: Bytes) -> Box<dyn Asked> {
+        let (Ok(command), true) = (KvCommand::decode(&command), self.cluster.is_own()) else {
+            return unsupported(COMMANDS);
+        };
+        let written = self.clone().write(command);
+        asked(async { Ok(written.await?.into()) })
+    }
+
+    fn read(&self, query: Bytes, _: Level) -> Box<dyn Asked> {
+        let (Ok(KvQuery::Get { key }), true) = (KvQuery::decode(&query), self.cluster.is_own()) else {
+            return unsupported(COMMANDS);
+        };
+        let api = self.clone();
+        asked(async move {
+            Ok(ClientOutcome::Value {
+                index: Index::ZERO,
+                reply: KvReply::Value(api.update(&key, |old| old).await?).encode(),
+            }
+            .into())
+        })
+    }
+
+    fn in_session(&self, _: SessionRequest) -> Box<dyn Asked> {
+        unsupported("NATS has no client sessions")
+    }
+
+    fn translate(&self, _: Translation) -> Box<dyn Asked> {
+        unsupported(COMMANDS)
+    }
+}
+
+impl Administer for Api {
+    fn arm(&self, _: Access, _: u64, _: String) -> Box<dyn Asked> {
+        done()
+    }
+
+    fn disarm(&self) -> Box<dyn Asked> {
+        done()
+    }
+
+    fn transfer(&self, to: Option<NodeId>, _: Option<Precondition>) -> Box<dyn Asked> {
+        let moved = self.clone().step_down(to.map(|to| to.to_string()));
+        asked(async {
+            match moved.await {
+                Err(RequestError { maybe_acted: false, why }) => {
+                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, why })
+                }
+                moved => moved.map(NodeReply::Done),
+            }
+        })
+    }
+
+    fn change_members(&self, _: Vec<MemberChange>, _: Index) -> Box<dyn Asked> {
+        unsupported("NATS places replicas itself; use the `nats` command to change them")
+    }
+}

@@ -1,0 +1,95 @@
+//! Request and reply on the client port, one at a time on a connection.
+
+use std::io;
+
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+
+use crate::engine::kind::EngineOptions;
+use crate::transport::address;
+use crate::transport::net::{Net as _, Tcp, Wire};
+use crate::util::random;
+
+/// The most that is read of a line or a reply.
+const BYTES_MAX: usize = 1 << 20;
+
+pub(super) struct Connection {
+    wire: BufReader<Wire>,
+    inbox: String,
+    requests: u64,
+}
+
+impl Connection {
+    /// Connects and logs in.
+    pub(super) async fn open(options: &EngineOptions, address: &str) -> io::Result<Self> {
+        let mut this = Self {
+            wire: BufReader::new(Tcp.dial(address).await?),
+            inbox: format!("_INBOX.{:x}", random::id()),
+            requests: 0,
+        };
+        let info: Value = serde_json::from_str(this.line().await?.strip_prefix("INFO ").unwrap_or_default())?;
+        if let Some(tls) = &options.tls {
+            let secured = tls.connect(this.wire.into_inner(), address::host(address), b"nats").await;
+            this.wire = BufReader::new(secured.map_err(|(why, _)| io::Error::other(why))?.wire);
+        } else if info["tls_required"] == true {
+            return Err(io::Error::other("the client port requires TLS: use nats+tls:// with the server's https_port"));
+        }
+        let login = options.credentials.as_ref();
+        let connect = json!({"verbose": false, "headers": true, "no_responders": true, "name": "raft-tui",
+            "user": login.map(|it| &it.user), "pass": login.map(|it| &it.password), "auth_token": options.token});
+        this.send(format!("CONNECT {connect}\r\nSUB {}.* 1\r\nPING\r\n", this.inbox).as_bytes()).await?;
+        while this.line().await? != "PONG" {}
+        Ok(this)
+    }
+
+    async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.wire.write_all(bytes).await?;
+        self.wire.flush().await
+    }
+
+    async fn line(&mut self) -> io::Result<String> {
+        let mut line = String::new();
+        (&mut self.wire).take(BYTES_MAX as u64).read_line(&mut line).await?;
+        match line.strip_suffix("\r\n") {
+            None => Err(io::Error::other("the server closed the connection")),
+            Some(line) if let Some(why) = line.strip_prefix("-ERR ") => {
+                Err(io::Error::other(format!("{why}; check --user and --password-file, or --token-file")))
+            }
+            Some("PING") => self.send(b"PONG\r\n").await.map(|()| String::new()),
+            Some(line) => Ok(line.to_owned()),
+        }
+    }
+
+    /// Returns the JSON reply, or `None` if nobody listens on the subject. Each header ends with CRLF.
+    pub(super) async fn request(&mut self, subject: &str, headers: &str, body: &[u8]) -> io::Result<Option<Value>> {
+        if subject.contains(char::is_whitespace) {
+            return Err(io::Error::other("the name is not a valid subject"));
+        }
+        self.requests += 1;
+        let (inbox, headers) = (format!("{}.{}", self.inbox, self.requests), format!("NATS/1.0\r\n{headers}\r\n"));
+        let head = format!("HPUB {subject} {inbox} {} {}\r\n{headers}", headers.len(), headers.len() + body.len());
+        self.send(&[head.as_bytes(), body, b"\r\n"].concat()).await?;
+        loop {
+            let line = self.line().await?;
+            let (to, start, end) = match line.split_whitespace().collect::<Vec<_>>()[..] {
+                ["MSG", to, .., end] => (to, "0", end),
+                ["HMSG", to, .., start, end] => (to, start, end),
+                _ => continue,
+            };
+            let bounds =
+                start.parse().ok().zip(end.parse().ok()).filter(|(start, end)| start <= end && *end <= BYTES_MAX);
+            let (start, end): (usize, usize) =
+                bounds.ok_or_else(|| io::Error::other("the reply is malformed or too large"))?;
+            let mut message = vec![0; end + 2];
+            self.wire.read_exact(&mut message).await?;
+            // During a partition, two leaders may both reply to an earlier request.
+            if to == inbox {
+                return Ok(if message.starts_with(b"NATS/1.0 503") {
+                    None
+                } else {
+                    Some(serde_json::from_slice(&message[start..end])?)
+                });
+            }
+        }
+    }
+}

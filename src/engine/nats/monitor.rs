@@ -1,0 +1,174 @@
+//! Calls to the monitoring port of one server. It needs no login, so no credentials are sent.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::Value;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+use super::META;
+use super::read::{Raftz, Routez};
+use crate::engine::kind::EngineOptions;
+use crate::engine::polled::http::{Channel, Reply};
+use crate::engine::polled::json::{self, TIMEOUT};
+use crate::engine::polled::reading::SourceError;
+use crate::model::ConnectFailure;
+use crate::util::units::exact_duration;
+
+/// The bounds of a call that lists all groups of an account, at about 1.3 kB each.
+const LIST_TIMEOUT: Duration = Duration::from_secs(15);
+const LIST_BYTES_MAX: usize = 64 << 20;
+
+/// The account of a server that has none configured.
+const GLOBAL_ACCOUNT: &str = "$G";
+
+/// What does not change while a server runs.
+#[derive(Clone, Debug)]
+pub(super) struct Settings {
+    pub(super) cluster: String,
+    pub(super) version: String,
+    pub(super) client_port: u16,
+    /// Whether all its peers are behind routes.
+    pub(super) has_only_routes: bool,
+    pub(super) started_unix_ms: Option<u64>,
+    pub(super) uptime: Option<Duration>,
+    pub(super) sync_warning: Option<String>,
+}
+
+/// A Raft group, and what it replicates.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Group {
+    /// Empty for the metadata group, as is `stream`.
+    pub(super) account: String,
+    pub(super) stream: String,
+    pub(super) consumer: Option<String>,
+    /// The server's own name for it.
+    pub(super) raft_name: String,
+}
+
+impl Group {
+    pub(super) fn meta() -> Self {
+        Self { raft_name: META.to_owned(), ..Self::default() }
+    }
+
+    /// `STREAM` or `STREAM/CONSUMER`.
+    pub(super) fn short_name(&self) -> String {
+        match &self.consumer {
+            _ if self.stream.is_empty() => self.raft_name.clone(),
+            Some(consumer) => format!("{}/{consumer}", self.stream),
+            None => self.stream.clone(),
+        }
+    }
+
+    /// The same after `ACCOUNT:`, as `--group` takes it.
+    pub(super) fn name(&self) -> String {
+        if ["", GLOBAL_ACCOUNT].contains(&&*self.account) {
+            self.short_name()
+        } else {
+            format!("{}:{}", self.account, self.short_name())
+        }
+    }
+}
+
+/// The levels of `/jsz`, which all have a name and a list of parts.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Detail {
+    id: String,
+    name: String,
+    #[serde(alias = "stream_raft_group")]
+    raft_group: String,
+    #[serde(alias = "account_details", alias = "stream_detail", alias = "consumer_raft_groups")]
+    parts: Vec<Detail>,
+}
+
+fn escaped(text: &str) -> String {
+    text.bytes().fold(String::new(), |mut all, byte| {
+        let _ =
+            if byte.is_ascii_alphanumeric() { write!(all, "{}", char::from(byte)) } else { write!(all, "%{byte:02X}") };
+        all
+    })
+}
+
+pub(super) struct Monitor(Channel);
+
+impl Monitor {
+    pub(super) fn new(options: &EngineOptions, address: &str) -> Self {
+        Self(json::channel(options, address).with_limit(LIST_BYTES_MAX))
+    }
+
+    /// The first call of every poll.
+    pub(super) async fn routes(&mut self) -> Result<(Routez, Reply), SourceError> {
+        let called = self.0.get("/routez", TIMEOUT).await.and_then(|reply| Ok((reply.json()?, reply)));
+        called.map_err(|error| match error.failure {
+            ConnectFailure::Other => SourceError {
+                why: format!("{} (NATS is watched on its monitoring port, usually 8222)", error.why),
+                ..error
+            },
+            _ => error,
+        })
+    }
+
+    pub(super) async fn settings(&mut self) -> Result<Settings, SourceError> {
+        let varz: Value = self.0.get("/varz", TIMEOUT).await?.json()?;
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let [start, now] = ["start", "now"].map(|name| OffsetDateTime::parse(varz[name].as_str()?, &Rfc3339).ok());
+        let config = &varz["jetstream"]["config"];
+        let interval_ns = config["sync_interval"].as_u64().filter(|_| config["sync_always"] != true);
+        Ok(Settings {
+            cluster: text(&varz["cluster"]["name"]),
+            version: text(&varz["version"]),
+            client_port: varz["port"].as_u64().unwrap_or_default() as u16,
+            has_only_routes: [&varz["gateway"]["name"], &varz["leaf"]["port"], &varz["leaf"]["remotes"]].iter().all(|it| it.is_null()),
+            started_unix_ms: start.and_then(|start| (start.unix_timestamp_nanos() / 1_000_000).try_into().ok()),
+            uptime: start.zip(now).and_then(|(start, now)| (now - start).try_into().ok()),
+            sync_warning: interval_ns.map(|ns| {
+                let every = exact_duration(ns / 1_000);
+                format!("acknowledged messages are synced to disk only every {every}, so a power failure can lose them (`sync_interval: always` prevents that)")
+            }),
+        })
+    }
+
+    pub(super) async fn accounts(&mut self) -> Result<Vec<String>, SourceError> {
+        #[derive(Deserialize)]
+        struct Accountz {
+            accounts: Vec<String>,
+        }
+        Ok(self.0.get("/accountz", LIST_TIMEOUT).await?.json::<Accountz>()?.accounts)
+    }
+
+    /// One group of an account, or all of them. Without an account, the server takes its system account.
+    pub(super) async fn raft(&mut self, account: &str, group: Option<&str>) -> Result<Raftz, SourceError> {
+        let path = format!("/raftz?acc={}&group={}", escaped(account), escaped(group.unwrap_or_default()));
+        let reply = self.0.get(&path, if group.is_some() { TIMEOUT } else { LIST_TIMEOUT }).await?;
+        if reply.status.as_u16() == 404 {
+            return Err(SourceError::new(
+                ConnectFailure::Other,
+                "it does not serve /raftz: enable JetStream clustering, or upgrade the server",
+            ));
+        }
+        reply.json()
+    }
+
+    /// The replicated streams and consumers on this server.
+    pub(super) async fn groups(&mut self) -> Result<Vec<Group>, SourceError> {
+        let jsz: Detail =
+            self.0.get("/jsz?accounts=1&streams=1&consumers=1&raft=1&limit=1000000", LIST_TIMEOUT).await?.json()?;
+        let mut groups = Vec::new();
+        for (account, stream) in
+            jsz.parts.iter().flat_map(|account| account.parts.iter().map(move |stream| (account, stream)))
+        {
+            let group = |of: &Detail, consumer| Group {
+                account: account.id.clone(),
+                stream: stream.name.clone(),
+                consumer,
+                raft_name: of.raft_group.clone(),
+            };
+            groups.push(group(stream, None));
+            groups.extend(stream.parts.iter().map(|consumer| group(consumer, Some(consumer.name.clone()))));
+        }
+        Ok(groups)
+    }
+}

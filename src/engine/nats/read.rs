@@ -1,0 +1,147 @@
+//! Translates the replies of the monitoring port.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ring::digest::{SHA256, digest};
+use serde::Deserialize;
+
+use super::ELECTION_TIMEOUT_US;
+use crate::engine::polled::json::go_duration;
+use crate::engine::polled::reading::{ClusterAlarm, ListedFollower, ListedMember, RaftPosition, SourceReading};
+use crate::model::AlarmKind;
+use crate::raft::Role;
+
+/// The reply of `/raftz`: groups by account and by their internal name.
+pub type Raftz = BTreeMap<String, BTreeMap<String, RaftzGroup>>;
+
+/// One server's view of one group.
+#[derive(Clone, Debug, Deserialize)]
+pub struct RaftzGroup {
+    id: String,
+    state: String,
+    quorum_needed: usize,
+    committed: u64,
+    applied: u64,
+    pub(super) leader: Option<String>,
+    term: u64,
+    voted_for: Option<String>,
+    pterm: u64,
+    pindex: u64,
+    #[serde(default)]
+    peers: BTreeMap<String, Peer>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Peer {
+    #[serde(default)]
+    name: String,
+    last_replicated_index: Option<u64>,
+    last_seen: Option<String>,
+}
+
+/// The reply of `/routez`. Two servers are joined by several routes.
+#[derive(Debug, Deserialize)]
+pub struct Routez {
+    pub server_name: String,
+    pub(super) routes: Vec<Route>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Route {
+    pub(super) rid: u64,
+    pub(super) remote_name: String,
+    pub(super) in_bytes: u64,
+    pub(super) out_bytes: u64,
+}
+
+impl Routez {
+    /// The Raft ids of the servers to which a route is open.
+    #[must_use]
+    pub fn connected(&self) -> BTreeSet<String> {
+        self.routes.iter().map(|route| peer_id(&route.remote_name)).collect()
+    }
+}
+
+/// The Raft id that a server derives from its name.
+#[must_use]
+pub fn peer_id(name: &str) -> String {
+    const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    digest(&SHA256, name.as_bytes()).as_ref()[..8]
+        .iter()
+        .map(|byte| char::from(DIGITS[usize::from(byte % 62)]))
+        .collect()
+}
+
+impl RaftzGroup {
+    /// The reading of the server `name`. `routes` is `None` if peers may also be behind gateways or leaf nodes.
+    ///
+    /// A leader that has lost its majority keeps reporting `LEADER` for up to 20 s. It is read as
+    /// a member without a leader, with an alarm that says so.
+    #[must_use]
+    pub fn reading(&self, name: &str, routes: Option<&BTreeSet<String>>) -> SourceReading {
+        let is_connected = |id: &str| routes.is_none_or(|routes| routes.contains(id));
+        let peers = || self.peers.iter().filter(|(id, _)| **id != self.id);
+        let age_us = |id: &str| go_duration(self.peers.get(id)?.last_seen.as_deref()?);
+        let mut ages: Vec<_> = peers().filter_map(|(id, _)| age_us(id)).chain([0]).collect();
+        ages.sort_unstable();
+        let majority_us = ages.get(self.quorum_needed.saturating_sub(1)).copied();
+        let is_cut_off = majority_us.is_some_and(|us| us > 2 * ELECTION_TIMEOUT_US)
+            || peers().filter(|(id, _)| is_connected(id)).count() + 1 < self.quorum_needed;
+        let (role, leader) = match self.state.as_str() {
+            "LEADER" if !is_cut_off => (Role::Leader, Some(self.id.clone())),
+            "CANDIDATE" => (Role::Candidate, None),
+            _ => (
+                Role::Follower,
+                self.leader.clone().filter(|id| self.peers.contains_key(id) && *id != self.id && is_connected(id)),
+            ),
+        };
+        let follower = |(id, peer): (&String, &Peer)| ListedFollower {
+            id: id.clone(),
+            match_index: peer.last_replicated_index,
+            next_index: None,
+            mode: None,
+            silent_us: age_us(id),
+        };
+        // Two followers exchange nothing, so their ages mean nothing.
+        let talks_to = |id: &&String| is_connected(id) && (self.state == "LEADER" || leader.as_ref() == Some(id));
+        let position = RaftPosition {
+            term: Some(self.term),
+            vote: self.voted_for.clone().filter(|id| !id.is_empty()),
+            reports_leader: true,
+            commit: Some(self.committed),
+            last: Some((self.pindex, self.pterm)),
+            followers: (role == Role::Leader).then(|| peers().map(follower).collect()),
+            leader_silent_us: leader.as_deref().and_then(age_us).or(majority_us).or(Some(0)),
+            heard: peers()
+                .map(|(id, _)| id)
+                .filter(talks_to)
+                .filter_map(|id| Some((id.clone(), age_us(id)?)))
+                .collect(),
+            leader,
+            ..RaftPosition::of(role)
+        };
+        let member = |id: &str, name: &str| ListedMember {
+            id: id.into(),
+            name: name.into(),
+            address: None,
+            peer_address: String::new(),
+            is_learner: false,
+        };
+        let alarm = |text: &str| ClusterAlarm { kind: AlarmKind::Other, member: None, text: text.to_owned() };
+        let alarms = match self.state.as_str() {
+            "LEADER" if is_cut_off => vec![alarm("it still reports LEADER, but cannot reach a majority")],
+            "CLOSED" => vec![alarm("it has shut down this Raft group; check its log")],
+            _ => Vec::new(),
+        };
+        SourceReading {
+            member: Some(self.id.clone()),
+            position: Some(position),
+            applied: Some(self.applied),
+            members: Some(peers().map(|(id, peer)| member(id, &peer.name)).chain([member(&self.id, name)]).collect()),
+            alarms: Some(alarms),
+            pre_vote: Some(false),
+            ..SourceReading::default()
+        }
+    }
+}

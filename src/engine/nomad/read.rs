@@ -1,0 +1,70 @@
+//! Translates `/v1/agent/self`. Only the fields named here leave this file; the rest is the agent's configuration.
+
+use serde_json::Value;
+
+use crate::engine::polled::json::go_duration;
+use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
+use crate::model::ConnectFailure;
+use crate::raft::Role;
+
+/// Parses `[{Suffrage:Voter ID:… Address:…} …]`.
+fn members(configuration: &str) -> Vec<ListedMember> {
+    let member = |server: &str| {
+        let field = |name| server.split([' ', '}']).find_map(|word| word.strip_prefix(name)).map(str::to_owned);
+        let (id, peer_address) = (field("ID:")?, field("Address:")?);
+        Some(ListedMember {
+            id,
+            name: peer_address.clone(),
+            address: None,
+            peer_address,
+            is_learner: field("Suffrage:")? != "Voter",
+        })
+    };
+    configuration.split('{').filter_map(member).collect()
+}
+
+/// Reads the reply of a Nomad or Consul server.
+pub fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
+    let (product, stats, member, place) = if reply.get("Stats").is_some() {
+        ("consul", &reply["Stats"], &reply["Member"], "dc")
+    } else {
+        ("nomad", &reply["stats"], &reply["member"], "region")
+    };
+    let (raft, tags) = (&stats["raft"], &member["Tags"]);
+    let number = |name: &str| raft[name].as_str()?.parse::<u64>().ok();
+    let role = match raft["state"].as_str() {
+        Some("Leader") => Role::Leader,
+        Some("Follower") => Role::Follower,
+        Some("Candidate") => Role::Candidate,
+        Some(_) => return Err(SourceError::new(ConnectFailure::Other, "its Raft has shut down")),
+        None => return Err(SourceError::new(ConnectFailure::Other, "it is a client agent: name a server").lasting()),
+    };
+    let members = members(raft["latest_configuration"].as_str().unwrap_or_default());
+    let leader = members.iter().find(|member| stats[product]["leader_addr"] == *member.peer_address);
+    let multiplied = reply["config"]["Server"]["RaftMultiplier"].as_u64().map(|times| times.clamp(1, 10) * 1_000_000);
+    let reading = SourceReading {
+        member: Some(tags["id"].as_str().ok_or_else(|| SourceError::malformed("the server has no id"))?.to_owned()),
+        name: member["Name"].as_str().map(str::to_owned),
+        version: tags["build"].as_str().and_then(|build| build.split(':').next()).map(str::to_owned),
+        position: Some(RaftPosition {
+            term: number("term"),
+            leader: leader.map(|leader| leader.id.clone()),
+            reports_leader: true,
+            commit: number("commit_index"),
+            // After a snapshot was installed, the log may be empty.
+            last: number("last_log_index")
+                .zip(number("last_log_term"))
+                .max(number("last_snapshot_index").zip(number("last_snapshot_term"))),
+            leader_silent_us: raft["last_contact"].as_str().and_then(go_duration),
+            ..RaftPosition::of(role)
+        }),
+        applied: number("applied_index"),
+        election_timeout_us: reply["DebugConfig"]["ConsulRaftElectionTimeout"]
+            .as_str()
+            .and_then(go_duration)
+            .or(multiplied),
+        members: Some(members),
+        ..SourceReading::default()
+    };
+    Ok(reading.of_cluster(format!("{product}-{}", tags[place].as_str().unwrap_or_default())))
+}

@@ -1,0 +1,50 @@
+//! JSON over HTTP, as NATS, Vault, Nomad and Consul serve it.
+//!
+//! Replies are parsed into the few fields that are needed, and errors never quote them: an agent's
+//! reply includes its configuration.
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+
+use super::http::{Channel, Protocol, Reply};
+use super::reading::SourceError;
+use crate::engine::kind::EngineOptions;
+
+/// The timeout of an ordinary call.
+pub(in crate::engine) const TIMEOUT: Duration = Duration::from_millis(1_500);
+
+pub(in crate::engine) fn channel(options: &EngineOptions, address: &str) -> Channel {
+    Channel::new(address.to_owned(), Protocol::Http1, options.tls.clone(), "; it may be frozen or overloaded")
+}
+
+pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SourceError> {
+    serde_json::from_slice(body)
+        .map_err(|_| SourceError::malformed("it is not the expected JSON; check the scheme and the port"))
+}
+
+impl Reply {
+    /// Parses the body of a successful reply.
+    pub(in crate::engine) fn json<T: DeserializeOwned>(&self) -> Result<T, SourceError> {
+        if self.status.as_u16() == 400 && self.body.starts_with(b"Client sent an HTTP request to an HTTPS") {
+            return Err(SourceError::new(crate::model::ConnectFailure::Tls, "it requires TLS: add +tls to the scheme"));
+        }
+        parse(self.content()?)
+    }
+}
+
+/// Parses a duration as Go prints it (`1m2.5s`, `552µs`) into microseconds.
+#[must_use]
+pub fn go_duration(mut text: &str) -> Option<u64> {
+    let is_number = |c: char| c.is_ascii_digit() || c == '.';
+    let mut us = (!text.is_empty()).then_some(0.0)?;
+    while !["", "0"].contains(&text) {
+        let (number, rest) = text.split_at(text.find(|c| !is_number(c))?);
+        let (unit, rest) = rest.split_at(rest.find(is_number).unwrap_or(rest.len()));
+        let units = [("ns", 1e-3), ("µs", 1.0), ("us", 1.0), ("ms", 1e3), ("s", 1e6), ("m", 6e7), ("h", 3.6e9)];
+        us += number.parse::<f64>().ok()? * units.iter().find(|(name, _)| *name == unit)?.1;
+        text = rest;
+    }
+    // An age beyond a year is a zero timestamp, and would overflow later sums.
+    Some(us.min(3.2e13) as u64)
+}

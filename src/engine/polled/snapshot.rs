@@ -1,0 +1,46 @@
+//! A view of one Raft group from a single reading of each member, without a session.
+
+use super::directory::Directory;
+use super::reading::{ListedMember, SourceError, SourceReading};
+use super::track::{SourceRole, SourceSpec, Track, TrackSpec};
+use crate::model::{ClusterView, NodeView, Pace, Reach, RunState};
+use crate::raft::Role;
+
+const SOURCE: SourceSpec = SourceSpec { name: "snapshot", provides: "the position", role: SourceRole::Position };
+
+/// Builds the view. `absence` explains a listed member that has no reading.
+pub fn view(
+    spec: &TrackSpec,
+    directory: &mut Directory,
+    mut readings: Vec<SourceReading>,
+    absence: impl Fn(&ListedMember) -> SourceError,
+) -> ClusterView {
+    // The member list of the newest leader counts.
+    readings.sort_by_key(|reading| reading.position.as_ref().map(|it| (it.role == Role::Leader, it.term)));
+    let members = readings.iter().rev().find_map(|reading| reading.members.clone()).unwrap_or_default();
+    let mut view = ClusterView { pace: Pace::REAL, ..ClusterView::default() };
+    let is_member = |reading: &SourceReading| members.iter().any(|member| reading.member.as_ref() == Some(&member.id));
+    for reading in readings.into_iter().filter(is_member) {
+        let mut track = Track::new(spec.clone(), [SOURCE]);
+        track.end(0, 0, Ok(reading), directory);
+        let Some((_, state)) = track.state(0, directory) else { continue };
+        let mut report = state.report.unwrap_or_default();
+        view.members = report.configuration.take().unwrap_or(view.members);
+        view.alarms.extend(state.alarms);
+        let reach = Some(Reach { age_us: Some(0), ..Reach::default() });
+        view.nodes.push(NodeView { reach, ..NodeView::reported(state.id, state.run_state, report) });
+    }
+    for member in &members {
+        let Some(id) = directory.id(&member.id).filter(|id| view.nodes.iter().all(|node| node.id != *id)) else {
+            continue;
+        };
+        let SourceError { failure, why, .. } = absence(member);
+        let reach = Some(Reach { failure: Some(failure), ..Reach::default() });
+        view.nodes.push(NodeView { reach, ..NodeView::new(id, RunState::Unreachable { since_us: 0, why }, None) });
+    }
+    for node in &mut view.nodes {
+        node.is_learner = view.members.learners().contains(&node.id);
+    }
+    view.nodes.sort_by_key(|node| node.id);
+    view
+}

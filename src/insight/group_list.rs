@@ -1,0 +1,178 @@
+//! The health of many Raft groups, each by the same verdict as a single cluster, and the causes that they share.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::{Presence, Reachability, Verdict, link, presence, up, verdict};
+use crate::model::{ClusterView, ConnectFailure, NodeView, RunState};
+use crate::util::text::safe;
+use crate::util::units::counted;
+
+/// How many groups a shared cause names.
+const NAMED_MAX: usize = 3;
+
+/// The worst comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum GroupState {
+    Critical,
+    Warning,
+    Ok,
+}
+
+/// One group, as `raft-tui groups -o json` prints it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct GroupHealth {
+    /// As `--group` takes it. It comes from a server, and is not sanitized.
+    pub name: String,
+    pub state: GroupState,
+    pub leader: Option<String>,
+    pub term: Option<u64>,
+    pub commit: Option<u64>,
+    pub members: usize,
+    pub up: Option<usize>,
+    /// The largest lag of a running member, in entries.
+    pub lag: Option<u64>,
+    /// These contain no times or counts, so that groups with the same cause have the same text.
+    pub causes: Vec<String>,
+}
+
+/// What is wrong with one member.
+fn cause(view: &ClusterView, node: &NodeView) -> Option<String> {
+    let (id, leader) = (node.id, view.leader().map(|leader| leader.id).filter(|leader| *leader != node.id));
+    if let RunState::Unreachable { why, .. } = &node.run_state {
+        let failure =
+            node.reach.as_ref().and_then(|reach| reach.failure).filter(|failure| *failure != ConnectFailure::Other);
+        return Some(format!("{id} is unreachable ({})", failure.map_or_else(|| safe(why), |it| it.name().to_owned())));
+    }
+    let leader = leader?;
+    let is_closed = |(from, to): &_| matches!(link(view, *from, *to).reachability, Reachability::Closed { .. });
+    match presence(view, node) {
+        Presence::Up if node.leader == Some(leader) => None,
+        _ if let Some((from, to)) = [(id, leader), (leader, id)].into_iter().find(is_closed) => {
+            Some(format!("{from} cannot reach {to}"))
+        }
+        _ => Some(format!("{id} has lost contact with its leader")),
+    }
+}
+
+impl GroupHealth {
+    pub const HEADING: [&str; 8] = ["GROUP", "STATE", "LEADER", "TERM", "COMMIT", "UP", "LAG", "CAUSE"];
+
+    #[must_use]
+    pub fn of(view: &ClusterView) -> Self {
+        let (writes, leader) = (verdict(view), view.known_leader());
+        let mut causes: Vec<_> = view.nodes.iter().filter_map(|node| cause(view, node)).collect();
+        if causes.is_empty() && !writes.is_good() {
+            causes.push(if leader.is_some() {
+                format!("writes are {}", writes.name())
+            } else {
+                "no leader is elected".to_owned()
+            });
+        }
+        // One reading cannot show for how long a group has had no leader, but it accepts no writes now.
+        let state = match writes {
+            _ if leader.is_none() => GroupState::Critical,
+            Verdict::Stalled { .. } => GroupState::Critical,
+            _ if causes.is_empty() => GroupState::Ok,
+            _ => GroupState::Warning,
+        };
+        Self {
+            name: view.name.clone(),
+            state,
+            leader: leader.map(|(leader, _)| leader.to_string()),
+            term: leader.and_then(|(_, term)| term).map(|term| term.0),
+            commit: view.nodes.iter().filter_map(|node| node.commit).max().map(|index| index.0),
+            members: view.nodes.len(),
+            up: up(view),
+            lag: view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| view.lag(node)).max(),
+            causes,
+        }
+    }
+
+    /// The cells under [`Self::HEADING`].
+    #[must_use]
+    pub fn cells(&self) -> [String; 8] {
+        let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
+        let state = match self.state {
+            GroupState::Critical => "critical",
+            GroupState::Warning => "warning",
+            GroupState::Ok => "ok",
+        };
+        let (leader, up) = (
+            self.leader.as_deref().unwrap_or("-"),
+            format!("{}/{}", number(self.up.map(|up| up as u64)), self.members),
+        );
+        [
+            safe(&self.name),
+            state.into(),
+            leader.into(),
+            number(self.term),
+            number(self.commit),
+            up,
+            number(self.lag),
+            self.causes.join(", "),
+        ]
+    }
+}
+
+/// All groups of a cluster, the worst first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GroupList(Vec<GroupHealth>);
+
+impl GroupList {
+    #[must_use]
+    pub fn new(mut groups: Vec<GroupHealth>) -> Self {
+        // A lag of a few entries is normal, and must not reorder the list.
+        let badness = |group: &GroupHealth| (group.causes.len(), (group.lag.unwrap_or(0) / 100).checked_ilog10());
+        groups.sort_by(|one, other| {
+            (one.state, badness(other), &one.name).cmp(&(other.state, badness(one), &other.name))
+        });
+        Self(groups)
+    }
+
+    #[must_use]
+    pub fn groups(&self) -> &[GroupHealth] {
+        &self.0
+    }
+
+    #[must_use]
+    pub fn with_state(&self, state: GroupState) -> &[GroupHealth] {
+        &self.0
+            [self.0.partition_point(|group| group.state < state)..self.0.partition_point(|group| group.state <= state)]
+    }
+
+    /// `1000 groups: 2 critical, 0 warning, 998 ok`.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let [critical, warning, ok] =
+            [GroupState::Critical, GroupState::Warning, GroupState::Ok].map(|state| self.with_state(state).len());
+        format!("{}: {critical} critical, {warning} warning, {ok} ok", counted(self.0.len(), "group", "groups"))
+    }
+
+    /// Each cause once, with the groups that it affects; the most widespread first.
+    #[must_use]
+    pub fn causes(&self) -> Vec<(&str, String)> {
+        let mut affected: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for (cause, group) in self.0.iter().flat_map(|group| group.causes.iter().map(move |cause| (cause, group))) {
+            affected.entry(cause).or_default().push(group);
+        }
+        let mut affected: Vec<_> = affected.into_iter().collect();
+        affected.sort_by_key(|(_, groups)| std::cmp::Reverse(groups.len()));
+        affected.into_iter().map(|(cause, groups)| (cause, Self::names(groups.into_iter()))).collect()
+    }
+
+    /// `5 groups (A B C ...)`.
+    #[must_use]
+    pub fn names<'a>(groups: impl ExactSizeIterator<Item = &'a GroupHealth>) -> String {
+        let (count, names): (_, Vec<_>) =
+            (groups.len(), groups.take(NAMED_MAX).map(|group| safe(&group.name)).collect());
+        format!(
+            "{} ({}{})",
+            counted(count, "group", "groups"),
+            names.join(" "),
+            if count > NAMED_MAX { " ..." } else { "" }
+        )
+    }
+}

@@ -1,0 +1,67 @@
+//! Real NATS servers.
+
+use raft_tui::engine::kind::EngineKind;
+
+use super::conformance::servers_conform;
+use crate::support::command::run;
+use crate::support::program::Program;
+use crate::support::servers::{Servers, program, retry};
+use crate::support::terminal::Terminal;
+
+#[test]
+fn a_shared_cause_is_named_once_and_a_leader_without_a_majority_is_not_believed() {
+    let Some(mut nats) = Servers::nats() else { return };
+    servers_conform(&nats);
+    nats.expect("status --group ORDERS/billing", 0, &["shop:ORDERS/billing", "synced to disk only every 2m"]);
+    let [_, one, other] = nats.by_role();
+    nats.kill(one);
+    let cause = format!("s{one} is unreachable");
+    let check = nats.expect("check --expect 3", 1, &[&cause, "in 4 groups"]);
+    assert_eq!(check.text.matches(&cause).count(), 1, "{}", check.text);
+
+    nats.kill(other);
+    let check = nats.run("check --expect 3");
+    assert!(check.code == 2 && check.has(&["writes are stalled in 4 groups"]), "{check:?}");
+    assert_eq!(nats.run("groups -o json").json()["groups"][3]["state"], "critical");
+}
+
+#[test]
+fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
+    let Some(nats) = Servers::nats() else { return };
+    let mut terminal = Terminal::start(120, 30, &["attach", &nats.endpoints()]);
+    terminal.until_shown("4 groups");
+    terminal.press("gr");
+    terminal.until_shown("ORDERS/billing");
+    terminal.press("bill");
+    terminal.until("the list is filtered", |screen| !screen.contains("EVENTS") && screen.contains("search bill"));
+    terminal.press("\r");
+    terminal.until_shown("shop:ORDERS/billing");
+
+    let leader = || nats.expect("status --group ORDERS -o json", 0, &[]).json()["cluster"]["leader"].take();
+    let to = if leader() == "s0" { "s1" } else { "s0" };
+    assert!(nats.run(&format!("ctl --group ORDERS transfer {to}")).has(&["--access operator"]));
+    let moved = nats.run(&format!("ctl --group ORDERS --access operator --arm shop:ORDERS transfer {to}"));
+    assert!(moved.code == 0 && leader() == to, "{moved:?}");
+    assert!(nats.run("check --expect 3 --group ORDER").has(&["no Raft group `ORDER`"]));
+}
+
+#[test]
+fn a_cluster_that_the_console_starts_stores_keys_and_shows_a_cut_link() {
+    let Some(server) = program(EngineKind::Nats) else { return };
+    let mut console = Program::start(&["--engine", "nats", "--program", &server.to_string_lossy(), "--nodes", "3"]);
+    console.good("wait converged timeout 120s");
+    console.good_soon("submit SET city Oslo");
+    assert!(console.read_soon("read GET city").to_string().contains("Oslo"));
+    let (leader, status) = (console.leader(), console.good("status").to_string());
+    let addresses: std::collections::BTreeSet<_> =
+        status.split('"').filter(|word| word.starts_with("127.0.0.1:")).collect();
+    let endpoints = format!("nats://{}", Vec::from_iter(addresses).join(","));
+    let follower = if leader == "n1" { "n2" } else { "n1" };
+    console.good(&format!("cut {follower}>{leader}"));
+    retry(|| {
+        let check = run(&["check", "--expect", "3", "--endpoints", &endpoints]);
+        let is_named = check.has(&[&format!("{follower} cannot reach {leader}")])
+            || check.has(&[&format!("{follower} has lost contact")]);
+        if check.code == 1 && is_named && check.has(&["RAFT_TUI"]) { Ok(()) } else { Err(check.text) }
+    });
+}

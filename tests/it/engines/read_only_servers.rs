@@ -1,0 +1,157 @@
+//! Real Vault, Nomad and Consul servers, watched with the policies that the guide prints.
+//!
+//! With `BLESS=1`, these tests also record the replies that `recorded_replies.rs` reads.
+
+use raft_tui::engine::kind::EngineKind;
+use raft_tui::recording::Recording;
+use serde_json::{Value, json};
+
+use super::conformance::servers_conform;
+use crate::support::command::run_with;
+use crate::support::servers::{Servers, is_isolated};
+use crate::support::terminal::Terminal;
+
+const CHECK: &str = "check --expect 3";
+
+fn policy(product: &str) -> &'static str {
+    let guide = include_str!("../../../docs/guide/vault-nomad-consul.md");
+    guide
+        .split(&format!("```hcl\n# {product}\n"))
+        .nth(1)
+        .and_then(|rest| rest.split("```").next())
+        .expect("the guide has it")
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().expect("a string").to_owned()
+}
+
+fn record(servers: &Servers, case: &str, replies: impl FnOnce() -> Value) {
+    if std::env::var_os("BLESS").is_some() {
+        let file =
+            format!("{}/tests/fixtures/replies/{}-{case}.json", env!("CARGO_MANIFEST_DIR"), servers.engine.name());
+        std::fs::write(file, format!("{}\n", replies())).expect("the directory exists");
+    }
+}
+
+/// One address from the client's own variable is enough, nothing can be changed, and no secret is stored.
+fn is_watched_safely(servers: &Servers) {
+    servers_conform(servers);
+    assert!(servers.run("ctl --access operator transfer").has(&["only watches"]));
+    let (names, url, home) =
+        (servers.engine.variables(), format!("http://{}", servers.addresses()[2]), servers.directory.path());
+    let (environment, scheme) =
+        ([(names.endpoints, &*url), (names.token, &servers.token)], format!("{}://", servers.engine.name()));
+    let check = run_with(&["check", "--expect", "3", "--endpoints", &scheme], &environment);
+    assert_eq!(check.code, 0, "{check:?}");
+    let without_token = run_with(&["check", "--expect", "3", "--endpoints", &scheme], &environment[..1]);
+    assert!(without_token.code != 0 && without_token.has(&[names.token]), "{without_token:?}");
+
+    let [file, logs] = ["session.rtd", "logs"].map(|name| home.join(name).display().to_string());
+    let mut terminal = Terminal::start_in(
+        120,
+        30,
+        &["attach", &scheme, "--record", &file, "--log-file", &logs, "--log-level", "trace"],
+        &environment,
+    );
+    terminal.until_shown("may fail");
+    terminal.press("q");
+    assert!(terminal.end().0.success());
+    let blocks = Recording::read(file.as_ref(), &std::fs::read(&file).expect("it is saved"))
+        .expect("it is whole")
+        .recording
+        .blocks;
+    let mut stored: Vec<_> =
+        blocks.iter().map(|block| format!("{:?}", block.records().expect("it is whole"))).collect();
+    stored.push(std::fs::read_to_string(logs).expect("it logs"));
+    let stored = stored.concat();
+    assert!(stored.contains(&servers.addresses()[0]));
+    assert!(!stored.contains(&servers.token) && !stored.contains(&*home.join("0").to_string_lossy()));
+}
+
+#[test]
+#[ignore = "needs `tests/servers.sh vault`"]
+fn a_sealed_vault_member_is_shown_as_sealed() {
+    let Some(mut vault) = is_isolated().then(|| Servers::start(EngineKind::Vault)).flatten() else { return };
+    let keys = vault.http(0, "PUT /v1/sys/init", &json!({"secret_shares": 1, "secret_threshold": 1}));
+    vault.root_token = text(&keys["root_token"]);
+    let key = json!({"key": keys["keys"][0]});
+    vault.http(0, "PUT /v1/sys/unseal", &key);
+    vault.http(0, "PUT /v1/sys/policy/watch", &json!({"policy": policy("Vault")}));
+    let created =
+        vault.http(0, "POST /v1/auth/token/create", &json!({"policies": ["watch"], "no_default_policy": true}));
+    vault.token = text(&created["auth"]["client_token"]);
+    for member in [1, 2] {
+        vault.http(
+            member,
+            "POST /v1/sys/storage/raft/join",
+            &json!({"leader_api_addr": format!("http://{}", vault.addresses()[0])}),
+        );
+        vault.http(member, "PUT /v1/sys/unseal", &key);
+    }
+    let [sealed, ..] = vault.by_role();
+    is_watched_safely(&vault);
+
+    vault.http(sealed, "PUT /v1/sys/seal", &Value::Null);
+    let active =
+        text(&vault.expect("check --expect 3 -o json", 1, &[&format!("s{sealed} is sealed")]).json()["leader"]);
+    let why = vault.run("why");
+    assert!(why.has(&["is sealed", "vault operator unseal"]), "{why:?}");
+    assert_eq!(vault.run("status -o json").json()["cluster"]["tolerates"], 0);
+    record(&vault, "sealed", || {
+        let get = |member, path| vault.http(member, &format!("GET /v1/sys/{path}"), &Value::Null);
+        let own = [0, 1, 2].map(|it| json!({"address": vault.addresses()[it], "health": get(it, "health"), "leader": (it != sealed).then(|| get(it, "leader"))}));
+        let active = active[1..].parse().expect("a number");
+        json!({"members": own, "autopilot": get(active, "storage/raft/autopilot/state"), "ha": get(active, "ha-status")})
+    });
+    vault.kill((sealed + 1) % 3);
+    vault.expect(CHECK, 2, &["sealed"]);
+}
+
+fn loses_its_followers(mut servers: Servers) {
+    let save = |servers: &Servers, case, members: &[usize]| {
+        record(servers, case, || {
+            let mut replies: Vec<_> =
+                members.iter().map(|member| servers.http(*member, "GET /v1/agent/self", &Value::Null)).collect();
+            for reply in replies.iter_mut().filter_map(Value::as_object_mut) {
+                reply.retain(|name, _| ["stats", "member"].contains(&&*name.to_lowercase()));
+            }
+            replies.into()
+        })
+    };
+    let [leader, one, other] = servers.by_role();
+    save(&servers, "healthy", &[leader, one, other]);
+    is_watched_safely(&servers);
+    servers.kill(one);
+    // At once, while autopilot still reports a healthy cluster.
+    let check = servers.run("check --expect 3 -o json");
+    assert!(
+        check.code == 1 && check.has(&[&format!("s{one}"), "is unreachable"]) && check.json()["tolerates"] == 0,
+        "{check:?}"
+    );
+    save(&servers, "follower-killed", &[leader, other]);
+    servers.kill(other);
+    servers.expect("check --expect 3 -o json", 2, &[r#""leader": null"#]);
+    save(&servers, "quorum-lost", &[leader]);
+}
+
+#[test]
+#[ignore = "needs `tests/servers.sh nomad`"]
+fn a_dead_nomad_server_is_reported_before_autopilot_notices() {
+    let Some(mut nomad) = is_isolated().then(|| Servers::start(EngineKind::Nomad)).flatten() else { return };
+    nomad.root_token = text(&nomad.http(0, "POST /v1/acl/bootstrap", &Value::Null)["SecretID"]);
+    nomad.http(0, "POST /v1/acl/policy/watch", &json!({"Name": "watch", "Rules": policy("Nomad")}));
+    nomad.token =
+        text(&nomad.http(0, "POST /v1/acl/token", &json!({"Type": "client", "Policies": ["watch"]}))["SecretID"]);
+    loses_its_followers(nomad);
+}
+
+#[test]
+#[ignore = "needs `tests/servers.sh consul`"]
+fn a_dead_consul_server_is_reported_before_autopilot_notices() {
+    let Some(mut consul) = is_isolated().then(|| Servers::start(EngineKind::Consul)).flatten() else { return };
+    consul.root_token = text(&consul.http(0, "PUT /v1/acl/bootstrap", &Value::Null)["SecretID"]);
+    consul.http(0, "PUT /v1/acl/policy", &json!({"Name": "watch", "Rules": policy("Consul")}));
+    consul.token = text(&consul.http(0, "PUT /v1/acl/token", &json!({"Policies": [{"Name": "watch"}]}))["SecretID"]);
+    loses_its_followers(consul);
+}

@@ -1,0 +1,228 @@
+//! Three real servers of NATS, Vault, Nomad or Consul, each on a loopback address of its own.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use raft_tui::engine::kind::EngineKind;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::command::{Owned, Ran, finish, run_with};
+use super::skip::skip;
+
+const TIMEOUT: Duration = Duration::from_mins(2);
+const API_PORT: u16 = 24_200;
+const PEER_PORT: u16 = 24_201;
+/// For clients of NATS, and for gossip elsewhere.
+const THIRD_PORT: u16 = 24_202;
+
+/// The server that `tests/servers.sh` has fetched. Without it, the test is skipped.
+pub fn program(engine: EngineKind) -> Option<PathBuf> {
+    let name = engine.name();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("target/servers")
+        .join(name)
+        .join(name.replace("nats", "nats-server"));
+    if !path.exists() {
+        skip(&format!("there is no {name}: run tests/servers.sh {name}"));
+    }
+    path.exists().then_some(path)
+}
+
+/// Whether this test runs in a network namespace of its own. If not, it is run again in one, and must pass there.
+pub fn is_isolated() -> bool {
+    if std::env::var_os("RAFT_TUI_TEST_ISOLATED").is_some() {
+        return true;
+    }
+    let mut again = Command::new("unshare");
+    again
+        .args(["-rn", "sh", "-c", r#"ip link set lo up && exec "$@""#, "sh"])
+        .arg(std::env::current_exe().expect("a path"));
+    again.args(["--ignored", "--exact", std::thread::current().name().expect("a test")]);
+    let ran = finish(again.env("RAFT_TUI_TEST_ISOLATED", "1").env("CI", "1"));
+    assert!(ran.code == 0 && ran.has(&["1 passed"]), "{}", ran.text);
+    false
+}
+
+/// Repeats an attempt until it succeeds.
+#[track_caller]
+pub fn retry<T, E: std::fmt::Debug>(mut attempt: impl FnMut() -> Result<T, E>) -> T {
+    let began = Instant::now();
+    loop {
+        match attempt() {
+            Ok(value) => return value,
+            Err(error) => assert!(began.elapsed() < TIMEOUT, "{error:?}"),
+        }
+        std::thread::sleep(Duration::from_millis(250));
+    }
+}
+
+pub struct Servers {
+    pub engine: EngineKind,
+    subnet: String,
+    members: Vec<Option<Owned>>,
+    /// The token of the test's own calls.
+    pub root_token: String,
+    /// The token that raft-tui gets.
+    pub token: String,
+    pub directory: TempDir,
+}
+
+impl Servers {
+    pub fn start(engine: EngineKind) -> Option<Self> {
+        static CLUSTERS: AtomicU32 = AtomicU32::new(0);
+        let program = program(engine)?;
+        let subnet = format!("127.{}.{}", 64 + std::process::id() % 190, CLUSTERS.fetch_add(1, Ordering::Relaxed));
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut servers =
+            Self { engine, subnet, members: Vec::new(), root_token: String::new(), token: String::new(), directory };
+        for member in 0..3 {
+            let home = servers.directory.path().join(member.to_string());
+            let ((arguments, config), file) = (servers.config(member, &home), home.with_extension("json"));
+            std::fs::create_dir(&home)
+                .and_then(|()| std::fs::write(&file, format!("{config:#}")))
+                .expect("a directory of our own");
+            let mut command = Command::new(&program);
+            command.env_clear().env("HOME", home).env("CHECKPOINT_DISABLE", "1").args(arguments.split(' ')).arg(file);
+            servers
+                .members
+                .push(Some(Owned(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts"))));
+        }
+        Some(servers)
+    }
+
+    /// NATS with the streams ORDERS and EVENTS, and the consumer ORDERS/billing.
+    pub fn nats() -> Option<Self> {
+        let nats = Self::start(EngineKind::Nats)?;
+        for name in ["ORDERS", "EVENTS"] {
+            nats.request(&format!("STREAM.CREATE.{name}"), &json!({"name": name, "num_replicas": 3}));
+        }
+        nats.request(
+            "CONSUMER.CREATE.ORDERS.billing",
+            &json!({"stream_name": "ORDERS", "config": {"durable_name": "billing"}}),
+        );
+        nats.expect("check --expect 3", 0, &["4 groups: 0 critical, 0 warning, 4 ok"]);
+        Some(nats)
+    }
+
+    fn config(&self, member: usize, data: &Path) -> (&'static str, Value) {
+        let (name, host) = (format!("s{member}"), self.host(member));
+        let at = |port| format!("{host}:{port}");
+        let all = |scheme, port| [0, 1, 2].map(|peer| format!("{scheme}{}:{port}", self.host(peer)));
+        match self.engine {
+            EngineKind::Nats => (
+                "-c",
+                json!({
+                    "server_name": name, "listen": at(THIRD_PORT), "http": at(API_PORT), "jetstream": {"store_dir": data},
+                    "cluster": {"name": "shop", "listen": at(PEER_PORT), "routes": all("nats://", PEER_PORT)},
+                }),
+            ),
+            EngineKind::Vault => (
+                "server -config",
+                json!({
+                    "disable_mlock": true, "api_addr": all("http://", API_PORT)[member],
+                    "cluster_addr": all("https://", PEER_PORT)[member], "storage": {"raft": {"path": data, "node_id": name}},
+                    "listener": {"tcp": {"address": at(API_PORT), "tls_disable": true}},
+                }),
+            ),
+            EngineKind::Nomad => (
+                "agent -config",
+                json!({
+                    "name": name, "data_dir": data, "bind_addr": host, "disable_update_check": true, "acl": {"enabled": true},
+                    "ports": {"http": API_PORT, "rpc": PEER_PORT, "serf": THIRD_PORT},
+                    "advertise": {"http": host, "rpc": host, "serf": host},
+                    "server": {"enabled": true, "bootstrap_expect": 3,
+                        "server_join": {"retry_join": all("", THIRD_PORT), "retry_interval": "1s"}},
+                    "consul": {"auto_advertise": false, "server_auto_join": false, "client_auto_join": false},
+                }),
+            ),
+            EngineKind::Consul => (
+                "agent -config-file",
+                json!({
+                    "node_name": name, "data_dir": data, "bind_addr": host, "client_addr": host, "disable_update_check": true,
+                    "server": true, "bootstrap_expect": 3, "retry_join": all("", THIRD_PORT), "retry_interval": "1s",
+                    "ports": {"http": API_PORT, "server": PEER_PORT, "serf_lan": THIRD_PORT, "serf_wan": -1, "dns": -1},
+                    "primary_datacenter": "dc1", "acl": {"enabled": true, "default_policy": "deny"},
+                }),
+            ),
+            EngineKind::Etcd => panic!("use `Etcd`"),
+        }
+    }
+
+    fn host(&self, member: usize) -> String {
+        format!("{}.{}", self.subnet, member + 1)
+    }
+
+    pub fn addresses(&self) -> Vec<String> {
+        (0..3).map(|member| format!("{}:{API_PORT}", self.host(member))).collect()
+    }
+
+    pub fn endpoints(&self) -> String {
+        format!("{}://{}", self.engine.name(), self.addresses().join(","))
+    }
+
+    pub fn kill(&mut self, member: usize) {
+        self.members[member] = None;
+    }
+
+    fn send(&self, member: usize, port: u16, text: &str) -> std::io::Result<TcpStream> {
+        let mut stream = TcpStream::connect((self.host(member), port))?;
+        stream.set_read_timeout(Some(if port == API_PORT { TIMEOUT } else { Duration::from_secs(3) }))?;
+        stream.write_all(text.as_bytes()).map(|()| stream)
+    }
+
+    /// Repeats a call such as `GET /v1/agent/self` until it succeeds.
+    pub fn http(&self, member: usize, call: &str, body: &Value) -> Value {
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let token = format!("X-{}-Token: {}", self.engine.name(), self.root_token);
+        let request = format!("{call} HTTP/1.0\r\n{token}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        retry(|| {
+            let mut reply = String::new();
+            self.send(member, API_PORT, &request)?.read_to_string(&mut reply)?;
+            let parts = reply
+                .split_once("\r\n\r\n")
+                .filter(|(head, _)| head.starts_with("HTTP/1.0 2") || call.ends_with("health"));
+            parts
+                .map(|(_, body)| serde_json::from_str(body).unwrap_or_default())
+                .ok_or_else(|| std::io::Error::other(format!("{call}: {reply}")))
+        })
+    }
+
+    /// Repeats a call to the `JetStream` API until it succeeds.
+    fn request(&self, subject: &str, body: &Value) {
+        let text =
+            format!("CONNECT {{}}\r\nSUB r 1\r\nPUB $JS.API.{subject} r {}\r\n{body}\r\n", body.to_string().len());
+        retry(|| {
+            let reply = BufReader::new(self.send(0, THIRD_PORT, &text)?)
+                .lines()
+                .map_while(Result::ok)
+                .find(|line| line.starts_with('{'));
+            reply.filter(|reply| !reply.contains("\"error\"")).ok_or_else(|| std::io::Error::other(subject))
+        });
+    }
+
+    pub fn run(&self, line: &str) -> Ran {
+        let environment = [("RAFT_TUI_ENDPOINTS", &*self.endpoints()), (self.engine.variables().token, &self.token)];
+        run_with(&line.split(' ').collect::<Vec<_>>(), &environment)
+    }
+
+    /// Repeats a command until it exits with `code` and prints all `parts`.
+    #[track_caller]
+    pub fn expect(&self, line: &str, code: i32, parts: &[&str]) -> Ran {
+        retry(|| {
+            let ran = self.run(line);
+            if ran.code == code && ran.has(parts) { Ok(ran) } else { Err((ran.code, ran.text)) }
+        })
+    }
+
+    /// The leader, followed by the other two.
+    pub fn by_role(&self) -> [usize; 3] {
+        let check = self.expect("check --expect 3 -o json", 0, &[]).json();
+        let leader: usize = check["leader"].as_str().expect("a leader")[1..2].parse().expect("a number");
+        [0, 1, 2].map(|step| (leader + step) % 3)
+    }
+}
