@@ -2,6 +2,8 @@
 //!
 //! It needs Linux, `script`, `curl` and `tests/servers.sh nats`. `RAFT_TUI_PROGRAM` selects another build of raft-tui.
 
+#![expect(clippy::print_stdout, reason = "a benchmark prints its figures")]
+
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};

@@ -231,7 +231,8 @@ fn token(cluster: &ClusterContext, engine: EngineKind) -> Result<Option<String>,
         cluster.token_file.clone().or_else(|| variable(names.token_file).map(PathBuf::from)),
         variable(names.token),
     ) {
-        _ if names.token.is_empty() => return Ok(None),
+        // NATS is watched without a login.
+        _ if names.token.is_empty() || engine == EngineKind::Nats && cluster.access.is_none() => return Ok(None),
         (None, Some(token)) => token,
         (file, _) => match file.or_else(in_home) {
             Some(file) => read_secret("token", &file)?,

@@ -88,7 +88,7 @@ fn add_audit_rows(file: &Path, rows: &mut Vec<Row>) -> anyhow::Result<bool> {
         stdio::warn(&format!(
             "{}:{line}: this line or the one before it was changed, removed or cut off",
             file.display()
-        ))
+        ));
     };
     Ok(audit::verify(&text).inspect_err(broken).is_ok())
 }
@@ -115,7 +115,7 @@ pub fn run(arguments: &JournalArguments, out: &mut dyn Write) -> anyhow::Result<
     let form = Form::for_people();
     match arguments.output.output {
         Output::Table => {
-            rows.iter().try_for_each(|row| writeln!(out, "{} {:<7} {}", row.at, row.source, form.spell(&row.text)))?
+            rows.iter().try_for_each(|row| writeln!(out, "{} {:<7} {}", row.at, row.source, form.spell(&row.text)))?;
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&rows)?)?,
         Output::Jsonl => rows.iter().try_for_each(|row| writeln!(out, "{}", serde_json::to_string(row)?))?,

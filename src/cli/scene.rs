@@ -134,13 +134,11 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
                 writeln!(out, "{name:<14}{}{}", scene.title, super::lines::Form::for_people().spell(&paper))?;
             }
         }
-        SceneAction::Show { name } => match catalog::text(name) {
-            Some(text) => write!(out, "{text}")?,
-            None => {
-                find(std::slice::from_ref(name))?;
-                write!(out, "{}", text_of(Path::new(name))?)?;
-            }
-        },
+        SceneAction::Show { name } if let Some(text) = catalog::text(name) => write!(out, "{text}")?,
+        SceneAction::Show { name } => {
+            find(std::slice::from_ref(name))?;
+            write!(out, "{}", text_of(Path::new(name))?)?;
+        }
         SceneAction::Notes { file } => follow(file, out)?,
         SceneAction::Animate { scenes, seed } => {
             let (scenes, theme) = (find(scenes)?, Theme::built_in("dark", Depth::True));

@@ -11,8 +11,15 @@ pub(super) fn election_timeout_us(view: &ClusterView) -> Option<u64> {
 }
 
 impl Drill {
+    /// Scales the time limits, and returns notes on what sets this cluster apart.
+    pub(super) fn adapt_to(&mut self, view: &ClusterView) -> Vec<String> {
+        let lacks_pre_vote = view.is_polled() && view.nodes.iter().any(|node| node.vitals.pre_vote == Some(false));
+        let note = "the members run without pre-vote, so a disconnected follower can cause an election";
+        self.scale_to(view).into_iter().chain(lacks_pre_vote.then(|| note.to_owned())).collect()
+    }
+
     /// Lengthens `ttl` and `within` in steps of a half, if another engine's election timeout exceeds `timed_for`. Returns a note.
-    pub(super) fn scale_to(&mut self, view: &ClusterView) -> Option<String> {
+    fn scale_to(&mut self, view: &ClusterView) -> Option<String> {
         let timeout_us = election_timeout_us(view).filter(|_| view.is_polled())?;
         let halves = Some(timeout_us.saturating_mul(2).div_ceil(self.timed_for_us?)).filter(|halves| *halves > 2)?;
         let scale = |us: &mut u64, most_us| *us = (us.saturating_mul(halves) / 2).min(most_us);

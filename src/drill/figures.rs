@@ -101,7 +101,7 @@ fn in_sync(view: &ClusterView) -> usize {
     let has_log = |node: &&NodeView| {
         node.id == leader.id
             || leader.follower(node.id).is_some_and(|follower| {
-                follower.mode == Some(ProgressMode::Replicate)
+                follower.mode.is_none_or(|mode| mode == ProgressMode::Replicate)
                     && follower.match_index.is_some_and(|has| commit.saturating_sub(has.0) <= IN_SYNC_ENTRIES)
                     && insight::presence(view, node) == Presence::Up
             })

@@ -318,11 +318,11 @@ impl Evidence<'_> {
         match hold {
             Hold::Halted if self.view.faults.iter().any(is_full) => Some(Operation::Heal),
             Hold::Down | Hold::Halted => is_own.then_some(Operation::Restart(Target::Node(node))),
-            Hold::Sealed => None,
             Hold::Paused => is_own.then_some(Operation::Unpause(Target::Node(node))),
             Hold::Cut { .. } | Hold::Link { .. } => Some(Operation::Heal),
             Hold::Disk { .. } => self.view.faults.iter().any(slows).then_some(Operation::Heal),
             Hold::Starting
+            | Hold::Sealed
             | Hold::NotJoined
             | Hold::Unheard
             | Hold::Silent { .. }

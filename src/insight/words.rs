@@ -333,9 +333,9 @@ impl Reason {
                 for (node, term, in_us) in stale {
                     write!(f, "; {node} still acts as leader of term {term}, cannot commit, and steps down ")?;
                     if *in_us == 0 {
-                        f.write_str("when it sees the newer term")?
+                        f.write_str("when it sees the newer term")?;
                     } else {
-                        write!(f, "within {}", age(*in_us))?
+                        write!(f, "within {}", age(*in_us))?;
                     }
                 }
                 Ok(())

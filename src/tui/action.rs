@@ -559,7 +559,7 @@ pub const TABLE: &[Row] = rows! {
     Timeline / Timeline::Past, "timeline-past", [","], ",", Nothing, Some("history"), "show the cluster at this moment";
     Timeline / Timeline::Events, "timeline-events", ["enter"], "Enter", Nothing, Some("events"), "show this moment's events on the main screen";
     Timeline / Timeline::Close, "timeline-close", ["esc", "q"], "Esc", Nothing, Some("close"), "close the timeline";
-    Browse / Browse::Groups, "groups", ["g r"], "g r", Nothing, None, "list the Raft groups of a NATS cluster, the worst first";
+    Browse / Browse::Groups, "groups", ["g r"], "g r", Nothing, None, "list the Raft groups of a cluster that has many, the worst first";
     Browse / Browse::Forecasts, "forecasts", ["g f"], "g f", Nothing, None, "show each fault's forecast and whether it was correct";
     Browse / Browse::Faults, "faults", ["g F"], "g F", Nothing, None, "show alarms, active faults and time left";
     Partition / Partition::Apply, "partition-apply", ["enter"], "Enter", Nothing, Some("apply"), "apply";

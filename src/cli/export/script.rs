@@ -35,13 +35,13 @@ fn for_leader(line: &str, view: &ClusterView, grammar: Grammar) -> String {
         | Operation::SkewClock { node, .. }
             if view.leader().is_some_and(|leader| *node == Target::Node(leader.id)) =>
         {
-            *node = Target::Leader
+            *node = Target::Leader;
         }
         // The node that was hit as the leader has another id in the next run.
         Operation::Restart(node) | Operation::Unpause(node)
             if view.nodes.iter().filter(|node| !node.is_running()).count() == 1 =>
         {
-            *node = Target::All
+            *node = Target::All;
         }
         _ => return line.to_owned(),
     }

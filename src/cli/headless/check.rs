@@ -494,7 +494,8 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
         return CheckVerdict::unknown("no node was reached in time", arguments);
     }
     if let Verdict::Unknown { .. } = insight::verdict(view) {
-        return CheckVerdict::unknown(&insight::sentence(view), arguments);
+        let why: Vec<_> = std::iter::once(insight::sentence(view)).chain(insight::engine_warnings(view)).collect();
+        return CheckVerdict::unknown(&why.join(", "), arguments);
     }
     let found = Findings::of(view, arguments).with_groups(groups);
     let state = match (found.critical.is_empty(), found.warnings.is_empty()) {

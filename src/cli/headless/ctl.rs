@@ -135,7 +135,10 @@ impl Script {
             None => Self::Words(arguments.operation.clone()),
             Some(file) => Self::Lines(read_text(file)?),
         };
-        script.parse_any()?;
+        // The members of another engine have names, which are known only after connecting.
+        if !arguments.endpoints.find().is_ok_and(|found| found.is_foreign()) {
+            script.parse_any()?;
+        }
         Ok(script)
     }
 
@@ -172,7 +175,7 @@ impl Script {
     /// The access that all of it needs.
     #[must_use]
     pub fn access(&self) -> Access {
-        access(&self.parse_any().unwrap_or_default())
+        self.parse_any().map_or(Access::Operator, |plan| access(&plan))
     }
 }
 
@@ -286,9 +289,12 @@ pub async fn run(
     err: &mut dyn Write,
     end: &End,
 ) -> anyhow::Result<Exit> {
-    let plan = script.parse(session.commands)?;
     let hand = SessionHandle::take(session);
     let patience = arguments.endpoints.patience();
+    if hand.now().is_polled() {
+        hand.settled(patience).await;
+    }
+    let plan = script.parse(hand.commands)?;
     let is_judged = plan.iter().any(|(_, operation)| needs_whole_view(operation));
     let view = if is_judged { hand.settled_with_leader(patience).await } else { hand.now() };
     if arguments.dry_run {

@@ -313,6 +313,19 @@ impl Headless {
         }
     }
 
+    fn needs(&self) -> SessionNeeds {
+        match self {
+            Self::Watch(arguments) => {
+                SessionNeeds { wanted: true, masking: arguments.masking, ..SessionNeeds::default() }
+            }
+            Self::Read(_) => SessionNeeds { reads_values: true, ..SessionNeeds::default() },
+            Self::Check(_) => SessionNeeds { at_once: true, reads_journals: true, ..SessionNeeds::default() },
+            Self::Why(_) => SessionNeeds { reads_journals: true, ..SessionNeeds::default() },
+            Self::Ctl(arguments) => SessionNeeds { faults_last: arguments.faults_last(), ..SessionNeeds::default() },
+            _ => SessionNeeds::default(),
+        }
+    }
+
     fn over_a_session(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         let script = match self {
             Self::Ctl(arguments) => Some(ctl::Script::read(arguments)?),
@@ -332,22 +345,10 @@ impl Headless {
             let end = end_of_signals(AFTER_SIGNAL, Exit::Io)?;
             let (endpoints, access) = self.endpoints();
             let access = script.as_ref().map_or(access, ctl::Script::access);
-            let news = match self {
-                Self::Watch(arguments) => {
-                    SessionNeeds { wanted: true, masking: arguments.masking, ..SessionNeeds::default() }
-                }
-                Self::Read(_) => SessionNeeds { reads_values: true, ..SessionNeeds::default() },
-                Self::Check(_) => SessionNeeds { at_once: true, reads_journals: true, ..SessionNeeds::default() },
-                Self::Why(_) => SessionNeeds { reads_journals: true, ..SessionNeeds::default() },
-                Self::Ctl(arguments) => {
-                    SessionNeeds { faults_last: arguments.faults_last(), ..SessionNeeds::default() }
-                }
-                _ => SessionNeeds::default(),
-            };
             if let Self::Client(arguments) = self {
                 return client_over_a_session(arguments, access, out, &end).await;
             }
-            let (session, guard) = match connect(&endpoints, access, news).await {
+            let (session, guard) = match connect(&endpoints, access, self.needs()).await {
                 // A monitoring check reports that in its own format.
                 Err(error) => match self {
                     Self::Check(arguments) if error.is::<NotReached>() || !arguments.sysexits => {
@@ -420,7 +421,7 @@ async fn client_over_a_session(
         }
     };
     let input = tokio::io::BufReader::new(tokio::io::stdin());
-    let went = while_read(client::run(connecting, arguments, input, out, end), Exit::Io).await;
+    let went = Box::pin(while_read(client::run(connecting, arguments, input, out, end), Exit::Io)).await;
     if let Some(guard) = guard {
         closed(guard).await;
     }

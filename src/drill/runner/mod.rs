@@ -173,7 +173,7 @@ pub async fn run(
     let (hand, events) = SessionHandle::listening(session);
     let started = Instant::now();
     let mut drill = drill.clone();
-    let scaled = drill.scale_to(&*hand.settled(settings.patience).await);
+    let notes = drill.adapt_to(&*hand.settled(settings.patience).await);
     if !machine::is_default(hand.commands) {
         drill.drop_clients();
     }
@@ -219,7 +219,7 @@ pub async fn run(
         lock: None,
         report: DrillReport::blank(drill, seed),
     };
-    runner.report.notes.extend(scaled);
+    runner.report.notes.extend(notes);
     let went = runner.go().await;
     runner.finish(went).await
 }

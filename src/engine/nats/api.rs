@@ -39,7 +39,7 @@ const CONFLICTS: [u64; 2] = [10_071, 10_164];
 const ATTEMPTS: usize = 8;
 const COMMANDS: &str = "on NATS, SET, DELETE, CAS and GET work only in a cluster started with --engine nats";
 
-fn failed(maybe_acted: bool, why: impl ToString) -> RequestError {
+fn failed(maybe_acted: bool, why: impl std::fmt::Display) -> RequestError {
     RequestError { maybe_acted, why: safe(&why.to_string()) }
 }
 

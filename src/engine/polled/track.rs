@@ -430,7 +430,7 @@ impl Track {
         }
         let age_us = position.heard.get(native_id).copied();
         let (received_bytes, sent_bytes) =
-            counted.map(|it| (it.received_bytes, it.sent_bytes)).or(age_us.map(|_| (0, 0)))?;
+            counted.map(|it| (it.received_bytes, it.sent_bytes)).or_else(|| age_us.map(|_| (0, 0)))?;
         Some(LinkTraffic {
             peer,
             received_bytes,

@@ -384,7 +384,7 @@ impl Hub {
                     hub.pending.push(Pending { id, nodes, wanted: Wanted::Gone(now + ANSWER_WITHIN) });
                 }
                 (false, false) => {
-                    hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", names(&nodes))))
+                    hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", names(&nodes))));
                 }
             }
         });

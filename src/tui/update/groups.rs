@@ -24,7 +24,7 @@ pub(super) fn open(state: &mut State) {
     if state.groups.is_some() {
         state.mode = InputMode::Groups(Help::default());
     } else {
-        toast(state, Tone::Warn, "only an attached NATS cluster has a list of groups".to_owned());
+        toast(state, Tone::Warn, "there is no list: attach to a cluster that has many Raft groups".to_owned());
     }
 }
 

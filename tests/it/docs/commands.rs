@@ -79,7 +79,7 @@ fn run_page(page: &str) {
         match (language, file) {
             ("sh", _) => script += block,
             ("toml", Some(file)) => {
-                _ = writeln!(script, "mkdir -p $(dirname {file}); cat > {file} <<'END'\n{block}END")
+                _ = writeln!(script, "mkdir -p $(dirname {file}); cat > {file} <<'END'\n{block}END");
             }
             _ => {}
         }

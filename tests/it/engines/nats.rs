@@ -39,8 +39,8 @@ fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
 
     let leader = || nats.expect("status --group ORDERS -o json", 0, &[]).json()["cluster"]["leader"].take();
     let to = if leader() == "s0" { "s1" } else { "s0" };
-    assert!(nats.run(&format!("ctl --group ORDERS transfer {to}")).has(&["--access operator"]));
-    let moved = nats.run(&format!("ctl --group ORDERS --access operator --arm shop:ORDERS transfer {to}"));
+    assert!(nats.run(&format!("ctl --group ORDERS --arm test transfer {to}")).has(&["--access operator"]));
+    let moved = nats.run(&format!("ctl --group ORDERS --access operator --arm test transfer {to}"));
     assert!(moved.code == 0 && leader() == to, "{moved:?}");
     assert!(nats.run("check --expect 3 --group ORDER").has(&["no Raft group `ORDER`"]));
 }

@@ -37,7 +37,7 @@ fn record(servers: &Servers, case: &str, replies: impl FnOnce() -> Value) {
 /// One address from the client's own variable is enough, nothing can be changed, and no secret is stored.
 fn is_watched_safely(servers: &Servers) {
     servers_conform(servers);
-    assert!(servers.run("ctl --access operator transfer").has(&["only watches"]));
+    assert!(servers.run("submit --access operator SET a 1").has(&["only watches"]));
     let (names, url, home) =
         (servers.engine.variables(), format!("http://{}", servers.addresses()[2]), servers.directory.path());
     let (environment, scheme) =
@@ -101,7 +101,7 @@ fn a_sealed_vault_member_is_shown_as_sealed() {
     record(&vault, "sealed", || {
         let get = |member, path| vault.http(member, &format!("GET /v1/sys/{path}"), &Value::Null);
         let own = [0, 1, 2].map(|it| json!({"address": vault.addresses()[it], "health": get(it, "health"), "leader": (it != sealed).then(|| get(it, "leader"))}));
-        let active = active[1..].parse().expect("a number");
+        let active = active.trim_start_matches('s').parse().expect("a number");
         json!({"members": own, "autopilot": get(active, "storage/raft/autopilot/state"), "ha": get(active, "ha-status")})
     });
     vault.kill((sealed + 1) % 3);
@@ -117,7 +117,7 @@ fn loses_its_followers(mut servers: Servers) {
                 reply.retain(|name, _| ["stats", "member"].contains(&&*name.to_lowercase()));
             }
             replies.into()
-        })
+        });
     };
     let [leader, one, other] = servers.by_role();
     save(&servers, "healthy", &[leader, one, other]);

@@ -150,9 +150,15 @@ impl Rehearsal {
         assert_eq!(self.eventually(console, "raft-tui read first --level local --via n4").text, "kept");
 
         // Two founding members are a majority of the list in their settings.
-        [1, 3].into_iter().for_each(|host| self.lose_disk(host));
-        [1, 3].into_iter().for_each(|host| self.start(host));
-        [1, 3].into_iter().for_each(|host| self.assert_refuses_to_start(host));
+        for host in [1, 3] {
+            self.lose_disk(host);
+        }
+        for host in [1, 3] {
+            self.start(host);
+        }
+        for host in [1, 3] {
+            self.assert_refuses_to_start(host);
+        }
     }
 }
 

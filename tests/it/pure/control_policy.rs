@@ -107,13 +107,14 @@ fn the_documentation_lists_every_refusal() {
 
 #[test]
 fn the_documentation_lists_every_exit_code() {
-    let (source, text) = (include_str!("../../../src/cli/exit.rs"), include_str!("../../../docs/reference/formats.md"));
+    let (source, text) =
+        (include_str!("../../../src/cli/exit.rs"), include_str!("../../../docs/reference/exit-codes.md"));
     let codes =
         source.lines().filter_map(|line| line.trim().split_once(" = ")?.1.strip_suffix(',')?.parse::<u8>().ok());
     // Those of `check` are in its own section.
     let missing: Vec<_> =
         codes.filter(|code| !(2..=4).contains(code) && !text.contains(&format!("| {code} | "))).collect();
-    assert!(missing.is_empty(), "docs/reference/formats.md lacks the exit codes {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/exit-codes.md lacks the exit codes {missing:?}");
 }
 
 #[test]

@@ -89,6 +89,8 @@ impl Allowed {
 
     /// Whether what was begun is whole now.
     fn judge(&mut self) -> Result<bool, String> {
+        // A dashboard that opens after another one asks again.
+        self.asked &= self.begun != b"\x1b[?1049h";
         if !self.asked
             && self.begun.len() > 2
             && let Some(questions) = [QUESTIONS.to_owned(), QUESTIONS.replace("●○", "  ")]

@@ -222,7 +222,12 @@ impl Servers {
     /// The leader, followed by the other two.
     pub fn by_role(&self) -> [usize; 3] {
         let check = self.expect("check --expect 3 -o json", 0, &[]).json();
-        let leader: usize = check["leader"].as_str().expect("a leader")[1..2].parse().expect("a number");
+        let leader: usize = check["leader"]
+            .as_str()
+            .expect("a leader")
+            .trim_matches(|c: char| !c.is_ascii_digit())
+            .parse()
+            .expect("a number");
         [0, 1, 2].map(|step| (leader + step) % 3)
     }
 }

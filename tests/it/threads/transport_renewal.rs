@@ -49,7 +49,7 @@ fn with(book: &Book, node: NodeId, tls: &Arc<Tls>) -> TcpSpec {
 
 fn alarms(renewal: &Renewal, now: SystemTime) -> String {
     renewal.look(now);
-    alarm_texts(&renewal).join("\n")
+    alarm_texts(renewal).join("\n")
 }
 
 #[tokio::test]
