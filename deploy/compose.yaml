@@ -3,7 +3,7 @@ name: raft-tui
 
 x-node: &node
   build: { context: .., dockerfile: deploy/Dockerfile }
-  # The owner of ./pki and ./data.
+  # The owner of ./secret and ./data.
   user: ${RAFT_USER:?set it to your UID:GID}
   read_only: true
   cap_drop: [ALL]
@@ -27,7 +27,7 @@ services:
       RAFT_TUI_NODE_ID: "1"
       RAFT_TUI_NODE_ADVERTISE_CONTROL: 127.0.0.1:7101
     ports: ["127.0.0.1:7101:7101"]
-    volumes: ["./pki:/etc/raft-tui:ro", "./data/raft1:/var/lib/raft-tui"]
+    volumes: ["./secret:/etc/raft-tui:ro", "./data/raft1:/var/lib/raft-tui"]
   raft2:
     <<: *node
     environment:
@@ -35,7 +35,7 @@ services:
       RAFT_TUI_NODE_ID: "2"
       RAFT_TUI_NODE_ADVERTISE_CONTROL: 127.0.0.1:7102
     ports: ["127.0.0.1:7102:7101"]
-    volumes: ["./pki:/etc/raft-tui:ro", "./data/raft2:/var/lib/raft-tui"]
+    volumes: ["./secret:/etc/raft-tui:ro", "./data/raft2:/var/lib/raft-tui"]
   raft3:
     <<: *node
     environment:
@@ -43,4 +43,4 @@ services:
       RAFT_TUI_NODE_ID: "3"
       RAFT_TUI_NODE_ADVERTISE_CONTROL: 127.0.0.1:7103
     ports: ["127.0.0.1:7103:7101"]
-    volumes: ["./pki:/etc/raft-tui:ro", "./data/raft3:/var/lib/raft-tui"]
+    volumes: ["./secret:/etc/raft-tui:ro", "./data/raft3:/var/lib/raft-tui"]

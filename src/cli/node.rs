@@ -463,6 +463,7 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 
 /// Runs a node until it is asked to end, or ends by itself.
 pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
+    supervisor::warn_of_unknown_variables();
     let from_file = arguments.config.is_some();
     let settings = match arguments.clone().settings() {
         Ok(settings) => settings,

@@ -36,7 +36,7 @@ pub struct LookArguments {
     #[arg(long, value_name = "NAME|FILE", default_value = "auto")]
     pub theme: String,
 
-    /// Color depth [default: detected; none if `NO_COLOR` is set]
+    /// Color depth; `auto` detects it, and respects `NO_COLOR`
     #[arg(long, value_name = "DEPTH", value_enum, default_value_t = Color::Auto)]
     pub color: Color,
 

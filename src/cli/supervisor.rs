@@ -33,7 +33,7 @@ pub(super) fn notify(state: &str) {
 pub(super) fn with_variables(node: Command) -> Command {
     node.mut_args(|arg: Arg| {
         let Some(flag) = arg.get_long().filter(|flag| !arg.is_hide_set() && *flag != "check") else { return arg };
-        let name = format!("{NODE_VARIABLE_PREFIX}{}", flag.to_ascii_uppercase().replace('-', "_"));
+        let name = variable_of(flag);
         // clap counts a switch as given even if its variable turns it off.
         let is_off =
             std::env::var(&name).is_ok_and(|value| ["false", "0", "no", "off"].contains(&&*value.to_lowercase()));
@@ -61,4 +61,19 @@ pub(super) fn own_id(text: &str, map: &[(String, NodeId)]) -> Result<NodeId, Str
     let mapped = map.iter().rfind(|(name, _)| name == text).map(|(_, id)| *id);
     let ordinal = text.rsplit_once('-').filter(|(name, _)| !name.is_empty()).and_then(|(_, it)| it.parse::<u32>().ok());
     mapped.or_else(|| Some(NodeId(u64::from(ordinal?) + 1))).map_or_else(|| node_id(text), Ok)
+}
+
+/// Warns about variables with the node's prefix that belong to no flag.
+pub(super) fn warn_of_unknown_variables() {
+    let node = <super::node::NodeArguments as clap::Args>::augment_args(Command::new("node"));
+    let known: Vec<_> = node.get_arguments().filter_map(Arg::get_long).map(variable_of).collect();
+    for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
+        if name.starts_with(NODE_VARIABLE_PREFIX) && !known.contains(&name) {
+            super::stdio::warn(&format!("ignoring {}: `raft-tui node` has no such flag", name.escape_debug()));
+        }
+    }
+}
+
+fn variable_of(flag: &str) -> String {
+    format!("{NODE_VARIABLE_PREFIX}{}", flag.to_ascii_uppercase().replace('-', "_"))
 }

@@ -324,7 +324,7 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     Some(Impact {
         line: safe(&grammar::print(operation)),
         object,
-        count: format!("{taken} of {} nodes leave the majority", view.nodes.len()),
+        count: format!("{taken} of {} nodes would stop counting toward the majority", view.nodes.len()),
         lasts,
         leader: lost.is_some(),
         quorum,

@@ -470,11 +470,11 @@ pub const TABLE: &[Row] = rows! {
     Browse / Browse::Safety, "safety", ["g s"], "g s", Nothing, None, "show the safety panel, with evidence of violations";
     Browse / Browse::Timeline, "timeline", ["g t"], "g t", Nothing, None, "show the timeline of terms, leaders, faults and writes";
     Browse / Browse::Picture, "picture", ["g c"], "g c", Nothing, Some("views"), "show or hide the diagram of the cluster and its messages";
-    Browse / Browse::Links, "links", ["g k"], "g k", Nothing, None, "show links between nodes: round trip, loss, one-way links, faults";
+    Browse / Browse::Links, "links", ["g k"], "g k", Nothing, None, "show the links between nodes: latency, loss and faults";
     Browse / Browse::Messages, "messages", ["g m"], "g m", Nothing, None, "show messages between nodes, newest first";
     Browse / Browse::Drills, "drills", ["D"], "D", Nothing, None, "list the drills (fault tests with a verdict) and run one";
     Browse / Browse::StopAll, "stop-all", ["!"], "!", Nothing, None, "emergency stop: stop the drill and load, heal all faults";
-    Browse / Browse::Clients, "clients", ["g w"], "g w", Nothing, None, "show your write and read results, and whether they are linearizable";
+    Browse / Browse::Clients, "clients", ["g w"], "g w", Nothing, None, "show the results of your reads and writes";
     Browse / Browse::Arm, "arm", ["A"], "A", Arm, Some("arm"), "arm the console to allow changes, or disarm it";
     Browse / Browse::Crash, "crash", ["c"], "c", Crash, Some("crash"), "crash the selected node, as if its process were killed";
     Browse / Browse::Restart, "restart", ["r"], "r", Restart, Some("restart"), "restart the selected node";
@@ -559,7 +559,7 @@ pub const TABLE: &[Row] = rows! {
     Timeline / Timeline::Past, "timeline-past", [","], ",", Nothing, Some("history"), "show the cluster at this moment";
     Timeline / Timeline::Events, "timeline-events", ["enter"], "Enter", Nothing, Some("events"), "show this moment's events on the main screen";
     Timeline / Timeline::Close, "timeline-close", ["esc", "q"], "Esc", Nothing, Some("close"), "close the timeline";
-    Browse / Browse::Groups, "groups", ["g r"], "g r", Nothing, None, "list the Raft groups of a cluster that has many, the worst first";
+    Browse / Browse::Groups, "groups", ["g r"], "g r", Nothing, None, "list Raft groups, the least healthy first";
     Browse / Browse::Forecasts, "forecasts", ["g f"], "g f", Nothing, None, "show each fault's forecast and whether it was correct";
     Browse / Browse::Faults, "faults", ["g F"], "g F", Nothing, None, "show alarms, active faults and time left";
     Partition / Partition::Apply, "partition-apply", ["enter"], "Enter", Nothing, Some("apply"), "apply";

@@ -28,7 +28,7 @@ use crate::model::narrate::{safe, who_leads};
 use crate::model::{Alarm, AlarmKind, ClusterView, NodeView, RunState, SafetyVerdict, values};
 use crate::session::Session;
 use crate::session::handle::{SessionHandle, is_reached};
-use crate::util::units::{age, known};
+use crate::util::units::{age, counted, known};
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
@@ -342,7 +342,11 @@ impl Findings {
         if view.is_polled() && !view.knows_voters() {
             found.warnings.push("the membership is unknown".to_owned());
         } else if view.nodes.len() as u64 != arguments.expect {
-            found.warnings.push(format!("{} members, {} expected", view.nodes.len(), arguments.expect));
+            found.warnings.push(format!(
+                "{}, {} expected",
+                counted(view.nodes.len(), "member", "members"),
+                arguments.expect
+            ));
         }
         let concerns = insight::concerns(view);
         for node in &view.nodes {
@@ -453,7 +457,7 @@ impl Findings {
             && !follows(node, leader)
         {
             let follows = node.leader.filter(|_| node.term == leader.term);
-            let follows = follows.map_or_else(|| "nobody".to_owned(), |leader| leader.to_string());
+            let follows = follows.map_or_else(|| "no leader".to_owned(), |leader| leader.to_string());
             self.warnings.push(format!("{} follows {follows}", node.id));
             self.passing += 1;
         }

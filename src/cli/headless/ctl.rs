@@ -30,7 +30,7 @@ use crate::util::text::sanitize_str;
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
   raft-tui ctl status
-  raft-tui ctl crash leader --yes --arm 'drill of Tuesday'
+  raft-tui ctl crash leader --yes --arm 'failover test'
   raft-tui ctl 'cut n3>n2' --yes --arm 'drill' --hold 30s
   raft-tui ctl --script drill.txt --yes --arm 'drill'
   raft-tui ctl defrag --endpoints etcd://10.0.0.1:2379 --dry-run

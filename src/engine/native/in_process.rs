@@ -50,7 +50,7 @@ pub const NOT_SIMULATED: Can = Can::No("only a simulated cluster can do that: ra
 pub const CAPABILITIES: Capabilities = Capabilities {
     crash: Can::Yes,
     restart: Can::Yes,
-    pause: Can::No("nodes in this process cannot be paused individually: stop the clock, or start with --processes"),
+    pause: Can::No("without --processes, nodes cannot be paused individually"),
     links: Can::Yes,
     clock: Can::Yes,
     pace: Can::Yes,

@@ -267,7 +267,8 @@ impl ConnectionTask {
         let claim = Claim { console_nonce: nonce, node_nonce, session: *session, access: self.access };
         let hmac = token.as_ref().map(|token| proof(token, &claim)).unwrap_or_default();
         if hmac.is_empty() && proof_wanted {
-            return Err(ConnectError::refused("it requires a token: pass yours with --token-file"));
+            let chaos = if self.access == Access::Chaos { "; faults also need a node with --enable-chaos" } else { "" };
+            return Err(ConnectError::refused(format!("it requires a token: pass yours with --token-file{chaos}")));
         }
         writer.send(&Proof { hmac }).await?;
         reader.set_max_bytes(FRAME_BYTES_MAX);

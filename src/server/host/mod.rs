@@ -539,8 +539,12 @@ impl Host {
         let (id, address) = (self.node.spec.id, self.peers.address());
         let host = if address.ip().is_unspecified() { "HOST".to_owned() } else { address.ip().to_string() };
         let place = format!("{host}:{}", address.port());
-        is_new
-            .then(|| format!("{id} is waiting to be added: run `member add {id} {place}` on a console of its cluster"))
+        is_new.then(|| {
+            format!(
+                "{id} is waiting to be added: run `member add {id} {place}` on a console of its cluster, or \
+                 `member replace` if it replaces a member"
+            )
+        })
     }
 
     /// Runs until `stop` is ready, a console crashes the node, or it ends by itself; then the store is closed. A leader that

@@ -347,7 +347,7 @@ impl HostedNode {
         tracing::info!(node = %self.spec.id, "shutdown requested");
         while leads() {
             match self.transfer(None).await {
-                Ok(leader) => return tracing::info!(node = %self.spec.id, %leader, "leadership was handed over"),
+                Ok(leader) => return tracing::info!(node = %self.spec.id, %leader, "leadership was transferred"),
                 Err(Refused { code: RefusalCode::NotReady | RefusalCode::TimedOut, why }) => {
                     tracing::warn!(node = %self.spec.id, "{why}");
                     return;

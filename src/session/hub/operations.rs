@@ -469,8 +469,8 @@ impl Hub {
                     if let Some((node, why)) = failed.into_iter().next() {
                         Refused::new(RefusalCode::Halted, format!("{node} halted: {why}")).into()
                     } else if states().all(|(_, state)| state == Some(&RunState::Running)) {
-                        let verb = if pending.nodes.len() == 1 { "runs" } else { "run" };
-                        Answer::Done(format!("{names} {verb}"))
+                        let verb = if pending.nodes.len() == 1 { "is" } else { "are" };
+                        Answer::Done(format!("{names} {verb} running"))
                     } else if now >= until {
                         let slow = states().filter(|(_, state)| *state != Some(&RunState::Running));
                         let slow: Vec<_> = slow.map(|(node, _)| node).collect();

@@ -352,6 +352,8 @@ impl Shared {
             return tracing::info!("sent the cluster id to a new node at {place}");
         }
         let (node, refused_here, refusal) = match (claimed, error) {
+            // The dialer raises this alarm: only it knows which address it has for which node.
+            (_, HandshakeError::RefusedHere(PeerRefusal::WrongNode { .. })) => return,
             (Some(node), HandshakeError::OtherCluster(_)) => (node, true, &PeerRefusal::Cluster),
             (Some(node), HandshakeError::RefusedHere(refusal)) => (node, true, refusal),
             (Some(node), HandshakeError::RefusedThere(refusal)) => (node, false, refusal),
@@ -648,7 +650,10 @@ impl Peers {
     pub fn problems(&self) -> Vec<Problem> {
         let shared = self.shared();
         let ours = shared.about(&[]);
-        let mut alarms: Vec<_> = shared.roster.all().iter().flat_map(|peer| peer.problems(&ours)).collect();
+        // A removed member stays in the roster for a while, but needs no repair.
+        let is_current = |peer: &&Arc<Peer>| !shared.roster.has_removed(peer.id);
+        let mut alarms: Vec<_> =
+            shared.roster.all().iter().filter(is_current).flat_map(|peer| peer.problems(&ours)).collect();
         let non_members = lock(&shared.non_members);
         let recent = non_members.iter().filter(|(.., at)| at.elapsed() < NON_MEMBER_FOR);
         // An intruder may claim any id, so its alarm must not be read as one that excludes that member.

@@ -154,9 +154,13 @@ impl Roster {
         !is_used && !present.directory.is_listed(id) && self.known.list().iter().all(|known| known.node != id)
     }
 
+    pub(super) fn has_removed(&self, id: NodeId) -> bool {
+        lock(&self.present).configuration.has_removed(id)
+    }
+
     /// Whether a node with this id has connected before, or was removed.
     pub(super) fn remembers(&self, id: NodeId) -> bool {
-        lock(&self.present).configuration.has_removed(id) || self.known.list().iter().any(|known| known.node == id)
+        self.has_removed(id) || self.known.list().iter().any(|known| known.node == id)
     }
 
     /// The peer with this id, which has proved who it is; true: it is new here.

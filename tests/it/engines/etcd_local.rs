@@ -32,7 +32,7 @@ fn keys_break_etcd_and_no_member_outlives_a_killed_console() {
         ("", "1 more node may fail"),
         ("sSET city Oslo\r", "Oslo: stored (term"),
         ("1c", "n1 ✗ DOWN"),
-        ("r", "n1 runs"),
+        ("r", "n1 is running"),
         ("i", "candidate"),
         ("H", "1 more node may fail"),
         ("RLIST\r", "(read from"),

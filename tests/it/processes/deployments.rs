@@ -142,6 +142,12 @@ impl Rehearsal {
         self.start(2);
         self.eventually(2, "grep 'member add n4' log");
         self.eventually(console, &format!("raft-tui ctl member replace n2 n4 {peer_address} --arm 'lost disk'"));
+        self.eventually(console, "raft-tui ctl wait converged");
+        let status = self.eventually(console, "raft-tui status");
+        assert!(
+            !["is expected", "claims to be", "different store"].iter().any(|alarm| status.has(&[alarm])),
+            "{status:?}"
+        );
         for host in [1, 2] {
             self.running.remove(&host);
             self.start(host);

@@ -37,6 +37,7 @@ fn members_sizes_and_journals_are_listed() {
         65,
         &["audit.log:"],
     );
+    assert!(shell.run("RAFT_TUI_NODE_TOKENFILE=x raft-tui node --check").has(&["ignoring RAFT_TUI_NODE_TOKENFILE"]));
     shell.expect("raft-tui journal -d .", 64, &["no journal"]);
 }
 

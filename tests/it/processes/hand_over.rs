@@ -31,7 +31,7 @@ fn a_leader_hands_over_when_it_is_terminated() {
     let first = leader(&mut console);
     console.good("wait converged");
     assert!(nodes.terminate(first).success());
-    assert!(nodes.log(first).contains("leadership was handed over"));
+    assert!(nodes.log(first).contains("leadership was transferred"));
     let next = leader(&mut console);
     assert_ne!(next, first);
     // Who does not lead has nothing to hand over.

@@ -51,7 +51,7 @@ async fn an_operator_can_do_everything() {
         ("member remove n1", "n1 is removed"),
         // Nodes.
         ("crash n2", "n2 crashed"),
-        ("restart n2", "n2 runs"),
+        ("restart n2", "n2 is running"),
         ("pause n3", "n3 is paused"),
         ("submit SET k w", ""),
         ("unpause n3", "n3 resumes"),
@@ -65,7 +65,7 @@ async fn an_operator_can_do_everything() {
         ("fail-disk n2", "will fail"),
         ("submit SET k y", ""),
         ("wait down n2", "halted"),
-        ("restart n2", "n2 runs"),
+        ("restart n2", "n2 is running"),
         // Time.
         ("stop", "stopped"),
         ("resume", "runs"),
@@ -132,7 +132,7 @@ async fn only_a_node_that_does_not_run_gets_a_flipped_byte_and_it_is_whole_again
     let lines = [
         ("crash n2", "n2 crashed"),
         ("flip-byte n2 log", "is flipped"),
-        ("restart n2", "n2 runs"),
+        ("restart n2", "n2 is running"),
         ("wait converged", "3 nodes"),
     ];
     operate(&mut session, &lines).await;

@@ -191,7 +191,7 @@ async fn what_takes_a_leader_away_is_not_begun_without_a_yes() {
     assert!(error.is::<NotAllowed>() && Exit::of(&error) == Exit::Refused, "{error}");
     // A split vote costs a term, so the leader's may be any.
     let says = |what| error.to_string().contains(what);
-    assert!(says("which leads term ") && says("; 1 of 3 nodes leave the majority"), "{error}");
+    assert!(says("which leads term ") && says("; 1 of 3 nodes would stop counting"), "{error}");
     assert!(out.is_empty(), "nothing was begun");
     assert_eq!(view.borrow().clients.applied, 0);
     guard.ended().await;

@@ -322,7 +322,7 @@ fn check_warns_of_a_node_that_follows_nobody_and_of_a_lag_that_nobody_knows() {
     let mut view = healthy(5);
     view.nodes[0].leader = None;
     let verdict = judged(&view, |_| {});
-    assert!(verdict.exit == Exit::Failed && verdict.line.contains("n1 follows nobody"), "{}", verdict.line);
+    assert!(verdict.exit == Exit::Failed && verdict.line.contains("n1 follows no leader"), "{}", verdict.line);
     let mut view = healthy(5);
     change(&mut view.nodes[2], |own| own.status.peers[0].silent_ticks = 500);
     let verdict = judged(&view, |_| {});
