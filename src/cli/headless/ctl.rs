@@ -167,6 +167,14 @@ impl Script {
         Ok(plan)
     }
 
+    /// Parses it once the members of another engine have reported their names.
+    async fn parse_for(&self, hand: &SessionHandle, patience: Duration) -> Result<Plan, GrammarError> {
+        if hand.now().is_polled() {
+            hand.settled(patience).await;
+        }
+        self.parse(hand.commands)
+    }
+
     /// Parses it with any text as commands. The errors speak of the machine that ships.
     fn parse_any(&self) -> Result<Plan, GrammarError> {
         self.parse(machine::default_commands()).or_else(|error| self.parse(&PlainText).map_err(|_| error))
@@ -291,10 +299,7 @@ pub async fn run(
 ) -> anyhow::Result<Exit> {
     let hand = SessionHandle::take(session);
     let patience = arguments.endpoints.patience();
-    if hand.now().is_polled() {
-        hand.settled(patience).await;
-    }
-    let plan = script.parse(hand.commands)?;
+    let plan = script.parse_for(&hand, patience).await?;
     let is_judged = plan.iter().any(|(_, operation)| needs_whole_view(operation));
     let view = if is_judged { hand.settled_with_leader(patience).await } else { hand.now() };
     if arguments.dry_run {
