@@ -182,7 +182,10 @@ impl SafetyView {
     pub fn verdict(&self) -> SafetyVerdict {
         let violated = self.violations().next().map(|line| line.verdict.clone());
         let unknown = || {
-            let why = self.missing.clone().or_else(|| (self.checks() == 0).then(|| "no node has reported its term".to_owned()));
+            let why = self
+                .missing
+                .clone()
+                .or_else(|| (self.checks() == 0).then(|| "no node has reported its term".to_owned()));
             why.map(|why| SafetyVerdict::Unknown { why })
         };
         violated.or_else(unknown).unwrap_or(SafetyVerdict::Ok)

@@ -85,7 +85,7 @@ impl GroupHealth {
             term: leader.and_then(|(_, term)| term).map(|term| term.0),
             commit: view.nodes.iter().filter_map(|node| node.commit).max().map(|index| index.0),
             members: view.nodes.len(),
-            up: up(view),
+            up: Some(view.running()).min(up(view)),
             lag: view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| view.lag(node)).max(),
             causes,
         }

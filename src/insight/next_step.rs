@@ -47,6 +47,9 @@ fn reach_from_here(it: &NodeView) -> NextStep {
         Some(ConnectFailure::NoAnswer) => {
             format!("read the log of {node}: it may be overloaded, or have reached its limit of open files")
         }
+        _ if it.reach.as_ref().is_none_or(|reach| reach.address.is_empty()) => {
+            format!("add the address of {node} to --endpoints")
+        }
         _ => format!("check the network from this machine to {address}"),
     })
 }
@@ -101,6 +104,9 @@ impl Evidence<'_> {
             Reason::ViewLost { .. } => Some(NextStep::say("check the network from this machine to the nodes")),
             Reason::OnlyHere { node, .. } | Reason::LeaderUnheard { leader: Some(node) } => {
                 Some(reach_from_here(self.view.node(*node)?))
+            }
+            Reason::NotMeasured if !self.view.knows_voters() && !super::engine_warnings(self.view).is_empty() => {
+                Some(NextStep::say("add the addresses of the other members to --endpoints"))
             }
             Reason::NotMeasured => Some(NextStep::say("enable the API calls that return no data; `status` lists them")),
             Reason::LeadersChange { .. } | Reason::LeadersStepDown { .. } | Reason::SplitVotes { .. } => {

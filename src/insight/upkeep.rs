@@ -187,11 +187,12 @@ pub fn missing_sources(view: &ClusterView) -> Vec<String> {
     found.into_iter().map(sentence).chain(engine_warnings(view)).collect()
 }
 
-/// What the engine warns of on running members, each once.
+/// What the engine warns of on members that respond, each once.
 #[must_use]
 pub fn engine_warnings(view: &ClusterView) -> std::collections::BTreeSet<String> {
-    let running = view.nodes.iter().filter(|node| node.is_running());
-    running
+    let responding =
+        view.nodes.iter().filter(|node| node.is_running() || node.run_state == crate::model::RunState::Sealed);
+    responding
         .filter_map(|node| Some(format!("warning: {}", safe(node.vitals.polling.as_ref()?.warning.as_ref()?))))
         .collect()
 }

@@ -431,7 +431,7 @@ impl Findings {
             self.critical.push(format!("writes are stalled in {}", GroupList::names(stalled.iter())));
         }
         for (cause, affected) in groups.causes() {
-            self.warnings.retain(|warning| !warning.starts_with(cause));
+            self.warnings.retain(|warning| !warning.starts_with(cause) && !cause.starts_with(warning));
             self.warnings.push(format!("{cause} in {affected}"));
         }
         self

@@ -139,8 +139,12 @@ impl Api {
     /// Asks the leader to step down, and waits until this server reports another one.
     async fn step_down(self, to: Option<String>) -> Result<String, RequestError> {
         let group = lock(&self.cluster.group).clone().unwrap_or_default();
+        let settings = Monitor::new(&self.cluster.options, &self.address)
+            .settings()
+            .await
+            .map_err(|error| failed(false, error.why))?;
         let (subject, account) = match &group.consumer {
-            _ if group.stream.is_empty() => ("$JS.API.META.LEADER.STEPDOWN".to_owned(), "the system account"),
+            _ if group.stream.is_empty() => ("$JS.API.META.LEADER.STEPDOWN".to_owned(), &*settings.system_account),
             Some(consumer) => {
                 (format!("$JS.API.CONSUMER.LEADER.STEPDOWN.{}.{consumer}", group.stream), &*group.account)
             }
@@ -151,7 +155,7 @@ impl Api {
         // A user of another account would move the leader of that account's stream with the same name.
         let user =
             self.request("$SYS.REQ.USER.INFO", "", b"").await.map_err(|error| advised(failed(false, error.why)))?;
-        if !group.stream.is_empty() && user["data"]["account"] != account {
+        if user["data"]["account"] != account {
             return Err(advised(failed(false, "the user belongs to another account")));
         }
         let mut server = Server::new(&self.cluster, &self.address);

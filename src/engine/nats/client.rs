@@ -66,8 +66,14 @@ impl Connection {
             return Err(io::Error::other("the name is not a valid subject"));
         }
         self.requests += 1;
-        let (inbox, headers) = (format!("{}.{}", self.inbox, self.requests), format!("NATS/1.0\r\n{headers}\r\n"));
-        let head = format!("HPUB {subject} {inbox} {} {}\r\n{headers}", headers.len(), headers.len() + body.len());
+        let inbox = format!("{}.{}", self.inbox, self.requests);
+        // The server ignores a request of the system account that has an empty header block.
+        let head = if headers.is_empty() {
+            format!("PUB {subject} {inbox} {}\r\n", body.len())
+        } else {
+            let headers = format!("NATS/1.0\r\n{headers}\r\n");
+            format!("HPUB {subject} {inbox} {} {}\r\n{headers}", headers.len(), headers.len() + body.len())
+        };
         self.send(&[head.as_bytes(), body, b"\r\n"].concat()).await?;
         loop {
             let line = self.line().await?;

@@ -29,6 +29,7 @@ const GLOBAL_ACCOUNT: &str = "$G";
 pub(super) struct Settings {
     pub(super) cluster: String,
     pub(super) version: String,
+    pub(super) system_account: String,
     pub(super) client_port: u16,
     /// Whether all its peers are behind routes.
     pub(super) has_only_routes: bool,
@@ -104,7 +105,10 @@ impl Monitor {
         let called = self.0.get("/routez", TIMEOUT).await.and_then(|reply| Ok((reply.json()?, reply)));
         called.map_err(|error| match error.failure {
             ConnectFailure::Other => SourceError {
-                why: format!("{} (NATS is watched on its monitoring port, usually 8222)", error.why),
+                why: format!(
+                    "{}; use the monitoring port of NATS, usually 8222",
+                    error.why.split(';').next().unwrap_or_default()
+                ),
                 ..error
             },
             _ => error,
@@ -119,7 +123,7 @@ impl Monitor {
         let interval_ns = config["sync_interval"].as_u64().filter(|_| config["sync_always"] != true);
         Ok(Settings {
             cluster: text(&varz["cluster"]["name"]),
-            version: text(&varz["version"]),
+            version: text(&varz["version"]), system_account: text(&varz["system_account"]),
             client_port: varz["port"].as_u64().unwrap_or_default() as u16,
             has_only_routes: [&varz["gateway"]["name"], &varz["leaf"]["port"], &varz["leaf"]["remotes"]].iter().all(|it| it.is_null()),
             started_unix_ms: start.and_then(|start| (start.unix_timestamp_nanos() / 1_000_000).try_into().ok()),

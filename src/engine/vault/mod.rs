@@ -194,6 +194,9 @@ impl Member {
                 error.as_deref().unwrap_or("only an active member can list them")
             ));
         }
+        if members.is_empty() && health.sealed {
+            error = Some(format!("{} is sealed, so it cannot name the other members", self.address));
+        }
         let ids: Vec<_> = members.iter().map(|(member, _)| member.id.clone()).collect();
         let id = match (same_as(&self.address, &ids).await, read::active(&leader).filter(|_| is_listed)) {
             (Some(id), _) => id.clone(),

@@ -3,7 +3,7 @@
 use raft_tui::engine::kind::EngineKind;
 
 use super::conformance::servers_conform;
-use crate::support::command::run;
+use crate::support::command::{run, run_with};
 use crate::support::program::Program;
 use crate::support::servers::{Servers, program, retry};
 use crate::support::terminal::Terminal;
@@ -42,6 +42,12 @@ fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
     assert!(nats.run(&format!("ctl --group ORDERS --arm test transfer {to}")).has(&["--access operator"]));
     let moved = nats.run(&format!("ctl --group ORDERS --access operator --arm test transfer {to}"));
     assert!(moved.code == 0 && leader() == to, "{moved:?}");
+
+    let [_, to, _] = nats.by_role();
+    let line = format!("ctl --access operator --arm test transfer s{to} --endpoints {}", nats.endpoints());
+    assert!(nats.run(&line).has(&["needs a user of $SYS"]));
+    let moved = run_with(&line.split(' ').collect::<Vec<_>>(), &[("NATS_USER", "admin"), ("NATS_PASSWORD", "secret")]);
+    assert!(moved.code == 0 && nats.by_role()[0] == to, "{moved:?}");
     assert!(nats.run("check --expect 3 --group ORDER").has(&["no Raft group `ORDER`"]));
 }
 

@@ -98,6 +98,10 @@ fn a_sealed_vault_member_is_shown_as_sealed() {
     let why = vault.run("why");
     assert!(why.has(&["is sealed", "vault operator unseal"]), "{why:?}");
     assert_eq!(vault.run("status -o json").json()["cluster"]["tolerates"], 0);
+    for command in ["why", CHECK] {
+        let alone = vault.run(&format!("{command} --endpoints vault://{}", vault.addresses()[sealed]));
+        assert!(alone.has(&["is sealed"]) && !alone.has(&["API calls"]), "{alone:?}");
+    }
     record(&vault, "sealed", || {
         let get = |member, path| vault.http(member, &format!("GET /v1/sys/{path}"), &Value::Null);
         let own = [0, 1, 2].map(|it| json!({"address": vault.addresses()[it], "health": get(it, "health"), "leader": (it != sealed).then(|| get(it, "leader"))}));

@@ -164,7 +164,7 @@ async fn idle_connections_give_way_and_the_format_follows_the_request() {
     assert_eq!(get(&address, "/livez").await.0, 200);
     // The answer did not wait for their timeout.
     let newest = Box::new(
-        tokio::net::TcpStream::from_std(idle[99].set_nonblocking(true).and_then(|_| idle[99].try_clone()).unwrap())
+        tokio::net::TcpStream::from_std(idle[99].set_nonblocking(true).and_then(|()| idle[99].try_clone()).unwrap())
             .unwrap(),
     );
     assert!(

@@ -119,6 +119,7 @@ impl Servers {
                 json!({
                     "server_name": name, "listen": at(THIRD_PORT), "http": at(API_PORT), "jetstream": {"store_dir": data},
                     "cluster": {"name": "shop", "listen": at(PEER_PORT), "routes": all("nats://", PEER_PORT)},
+                    "accounts": {"$SYS": {"users": [{"user": "admin", "password": "secret"}]}},
                 }),
             ),
             EngineKind::Vault => (
