@@ -1,4 +1,4 @@
-//! Judges traces: what real nodes wrote of themselves (`docs/reference/formats.md`).
+//! Checks traces: what real nodes wrote of themselves (`docs/reference/formats.md`).
 //!
 //! The lines of one node are in the order in which it did things, so they are judged one by one. Lines of different nodes
 //! are in no order that could be relied upon: what concerns several nodes is compared in whatever order it comes, and

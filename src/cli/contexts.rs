@@ -13,7 +13,7 @@
 //!
 //! Its path is `$RAFT_TUI_CONFIG`, or `raft-tui/contexts.toml` in `$XDG_CONFIG_HOME` or `~/.config`.
 //!
-//! Kept true: a new file is readable only by its owner; an unknown key is an error that names file
+//! Invariants: a new file is readable only by its owner; an unknown key is an error that names file
 //! and line.
 //! Not here: the subcommand (`headless/context.rs`), tokens themselves.
 

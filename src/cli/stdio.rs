@@ -1,7 +1,7 @@
 //! Standard output and standard error for commands that must finish their work.
 //!
 //! A reader may leave early, as `head` does. Writes then succeed and go nowhere, so the command
-//! still writes its files and exits with its own code. Commands that never end by themselves wait
+//! still writes its files and exits with its own code. Commands that never exit on their own wait
 //! for [`reader_gone`] instead.
 
 use std::collections::BTreeSet;

@@ -3,7 +3,7 @@
 //! Each is a function over a session: arguments go in, lines go to a writer. Only [`connect`] knows where the session comes
 //! from.
 //!
-//! Kept true: results go to standard output, everything else to standard error; every
+//! Invariants: results go to standard output, everything else to standard error; every
 //! wait ends, by a timeout or a signal.
 //! Not here: what a cluster answers (`session/`), the grammar of operations (`model/grammar/`).
 
