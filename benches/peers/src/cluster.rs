@@ -45,22 +45,35 @@ pub(crate) struct System {
     pub(crate) version: String,
     /// Its load comes from `raft-tui load`, not from the load generator here.
     pub(crate) own_load: bool,
+    /// Set for another build of raft-tui: its name in the report.
+    pub(crate) baseline: Option<&'static str>,
     /// What its nodes are started with beyond the usual.
     pub(crate) flags: &'static [&'static str],
 }
 
 impl System {
     pub(crate) fn new(kind: Kind, program: &Path) -> anyhow::Result<Self> {
-        let output = Command::new(program).arg("--version").output();
+        // A bare file name would be looked up in PATH.
+        let program = program.canonicalize()?;
+        let output = Command::new(&program).arg("--version").output();
         let output = output.with_context(|| format!("starting {}", program.display()))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let version = text.lines().next().unwrap_or("unknown").to_owned();
-        Ok(Self { kind, program: program.canonicalize()?, version, own_load: false, flags: &[] })
+        Ok(Self { kind, program, version, own_load: false, baseline: None, flags: &[] })
     }
 
     /// Its name in the report.
     pub(crate) const fn name(&self) -> &'static str {
-        if self.own_load { "raft-tui load" } else { self.kind.name() }
+        match self.baseline {
+            Some(name) => name,
+            None if self.own_load => "raft-tui load",
+            None => self.kind.name(),
+        }
+    }
+
+    /// Whether this is the build under test, driven through the library's client.
+    pub(crate) fn is_ours(&self) -> bool {
+        self.kind == Kind::RaftTui && !self.own_load && self.baseline.is_none()
     }
 }
 

@@ -101,7 +101,12 @@ fn run(options: &Options) -> anyhow::Result<bool> {
 /// All that are measured, in turn.
 fn systems(options: &Options) -> anyhow::Result<Vec<System>> {
     let ours = System::new(Kind::RaftTui, &options.raft_tui)?;
-    let mut systems = vec![ours.clone(), System { own_load: true, ..ours }];
+    let mut systems = vec![ours.clone()];
+    for program in &options.baseline {
+        let name = format!("baseline {}", program.file_name().unwrap_or_default().display());
+        systems.push(System { baseline: Some(name.leak()), ..System::new(Kind::RaftTui, program)? });
+    }
+    systems.push(System { own_load: true, ..ours });
     if options.probe {
         systems.push(System::new(Kind::Probe, &std::env::current_exe()?)?);
     }
@@ -114,6 +119,8 @@ fn systems(options: &Options) -> anyhow::Result<Vec<System>> {
 fn note(system: &System, nodes: u64) -> SystemNote {
     let (differs, settings) = if system.own_load {
         ("the same, driven by the command `raft-tui load`".to_owned(), String::new())
+    } else if system.baseline.is_some() {
+        ("runs the nodes of another build, driven by the same client".to_owned(), String::new())
     } else {
         (system.kind.differs().to_owned(), systems::settings(system.kind, &system.program, nodes))
     };

@@ -116,12 +116,21 @@ impl Bench<'_> {
                 let what = format!("{}, growth, round {round}", system.name());
                 keep(report, &what, steps, |report, steps| report.growth.extend(steps));
             }
-            if let Some(keys) = self.options.snapshot_keys.filter(|_| system.kind == Kind::RaftTui) {
+            if let Some(keys) = self.options.snapshot_keys.filter(|_| system.is_ours()) {
                 let run = snapshots::measure(system, self.options, keys, round).await;
                 let what = format!("{}, snapshots, round {round}", system.name());
                 keep(report, &what, run, |report, run| report.snapshots.push(run));
             }
         }
+    }
+
+    /// All systems, in reverse order in every other round, so that none always follows the same one.
+    fn in_turn(&self, round: u64) -> Vec<&System> {
+        let mut systems: Vec<_> = self.systems.iter().collect();
+        if round.is_multiple_of(2) {
+            systems.reverse();
+        }
+        systems
     }
 
     /// Each server once, whatever drives it.
@@ -144,13 +153,13 @@ impl Bench<'_> {
         for (profile, _) in profiles.into_iter().filter(|(_, wanted)| *wanted) {
             for clients in options.clients.iter().copied() {
                 let step = Step { profile, round, clients, value_bytes, per_second: None };
-                for system in self.systems {
+                for system in self.in_turn(round) {
                     self.step(report, system, step).await;
-                    let is_ours = system.kind == Kind::RaftTui && !system.own_load;
-                    if profile == Profile::Writes && is_ours && options.watched {
+
+                    if profile == Profile::Writes && system.is_ours() && options.watched {
                         self.step(report, system, Step { profile: Profile::Watched, ..step }).await;
                     }
-                    if profile == Profile::Reads && is_ours {
+                    if profile == Profile::Reads && system.is_ours() {
                         let leasing = System { flags: &["--lease-reads"], ..system.clone() };
                         self.step(report, &leasing, Step { profile: Profile::LeaseReads, ..step }).await;
                     }
@@ -263,7 +272,7 @@ impl Bench<'_> {
             let mut command = tokio::process::Command::new(&system.program);
             command.args(["load", "--json", "--mix", mix, "--endpoints", &cluster.layout.client_addresses().join(",")]);
             command.args(["--clients", &step.clients.to_string(), "--value-size", &step.value_bytes.to_string()]);
-            command.args(["--duration", &format!("{}s", duration.as_secs())]);
+            command.args(["--keys", &KEYS.to_string(), "--duration", &format!("{}s", duration.as_secs())]);
             let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await?;
             let said = String::from_utf8_lossy(&output.stderr);
             ensure!(output.status.success(), "raft-tui load ended with {}: {}", output.status, said.trim());

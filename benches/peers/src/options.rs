@@ -3,6 +3,7 @@
 //! Kept true: what cannot be measured is refused before anything starts.
 //! Not here: what the servers are started with (`systems.rs`).
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use crate::systems::Kind;
 const EXAMPLES: &str = "Examples:
   peers --rounds 1 --seconds 1 --clients 16              a short look at raft-tui alone
   peers --against etcd=/usr/bin/etcd --clients 64,256    against etcd
+  peers --baseline ./raft-tui-0.1.0 --reads --failover   against an earlier build
   peers --against etcd=… --no-writes --slow-disk 5ms     only with a slow disk
 
 The report goes to standard output, progress to standard error.";
@@ -27,13 +29,17 @@ The report goes to standard output, progress to standard error.";
 #[derive(Clone, Debug, Parser)]
 #[command(name = "peers", version, after_help = EXAMPLES, disable_help_subcommand = true)]
 pub(crate) struct Options {
-    /// The program raft-tui, a release build of the same source
-    #[arg(long, value_name = "PATH", default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/release/raft-tui"))]
+    /// The program raft-tui, a `dist` build of the same source
+    #[arg(long, value_name = "PATH", default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/dist/raft-tui"))]
     pub(crate) raft_tui: PathBuf,
 
     /// Other systems: etcd=PATH,nats=PATH
     #[arg(long, value_name = "SYSTEMS", value_delimiter = ',')]
     pub(crate) against: Vec<Peer>,
+
+    /// Other builds of raft-tui, such as the previous release; the report uses their file names
+    #[arg(long, value_name = "PATHS", value_delimiter = ',')]
+    pub(crate) baseline: Vec<PathBuf>,
 
     /// Also write to the probe: the same parts without Raft, an upper bound on this machine
     #[arg(long)]
@@ -144,9 +150,18 @@ impl Options {
         ensure!(self.nodes % 2 == 1, "--nodes {}: use 3, 5 or 7", self.nodes);
         ensure!(
             self.raft_tui.is_file(),
-            "there is no program {}: run `cargo build --release`, or name one with --raft-tui",
+            "there is no program {}: run `cargo build --profile dist`, or name one with --raft-tui",
             self.raft_tui.display()
         );
+        let mut names = BTreeSet::new();
+        for program in &self.baseline {
+            ensure!(program.is_file(), "--baseline {}: no such file", program.display());
+            ensure!(
+                names.insert(program.file_name()),
+                "--baseline {}: another baseline has the same file name; rename one of them",
+                program.display()
+            );
+        }
         for peer in &self.against {
             ensure!(
                 peer.program.is_file(),
