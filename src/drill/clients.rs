@@ -11,12 +11,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::file::Drill;
+use super::key_history::check_all;
 use super::ledger::{Ledger, ToSend};
-use crate::check::clients::judge;
 use crate::check::history::{Call, CallResult, HistoryEvent};
 use crate::machine::ReplyValue;
 use crate::model::{Level, Operation};
@@ -119,20 +120,19 @@ impl Clients {
         self.tasks.shutdown().await;
         let now_us = self.shared.now_us();
         let reads = self.ledger().last_reads(now_us);
-        let read = async {
-            for read in reads {
-                let key = read.key.clone();
-                let Some(value) = self.shared.send(read).await else { continue };
-                self.ledger().found(&key, value.as_ref());
+        let (shared, at_once) = (&self.shared, concurrency(reads.len()));
+        let reading = stream::iter(reads).for_each_concurrent(at_once, |read| async move {
+            let key = read.key.clone();
+            if let Some(value) = shared.send(read).await {
+                shared.ledger().found(&key, value.as_ref());
             }
-        };
-        let _ = timeout(CLOSING, read).await;
-        let now_us = self.shared.now_us();
-        let records = self.ledger().close(now_us).to_vec();
+        });
+        let _ = timeout(CLOSING, reading).await;
+        let histories = self.ledger().take_histories();
         // A search of many steps must not hold the threads that nodes of this process run on.
-        let judged = tokio::task::spawn_blocking(move || judge(&records)).await;
+        let judged = tokio::task::spawn_blocking(move || check_all(histories)).await;
         match judged.expect("judging a history never panics") {
-            Ok(summary) => Judged::Linearizable(summary.too_hard.len()),
+            Ok(undecided) => Judged::Linearizable(undecided),
             Err(violation) => Judged::Broken(violation.to_string()),
         }
     }
@@ -207,12 +207,18 @@ impl Shared {
     }
 }
 
+/// How many keys to read or remove at once, so that the thousands of a long drill fit into [`CLOSING`].
+fn concurrency(keys: usize) -> usize {
+    1 + keys / 128
+}
+
 /// Removes keys; gives how many are left.
 pub(super) async fn remove(hand: &SessionHandle, keys: Vec<Bytes>) -> usize {
     let mut left = keys.len();
+    let requests = stream::iter(keys).map(|key| hand.ask(operation(key, Call::Del, None), Some(PATIENCE)));
+    let mut answers = requests.buffer_unordered(concurrency(left));
     let removing = async {
-        for key in keys {
-            let asked = hand.ask(operation(key, Call::Del, None), Some(PATIENCE)).await;
+        while let Some(asked) = answers.next().await {
             left -= usize::from(matches!(OperationOutcome::of(asked, hand.commands), OperationOutcome::Ok { .. }));
         }
     };

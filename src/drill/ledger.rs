@@ -2,17 +2,19 @@
 //!
 //! Each client writes to a key of its own, a higher number each time, and reads the keys of all. So it can be said at once,
 //! without a search, that a read was stale or an acknowledged write is gone. All of it is also a history that is judged for
-//! linearizability when the drill is over (`check/clients.rs`).
+//! linearizability when the drill is over (`key_history.rs`).
 //!
 //! Kept true: what was not answered is unknown, not failed; keys begin with [`PREFIX`], and each is used for a bounded number
 //! of operations.
 //! Not here: asking the cluster (`clients.rs`).
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
+use super::key_history::KeyHistory;
+use crate::check::history::{Call, CallResult, HistoryEvent, Recorder};
 use crate::raft::rng::Rng;
 use serde::Serialize;
 
@@ -82,18 +84,34 @@ struct Open {
     floor: u64,
 }
 
+/// Packed, because a long drill has more than a million.
 #[derive(Clone, Copy, Debug)]
+#[repr(Rust, packed(2))]
 struct Ended {
     at_us: u64,
-    took_us: u64,
+    /// Up to 71 minutes, which is longer than a drill.
+    took_us: u32,
     is_write: bool,
     ending: Ending,
+}
+
+/// Running totals of the writes since a step began, so that each operation is visited once.
+#[derive(Clone, Copy, Debug, Default)]
+struct StepWrites {
+    since_us: u64,
+    /// How many of all ended operations are accounted for.
+    visited: usize,
+    last_ok_us: u64,
+    longest_gap_us: u64,
+    failed: u64,
 }
 
 /// What is known of a key.
 #[derive(Clone, Debug, Default)]
 struct KeyFacts {
-    acknowledged: Vec<u64>,
+    history: KeyHistory,
+    /// The last number that was acknowledged, or 0.
+    acknowledged: u64,
     /// Written, and nobody knows whether it took effect or still will.
     unknown: BTreeSet<u64>,
 }
@@ -126,11 +144,11 @@ pub struct Ledger {
     /// What its keys begin with.
     prefix: String,
     recorder: Recorder,
-    records: Vec<HistoryRecord>,
     rng: Rng,
     owners: Vec<Owner>,
     open: BTreeMap<u64, Open>,
     ended: Vec<Ended>,
+    step_writes: Cell<StepWrites>,
     keys: BTreeMap<Bytes, KeyFacts>,
     numbers: u64,
     stale_reads: u64,
@@ -161,11 +179,11 @@ impl Ledger {
         Self {
             prefix,
             recorder,
-            records: Vec::new(),
             rng: Rng::new(seed),
             owners,
             open: BTreeMap::new(),
             ended: Vec::new(),
+            step_writes: Cell::default(),
             keys: BTreeMap::new(),
             numbers: 0,
             stale_reads: 0,
@@ -193,11 +211,11 @@ impl Ledger {
         let call = write.map_or(Call::Get, |number| Call::Set(number.to_string().into()));
         let record = self.recorder.invoke(now_us * 1_000, client, key.clone(), call.clone(), None)?;
         let op = record.op;
-        self.records.push(record);
         let facts = self.keys.entry(key.clone()).or_default();
+        facts.history.push(record);
         // Until it is answered it may have taken effect.
         facts.unknown.extend(write);
-        let floor = facts.acknowledged.last().copied().unwrap_or(0);
+        let floor = facts.acknowledged;
         self.open.insert(op, Open { due_us, key: key.clone(), write, floor });
         Some(ToSend { op, key, call })
     }
@@ -216,7 +234,7 @@ impl Ledger {
                 facts.unknown.remove(&number);
             }
             if ending == Ending::Ok {
-                facts.acknowledged.push(number);
+                facts.acknowledged = number;
             }
         } else if let HistoryEvent::Ok { result: CallResult::Value(value), .. } = &event {
             let read = number_of(value.as_ref());
@@ -224,9 +242,11 @@ impl Ledger {
                 self.stale_reads += 1;
             }
         }
-        let took_us = now_us.saturating_sub(open.due_us);
+        let took_us = u32::try_from(now_us.saturating_sub(open.due_us)).unwrap_or(u32::MAX);
         self.ended.push(Ended { at_us: now_us, took_us, is_write: open.write.is_some(), ending });
-        self.records.extend(self.recorder.end(now_us * 1_000, op, event));
+        if let Some(record) = self.recorder.end(now_us * 1_000, op, event) {
+            facts.history.push(record);
+        }
     }
 
     /// The reads that find out what is left, one of each key; they belong to the history.
@@ -244,9 +264,10 @@ impl Ledger {
     pub fn found(&mut self, key: &Bytes, value: Option<&Bytes>) {
         let Some(facts) = self.keys.get(key) else { return };
         let left = number_of(value);
-        let is_late = facts.unknown.contains(&left);
-        let lost = facts.acknowledged.iter().filter(|number| **number > left && !is_late).count();
-        self.lost_writes += lost as u64;
+        if left < facts.acknowledged && !facts.unknown.contains(&left) {
+            let acknowledged = facts.history.acknowledged();
+            self.lost_writes += acknowledged.iter().filter(|value| number_of(Some(value)) > left).count() as u64;
+        }
     }
 
     /// Nodes of a fault are asked by themselves from now on; or no more.
@@ -271,11 +292,9 @@ impl Ledger {
         format!("{}-target", self.prefix).into()
     }
 
-    /// The history so far. What is open is unknown.
-    pub fn close(&mut self, now_us: u64) -> &[HistoryRecord] {
-        let open = self.recorder.close(now_us * 1_000, "the drill stopped before the response arrived");
-        self.records.extend(open);
-        &self.records
+    /// Takes the history of each key. Operations that are still open have an unknown outcome.
+    pub fn take_histories(&mut self) -> Vec<(Bytes, KeyHistory)> {
+        self.keys.iter_mut().map(|(key, facts)| (key.clone(), std::mem::take(&mut facts.history))).collect()
     }
 
     /// How all operations ended.
@@ -308,6 +327,25 @@ impl Ledger {
         self.since(from_us).iter().filter(|ended| ended.is_write && ended.ending == Ending::Ok).map(|ended| ended.at_us)
     }
 
+    fn step_writes(&self, since_us: u64) -> StepWrites {
+        let mut step = self.step_writes.get();
+        if step.since_us != since_us {
+            step = StepWrites { since_us, last_ok_us: since_us, ..StepWrites::default() };
+        }
+        let first = step.visited.max(self.ended.len() - self.since(since_us).len());
+        for write in self.ended[first..].iter().filter(|ended| ended.is_write) {
+            if write.ending == Ending::Ok {
+                step.longest_gap_us = step.longest_gap_us.max(write.at_us.saturating_sub(step.last_ok_us));
+                step.last_ok_us = step.last_ok_us.max(write.at_us);
+            } else {
+                step.failed += 1;
+            }
+        }
+        step.visited = self.ended.len();
+        self.step_writes.set(step);
+        step
+    }
+
     /// All that clients saw up to this moment, in slots of equal length.
     #[must_use]
     pub fn curve(&self, to_us: u64) -> LoadCurve {
@@ -316,7 +354,7 @@ impl Ledger {
         for from_us in (0..to_us).step_by(every_us as usize) {
             let ended = self.since(from_us);
             let ended = &ended[..ended.partition_point(|ended| ended.at_us < from_us + every_us)];
-            let mut latencies: Vec<_> = ended.iter().map(|ended| ended.took_us).collect();
+            let mut latencies: Vec<_> = ended.iter().map(|ended| u64::from(ended.took_us)).collect();
             latencies.sort_unstable();
             let ok = |ended: &&Ended| ended.is_write && ended.ending == Ending::Ok;
             slots.push(LoadSlot {
@@ -344,28 +382,22 @@ impl Ledger {
     pub fn figures_over(&self, window_us: u64, since_us: u64, now_us: u64) -> ClientFigures {
         let lately = self.since(window_us);
         let share = |write: bool| {
-            let of: Vec<_> = lately.iter().filter(|ended| ended.is_write == write).collect();
-            per_million(of.iter().filter(|ended| ended.ending == Ending::Ok).count(), of.len())
+            let of = lately.iter().filter(|ended| ended.is_write == write);
+            per_million(of.clone().filter(|ended| ended.ending == Ending::Ok).count(), of.count())
         };
         let waiting = self.open.values().map(|open| now_us.saturating_sub(open.due_us)).filter(|us| *us >= LONG_US);
-        let mut latencies: Vec<_> = lately.iter().map(|ended| ended.took_us).chain(waiting).collect();
+        let mut latencies: Vec<_> = lately.iter().map(|ended| u64::from(ended.took_us)).chain(waiting).collect();
         latencies.sort_unstable();
         let at = |hundredths: usize| latencies.get(latencies.len().saturating_sub(1) * hundredths / 100).copied();
-        let mut last_us = since_us;
-        let mut outage_us = 0;
-        for at_us in self.writes(since_us).chain([now_us]) {
-            outage_us = outage_us.max(at_us.saturating_sub(last_us));
-            last_us = last_us.max(at_us);
-        }
-        let failed = |ended: &&Ended| ended.is_write && ended.ending != Ending::Ok;
+        let step = self.step_writes(since_us);
         ClientFigures {
             writes: Some(lately.iter().filter(|ended| ended.is_write && ended.ending == Ending::Ok).count() as u64),
             writes_ok: share(true),
             reads_ok: share(false),
             p50_us: at(50),
             p99_us: at(99),
-            outage_us,
-            failed_writes: self.since(since_us).iter().filter(failed).count() as u64,
+            outage_us: step.longest_gap_us.max(now_us.saturating_sub(step.last_ok_us)),
+            failed_writes: step.failed,
             target_writes: self.target,
             stale_reads: self.stale_reads,
         }

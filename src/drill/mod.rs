@@ -14,7 +14,7 @@
 //! | `condition.rs`, `figures.rs`, `watch.rs` | what is expected, what is looked at, and what became of it |
 //! | `names.rs`, `fault.rs` | roles in place of nodes; what a step does |
 //! | `proof.rs`, `over.rs` | was the fault really in force, and is it over |
-//! | `ledger.rs`, `clients.rs` | the drill's own clients |
+//! | `ledger.rs`, `key_history.rs`, `clients.rs` | the drill's own clients |
 //! | `probe.rs`, `command.rs` | probes of the user's application, and running a user's command |
 //! | `hooks/` | faults made by the user's commands |
 //! | `adapt.rs` | other timers and other state machines |
@@ -37,6 +37,7 @@ pub mod fault;
 pub mod figures;
 pub mod file;
 pub mod hooks;
+pub mod key_history;
 pub mod ledger;
 mod lock;
 pub mod names;

@@ -10,6 +10,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bincode::Options;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
@@ -81,6 +82,12 @@ pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> 
     let is_too_long = bytes.len() as u64 > LIMIT_BYTES;
     let decoded = if is_too_long { Err(bincode::ErrorKind::SizeLimit.into()) } else { options().deserialize(bytes) };
     decoded.map_err(|source| CodecError::Decode { bytes: bytes.len(), source })
+}
+
+/// Decodes a value from the start of `bytes`, and advances `bytes` past it.
+pub fn decode_next<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, CodecError> {
+    let length = bytes.len();
+    options().deserialize_from(bytes).map_err(|source| CodecError::Decode { bytes: length, source })
 }
 
 /// Largest integer up to which a double holds every one. In JSON, larger ones are written as text.

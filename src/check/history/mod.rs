@@ -18,6 +18,7 @@ mod line;
 mod recorder;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 pub use line::{HEADER, InvalidHistory, InvalidRecord, line, parse, read, text};
 pub use recorder::Recorder;
@@ -74,7 +75,7 @@ pub enum HistoryEvent {
 }
 
 /// An operation on one key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Call {
     Get,
     Set(Bytes),
@@ -143,7 +144,7 @@ pub enum EncodedCall {
 }
 
 /// What a successful operation returned.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallResult {
     /// `set` returns nothing.
     Done,

@@ -15,6 +15,7 @@ mod control_state_parts;
 mod control_values;
 mod drill_advice;
 mod drill_files;
+mod drill_history;
 mod drill_verdicts;
 mod faults_rules;
 mod forecast;

@@ -125,6 +125,7 @@ const PURE: &[&str] = &[
     "drill/figures.rs",
     "drill/fault.rs",
     "drill/file.rs",
+    "drill/key_history.rs",
     "drill/ledger.rs",
     "drill/names.rs",
     "drill/over.rs",
