@@ -150,3 +150,16 @@ fn a_mix_is_parts_of_known_operations() {
         assert!(error.0.contains("is not a valid mix entry"), "{error}");
     }
 }
+
+#[test]
+fn values_have_the_requested_size_and_do_not_compress() {
+    use load::mix::{Picked, Picker};
+    use raft_tui::check::history::{Call, VALUE_MAX};
+    for size in [256, VALUE_MAX] {
+        let mut picker = Picker::new(&arguments(&["--mix", "set=1", "--value-size", &size.to_string()]), false, None);
+        let Picked::Keyed { call: Call::Set(value), .. } = picker.pick() else { panic!("the mix has only `set`") };
+        assert_eq!(value.len(), size);
+        assert!(value.iter().all(u8::is_ascii_graphic));
+        assert!(lz4_flex::compress(&value).len() > size * 9 / 10);
+    }
+}

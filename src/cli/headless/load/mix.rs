@@ -17,10 +17,14 @@ use crate::machine::CommandSet;
 use crate::model::Operation;
 use crate::model::values::ValueError;
 use crate::raft::rng::Rng;
+use crate::util::codec::base64;
 use crate::util::text::sanitize_str;
 
 /// Operations on one key before a new one replaces it, with a history: checkers need too long for more.
 pub const OPERATIONS_A_KEY: u64 = 400;
+
+/// Much larger than a block that a file system compresses.
+const PADDING_BYTES: usize = 2 << 20;
 
 const NAMES: [&str; 5] = ["set", "get", "cas", "incr", "del"];
 
@@ -111,6 +115,8 @@ pub struct Picker {
     slots: Vec<Slot>,
     keys: usize,
     value_size: usize,
+    /// Random text from which values are cut.
+    padding: Vec<u8>,
     /// With a history: a random number that makes the keys of this run unique.
     run: Option<u64>,
     rng: Rng,
@@ -126,24 +132,30 @@ impl Picker {
     pub fn new(arguments: &LoadArguments, history: bool, other: Option<&'static dyn CommandSet>) -> Self {
         let random = RandomState::new().hash_one("load");
         let keys = arguments.keys as usize;
+        let mut rng = Rng::new(random);
+        let bytes = std::iter::repeat_with(|| rng.next_u64().to_le_bytes()).flatten();
+        let padding =
+            base64(&bytes.take(PADDING_BYTES + arguments.value_size as usize).collect::<Vec<_>>()).into_bytes();
         Self {
+            padding,
             mix: arguments.mix,
             slots: vec![Slot::default(); keys * 2],
             keys,
             value_size: arguments.value_size as usize,
             run: history.then_some(random),
-            rng: Rng::new(random),
+            rng,
             values: 0,
             other,
         }
     }
 
+    /// A unique number, padded with random text so that a compressing file system or server cannot skip the work.
     fn value(&mut self) -> Bytes {
         self.values += 1;
-        let mut value = format!("v{}.", self.values);
-        while value.len() < self.value_size {
-            value.push('x');
-        }
+        let mut value = format!("v{}.", self.values).into_bytes();
+        let missing = self.value_size.saturating_sub(value.len());
+        let start = self.rng.below((self.padding.len() - missing) as u64) as usize;
+        value.extend_from_slice(&self.padding[start..start + missing]);
         value.into()
     }
 

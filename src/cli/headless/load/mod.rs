@@ -69,7 +69,7 @@ pub struct LoadArguments {
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub keys: u64,
 
-    /// Size of each value: 64, 4KiB
+    /// Size of each value, a unique number padded with random text: 64, 4KiB
     #[arg(long, value_name = "BYTES", default_value_t = 64, value_parser = value_size)]
     pub value_size: u64,
 
