@@ -210,6 +210,8 @@ impl Evidence<'_> {
         // A sender that has just started has not sent much.
         let has_sent = match self.probed(sender, to) {
             Some((there, now_us)) => now_us.saturating_sub(there.due_since_us) >= SILENT_US,
+            // It has restarted and sent no probe yet. A remote node may also lack probes because it cannot connect.
+            None if self.reports(sender) && (sender.reach.is_none() || sender.reported_us < SILENT_US) => false,
             None => self.view.nodes.iter().any(|node| {
                 let of_sender = self.probed(node, from).filter(|_| node.id != to);
                 of_sender.is_some_and(|(it, _)| it.lost_from.of >= SHOWN)

@@ -47,7 +47,13 @@ fn silence_that_something_explains_is_no_broken_link() {
     silence(&mut cut, 1, 2, 9_000_000);
     cut.links = vec![LinkState { links: Links::One { from: N1, to: N2 }, rule: LinkRule::Cut { kind: None } }];
     assert!(matches!(link(&cut, N1, N2).reachability, Reachability::Closed { .. }) && !link(&cut, N1, N2).is_broken);
-    let explained: [(&str, Change); 3] = [
+    let explained: [(&str, Change); 5] = [
+        ("the sender has restarted in this process", |view| view.nodes[0].surroundings.links.clear()),
+        ("the sender's process has restarted", |view| {
+            view.nodes[0].surroundings.links.clear();
+            view.nodes[0].reach = Some(Reach { age_us: Some(0), ..Default::default() });
+            view.nodes[0].reported_us = 500_000;
+        }),
         ("the fault ended a moment ago", |view| view.nodes[1].surroundings.links[0].due_since_us = 99_000_000),
         ("the sender has just started", |view| view.nodes[0].surroundings.links[0].due_since_us = 98_000_000),
         ("the sender is down", |view| {
