@@ -1,11 +1,13 @@
 //! The contents of the newest log entries, so that a demo can show a write before it is committed.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::raft::{Entry, EntryKind, LogPosition};
-use crate::util::text::{clip, safe};
+use crate::util::text::{clip, is_safe, safe};
 
 /// The widest label and the widest description of a command, in terminal cells.
 const LABEL_CELLS: usize = 12;
@@ -56,9 +58,19 @@ impl LogEntry {
         Self { position: entry.position(), content }.sanitized()
     }
 
-    /// The entry with its texts made short and safe to show.
-    #[must_use]
-    pub fn sanitized(mut self) -> Self {
+    /// Makes the texts of entries from a node or a file short and safe to show.
+    pub fn sanitize_all(entries: &mut Arc<[Self]>) {
+        // A recording has millions of entries, and nearly all are fine as they are.
+        let is_fine = |text: &str, cells| {
+            is_safe(text) && if text.is_ascii() { text.len() <= cells } else { clip(text, cells) == text }
+        };
+        let needs_work = |entry: &Self| matches!(&entry.content, EntryContent::Command { label, text } if !is_fine(label, LABEL_CELLS) || !is_fine(text, TEXT_CELLS));
+        if entries.iter().any(needs_work) {
+            *entries = entries.iter().cloned().map(Self::sanitized).collect();
+        }
+    }
+
+    fn sanitized(mut self) -> Self {
         if let EntryContent::Command { label, text } = &mut self.content {
             (*label, *text) = (clip(&safe(label), LABEL_CELLS), clip(&safe(text), TEXT_CELLS));
         }

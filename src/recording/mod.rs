@@ -34,8 +34,11 @@ const BLOCK_MS: u64 = 10_000;
 /// The most that a block may become without a view.
 const BLOCK_BYTES_MAX: usize = 16 << 20;
 
-/// What a console keeps of its session: an hour or more of five busy nodes.
+/// How much of its history a dashboard or a drill keeps.
 pub const KEPT_BYTES: usize = 64 << 20;
+
+/// The same for a dashboard that was started with `--record`.
+pub const KEPT_BYTES_FOR_FILE: usize = 256 << 20;
 
 /// Something that a console was told.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -103,7 +106,7 @@ impl Block {
         for recorded in &mut records {
             let Record::View(view) = &mut recorded.record else { continue };
             for node in &mut view.nodes {
-                node.tail = node.tail.iter().cloned().map(LogEntry::sanitized).collect();
+                LogEntry::sanitize_all(&mut node.tail);
             }
             for (id, label) in view.nodes.iter().filter_map(|node| Some((node.id, node.label.as_ref()?))) {
                 crate::util::labels::set(id.0, &sanitize_str(&label.name));
@@ -134,6 +137,9 @@ impl Block {
 pub struct SessionRecorder {
     most_bytes: usize,
     is_truncated: bool,
+    ends_with_view: bool,
+    /// The newest view, if [`Self::record_idle`] left it out.
+    skipped: Option<Recorded>,
     blocks: VecDeque<Block>,
     /// The block that is being filled: records, each behind its length.
     open: Vec<u8>,
@@ -149,6 +155,8 @@ impl SessionRecorder {
         Self {
             most_bytes,
             is_truncated: false,
+            ends_with_view: false,
+            skipped: None,
             blocks: VecDeque::new(),
             open: Vec::new(),
             first_ms: 0,
@@ -160,6 +168,9 @@ impl SessionRecorder {
     /// Takes a record. Times may not fall.
     pub fn record(&mut self, at_ms: u64, record: Record) {
         let now_us = if let Record::View(view) = &record { Some(view.now_us) } else { None };
+        if let Some(skipped) = self.skipped.take().filter(|_| now_us.is_none()) {
+            self.record(skipped.at_ms, skipped.record);
+        }
         let at_ms = at_ms.max(self.last_ms);
         // What is too long to be stored is not worth a console's end.
         let Ok(bytes) = codec::encode(&Recorded { at_ms, record }) else { return };
@@ -170,6 +181,7 @@ impl SessionRecorder {
             self.first_ms = at_ms;
         }
         self.last_ms = at_ms;
+        self.ends_with_view = now_us.is_some();
         self.last_us = now_us.unwrap_or(self.last_us);
         self.open.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
         self.open.extend_from_slice(&bytes);
@@ -178,8 +190,20 @@ impl SessionRecorder {
         }
     }
 
+    /// Takes a view that shows nothing new. It is kept only directly before or after another kind of record, so that a replay
+    /// can show the cluster on both sides of an event.
+    pub fn record_idle(&mut self, at_ms: u64, view: &ClusterView) {
+        let record = Record::View(Box::new(view.clone()));
+        if self.ends_with_view {
+            self.skipped = Some(Recorded { at_ms, record });
+        } else {
+            self.record(at_ms, record);
+        }
+    }
+
     /// Forgets what was told after the last view of this moment, in microseconds of cluster time.
     pub fn forget_after(&mut self, now_us: u64) {
+        self.skipped = None;
         self.close();
         let mut from = None;
         while let Some(block) = self.blocks.pop_back_if(|block| block.last_us > now_us) {

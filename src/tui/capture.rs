@@ -29,6 +29,9 @@ const BASELINE: f64 = 12.5;
 /// What a terminal shows that was not told which colours to use.
 const PLAIN: (Color, Color) = (Color::Rgb(212, 212, 212), Color::Rgb(18, 18, 18));
 
+/// How long an asciicast keeps its full frame rate after a change: an election timeout in slow motion fits into it.
+const FULL_RATE_MS: u64 = 3_000;
+
 /// Neighbouring cells that look alike.
 struct Run {
     column: u16,
@@ -214,6 +217,8 @@ impl Canvas {
     }
 
     /// What a terminal is sent while the replay plays from where it is to its end: when, in milliseconds, and what.
+    ///
+    /// Frames are `every_ms` apart after each change, and further and further apart while nothing happens.
     pub fn play(&mut self, replay: &mut Replay, every_ms: u64) -> Vec<(u64, String)> {
         let first_ms = replay.position().at_ms;
         super::terminal::force_colors();
@@ -229,7 +234,9 @@ impl Canvas {
                 frames.push((replay.position().at_ms - first_ms, String::from_utf8_lossy(&bytes).into_owned()));
             }
             shown = next;
-            if !replay.seek(Seek::By(every_ms.cast_signed())) {
+            let (quiet_ms, until_change_ms) = replay.distance_to_changes_ms();
+            let gap_ms = (quiet_ms.saturating_sub(FULL_RATE_MS) / 4).min(until_change_ms).max(every_ms);
+            if !replay.seek(Seek::By(gap_ms.cast_signed())) {
                 return frames;
             }
         }

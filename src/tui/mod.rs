@@ -18,6 +18,7 @@ pub mod big;
 pub mod branches;
 pub mod calls;
 pub mod capture;
+pub mod changes;
 pub mod clean;
 pub mod command;
 pub mod completion;
@@ -68,7 +69,7 @@ use crate::drill::scene::Scene;
 use crate::model::grammar::Grammar;
 use crate::model::{Answer, Observation, RefusalCode, Request};
 use crate::recording::file::RecordingError;
-use crate::recording::{KEPT_BYTES, Record, RecordedLayout, Recording, SessionRecorder};
+use crate::recording::{KEPT_BYTES, KEPT_BYTES_FOR_FILE, Record, RecordedLayout, Recording, SessionRecorder};
 use crate::session::{Session, SessionHandle};
 use crate::util::signals::{self, Signals};
 use answers::TerminalFact;
@@ -286,7 +287,8 @@ impl Window {
         state.mouse = options.mouse && !is_over_ssh();
         let mut screen = Screen::take().map_err(TuiError::Terminal)?;
         screen.use_mouse(state.mouse).map_err(TuiError::Terminal)?;
-        let (past, recorder) = (None, SessionRecorder::new(KEPT_BYTES));
+        let kept_bytes = if options.record.is_some() { KEPT_BYTES_FOR_FILE } else { KEPT_BYTES };
+        let (past, recorder) = (None, SessionRecorder::new(kept_bytes));
         let branches = Branches::default();
         let mut window = Self {
             session,
@@ -372,6 +374,9 @@ impl Window {
     /// Keeps what is told.
     fn record(&mut self, event: &UiEvent) {
         let record = match event {
+            UiEvent::View(view) if !changes::is_worth_recording(&self.state.view, view) => {
+                return self.recorder.record_idle(self.state.now_ms, view);
+            }
             UiEvent::View(view) => Record::View(Box::new((**view).clone())),
             UiEvent::Observed(Observation::Event(event)) => Record::Event((**event).clone()),
             _ => return,

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use super::changes::is_unchanged;
 use super::elements::Tone;
 use super::entry_history::ToldEntries;
 use super::event::UiEvent;
@@ -56,6 +57,8 @@ pub struct Replay {
     past: Arc<Past>,
     /// The layouts of a file, each with the time from which it was shown.
     layouts: Vec<(u64, RecordedLayout)>,
+    /// The times in a file at which something happened, in rising order.
+    changes_ms: Vec<u64>,
     /// The open block, its records, and how many of them are over.
     block: usize,
     records: Vec<Recorded>,
@@ -77,16 +80,19 @@ impl Replay {
         let mut state = State::new(Arc::default(), CAPABILITIES);
         state.grammar = grammar;
         state.events.keeps_all = true;
-        let (mut history, mut layouts) = (History::default(), Vec::new());
+        let (mut history, mut layouts, mut changes_ms) = (History::default(), Vec::new(), Vec::new());
         for recorded in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
             if let Record::Layout(layout) = recorded.record {
                 layouts.push((recorded.at_ms, layout));
+            }
+            if changes_ms.last() < Some(&recorded.at_ms) && is_change(&state.view, &recorded.record) {
+                changes_ms.push(recorded.at_ms);
             }
             hear(&mut state, &mut history, recorded.record);
         }
         let State { events, told, view, .. } = state;
         let mut replay = Self::new(recording, events, told, Arc::clone(&view.past), false);
-        replay.layouts = layouts;
+        (replay.layouts, replay.changes_ms) = (layouts, changes_ms);
         replay.seek(Seek::First);
         replay
     }
@@ -102,6 +108,7 @@ impl Replay {
             told,
             past,
             layouts: Vec::new(),
+            changes_ms: Vec::new(),
             block: 0,
             records: Vec::new(),
             over: 0,
@@ -133,6 +140,17 @@ impl Replay {
     #[must_use]
     pub fn layout(&self) -> Option<RecordedLayout> {
         self.layouts.iter().rfind(|(at_ms, _)| *at_ms <= self.position.at_ms).map(|(_, layout)| *layout)
+    }
+
+    /// The time since the previous change in a file and the time until the next, in milliseconds. Its start and end count as changes.
+    #[must_use]
+    pub fn distance_to_changes_ms(&self) -> (u64, u64) {
+        let Position { at_ms, first_ms, last_ms, .. } = self.position;
+        let (past, future) = self.changes_ms.split_at(self.changes_ms.partition_point(|ms| *ms <= at_ms));
+        (
+            at_ms.saturating_sub(*past.last().unwrap_or(&first_ms)),
+            future.first().unwrap_or(&last_ms).saturating_sub(at_ms),
+        )
     }
 
     /// All that was told, the newest last.
@@ -309,6 +327,13 @@ impl Replay {
         state.replay = Some(self.position.clone());
         state.dirty = true;
     }
+}
+
+fn is_change(old: &ClusterView, record: &Record) -> bool {
+    let Record::View(new) = record else { return true };
+    // The user steps through a stopped cluster, so each of its moments is of interest.
+    let is_step = new.stopped && new.now_us != old.now_us;
+    is_step || !is_unchanged(old, new) || insight::verdict(old).word() != insight::verdict(new).word()
 }
 
 fn view_in(record: &Record) -> Option<ClusterView> {

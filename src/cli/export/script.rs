@@ -9,7 +9,7 @@
 use std::fmt::Write as _;
 
 use crate::model::grammar::Grammar;
-use crate::model::{ClusterView, Operation, Target};
+use crate::model::{ClusterView, Operation, SimulationOperation, Target};
 use crate::recording::Recording;
 use crate::tui::elements::Tone;
 use crate::tui::replay::Replay;
@@ -55,6 +55,7 @@ pub fn script(recording: Recording, grammar: Grammar) -> String {
     let lines: Vec<_> = replay.events().lines.iter().filter(|line| line.text.starts_with("$ ")).cloned().collect();
     let nodes = replay.view().nodes.len();
     let mut script = format!("# raft-tui --nodes {nodes} --plain < THIS FILE\n");
+    let mut is_stopped = false;
     for line in lines {
         // The cluster as it was when this was asked.
         replay.seek(Seek::At(line.at_us.saturating_sub(1)));
@@ -63,9 +64,15 @@ pub fn script(recording: Recording, grammar: Grammar) -> String {
         // Writing to a string cannot fail.
         let _ = match asked(&line.text, grammar).filter(|_| line.tone != Tone::Bad) {
             Some(asked) => {
-                if view.leader().is_some() {
+                // Waiting is refused while the clock is stopped.
+                if view.leader().is_some() && !is_stopped {
                     script.push_str("wait leader\n");
                 }
+                is_stopped = match grammar.parse(asked) {
+                    Ok(Operation::Stop | Operation::Simulation(SimulationOperation::Step)) => true,
+                    Ok(Operation::Resume) => false,
+                    _ => is_stopped,
+                };
                 writeln!(script, "# {at}\n{}", for_leader(asked, &view, grammar))
             }
             None => writeln!(script, "# {at} {}", line.text),

@@ -74,7 +74,7 @@ pub fn node_state(state: &mut NodeState) -> Result<(), TooMuch> {
     at_most(&state.alarms, LIST_MAX, "alarms")?;
     at_most(&state.alarm_kinds, LIST_MAX, "alarms")?;
     at_most(&state.tail, LIST_MAX, "entries")?;
-    state.tail = state.tail.iter().cloned().map(LogEntry::sanitized).collect();
+    LogEntry::sanitize_all(&mut state.tail);
     for fault in &mut state.faults {
         clean(&mut fault.by, WORD_CELLS);
         sentence(&mut fault.text);

@@ -8,7 +8,7 @@ use super::{dialog, stage, toast};
 use crate::insight;
 use crate::model::narrate::{self, Severity};
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, NodeView, Observation, Operation, OperationId,
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Observation, Operation, OperationId,
     SimulationOperation,
 };
 use crate::raft::{EventKind, NodeId};
@@ -19,41 +19,16 @@ use crate::tui::elements::{Detail, Tone};
 use crate::tui::event_log::{EventLine, Routine};
 use crate::tui::state::{InputMode, PendingOperation, State};
 use crate::tui::undo::UndoStep;
-use crate::tui::{command, milestones};
+use crate::tui::{changes, command, milestones};
 
 /// The panels of an idle cluster are drawn so often, in microseconds; the header with its verdict and clock each second.
 const IDLE_PANELS_EVERY_US: u64 = 5_000_000;
 
-/// Whether the nodes stand as before. At real pace timers, ages and counts run faster than anybody reads them: they do not
-/// count, and are drawn once a second with everything that shows seconds. A slower cluster is followed by eye.
-fn are_alike(old: &ClusterView, new: &ClusterView) -> bool {
-    if new.pace.is_slow() {
-        return old.nodes == new.nodes;
-    }
-    let standing = |node: &NodeView| {
-        let log = (node.first_index, node.last, node.commit, node.applied);
-        let is_known = (node.is_stale(), node.is_quarantined(), node.own.is_some());
-        (node.id, node.role, node.is_learner, node.term, node.voted_for, node.leader, log, is_known)
-    };
-    let is_alike =
-        |(old, new): (&NodeView, &NodeView)| standing(old) == standing(new) && old.run_state == new.run_state;
-    old.nodes.len() == new.nodes.len() && old.nodes.iter().zip(&new.nodes).all(is_alike)
-}
-
 /// The cluster published what it is.
 pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     let old = &state.view;
-    let same = are_alike(old, &view)
-        && old.faults == view.faults
-        && old.links == view.links
-        && old.clients == view.clients
-        && old.load == view.load
-        && (old.stopped, old.pace, &old.name) == (view.stopped, view.pace, &view.name)
-        && (old.session.hosting, old.session.chaos, &old.alarms)
-            == (view.session.hosting, view.session.chaos, &view.alarms)
-        && (&old.session.mode, old.session.values_masked) == (&view.session.mode, view.session.values_masked)
-        && old.dropped_details == view.dropped_details;
-    state.dirty |= !same;
+    // Timers and counts can be followed by eye only in slow motion.
+    state.dirty |= !changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes);
     let passes = |every_us: u64| old.now_us / every_us != view.now_us / every_us;
     if passes(1_000_000) {
         let is_idle = matches!(state.mode, InputMode::Browse) && insight::is_idle(old) && insight::is_idle(&view);

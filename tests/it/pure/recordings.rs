@@ -5,11 +5,14 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use raft_tui::model::grammar::Grammar;
-use raft_tui::model::{ClusterEvent, ClusterEventKind, ClusterView, RunState};
-use raft_tui::raft::NodeId;
+use raft_tui::model::{ClusterEvent, ClusterEventKind, ClusterView, EntryContent, LogEntry, Pace, RunState};
+use raft_tui::raft::{LogPosition, NodeId};
 use raft_tui::recording::file::{FORMAT, RecordingError};
 use raft_tui::recording::{Record, Recorded, Recording, SessionRecorder};
+use raft_tui::tui::TuiOptions;
 use raft_tui::tui::branches::Branches;
+use raft_tui::tui::capture::Canvas;
+use raft_tui::tui::changes::is_worth_recording;
 use raft_tui::tui::event_log::EventLine;
 use raft_tui::tui::replay::Replay;
 use raft_tui::tui::seek::Seek;
@@ -235,4 +238,83 @@ fn each_branch_of_a_simulation_keeps_what_was_told_of_it() {
     assert!(state.events.lines.iter().all(|line| state.events.line(line.serial) == Some(line)));
     branches.go_to("main".into(), 0, &mut state, &mut recorder);
     assert_eq!((state.events.lines.len(), recorder.recording().span_ms().1), (all, last));
+}
+
+/// The frames of a cluster that is idle for `seconds`, then loses n1 without an event, and runs as long again.
+fn cast(seconds: u64) -> Vec<(u64, String)> {
+    let mut recorder = SessionRecorder::new(1 << 30);
+    for second in 0..=2 * seconds {
+        let (now_us, view) = (second * 1_000_000, at(if second < seconds { 0 } else { 10 }));
+        recorder.record(second * 1_000, Record::View(Box::new(ClusterView { now_us, real_us: now_us, ..view })));
+    }
+    let mut replay = Replay::of_file(recorder.recording(), Grammar::default());
+    Canvas::new(&TuiOptions::default(), (120, 24)).expect("the default theme").play(&mut replay, 100)
+}
+
+#[test]
+fn a_cast_skips_idle_time_and_shows_each_change_when_it_happens() {
+    let (short, long) = (cast(60), cast(600));
+    assert!(long.len() < 2 * short.len(), "{} and {} frames", short.len(), long.len());
+    let mut terminal = vt100::Parser::new(24.try_into().expect("rows"), 120.try_into().expect("columns"), 0);
+    let crash = long.iter().find(|(_, output)| {
+        terminal.process(output.as_bytes());
+        terminal.screen().contents().contains("DOWN")
+    });
+    assert!(crash.is_some_and(|(at_ms, _)| (600_000..600_100).contains(at_ms)), "{crash:?}");
+    assert_eq!(long.last().map(|(at_ms, _)| *at_ms), Some(1_200_000));
+}
+
+#[test]
+fn only_an_idle_cluster_in_real_time_is_recorded_once_a_second() {
+    let mut idle = ClusterView { pace: Pace::REAL, ..at(0) };
+    views::change(&mut idle.nodes[2], |own| own.metrics.applied_per_second = 0.0);
+    let later = |view: &ClusterView, now_us| ClusterView { now_us, ..view.clone() };
+    assert!(raft_tui::insight::is_idle(&idle));
+    assert!(!is_worth_recording(&idle, &later(&idle, 50_000)));
+    assert!(is_worth_recording(&later(&idle, 990_000), &later(&idle, 1_040_000)));
+    let crashed = ClusterView { nodes: at(10).nodes, ..idle.clone() };
+    let stopped = ClusterView { stopped: true, ..idle.clone() };
+    let slow = ClusterView { pace: Pace::PEOPLE, ..idle.clone() };
+    for view in [crashed, stopped, slow] {
+        assert!(is_worth_recording(&idle, &view) && is_worth_recording(&view, &later(&view, 50_000)));
+    }
+}
+
+#[test]
+fn log_entries_from_a_file_are_made_short_and_safe() {
+    for (label, shown) in
+        [("Oslo", "Oslo"), ("0123456789abc", "0123456789a…"), ("東京東京東京東", "東京東京東…"), ("a\nb", "a\\x0ab")]
+    {
+        let (mut view, mut recorder) = (at(0), SessionRecorder::new(1 << 20));
+        let content = EntryContent::Command { label: label.into(), text: "SET".into() };
+        view.nodes[0].tail = [LogEntry { position: LogPosition::new(1, 1), content }].into();
+        recorder.record(0, Record::View(Box::new(view)));
+        let view = Replay::of_file(recorder.recording(), Grammar::default()).view();
+        assert_eq!(view.nodes[0].tail[0].content.value(), Some(shown));
+    }
+}
+
+#[test]
+fn idle_views_are_kept_on_both_sides_of_an_event() {
+    let mut recorder = SessionRecorder::new(1 << 20);
+    for tenth in 0..10 {
+        recorder.record_idle(tenth * 100, &at(tenth));
+        if tenth == 5 {
+            recorder.record(550, Record::Event(crash(1)));
+        }
+    }
+    let times: Vec<_> = records(&recorder.recording()).iter().map(|record| record.at_ms).collect();
+    assert_eq!(times, [0, 500, 550, 600]);
+}
+
+#[test]
+fn an_exported_script_does_not_wait_while_the_clock_is_stopped() {
+    let mut recorder = recorder(1 << 20, 2);
+    for operation in ["stop", "crash n1", "resume", "heal"] {
+        let line = format!("$ {operation}: done");
+        recorder.record(200, Record::Answer { at_us: 200_000, line, is_good: true, is_milestone: false });
+    }
+    let script = raft_tui::cli::export::script::script(recorder.recording(), Grammar::default());
+    let lines: Vec<_> = script.lines().filter(|line| !line.starts_with('#')).collect();
+    assert_eq!(lines, ["wait leader", "stop", "crash n1", "resume", "wait leader", "heal"]);
 }

@@ -145,6 +145,7 @@ fn the_documented_limits_are_those_of_the_code() {
         ("`time_box` of a drill", exact_duration(drill::TIME_BOX_US_MAX)),
         ("clients of a drill", grouped(drill::CLIENTS_MAX)),
         ("rate of a drill", grouped(drill::RATE_MAX.into()) + "/s"),
+        ("recording with `--record`", size(raft_tui::recording::KEPT_BYTES_FOR_FILE)),
         ("recording of a dashboard or drill", size(raft_tui::recording::KEPT_BYTES)),
         ("moments in an HTML export", count(story::MOMENTS_MAX)),
         ("events in an HTML export", count(story::EVENTS_MAX)),
