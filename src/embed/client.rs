@@ -32,6 +32,9 @@ const ARM_WITHIN: Duration = Duration::from_secs(5);
 
 /// A cluster client. Clones are cheap, share connections, and can be used concurrently.
 ///
+/// Clone one client instead of connecting several times: requests that share a connection are sent
+/// in batches, which costs the leader less.
+///
 /// The client follows leader changes automatically and applies a timeout to each request. Get one
 /// from [`Cluster::client`](crate::Cluster::client), or connect to [`Server`](crate::Server)s:
 ///
