@@ -59,6 +59,9 @@ impl System {
         let output = output.with_context(|| format!("starting {}", program.display()))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let version = text.lines().next().unwrap_or("unknown").to_owned();
+        if kind == Kind::RaftTui && !version.starts_with("raft-tui ") {
+            bail!("{} is not a build of raft-tui: `--version` prints `{version}`", program.display());
+        }
         Ok(Self { kind, program, version, own_load: false, baseline: None, flags: &[] })
     }
 

@@ -49,7 +49,7 @@ use cluster::System;
 use machine::Machine;
 use measure::Bench;
 use options::{Options, Role};
-use report::{Report, SystemNote};
+use report::{BASELINE, Report, SystemNote};
 use systems::Kind;
 
 /// Tells how far the measurements are.
@@ -103,7 +103,7 @@ fn systems(options: &Options) -> anyhow::Result<Vec<System>> {
     let ours = System::new(Kind::RaftTui, &options.raft_tui)?;
     let mut systems = vec![ours.clone()];
     for program in &options.baseline {
-        let name = format!("baseline {}", program.file_name().unwrap_or_default().display());
+        let name = format!("{BASELINE}{}", program.file_name().unwrap_or_default().display());
         systems.push(System { baseline: Some(name.leak()), ..System::new(Kind::RaftTui, program)? });
     }
     systems.push(System { own_load: true, ..ours });
@@ -118,9 +118,9 @@ fn systems(options: &Options) -> anyhow::Result<Vec<System>> {
 
 fn note(system: &System, nodes: u64) -> SystemNote {
     let (differs, settings) = if system.own_load {
-        ("the same, driven by the command `raft-tui load`".to_owned(), String::new())
+        ("the build under test, driven by the command `raft-tui load`".to_owned(), String::new())
     } else if system.baseline.is_some() {
-        ("runs the nodes of another build, driven by the same client".to_owned(), String::new())
+        ("runs the nodes of another build, with the same settings and client".to_owned(), String::new())
     } else {
         (system.kind.differs().to_owned(), systems::settings(system.kind, &system.program, nodes))
     };

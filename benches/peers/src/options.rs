@@ -155,7 +155,7 @@ impl Options {
         );
         let mut names = BTreeSet::new();
         for program in &self.baseline {
-            ensure!(program.is_file(), "--baseline {}: no such file", program.display());
+            ensure!(program.is_file(), "--baseline {} is not a file: name a raft-tui executable", program.display());
             ensure!(
                 names.insert(program.file_name()),
                 "--baseline {}: another baseline has the same file name; rename one of them",

@@ -22,6 +22,8 @@ use crate::snapshots::{self, SnapshotRun};
 const VERSION: u32 = 1;
 /// What the others are compared with.
 const OURS: [&str; 2] = ["raft-tui", "raft-tui load"];
+/// The names of other builds of raft-tui start with this.
+pub(crate) const BASELINE: &str = "baseline ";
 /// Foreign work that is worth a warning, in cores.
 const BUSY_CORES: f64 = 0.1;
 
@@ -261,8 +263,8 @@ impl Report {
             line(
                 text,
                 format_args!(
-                    "\n**The machine was busy with other things ({:.1} cores at the median): only the ratios mean \
-                     something, and they little.**",
+                    "\n**The machine was busy with other things ({:.1} cores at the median): rely only on large \
+                     differences.**",
                     others.median
                 ),
             );
@@ -278,7 +280,7 @@ impl Report {
             &[
                 "clients",
                 "system",
-                "a second",
+                "ops/s",
                 "p50 ms",
                 "p99 ms",
                 "p99.9 ms",
@@ -325,8 +327,8 @@ impl Report {
         if others.is_empty() || !runs.iter().any(|run| OURS.contains(&run.system.as_str())) {
             return;
         }
-        text.push_str("\nRatios, each the median of the ratios by round:\n\n");
-        row(text, &["clients", "ratio", "a second", "by round", "p50", "p99", "p99.9", "servers' CPU"]);
+        text.push_str("\nRatios (medians of the rounds). Higher is better for ops/s, lower for the rest:\n\n");
+        row(text, &["clients", "ratio", "ops/s", "by round", "p50", "p99", "p99.9", "servers' CPU"]);
         rule(text, 8);
         let clients: BTreeSet<_> = runs.iter().map(|run| run.clients).collect();
         for clients in clients {
@@ -341,7 +343,8 @@ impl Report {
                 };
                 let by_round: Vec<_> =
                     ratios(&|run| run.per_second).iter().map(|ratio| format!("{ratio:.2}")).collect();
-                if by_round.is_empty() {
+                // A baseline is compared only under the same client.
+                if by_round.is_empty() || (other.starts_with(BASELINE) && *ours != OURS[0]) {
                     continue;
                 }
                 row(
