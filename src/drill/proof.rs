@@ -30,6 +30,10 @@ use crate::raft::{Epoch, NodeId};
 use crate::transport::faults::Rules;
 use crate::util::units::{counted, duration, size};
 
+// A node reports why it halted only as text. Drills of every release look for these phrases in it.
+const HALT_DISK_FAILED: &str = "injected fault";
+const HALT_DISK_FULL: &str = "the disk is full";
+
 /// What a fault claims to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FaultClaim {
@@ -242,8 +246,8 @@ impl FaultClaim {
         let all = LinkRule::Cut { kind: None };
         match operation {
             Operation::Crash(target) => nodes(target).map(Self::Down),
-            Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, "injected fault")),
-            Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, "the disk is full")),
+            Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FAILED)),
+            Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FULL)),
             Operation::Pause(target) => nodes(target).map(Self::Paused),
             Operation::SlowDisk { node, delay_us } if *delay_us > 0 => {
                 nodes(node).map(|nodes| Self::SlowDisk(nodes, *delay_us))
@@ -669,4 +673,14 @@ fn share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Measured) -> (bo
     // What is held back is overtaken only where something follows at once.
     let least = if matches!(rule, LinkRule::Reorder { .. }) { asked / 4.0 } else { asked - by_chance.max(asked * 0.3) };
     (seen >= least && seen <= asked + by_chance.max(asked * 0.3), sentence)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn halt_phrases_match_released_versions() {
+        assert_eq!([HALT_DISK_FAILED, HALT_DISK_FULL], ["injected fault", "the disk is full"]);
+    }
 }

@@ -116,7 +116,7 @@ impl Client {
                 Ok(Applied { reply, index: position.index.0, term: position.term.0 })
             }
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Unknown { why }, .. }) => {
-                Err(SubmitError::Unknown(why.into_owned()))
+                Err(SubmitError::Unknown(why.to_string()))
             }
             AskResult::NoAnswer => Err(SubmitError::Unknown("the cluster stopped before it responded".to_owned())),
             AskResult::NotTaken => Err(SubmitError::NotApplied("the cluster has stopped".to_owned())),
@@ -181,7 +181,7 @@ pub(super) const fn ticks(at_most: Duration) -> Ticks {
 pub(super) fn why(answer: &Answer) -> String {
     match answer {
         Answer::Client { outcome: ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why }, .. } => {
-            why.clone().into_owned()
+            why.to_string()
         }
         Answer::Refused { why, .. } | Answer::TimedOut { why } => why.clone(),
         answer => narrate::answer(answer),

@@ -267,10 +267,14 @@ fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, c
             let entry = index.of_entry().map(|index| format!(" at entry {index}")).unwrap_or_default();
             format!("{reply} (read{from}{entry}, after {took})")
         }
-        ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why } => format!("not applied: {}", safe(why)),
+        ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why } => {
+            format!("not applied: {}", safe(&why.to_string()))
+        }
         ClientOutcome::NotLeader { .. } => "not applied: the node is not the leader".into(),
         ClientOutcome::Busy { .. } => "not applied: the node is busy".into(),
-        ClientOutcome::Unknown { why } => format!("outcome unknown, it may still be applied: {}", safe(why)),
+        ClientOutcome::Unknown { why } => {
+            format!("outcome unknown, it may still be applied: {}", safe(&why.to_string()))
+        }
         ClientOutcome::SessionExpired => format!("unknown: {SESSION_EXPIRED}"),
     }
 }

@@ -15,6 +15,7 @@ mod background;
 mod commit_notices;
 mod disk_watch;
 pub mod driver;
+mod failure;
 mod group;
 mod handle;
 pub(crate) mod histogram;
@@ -33,7 +34,6 @@ mod waiting;
 #[doc(hidden)]
 pub mod writer;
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
@@ -50,6 +50,7 @@ use crate::storage::Snapshots;
 use crate::util::mutants::mutant;
 pub use applier::Applier;
 use applier::{AppliedEntry, Done};
+pub use failure::FailureReason;
 use meters::{LogFacts, Meters};
 use trouble::Trouble;
 use waiting::WaitingClients;
@@ -213,35 +214,22 @@ pub enum ClientOutcome {
     },
     /// The command had no effect and never will.
     NotApplied {
-        /// The reason, for people.
-        why: Cow<'static, str>,
+        /// The cause.
+        why: FailureReason,
     },
     /// The command may take effect later, or never.
     Unknown {
-        /// The reason, for people.
-        why: Cow<'static, str>,
+        /// The cause.
+        why: FailureReason,
     },
     /// The read was not answered. It can be repeated, because reads change nothing.
     ReadFailed {
-        /// The reason, for people.
-        why: Cow<'static, str>,
+        /// The cause.
+        why: FailureReason,
     },
     /// The client's session has expired. The command does not act any more, but may have acted before: its outcome is
     /// unknown.
     SessionExpired,
-}
-
-impl ClientOutcome {
-    /// Why the outcome of an appended entry is unknown.
-    pub(crate) const UNCONFIRMED: &'static str = "it is in the leader's log, but no majority confirmed it in time";
-    /// Why a command had no effect that another leader has replaced.
-    pub const REPLACED: &str = "another leader's entry was committed in its place";
-    /// Why a request had no effect that came too early or too late.
-    pub const NOT_RUNNING: &str = "the node does not run";
-    /// Why nothing was done in a session: not every member has said yet that it knows them.
-    pub const UNREAD: &str = "not every member is known to run a version with client sessions";
-    /// Reasons that pass: the same request may have an effect when it is asked again, here or elsewhere.
-    pub const PASSING: [&str; 3] = [Self::REPLACED, Self::NOT_RUNNING, Self::UNREAD];
 }
 
 /// The state of a node, machine and sessions, frozen after one entry.

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 
-use super::ClientOutcome;
+use super::{ClientOutcome, FailureReason};
 use crate::raft::{COMMAND_BYTES_MAX, Index, LogPosition, Outcome, Ticket};
 use crate::util::mutants::mutant;
 use crate::util::queue_map::QueueMap;
@@ -80,8 +80,8 @@ impl WaitingClients {
             (Outcome::NotLeader { leader }, _) | (Outcome::ReadAborted { leader }, Wait::Command(_)) => {
                 ClientOutcome::NotLeader { leader }
             }
-            (Outcome::ChangeRefused(refusal), _) => ClientOutcome::NotApplied { why: refusal.to_string().into() },
-            (Outcome::Unread, _) => ClientOutcome::NotApplied { why: ClientOutcome::UNREAD.into() },
+            (Outcome::ChangeRefused(refusal), _) => ClientOutcome::NotApplied { why: refusal.into() },
+            (Outcome::Unread, _) => ClientOutcome::NotApplied { why: FailureReason::SessionsUnavailable },
             (Outcome::TooLong { bytes }, _) => {
                 let why = format!("a command of {bytes} bytes is too long; the limit is {COMMAND_BYTES_MAX}");
                 ClientOutcome::NotApplied { why: why.into() }
@@ -123,7 +123,7 @@ impl WaitingClients {
             let mine = mutant!("Z20", (index, term) == (position.index, position.term), index == position.index);
             match outcome.take_if(|_| mine) {
                 Some(outcome) => answer(ticket, outcome),
-                None => answer(ticket, ClientOutcome::NotApplied { why: ClientOutcome::REPLACED.into() }),
+                None => answer(ticket, ClientOutcome::NotApplied { why: FailureReason::Replaced }),
             }
         }
     }
@@ -146,7 +146,7 @@ impl WaitingClients {
                     let why = match appended {
                         Some(position) => {
                             self.commands.remove((position.index, position.term));
-                            ClientOutcome::UNCONFIRMED.into()
+                            FailureReason::Unconfirmed
                         }
                         None => "no response in time".into(),
                     };

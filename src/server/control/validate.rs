@@ -10,7 +10,7 @@ use crate::model::LogEntry;
 use crate::model::event::{ClusterEvent, ClusterEventKind};
 use crate::model::observation::MEMBERS_MAX;
 use crate::model::own_report::{OwnReport, RunState};
-use crate::node::ClientOutcome;
+use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::EventKind;
 use crate::util::text::{Untrusted, is_safe};
 
@@ -144,7 +144,11 @@ pub fn reply(reply: &mut ControlReply) {
         ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => sentence(text),
         ControlReply::Client(
             ClientOutcome::NotApplied { why } | ClientOutcome::Unknown { why } | ClientOutcome::ReadFailed { why },
-        ) => sentence(why.to_mut()),
+        ) => {
+            if let FailureReason::Other(message) = why {
+                sentence(message.to_mut());
+            }
+        }
         ControlReply::Client(
             ClientOutcome::Applied { .. }
             | ClientOutcome::Value { .. }

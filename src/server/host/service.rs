@@ -23,7 +23,7 @@ use crate::model::{
 use crate::node::driver::{
     AnswerTo, ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report,
 };
-use crate::node::{ClientOutcome, FrozenState};
+use crate::node::{ClientOutcome, FailureReason, FrozenState};
 use crate::raft::{Index, LogVersion, MemberChange, NodeId, Role, SESSIONS_SINCE};
 use crate::server::Timing;
 use crate::server::control::live_tokens::LiveTokens;
@@ -370,7 +370,7 @@ impl HostedNode {
         }
         let since = *since.get_or_insert_with(Instant::now);
         if since.elapsed() < CONNECTING_FOR {
-            return Some(ControlReply::Client(ClientOutcome::NotApplied { why: ClientOutcome::UNREAD.into() }));
+            return Some(ControlReply::Client(ClientOutcome::NotApplied { why: FailureReason::SessionsUnavailable }));
         }
         let who = waits_for.map_or_else(|| "a member".to_owned(), |node| node.to_string());
         let why = format!("{who} is not connected, or runs an older version without client sessions");
@@ -386,7 +386,7 @@ impl HostedNode {
 
     /// Gives a request to the node; one that does not run, or has too many, is no reason to wait.
     fn send(&self, request: ClientRequest, asker: Asker) {
-        let not_running = || ClientOutcome::NotApplied { why: ClientOutcome::NOT_RUNNING.into() };
+        let not_running = || ClientOutcome::NotApplied { why: FailureReason::NotRunning };
         let Some(requests) = lock(&self.open).as_ref().map(|open| open.requests.clone()) else {
             return asker.answer(not_running());
         };
@@ -554,7 +554,9 @@ impl NodeService for HostedNode {
                 sent.map_err(|_| Refused::new(RefusalCode::NotReady, "the node is busy or not running"))?;
                 match answered.await.map_err(|_| gone())? {
                     ClientOutcome::Value { .. } => {}
-                    ClientOutcome::ReadFailed { why } => return Err(Refused::new(RefusalCode::NotReady, why)),
+                    ClientOutcome::ReadFailed { why } => {
+                        return Err(Refused::new(RefusalCode::NotReady, why.to_string()));
+                    }
                     _ => return Err(Refused::new(RefusalCode::NoLeader, "no leader is known to this node")),
                 }
             }

@@ -9,7 +9,6 @@
 //! Kept true: a command is applied at most once for each time it was submitted.
 //! Not here: numbers (`sessions.rs`), how a node is asked (`member.rs`), what it does with a request (`node/`).
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,8 +28,8 @@ use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::{NodeReply, RequestError};
 use crate::model::{Answer, ClientsView, ClusterView, Level, Operation, RefusalCode, narrate, policy};
-use crate::node::ClientOutcome;
 use crate::node::meters::{Rate, Samples};
+use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Ticks};
 use crate::session::clock::SessionClock;
 use crate::session::member::{Answered, NodeHandle, NodeRequest};
@@ -327,9 +326,11 @@ impl Clients {
                     sessions.opened(position.index, self.now_us());
                 }
                 Answer::Refused { code: RefusalCode::Unsupported, .. } => sessions.unsupported(self.now_us()),
-                Answer::Client { outcome: ClientOutcome::NotApplied { why }, node, took_us }
-                    if why == ClientOutcome::UNCONFIRMED =>
-                {
+                Answer::Client {
+                    outcome: ClientOutcome::NotApplied { why: FailureReason::Unconfirmed },
+                    node,
+                    took_us,
+                } => {
                     let why =
                         "no majority confirmed the client's new session in time, so the write was not sent".into();
                     return Err(Answer::Client { outcome: ClientOutcome::NotApplied { why }, node, took_us });
@@ -544,9 +545,9 @@ struct RequestState {
     /// A refusal of this kind says something about the request itself, and is its answer.
     told_by: Option<RefusalCode>,
     /// Why there is no answer yet.
-    why: Cow<'static, str>,
+    why: FailureReason,
     /// Why it may have acted, if it may.
-    maybe_acted: Option<Cow<'static, str>>,
+    maybe_acted: Option<FailureReason>,
 }
 
 /// What a client does with an outcome.
@@ -554,7 +555,7 @@ enum Next {
     /// It is the answer.
     Answer(ClientOutcome),
     /// Ask again, at this node if it is known which.
-    Retry { at: Option<NodeId>, because: Cow<'static, str> },
+    Retry { at: Option<NodeId>, because: FailureReason },
 }
 
 impl RequestState {
@@ -612,11 +613,7 @@ impl RequestState {
                 return Next::Answer(ClientOutcome::Unknown { why: narrate::SESSION_EXPIRED.into() });
             }
             // That is true of what was sent to this node, not of what was sent before.
-            ClientOutcome::NotApplied { why }
-                if self.maybe_acted.is_some() || ClientOutcome::PASSING.contains(&&*why) =>
-            {
-                (None, why)
-            }
+            ClientOutcome::NotApplied { why } if self.maybe_acted.is_some() || why.is_transient() => (None, why),
             ClientOutcome::Applied { .. }
             | ClientOutcome::Value { .. }
             | ClientOutcome::Unknown { .. }

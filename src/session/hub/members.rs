@@ -16,7 +16,7 @@ use super::Hub;
 use super::clients::Clients;
 use super::operations::{Begun, Progress};
 use crate::model::{Answer, ClusterView, MemberOperation, MemberPlan, OperationId, RefusalCode, Refused, narrate};
-use crate::node::ClientOutcome;
+use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
 use crate::session::clock::SessionClock;
 use crate::transport::address::is_same;
@@ -202,14 +202,15 @@ impl Step {
                     let reached = reached.unwrap_or_else(|| Err(self.not_yet(&views.borrow())));
                     return reached.map_err(|refused| Refused::unknown(refused.why));
                 }
-                Answer::Client { outcome: ClientOutcome::NotApplied { why }, .. } => why.into_owned(),
+                Answer::Client { outcome: ClientOutcome::NotApplied { why }, .. } => why,
                 Answer::Client { outcome: ClientOutcome::Unknown { why }, .. } => {
                     may_be_taken = true;
-                    why.into_owned()
+                    why
                 }
                 other => return Err(failure(narrate::answer(&other), may_be_taken)),
             };
-            let is_under_way = why == ChangeRefusal::UnderWay.to_string();
+            let is_under_way = why == FailureReason::ChangeInProgress;
+            let why = why.to_string();
             // The promotion that is under way may be that of an interrupted attempt at this very step.
             may_be_taken |=
                 is_under_way && self.changes.iter().any(|change| matches!(change, MemberChange::Promote(_)));

@@ -86,9 +86,9 @@ pub(super) fn refusals(answers: &Answers) -> Vec<(NodeId, Refused)> {
             Ok(NodeReply::Done(_)) => return None,
             Ok(NodeReply::Refused { code, why }) => Refused::new(*code, why.clone()),
             Ok(NodeReply::Client(ClientOutcome::NotApplied { why })) => {
-                Refused::new(RefusalCode::Unreachable, why.clone())
+                Refused::new(RefusalCode::Unreachable, why.to_string())
             }
-            Ok(NodeReply::Client(ClientOutcome::Unknown { why })) => Refused::unknown(why.clone()),
+            Ok(NodeReply::Client(ClientOutcome::Unknown { why })) => Refused::unknown(why.to_string()),
             Ok(_) => Refused::new(RefusalCode::Invalid, "it sent an unexpected response"),
             Err(error) if error.maybe_acted => Refused::unknown(error.why.clone()),
             Err(error) => Refused::new(RefusalCode::Unreachable, error.why.clone()),

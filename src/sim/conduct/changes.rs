@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::leading::Leading;
 use super::{Facts, ROUNDING_TICKS, Step};
 use crate::check::{CheckResult, Property};
-use crate::node::{ClientOutcome, NodeInput, NodeOutput};
+use crate::node::{ClientOutcome, FailureReason, NodeInput, NodeOutput};
 use crate::raft::{
     Cause, Configuration, Envelope, EventKind, Index, MemberChange, Message, NodeId, Role, Ticket, TransferError,
 };
@@ -97,7 +97,7 @@ const fn has_started(outcome: Result<NodeId, TransferError>) -> bool {
 
 fn is_refusal(outcome: &ClientOutcome) -> bool {
     match outcome {
-        ClientOutcome::NotApplied { why } => why != ClientOutcome::REPLACED,
+        ClientOutcome::NotApplied { why } => *why != FailureReason::Replaced,
         other => matches!(other, ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. }),
     }
 }

@@ -105,7 +105,7 @@ impl World<'_> {
             let NodeOutput::Answer(ticket, outcome) = output else { continue };
             match (incarnation.stamps.remove(ticket), outcome) {
                 (Some(stamp), ClientOutcome::SessionExpired) => self.judge.sessions().check_expired(stamp)?,
-                (Some(stamp), ClientOutcome::NotApplied { why }) if !ClientOutcome::PASSING.contains(&&**why) => {
+                (Some(stamp), ClientOutcome::NotApplied { why }) if !why.is_transient() => {
                     self.judge.sessions().check_not_applied(stamp, applied_before)?;
                 }
                 _ => {}

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::engine::native::own::merged;
 use crate::model::{ClusterEventKind, RunState};
 use crate::node::driver::{self, AnswerTo, Observed, PendingRequest, PendingTransfer, Report, Trouble};
-use crate::node::{ClientOutcome, FrozenState, NodeInput};
+use crate::node::{ClientOutcome, FailureReason, FrozenState, NodeInput};
 use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term, Ticket, TransferError};
 use crate::server::host::service::{Asker, HostedNode};
 use crate::sim::{DrivenWorld, HostEvent, HostEventKind, MessageLabel};
@@ -192,7 +192,7 @@ impl Inner {
                 host.clients.insert(ticket, asker);
                 host.backups.extend(backup.map(|to| (ticket, to)));
             }
-            _ => asker.answer(ClientOutcome::NotApplied { why: ClientOutcome::NOT_RUNNING.into() }),
+            _ => asker.answer(ClientOutcome::NotApplied { why: FailureReason::NotRunning }),
         }
         self.settle();
     }

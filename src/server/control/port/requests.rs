@@ -149,7 +149,7 @@ fn size(reply: &ControlReply) -> usize {
         ControlReply::Client(outcome) => match outcome {
             ClientOutcome::Applied { reply, .. } | ClientOutcome::Value { reply, .. } => reply.len(),
             ClientOutcome::NotApplied { why } | ClientOutcome::Unknown { why } | ClientOutcome::ReadFailed { why } => {
-                why.len()
+                why.wire_text().len()
             }
             ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::SessionExpired => 0,
         },

@@ -230,7 +230,7 @@ impl Server {
         let read = ClientRequest::Read { query: Bytes::new(), by_lease: false };
         let answer = match timeout(READY_WITHIN, self.node.ask(read)).await {
             Ok(Ok(ClientOutcome::Value { .. })) => Ok(()),
-            Ok(Ok(ClientOutcome::ReadFailed { why })) => Err(why.into()),
+            Ok(Ok(ClientOutcome::ReadFailed { why })) => Err(why.to_string()),
             Ok(_) => Err("no leader is known to this node".to_owned()),
             Err(_) => Err(format!("no majority has confirmed a read within {} s", READY_WITHIN.as_secs())),
         };

@@ -1,0 +1,122 @@
+//! The reason that a client request did not succeed.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::raft::ChangeRefusal;
+
+/// Why a request was not applied, or why its outcome is unknown.
+///
+/// The control protocol carries a reason as text. Deserialization turns the texts that clients act
+/// on into variants, so that no other code compares text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FailureReason {
+    /// A later leader committed a different entry at the command's index.
+    Replaced,
+    /// The node is starting or stopping.
+    NotRunning,
+    /// Some member has not yet announced support for client sessions.
+    SessionsUnavailable,
+    /// The leader appended the command, but the request timed out before it was committed.
+    Unconfirmed,
+    /// An earlier membership change has not finished.
+    ChangeInProgress,
+    /// A message for the user, which does not affect retries.
+    Other(Cow<'static, str>),
+}
+
+impl FailureReason {
+    /// Whether the same request may succeed if the client sends it again, to any node.
+    pub const fn is_transient(&self) -> bool {
+        matches!(self, Self::Replaced | Self::NotRunning | Self::SessionsUnavailable)
+    }
+
+    /// Released clients compare these sentences, so they must never change. To reword one for
+    /// users, change the `Display` implementation instead.
+    pub(crate) fn wire_text(&self) -> &str {
+        match self {
+            Self::Replaced => "another leader's entry was committed in its place",
+            Self::NotRunning => "the node does not run",
+            Self::SessionsUnavailable => "not every member is known to run a version with client sessions",
+            Self::Unconfirmed => "it is in the leader's log, but no majority confirmed it in time",
+            Self::ChangeInProgress => "another change of the members is under way: wait until it is complete",
+            Self::Other(message) => message,
+        }
+    }
+}
+
+impl fmt::Display for FailureReason {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.wire_text())
+    }
+}
+
+impl Serialize for FailureReason {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.wire_text())
+    }
+}
+
+impl<'de> Deserialize<'de> for FailureReason {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let known =
+            [Self::Replaced, Self::NotRunning, Self::SessionsUnavailable, Self::Unconfirmed, Self::ChangeInProgress];
+        Ok(known.into_iter().find(|reason| reason.wire_text() == text).unwrap_or_else(|| text.into()))
+    }
+}
+
+impl From<ChangeRefusal> for FailureReason {
+    fn from(refusal: ChangeRefusal) -> Self {
+        match refusal {
+            ChangeRefusal::UnderWay => Self::ChangeInProgress,
+            other => other.to_string().into(),
+        }
+    }
+}
+
+impl From<String> for FailureReason {
+    fn from(message: String) -> Self {
+        Self::Other(message.into())
+    }
+}
+
+impl From<&'static str> for FailureReason {
+    fn from(message: &'static str) -> Self {
+        Self::Other(message.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::util::codec::{decode, encode};
+
+    #[test]
+    fn wire_format_matches_released_versions() {
+        let cases = [
+            ("another leader's entry was committed in its place", FailureReason::Replaced, true),
+            ("the node does not run", FailureReason::NotRunning, true),
+            (
+                "not every member is known to run a version with client sessions",
+                FailureReason::SessionsUnavailable,
+                true,
+            ),
+            ("it is in the leader's log, but no majority confirmed it in time", FailureReason::Unconfirmed, false),
+            (
+                "another change of the members is under way: wait until it is complete",
+                ChangeRefusal::UnderWay.into(),
+                false,
+            ),
+            ("any other text", FailureReason::Other("any other text".into()), false),
+        ];
+        for (text, reason, is_transient) in cases {
+            let released = encode(&text).unwrap();
+            assert_eq!(encode(&reason).unwrap(), released, "{text}");
+            assert_eq!(decode::<FailureReason>(&released).unwrap(), reason);
+            assert_eq!(reason.is_transient(), is_transient, "{text}");
+        }
+    }
+}
