@@ -5,6 +5,7 @@ pub mod durable;
 pub mod input;
 pub mod labels;
 pub mod mutants;
+pub mod open_files;
 pub mod output;
 pub mod process_group;
 pub(crate) mod queue_map;
