@@ -4,7 +4,7 @@ name: raft-tui
 x-node: &node
   build: { context: .., dockerfile: deploy/Dockerfile }
   # The owner of ./secret and ./data.
-  user: ${RAFT_USER:?set it to your UID:GID}
+  user: ${RAFT_USER:?write RAFT_USER=UID:GID to deploy/.env}
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -29,7 +29,12 @@ metadata:
 spec:
   serviceName: raft
   replicas: 3
+  # No pod becomes ready until a majority is running, so they must start together.
   podManagementPolicy: Parallel
+  # A rolling update ignores the disruption budget, and stops a pod even while another is down.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null # Clears the default that an existing StatefulSet has.
   selector:
     matchLabels: { app: raft }
   template:

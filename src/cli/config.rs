@@ -5,7 +5,7 @@
 //! id = "n2"
 //! listen = "127.0.0.1:7002"
 //! control = "127.0.0.1:7102"
-//! data-dir = "/var/lib/raft-tui"
+//! data-dir = "/var/lib/raft-tui/data"
 //! token-file = "/etc/raft-tui/tokens"
 //!
 //! [peers]

@@ -62,7 +62,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("context delete", &["staging"]),
     ("snapshot save", &["monday.backup --endpoints 10.0.0.1:7101", "- | gzip > monday.backup.gz"]),
     ("snapshot inspect", &["monday.backup"]),
-    ("snapshot restore", &["monday.backup --data-dir /var/lib/raft-tui"]),
+    ("snapshot restore", &["monday.backup --data-dir /var/lib/raft-tui/data"]),
     ("scene list", &[""]),
     ("scene show", &["elect > mine.toml"]),
     ("scene notes", &["notes.txt"]),

@@ -18,6 +18,7 @@ pub mod load;
 pub mod manual;
 pub mod member;
 pub mod outcome;
+mod ownership;
 pub mod recover;
 pub mod snapshot;
 mod spool;

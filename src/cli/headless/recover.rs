@@ -10,6 +10,7 @@ use clap::Args;
 
 use super::super::Exit;
 use super::super::node::{CLUSTER, cluster_name};
+use super::ownership::OwnerChange;
 use super::snapshot::tell_start;
 use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::paths::resolved;
@@ -19,7 +20,7 @@ use crate::util::text::sanitize_str;
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Example:
-  raft-tui recover --data-dir /var/lib/raft-tui --as-only-member
+  raft-tui recover --data-dir /var/lib/raft-tui/data --as-only-member
 
 Use this only if a majority of nodes is permanently lost. If you can restart
 enough of them, do that instead. See docs/operating/backup.md.";
@@ -63,8 +64,15 @@ pub fn run(
         );
     }
     let name = cluster.as_deref();
+    let owner_change = OwnerChange::plan(&to, data_dir);
+    let mut finish = |id| {
+        if let Some(change) = &owner_change {
+            change.apply(out)?;
+        }
+        tell_result(id, name, &to, out)
+    };
     if let Some(id) = rescue::recovered_before(data_dir, &to, name) {
-        return tell_result(id, name, &to, out);
+        return finish(id);
     }
     let survivor = Survivor::open(data_dir, &to)?;
     let (id, last) = (survivor.id(), survivor.last());
@@ -93,7 +101,7 @@ pub fn run(
         }
     }
     survivor.found(name)?;
-    tell_result(id, name, &to, out)
+    finish(id)
 }
 
 fn tell_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use super::super::Exit;
 use super::super::node::cluster_name;
+use super::ownership::OwnerChange;
 use super::spool::Spool;
 use super::{End, Endpoints, Output, OutputArguments};
 use crate::cli::errors::{NotAllowed, NotReached};
@@ -265,7 +266,11 @@ fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<
     let members = members.as_ref().map_or_else(|| vec![*id], |MemberIds(nodes)| nodes.clone());
     let wanted =
         Restoration { data_dir: data_dir.clone(), id: *id, members: members.clone(), cluster: cluster.clone() };
+    let owner_change = OwnerChange::plan(data_dir, data_dir);
     rescue::restore(&backup, &wanted)?;
+    if let Some(change) = owner_change {
+        change.apply(out)?;
+    }
     let name = sanitize_str(cluster.as_ref().unwrap_or(&backup.label.name));
     let last = backup.covers.last.index;
     writeln!(

@@ -171,6 +171,7 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
         }
         return Ok((Some(spec.cluster_id.unwrap_or(record.cluster)), record.configuration));
     }
+    check_not_nested(path)?;
     // A fence that cannot be read is judged by the store, which knows what that means.
     let joins = !spec.join.is_empty();
     if !spec.bootstrap && !joins && holds_nothing(path) {
@@ -183,6 +184,17 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
     let members = Configuration::new(spec.peers.keys().copied());
     let cluster = spec.cluster_id.unwrap_or_else(|| cluster_id::of(&spec.cluster, &members, spec.chaos));
     Ok((Some(cluster), members))
+}
+
+/// Refuses to create a node directly inside the data directory of another. This happens when the
+/// settings name `DIR/data` on a host that keeps its data in `DIR`, and could start an empty cluster.
+fn check_not_nested(path: &Path) -> Result<(), HostError> {
+    let parent = durable::parent(path);
+    if holds_nothing(path) && identity(parent).is_some() {
+        let parent = parent.display();
+        return Err(folder(path, format!("is empty, but {parent} holds a node's data: set --data-dir to {parent}")));
+    }
+    Ok(())
 }
 
 pub(super) fn cannot_create(path: &Path, error: &io::Error) -> HostError {
