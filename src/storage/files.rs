@@ -104,9 +104,19 @@ impl Files for OsFiles {
     }
 
     fn boot(&self) -> Option<u128> {
-        let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-        u128::from_str_radix(&id.trim().replace('-', ""), 16).ok()
+        u128::from_str_radix(&boot_uuid()?.trim().replace('-', ""), 16).ok()
     }
+}
+
+#[cfg(not(target_os = "macos"))]
+fn boot_uuid() -> Option<String> {
+    fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()
+}
+
+#[cfg(target_os = "macos")]
+fn boot_uuid() -> Option<String> {
+    use sysctl::Sysctl as _;
+    sysctl::Ctl::new("kern.bootsessionuuid").and_then(|control| control.value_string()).ok()
 }
 
 #[derive(Debug)]
@@ -190,4 +200,15 @@ pub(super) fn temporary(path: &Path) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".tmp");
     path.with_file_name(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn boot_id_is_available_and_stable() {
+        let first = OsFiles.boot().expect("the system should have a boot id");
+        assert_eq!(OsFiles.boot(), Some(first));
+    }
 }

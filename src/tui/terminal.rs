@@ -201,13 +201,19 @@ impl Drop for Keys {
 /// The terminal that keys are read from. Standard input may be a pipe while the screen is shown.
 fn open_terminal() -> io::Result<OwnedFd> {
     let stdin = io::stdin();
-    if stdin.is_terminal() {
+    if stdin.is_terminal() && supports_poll(&stdin) {
         return stdin.as_fd().try_clone_to_owned();
     }
     // macOS cannot poll `/dev/tty`, so the device is opened by its own name. That fails after `su`, where `/dev/tty` works.
     let by_name = rustix::termios::ttyname(io::stdout(), Vec::new())
         .and_then(|name| rustix::fs::open(name, OFlags::RDONLY | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()));
     by_name.or_else(|_| File::open("/dev/tty").map(OwnedFd::from))
+}
+
+/// On macOS, `poll` rejects a descriptor that was opened as `/dev/tty`, as in `raft-tui </dev/tty`.
+fn supports_poll(terminal: &io::Stdin) -> bool {
+    let mut polled = [PollFd::new(terminal, PollFlags::IN)];
+    poll(&mut polled, Some(&Timespec::default())).is_ok() && !polled[0].revents().contains(PollFlags::NVAL)
 }
 
 /// Reads until `stopped` is closed, or the terminal.

@@ -248,7 +248,7 @@ async fn the_lines_of_a_session_as_json_are_what_stands_in_the_golden_file() {
     taken.read_to_string(&mut text).await.expect("it is text");
     let program = format!("\"program\":\"{}\"", env!("CARGO_PKG_VERSION"));
     assert!(text.contains(&program), "{text}");
-    let text = text.replace(&program, "\"program\":\"(its version)\"");
+    let text = text.replacen(&program, "\"program\":\"(its version)\"", 1);
     // An event may be told before or after the line that is read first: kinds keep their own order.
     let mut lines: Vec<_> = text.lines().collect();
     lines.sort_by_key(|line| line.starts_with("{\"e\":\"answer\""));
