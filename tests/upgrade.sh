@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Upgrades a cluster of an earlier release to this checkout, node by node, while clients write.
 #
-#   tests/upgrade.sh [COMMIT]      default: 8ee281b
+#   tests/upgrade.sh [COMMIT]      default: ea9f5ac8
 #
 # The earlier release is built from the git history, into target/releases/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-8ee281b}
+commit=${1:-ea9f5ac8}
 checkout=$PWD/target/releases/$commit
 if [ ! -x "$checkout/target/debug/raft-tui" ]; then
   git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {
