@@ -5,18 +5,21 @@
 //! 10 % above the one in [`CASES`]. Allocations are counted by `counts.rs`.
 #![allow(missing_docs, dead_code, unreachable_pub, clippy::print_stdout, reason = "a bench prints what it measured")]
 
-#[path = "../tests/it/support/nodes.rs"]
-mod nodes;
-#[path = "../tests/it/support/program.rs"]
-mod program;
-#[path = "../tests/it/support/quiet.rs"]
-mod quiet;
+#[path = "../tests/it/support"]
+#[allow(unused, reason = "the bench needs only some of the helpers")]
+mod support {
+    pub mod nodes;
+    pub mod program;
+    pub mod quiet;
+    pub mod wait;
+}
 
 use std::process::ExitCode;
 use std::time::Duration;
 
-use nodes::{Nodes, PATIENCE};
 use raft_tui::machine::kv::KvCommand;
+use support::nodes::Nodes;
+use support::wait::TIMEOUT;
 
 const PUTS: usize = 600;
 const NAMES: [&str; 3] = ["system calls", "syncs", "wake-ups"];
@@ -26,7 +29,7 @@ const CASES: [(u64, [usize; 3]); 2] = [(1, [12, 1, 4]), (3, [41, 3, 13])];
 
 async fn write(nodes: &Nodes) {
     let client = raft_tui::Client::builder(nodes.ids().into_iter().map(|id| nodes.control(id)));
-    let client = client.token_file(nodes.path("tokens")).client_timeout(PATIENCE).connect().await;
+    let client = client.token_file(nodes.path("tokens")).client_timeout(TIMEOUT).connect().await;
     let client = client.expect("the nodes answer");
     for number in 0..PUTS {
         let command = KvCommand::Set { key: format!("key-{number}").into(), value: vec![7; 256].into() };

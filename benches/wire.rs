@@ -5,12 +5,14 @@
 //! at ratios within a run, and at the spread.
 #![allow(missing_docs, dead_code, unreachable_pub, clippy::print_stdout, reason = "a bench prints what it measured")]
 
-#[path = "../tests/it/support/nodes.rs"]
-mod nodes;
-#[path = "../tests/it/support/program.rs"]
-mod program;
-#[path = "../tests/it/support/quiet.rs"]
-mod quiet;
+#[path = "../tests/it/support"]
+#[allow(unused, reason = "the bench needs only some of the helpers")]
+mod support {
+    pub mod nodes;
+    pub mod program;
+    pub mod quiet;
+    pub mod wait;
+}
 
 use raft_tui::engine::native;
 use raft_tui::node::ClientOutcome;
@@ -39,7 +41,8 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use nodes::{Nodes, PATIENCE};
+use support::nodes::Nodes;
+use support::wait::TIMEOUT;
 
 /// Nodes, where nothing else is said.
 const NODES: u64 = 3;
@@ -197,7 +200,7 @@ fn load_here(runtime: &Runtime, disks: &Disks, clients: u64, size: &Size) -> Vec
 }
 
 fn wait(condition: Condition) -> Operation {
-    Operation::Wait { condition, timeout_us: PATIENCE.as_micros() as u64 }
+    Operation::Wait { condition, timeout_us: TIMEOUT.as_micros() as u64 }
 }
 
 /// Milliseconds of a small write with its sync, in the folder in which nodes keep theirs.
@@ -266,7 +269,7 @@ async fn write_on(hand: SessionHandle, told: mpsc::UnboundedSender<(Instant, Ins
     for number in 0_u64.. {
         let command = KvCommand::Set { key: "failover".into(), value: number.to_string().into() }.encode();
         let began = Instant::now();
-        let asked = hand.ask(Operation::Submit { command, via: None }, Some(PATIENCE)).await;
+        let asked = hand.ask(Operation::Submit { command, via: None }, Some(TIMEOUT)).await;
         match asked {
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Applied { .. }, .. }) => {
                 if told.send((began, Instant::now())).is_err() {
@@ -284,7 +287,7 @@ async fn write_on(hand: SessionHandle, told: mpsc::UnboundedSender<(Instant, Ins
 async fn in_step(hand: &SessionHandle, node: NodeId, before: raft_tui::raft::Epoch) {
     let mut view = hand.view.clone();
     let waited = timeout(
-        PATIENCE,
+        TIMEOUT,
         view.wait_for(|view| {
             let (Some(node), Some(leader)) = (view.node(node), view.leader()) else { return false };
             node.is_running()
@@ -301,16 +304,16 @@ async fn fail_over(count: u64, kills: u64) -> Spread {
     let mut nodes = Nodes::start(count, &[]);
     let (session, guard) = connect_when_up(&endpoints(&nodes)).await;
     let hand = SessionHandle::take(session);
-    hand.settled(PATIENCE).await;
-    hand.arm(Access::Operator, "bench", PATIENCE).await.expect("armed");
-    hand.ask(wait(Condition::Leader), Some(PATIENCE)).await;
+    hand.settled(TIMEOUT).await;
+    hand.arm(Access::Operator, "bench", TIMEOUT).await.expect("armed");
+    hand.ask(wait(Condition::Leader), Some(TIMEOUT)).await;
     let (tell, mut told) = mpsc::unbounded_channel();
     let client = tokio::spawn(write_on(hand.clone(), tell));
     let mut took = Spread::default();
     for number in 0..kills {
         // At any time between two heartbeats.
         tokio::time::sleep(Duration::from_millis(50 + number * 37 % 200)).await;
-        hand.ask(wait(Condition::Leader), Some(PATIENCE)).await;
+        hand.ask(wait(Condition::Leader), Some(TIMEOUT)).await;
         let view = hand.now();
         let leader = view.leader().expect("it was waited for");
         let (id, epoch) = (leader.id, leader.status().expect("it reports").epoch);
@@ -318,7 +321,7 @@ async fn fail_over(count: u64, kills: u64) -> Spread {
         nodes.kill(id.0);
         let gone = Instant::now();
         loop {
-            let (began, ended) = timeout(PATIENCE, told.recv()).await.expect("in time").expect("the client lasts");
+            let (began, ended) = timeout(TIMEOUT, told.recv()).await.expect("in time").expect("the client lasts");
             if began >= gone {
                 took.0.push((ended - killed).as_secs_f64() * 1e3);
                 break;
@@ -329,7 +332,7 @@ async fn fail_over(count: u64, kills: u64) -> Spread {
     }
     client.abort();
     drop((hand, told));
-    let _ = timeout(PATIENCE, guard.ended()).await;
+    let _ = timeout(TIMEOUT, guard.ended()).await;
     took
 }
 
@@ -338,7 +341,7 @@ async fn connect_when_up(endpoints: &Endpoints) -> (Session, Guard) {
     loop {
         match connect(endpoints, Access::Operator, SessionNeeds::default()).await {
             Ok(connected) => return connected,
-            Err(error) => assert!(started.elapsed() < PATIENCE, "no node is reached: {error}"),
+            Err(error) => assert!(started.elapsed() < TIMEOUT, "no node is reached: {error}"),
         }
     }
 }
@@ -399,7 +402,7 @@ async fn console_bytes(nodes: &Nodes) -> u64 {
             detail: FollowDetail::States { every_ms: 60_000 },
         });
         let mut heard = line.heard();
-        let picture = timeout(PATIENCE, heard.wait_for(|heard| heard.node_state.is_some())).await;
+        let picture = timeout(TIMEOUT, heard.wait_for(|heard| heard.node_state.is_some())).await;
         let picture = picture.expect("it answers").expect("the line lasts").node_state.clone();
         sum += picture.expect("it was waited for").console_bytes;
     }

@@ -9,8 +9,8 @@ use raft_tui::cli::{Arguments, Exit};
 
 use super::frozen::Release;
 use super::run;
-use crate::support::members::until;
 use crate::support::nodes::{Nodes, free_ports};
+use crate::support::wait::until;
 
 /// Adds a line for every way to write `command` and its arguments, hidden aliases included.
 fn describe(path: &str, command: &clap::Command, lines: &mut BTreeSet<String>) {

@@ -14,24 +14,25 @@ use raft_tui::storage::fjall::FjallStorage;
 use raft_tui::storage::{Identity, Storage as _, fence};
 use serde_json::json;
 
-use super::fixture;
+use super::{RELEASES, fixture};
 use crate::support::folders::options;
 use crate::support::nodes::Nodes;
 use crate::support::program::Program;
+use crate::support::sweep::sweep;
 
 /// Directories of 3286fd2 that 8ee281b quarantined when it opened them.
 const QUARANTINED: &str = "3286fd2-opened-by-8ee281b";
 
-/// The archives of a release whose names start with `prefix`.
+/// The archives of a release whose names start with `prefix`. The default run opens one of them.
 fn archives(release: &str, prefix: &str, count: usize) -> Vec<PathBuf> {
     let entries = fs::read_dir(fixture(release)).expect("the release has fixtures").flatten();
     let found = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
     let found: Vec<_> = found.map(|entry| entry.path()).collect();
     assert_eq!(found.len(), count, "{found:?}");
-    found
+    found.into_iter().filter(|path| path.to_string_lossy().contains(sweep("snapshot-killed", ""))).collect()
 }
 
-fn unpack(archive: &Path, into: &Path) {
+pub(super) fn unpack(archive: &Path, into: &Path) {
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "--strip-components=1", "-xzf"]).arg(archive).arg("-C").arg(into);
     assert!(tar.status().expect("tar is installed").success(), "{}", archive.display());
@@ -147,6 +148,16 @@ fn directories_of_8ee281b_open_as_processes() {
 }
 
 #[test]
+fn directories_of_ea9f5ac8_open_in_one_process() {
+    opens_in_process("ea9f5ac8", 6);
+}
+
+#[test]
+fn directories_of_ea9f5ac8_open_as_processes() {
+    opens_as_processes("ea9f5ac8", 4);
+}
+
+#[test]
 fn directories_that_8ee281b_quarantined_by_mistake_get_their_logs_back() {
     opens_in_process(QUARANTINED, 2);
     opens_as_processes(QUARANTINED, 2);
@@ -200,37 +211,46 @@ fn the_quarantine_stays_if_the_old_database_is_missing_incomplete_or_of_another_
 }
 
 #[test]
-fn changed_members_of_8ee281b_are_kept() {
-    let data = unpacked(&fixture("8ee281b/lab-members-closed.tar.gz"));
-    let mut console = start_in_process(data.path());
-    console.all_good(&["wait leader", "wait converged"]);
-    let cluster = console.good("status")["status"]["cluster"].clone();
-    assert_eq!((&cluster["voters"], &cluster["learners"]), (&json!(["n2", "n3", "n4"]), &json!(["n5"])));
+fn changed_members_of_each_release_are_kept() {
+    for release in RELEASES {
+        println!("release {release}");
+        let data = unpacked(&fixture(&format!("{release}/lab-members-closed.tar.gz")));
+        let mut console = start_in_process(data.path());
+        console.all_good(&["wait leader", "wait converged"]);
+        let cluster = console.good("status")["status"]["cluster"].clone();
+        assert_eq!((&cluster["voters"], &cluster["learners"]), (&json!(["n2", "n3", "n4"]), &json!(["n5"])));
+    }
 }
 
 #[test]
-fn every_line_of_a_journal_of_8ee281b_is_read() {
-    let data = unpacked(&fixture("8ee281b/lab-members-closed.tar.gz"));
-    let node = data.path().join("node-4");
-    let lines = fs::read_to_string(node.join("milestones.jsonl")).expect("it has a journal").lines().count();
-    let journal = journal::read_folder(&node);
-    assert_eq!((journal.entries.len(), journal.missing), (lines, 0));
-    let entries = format!("{:?}", journal.entries);
-    assert!(entries.contains("Snapshot"), "{entries}");
+fn every_line_of_a_journal_of_each_release_is_read() {
+    for release in RELEASES {
+        println!("release {release}");
+        let data = unpacked(&fixture(&format!("{release}/lab-members-closed.tar.gz")));
+        let node = data.path().join("node-4");
+        let lines = fs::read_to_string(node.join("milestones.jsonl")).expect("it has a journal").lines().count();
+        let journal = journal::read_folder(&node);
+        assert_eq!((journal.entries.len(), journal.missing), (lines, 0));
+        let entries = format!("{:?}", journal.entries);
+        assert!(entries.contains("Snapshot"), "{entries}");
+    }
 }
 
 #[test]
-fn client_sessions_of_8ee281b_still_apply_a_command_only_once() {
-    let data = unpacked(&fixture("8ee281b/lab-members-closed.tar.gz"));
-    let (store, recovered) = open(&data.path().join("node-4"));
-    let snapshot = recovered.snapshot.expect("it has a snapshot");
-    let mut state = ReplicatedState::new(Box::new(KvStore::default()));
-    state.restore(&mut store.snapshots().open(&snapshot).expect("it opens")).expect("it is restored");
-    assert_eq!((state.sessions().len(), state.digest()), (1, snapshot.digest.0));
-    let last = recovered.entries.iter().find(|entry| entry.index == snapshot.last.index).expect("the log keeps it");
-    assert_eq!(last.kind, EntryKind::Session);
-    let time = Duration::from_micros(last.proposed_at_us);
-    let context = ApplyContext::new(last.index.0 + 1, last.term.0, time);
-    let repeated = state.apply_in_session(&last.command, context);
-    assert!(matches!(repeated, InSession::Repeated(_)), "{repeated:?}");
+fn client_sessions_of_each_release_still_apply_a_command_only_once() {
+    for release in RELEASES {
+        println!("release {release}");
+        let data = unpacked(&fixture(&format!("{release}/lab-members-closed.tar.gz")));
+        let (store, recovered) = open(&data.path().join("node-4"));
+        let snapshot = recovered.snapshot.expect("it has a snapshot");
+        let mut state = ReplicatedState::new(Box::new(KvStore::default()));
+        state.restore(&mut store.snapshots().open(&snapshot).expect("it opens")).expect("it is restored");
+        assert_eq!((state.sessions().len(), state.digest()), (1, snapshot.digest.0));
+        let last = recovered.entries.iter().find(|entry| entry.index == snapshot.last.index).expect("the log keeps it");
+        assert_eq!(last.kind, EntryKind::Session);
+        let time = Duration::from_micros(last.proposed_at_us);
+        let context = ApplyContext::new(last.index.0 + 1, last.term.0, time);
+        let repeated = state.apply_in_session(&last.command, context);
+        assert!(matches!(repeated, InSession::Repeated(_)), "{repeated:?}");
+    }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use raft_tui::cli::config::Config;
 use serde_json::Value;
 
-use super::{fixture, run};
+use super::{RELEASES, fixture, run};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::terminal::Terminal;
 
@@ -23,16 +23,22 @@ fn succeeds(directory: &Path, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn a_backup_of_8ee281b_is_restored() {
-    let mut nodes = Nodes::prepare(1, &[]);
-    let backup = path("8ee281b/backup");
-    let label = succeeds(&nodes.path(""), &["snapshot", "inspect", &backup, "-o", "json"]);
-    let label: Value = serde_json::from_str(&label).expect("it is JSON");
-    assert_eq!((&label["summary"], &label["cluster"]["name"]), (&"31 keys".into(), &"proof".into()));
-    succeeds(&nodes.path(""), &["snapshot", "restore", &backup, "--data-dir", "n1"]);
-    nodes.start_all();
-    let mut console = nodes.console();
-    assert_eq!(["city", "key30", "visits"].map(|key| console.value(&format!("read {key}"))), ["Oslo", "value30", "3"]);
+fn a_backup_of_each_release_is_restored() {
+    for release in RELEASES {
+        println!("release {release}");
+        let mut nodes = Nodes::prepare(1, &[]);
+        let backup = path(&format!("{release}/backup"));
+        let label = succeeds(&nodes.path(""), &["snapshot", "inspect", &backup, "-o", "json"]);
+        let label: Value = serde_json::from_str(&label).expect("it is JSON");
+        assert_eq!((&label["summary"], &label["cluster"]["name"]), (&"31 keys".into(), &"proof".into()));
+        succeeds(&nodes.path(""), &["snapshot", "restore", &backup, "--data-dir", "n1"]);
+        nodes.start_all();
+        let mut console = nodes.console();
+        assert_eq!(
+            ["city", "key30", "visits"].map(|key| console.value(&format!("read {key}"))),
+            ["Oslo", "value30", "3"]
+        );
+    }
 }
 
 /// Asserts that `new` has every number and boolean of `old`, and its strings except sentences for people.
@@ -50,46 +56,59 @@ fn assert_contains(path: &str, old: &Value, new: &Value) {
 }
 
 #[test]
-fn a_recording_of_8ee281b_shows_what_that_release_showed() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let recording = path("8ee281b/recording.rtd");
-    let then = fs::read_to_string(fixture("8ee281b/recording-at-8s.json")).expect("the fixture exists");
-    let now = succeeds(directory.path(), &["replay", &recording, "--at", "8s", "-o", "json"]);
-    let [then, now] = [then, now].map(|text| serde_json::from_str(&text).expect("it is JSON"));
-    assert_contains("status", &then, &now);
-    let read = raft_tui::recording::Recording::open(Path::new(&recording)).expect("it opens");
-    assert_eq!(read.damaged_bytes, 0);
-    assert!(read.recording.blocks.iter().all(|block| block.records().is_ok()), "a block cannot be decoded");
-    assert!(succeeds(directory.path(), &["replay", &recording, "--plain"]).contains("n3 leads term 2"));
+fn a_recording_of_each_release_shows_what_that_release_showed() {
+    for release in RELEASES {
+        println!("release {release}");
+        let directory = tempfile::tempdir().expect("a directory");
+        let recording = path(&format!("{release}/recording.rtd"));
+        let then = fs::read_to_string(fixture(&format!("{release}/recording-at-8s.json"))).expect("the fixture exists");
+        let now = succeeds(directory.path(), &["replay", &recording, "--at", "8s", "-o", "json"]);
+        let [then, now] = [then, now].map(|text| serde_json::from_str(&text).expect("it is JSON"));
+        assert_contains("status", &then, &now);
+        let read = raft_tui::recording::Recording::open(Path::new(&recording)).expect("it opens");
+        assert_eq!(read.damaged_bytes, 0);
+        assert!(read.recording.blocks.iter().all(|block| block.records().is_ok()), "a block cannot be decoded");
+        assert!(succeeds(directory.path(), &["replay", &recording, "--plain"]).contains("n3 leads term 2"));
+    }
 }
 
 #[test]
-fn settings_of_8ee281b_take_effect() {
-    let home = tempfile::tempdir().expect("a directory");
-    fs::create_dir(home.path().join("raft-tui")).expect("a directory");
-    for file in ["config.toml", "contexts.toml"] {
-        fs::copy(fixture("8ee281b").join(file), home.path().join("raft-tui").join(file)).expect("the fixture exists");
+fn settings_of_each_release_take_effect() {
+    for release in RELEASES {
+        println!("release {release}");
+        let home = tempfile::tempdir().expect("a directory");
+        fs::create_dir(home.path().join("raft-tui")).expect("a directory");
+        for file in ["config.toml", "contexts.toml"] {
+            fs::copy(fixture(release).join(file), home.path().join("raft-tui").join(file)).expect("the fixture exists");
+        }
+        succeeds(home.path(), &["config", "check"]);
+        let context = succeeds(home.path(), &["context", "show"]);
+        for value in ["prod", "10.0.0.2:7101", "/etc/raft-tui/token", "/etc/raft-tui/ca.pem", "production"] {
+            assert!(context.contains(value), "{value}: {context}");
+        }
+        let settings = [("XDG_CONFIG_HOME", home.path().to_str().expect("a UTF-8 path"))];
+        let terminal = Terminal::start_in(120, 40, &["--memory"], &settings);
+        terminal.until("three nodes at pace 1/10, with the chosen columns", |screen| {
+            let has_columns =
+                |line: &str| line.split_whitespace().skip(2).take(4).eq(["role", "term", "commit", "lag"]);
+            screen.is_ascii()
+                && screen.contains("3 of 3 up")
+                && screen.contains("1/10")
+                && screen.lines().any(has_columns)
+        });
     }
-    succeeds(home.path(), &["config", "check"]);
-    let context = succeeds(home.path(), &["context", "show"]);
-    for value in ["prod", "10.0.0.2:7101", "/etc/raft-tui/token", "/etc/raft-tui/ca.pem", "production"] {
-        assert!(context.contains(value), "{value}: {context}");
-    }
-    let settings = [("XDG_CONFIG_HOME", home.path().to_str().expect("a UTF-8 path"))];
-    let terminal = Terminal::start_in(120, 40, &["--memory"], &settings);
-    terminal.until("three nodes at pace 1/10, with the chosen columns", |screen| {
-        let has_columns = |line: &str| line.split_whitespace().skip(2).take(4).eq(["role", "term", "commit", "lag"]);
-        screen.is_ascii() && screen.contains("3 of 3 up") && screen.contains("1/10") && screen.lines().any(has_columns)
-    });
 }
 
 #[test]
-fn node_settings_of_8ee281b_are_all_read() {
-    let text = fs::read_to_string(fixture("8ee281b/node.toml")).expect("the fixture exists");
-    let keys = text.lines().filter(|line| line.starts_with(|first: char| first.is_ascii_lowercase())).count();
-    let settings = format!("{:?}", Config::parse(Path::new("node.toml"), text).expect("it is valid").node);
-    // One more for the table `[peers]`.
-    assert_eq!(settings.matches(": Some(").count(), keys + 1, "{settings}");
+fn node_settings_of_each_release_are_all_read() {
+    for release in RELEASES {
+        println!("release {release}");
+        let text = fs::read_to_string(fixture(&format!("{release}/node.toml"))).expect("the fixture exists");
+        let keys = text.lines().filter(|line| line.starts_with(|first: char| first.is_ascii_lowercase())).count();
+        let settings = format!("{:?}", Config::parse(Path::new("node.toml"), text).expect("it is valid").node);
+        // One more for the table `[peers]`.
+        assert_eq!(settings.matches(": Some(").count(), keys + 1, "{settings}");
+    }
 }
 
 #[test]
@@ -101,7 +120,7 @@ fn themes_of_earlier_releases_have_no_unknown_slots() {
         assert_eq!(theme.warnings, [""; 0], "{name}");
         theme
     };
-    for name in ["3286fd2/themes/default.toml", "8ee281b/themes/default.toml"] {
+    for name in ["3286fd2/themes/default.toml", "8ee281b/themes/default.toml", "ea9f5ac8/themes/default.toml"] {
         let theme = parse(name);
         assert!(theme.slot("node.down").is_some() && theme.slot("hosting.attached").is_some(), "{name}");
     }
@@ -111,18 +130,27 @@ fn themes_of_earlier_releases_have_no_unknown_slots() {
 }
 
 #[test]
-fn drills_of_8ee281b_hold() {
-    let directory = tempfile::tempdir().expect("a directory");
-    for name in ["kill-leader", "rolling-restart", "flipped-byte", "replace-member"] {
-        let file = path(&format!("8ee281b/drills/{name}.toml"));
-        let report = succeeds(directory.path(), &["drill", "run", &file, "--simulated", "--seed", "1", "-o", "json"]);
-        assert_eq!(serde_json::from_str::<Value>(&report).expect("it is JSON")["verdict"], "held", "{name}");
+#[ignore = "slow"]
+fn drills_of_each_release_hold() {
+    for release in RELEASES {
+        println!("release {release}");
+        let directory = tempfile::tempdir().expect("a directory");
+        for name in ["kill-leader", "rolling-restart", "flipped-byte", "replace-member"] {
+            let file = path(&format!("{release}/drills/{name}.toml"));
+            let report =
+                succeeds(directory.path(), &["drill", "run", &file, "--simulated", "--seed", "1", "-o", "json"]);
+            assert_eq!(serde_json::from_str::<Value>(&report).expect("it is JSON")["verdict"], "held", "{name}");
+        }
     }
 }
 
 #[test]
-fn scenes_of_8ee281b_play_to_their_end() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let [elect, figure_8] = ["elect", "figure-8"].map(|name| path(&format!("8ee281b/scenes/{name}.toml")));
-    succeeds(directory.path(), &["scene", "check", "--seeds", "1", &elect, &figure_8]);
+#[ignore = "slow"]
+fn scenes_of_each_release_play_to_their_end() {
+    for release in RELEASES {
+        println!("release {release}");
+        let directory = tempfile::tempdir().expect("a directory");
+        let [elect, figure_8] = ["elect", "figure-8"].map(|name| path(&format!("{release}/scenes/{name}.toml")));
+        succeeds(directory.path(), &["scene", "check", "--seeds", "1", &elect, &figure_8]);
+    }
 }

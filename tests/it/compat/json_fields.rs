@@ -8,8 +8,10 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use super::data_directories::unpack;
 use super::frozen::Release;
 use super::{fixture, run};
+use crate::support::recorded_nats::RecordedNats;
 
 /// Formats, and the start of the paths of their golden files.
 const GOLDEN: &[(&str, &str)] = &[
@@ -33,6 +35,10 @@ const COMMANDS: &[(&str, &str)] = &[
     ("sim", "sim --seeds 1 --json"),
     ("elections", "drill elections --trials 2 --seed 1 -o json"),
     ("backup", "snapshot inspect backup -o json"),
+    ("read", "read a --endpoints lab:1 -o json"),
+    ("members", "member list --endpoints lab:1 -o json"),
+    ("journal", "journal --data-dir n1 -o json"),
+    ("groups", "groups --endpoints NATS -o json"),
 ];
 
 /// Objects whose keys are data, such as node ids, and not field names.
@@ -94,7 +100,10 @@ fn json_fields_are_only_added() {
         }
     }
     std::fs::copy(fixture("8ee281b/backup"), directory.path().join("backup")).expect("the fixture exists");
+    unpack(&fixture("ea9f5ac8/nodes-snapshot-closed.tar.gz"), directory.path());
+    let nats = RecordedNats::start("follower-killed");
     for (format, command) in COMMANDS {
+        let command = command.replace("NATS", &nats.endpoints());
         let output = run(&release.program, directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
         describe_all(format, &String::from_utf8_lossy(&output.stdout), &mut lines);
     }
@@ -104,6 +113,27 @@ fn json_fields_are_only_added() {
     // The one field whose name was reused: it held the program's version, which is now in `program`.
     lines.remove("session(start).version: string");
     release.compare("json_fields.txt", &lines);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "needs etcd"]
+fn json_fields_of_etcd_operations_are_only_added() {
+    let Some(etcd) = crate::support::etcd::Etcd::start(&[]) else { return };
+    let release = Release::examined();
+    let mut lines = BTreeSet::new();
+    for (format, command) in [
+        ("plan", "ctl defrag --dry-run"),
+        ("defrag", "ctl defrag --yes"),
+        ("backup", "snapshot save backup.db"),
+        ("upgrade-check", "upgrade-check"),
+    ] {
+        let command = format!("{command} -o json --access operator --arm test --endpoints {}", etcd.endpoint(0));
+        let output = run(&release.program, etcd.directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
+        assert!(!output.stdout.is_empty(), "{command}: {output:?}");
+        describe_all(format, &String::from_utf8_lossy(&output.stdout), &mut lines);
+    }
+    release.compare("json_fields_etcd.txt", &lines);
 }
 
 #[test]

@@ -7,11 +7,17 @@ mod frozen;
 mod json_fields;
 #[rustfmt::skip]
 #[path = "../../frozen/api_8ee281b.rs"]
-mod library_api;
+mod library_api_0_1;
+#[rustfmt::skip]
+#[path = "../../frozen/api_ea9f5ac8.rs"]
+mod library_api_0_2;
 mod rolling_upgrade;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+
+/// The releases whose fixtures include every kind of file. 3286fd2 stored fewer kinds.
+const RELEASES: [&str; 2] = ["8ee281b", "ea9f5ac8"];
 
 /// A file in `tests/fixtures`.
 fn fixture(name: &str) -> PathBuf {

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 use serde_json::Value;
 
-use crate::support::members::until;
-use crate::support::nodes::{Nodes, PATIENCE, PROGRAM};
+use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::wait::{TIMEOUT, until};
 
 const CLIENTS: usize = 16;
 /// Writes that must be acknowledged between two steps. Enough for each node to take snapshots.
@@ -46,7 +46,7 @@ fn a_rolling_upgrade_under_load_fails_no_write_and_loses_none() {
     nodes.use_program(Path::new(PROGRAM));
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let client = raft_tui::Client::builder(nodes.ids().into_iter().map(|id| nodes.control(id)));
-    let client = client.token_file(nodes.path("tokens")).client_timeout(PATIENCE);
+    let client = client.token_file(nodes.path("tokens")).client_timeout(TIMEOUT);
     let client = runtime.block_on(client.connect()).expect("the nodes answer");
     let (stop, acknowledged) = (AtomicBool::new(false), AtomicU64::new(0));
     let write_more = || {

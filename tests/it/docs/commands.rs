@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use super::{files, read, subcommands};
 use crate::support::etcd::{self, Etcd};
 use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::require::{Need, require};
 use crate::support::servers::Servers;
 use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
-
-const TIMEOUT: Duration = Duration::from_mins(8);
+use crate::support::wait::TIMEOUT;
 
 /// `cargo run -- ARGUMENTS` starts the program under test, which cargo has built already.
 const PRELUDE: &str = r#"trap 'echo "failed: $BASH_COMMAND"' ERR
@@ -23,6 +23,9 @@ cargo() { [ "$1" = run ] && [[ "$*" != *--example* ]] || return 0; while [ "$1" 
 
 /// Runs a script, and closes each dashboard once it shows a node.
 fn run(shell: &Shell, script: &str) {
+    if script.contains("| jq ") && !require(&[Need::Program("jq")]) {
+        return;
+    }
     let home = shell.path("").display().to_string();
     let mut script = script.to_owned();
     let mut setup =
@@ -60,7 +63,7 @@ fn run(shell: &Shell, script: &str) {
         if let Some(status) = terminal.ended() {
             break status;
         }
-        assert!(started.elapsed() < TIMEOUT, "the script does not end:\n{}", terminal.picture());
+        assert!(started.elapsed() < 4 * TIMEOUT, "the script does not end:\n{}", terminal.picture());
         if terminal.is_taken() && terminal.picture().lines().filter(|line| !line.trim().is_empty()).count() > 5 {
             // Esc closes a tour or a dialog. It is sent in a form that cannot merge with the next key.
             terminal.press("\x1b[27uq");
@@ -89,21 +92,28 @@ fn run_page(page: &str) {
 }
 
 macro_rules! pages {
-    ($($name:ident: $page:literal,)*) => {
+    ($($(#[$attribute:meta])* $name:ident: $page:literal,)*) => {
         const PAGES: &[&str] = &[$($page),*];
-        $(#[test] fn $name() { run_page($page); })*
+        $(#[test] $(#[$attribute])* fn $name() { run_page($page); })*
     };
 }
 
 pages! {
+    #[ignore = "needs etcd"]
     readme: "README.md",
     tutorial: "docs/tutorial.md",
+    #[ignore = "needs nats-server and jq"]
     nats: "docs/guide/nats.md",
+    #[ignore = "needs etcd"]
     drills: "docs/guide/drills.md",
+    #[ignore = "needs etcd"]
     etcd_guide: "docs/guide/etcd.md",
     hooks: "docs/guide/hooks.md",
+    #[ignore = "slow"]
     presenting: "docs/guide/presenting.md",
+    #[ignore = "needs jq"]
     scripting: "docs/guide/scripting.md",
+    #[ignore = "slow"]
     simulation: "docs/guide/simulation.md",
 }
 
@@ -115,6 +125,7 @@ fn no_guide_is_left_out() {
 }
 
 #[test]
+#[ignore = "needs etcd, nats-server and jq"]
 fn every_subcommand_has_an_example_that_runs() {
     let shell = Shell::new();
     shell.write("node.toml", read("docs/node.toml"));

@@ -24,8 +24,7 @@ use raft_tui::transport::net::{BoxFuture, Tcp};
 use serde_json::{Value, json};
 
 use crate::support::screen::Screen;
-
-const PATIENCE: Duration = Duration::from_mins(1);
+use crate::support::wait::TIMEOUT;
 
 /// The keys that open each pane.
 const PANES: [&str; 13] = ["2", "<enter>", "w", "<tab>", "<tab><enter>", "gs", "gt", "gc", "gk", "gm", "gw", "D", "?"];
@@ -83,9 +82,9 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
 }
 
 async fn view_when(session: &SessionHandle, holds: impl Fn(&ClusterView) -> bool) -> Arc<ClusterView> {
-    session.status(PATIENCE).await;
+    session.status(TIMEOUT).await;
     let mut views = session.view.clone();
-    let view = tokio::time::timeout(PATIENCE, views.wait_for(|view| holds(view))).await;
+    let view = tokio::time::timeout(TIMEOUT, views.wait_for(|view| holds(view))).await;
     Arc::clone(&view.expect("it comes about").expect("the session lasts"))
 }
 
@@ -188,6 +187,7 @@ async fn an_engine_that_reports_almost_nothing_is_never_shown_as_healthy_without
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn etcd_conforms() {
     use raft_tui::engine::kind::{EngineKind, EngineOptions};
 

@@ -47,6 +47,7 @@ fn guards_status(etcd: &Etcd) -> bool {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn client_certificates_work_and_their_mistakes_are_named() {
     let Some(etcd) = Etcd::new() else { return };
     let [ca, cert, key] = certificates(etcd.directory.path(), "etcd", (0..3).map(|member| etcd.host(member)).collect());
@@ -86,6 +87,7 @@ fn client_certificates_work_and_their_mistakes_are_named() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_password_logs_in_once_and_reaches_no_output() {
     let Some(etcd) = Etcd::start(&["--bcrypt-cost", "4"]) else { return };
     enable_auth(&etcd);
@@ -115,6 +117,7 @@ fn a_password_logs_in_once_and_reaches_no_output() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn the_gateway_is_not_needed_and_the_v2_api_turns_the_probe_off() {
     let Some(etcd) = Etcd::start(&["--enable-grpc-gateway=false", "--enable-v2=true"]) else { return };
     etcd.until(0, &["check", "--expect", "3"], |ran| ran.code == 0);
@@ -125,6 +128,7 @@ fn the_gateway_is_not_needed_and_the_v2_api_turns_the_probe_off() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_separate_http_port_is_used_when_it_is_given() {
     let Some(etcd) = Etcd::new() else { return };
     if etcd.version() < vec![3, 5, 8] {

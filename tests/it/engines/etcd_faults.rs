@@ -7,10 +7,9 @@ use serde_json::json;
 
 use crate::support::command::{Ran, run};
 use crate::support::etcd::{Etcd, METRICS_PORT};
-use crate::support::members::until;
-use crate::support::skip::skip;
-use crate::support::syncs::strace_works;
+use crate::support::require::{Need, require};
 use crate::support::terminal::Terminal;
+use crate::support::wait::until;
 
 const CHECK: &[&str] = &["check", "--expect", "3"];
 
@@ -19,6 +18,7 @@ fn blames_no_link(ran: &Ran) -> bool {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
@@ -48,6 +48,7 @@ fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn members_that_die_are_named_until_the_majority_is_lost() {
     let Some(mut etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
@@ -77,6 +78,7 @@ fn members_that_die_are_named_until_the_majority_is_lost() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_frozen_leader_is_named_with_its_successor() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
@@ -87,6 +89,7 @@ fn a_frozen_leader_is_named_with_its_successor() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_cut_link_is_named_with_its_direction_although_nobody_writes() {
     // With pre-vote, the leader stays when a link is healed.
     let Some(etcd) = Etcd::start(&["--pre-vote"]) else { return };
@@ -116,9 +119,10 @@ fn a_cut_link_is_named_with_its_direction_although_nobody_writes() {
 }
 
 #[test]
+#[ignore = "needs etcd and strace"]
 fn slow_and_hanging_disks_are_not_mistaken_for_the_network() {
-    if !strace_works() {
-        return skip("strace is not installed, or may not trace processes");
+    if !require(&[Need::StraceAttach]) {
+        return;
     }
     let Some(etcd) = Etcd::start(&["--pre-vote"]) else { return };
     let (leader, follower) = etcd.leader();
@@ -141,6 +145,7 @@ fn slow_and_hanging_disks_are_not_mistaken_for_the_network() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_learner_is_healthy_and_does_not_count_as_a_voter() {
     let Some(mut etcd) = Etcd::start(&[]) else { return };
     etcd.add_learner();
@@ -149,6 +154,7 @@ fn a_learner_is_healthy_and_does_not_count_as_a_voter() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_voter_that_was_added_and_never_started_counts_against_the_majority() {
     let Some(mut etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
@@ -163,6 +169,7 @@ fn a_voter_that_was_added_and_never_started_counts_against_the_majority() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
     let Some(etcd) = Etcd::start(&["--quota-backend-bytes", "4000000"]) else { return };
     until("the quota is reached", || (!etcd.put(0, 300_000)).then_some(()));
@@ -182,6 +189,7 @@ fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn the_dashboard_shows_a_one_way_cut_and_its_recording_says_the_same() {
     let Some(etcd) = Etcd::start(&["--pre-vote", "--initial-cluster-token", "a-secret-flag"]) else { return };
     let (leader, follower) = etcd.leader();
@@ -193,7 +201,7 @@ fn the_dashboard_shows_a_one_way_cut_and_its_recording_says_the_same() {
     let link = format!("traffic from {} to {} is blocked", Etcd::name(follower), Etcd::name(leader));
     terminal.until_shown(&format!("{}: {link}", Etcd::name(follower)));
     terminal.close();
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
 
     let recording = raft_tui::recording::Recording::open(&path).expect("it was saved").recording;
     let records: Vec<_> = recording.blocks.iter().flat_map(|block| block.records().expect("it is whole")).collect();

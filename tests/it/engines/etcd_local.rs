@@ -4,9 +4,9 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::command::{Ran, run, run_with};
 use crate::support::etcd::program;
-use crate::support::members::until;
 use crate::support::processes::with_word;
 use crate::support::terminal::Terminal;
+use crate::support::wait::until;
 
 fn drill(name: &str, environment: &[(&str, &str)]) -> Option<Ran> {
     let program = program()?.display().to_string();
@@ -22,6 +22,7 @@ fn without_etcd_it_says_how_to_get_it() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn keys_break_etcd_and_no_member_outlives_a_killed_console() {
     let Some(program) = program() else { return };
     let directory = tempfile::tempdir().expect("a directory");
@@ -48,6 +49,7 @@ fn keys_break_etcd_and_no_member_outlives_a_killed_console() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_cut_is_proved_by_the_counters_of_etcd() {
     let Some(ran) = drill("isolate-leader", &[]) else { return };
     assert!(
@@ -59,7 +61,7 @@ fn a_cut_is_proved_by_the_counters_of_etcd() {
 
 #[cfg(feature = "mutants")]
 #[test]
-#[ignore = "takes minutes; .ci/nightly runs it"]
+#[ignore = "takes minutes; runs nightly"]
 fn a_drill_whose_fault_is_left_out_is_inconclusive() {
     for (variant, drills) in [
         ("I01", "kill-leader kill-follower"),

@@ -10,14 +10,13 @@ use raft_tui::engine::kind::EngineOptions;
 
 use crate::support::command::{Ran, finish, run};
 use crate::support::etcd::{CLIENT_PORT, Etcd};
-use crate::support::members::until;
-use crate::support::skip::skip;
+use crate::support::require::{Need, require};
+use crate::support::wait::until;
 
 const ARMED: &str = "--access operator --arm test";
 
 fn start(flags: &[&str]) -> Option<Etcd> {
-    if Command::new("etcdctl").arg("version").output().is_err() {
-        skip("there is no etcdctl: install etcd-client");
+    if !require(&[Need::Program("etcdctl")]) {
         return None;
     }
     Etcd::start(flags)
@@ -40,6 +39,7 @@ fn leads(etcd: &Etcd, member: usize) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd and etcdctl"]
 async fn a_transfer_needs_access_and_arming_and_an_outdated_plan_stops() {
     let Some(etcd) = start(&[]) else { return };
     let (leader, follower) = etcd.leader();
@@ -63,6 +63,7 @@ async fn a_transfer_needs_access_and_arming_and_an_outdated_plan_stops() {
 }
 
 #[test]
+#[ignore = "needs etcd and etcdctl"]
 fn a_dead_member_is_replaced_and_nothing_else_may_cost_the_majority() {
     let Some(mut etcd) = start(&[]) else { return };
     let (leader, dead) = etcd.leader();
@@ -97,6 +98,7 @@ fn a_dead_member_is_replaced_and_nothing_else_may_cost_the_majority() {
 }
 
 #[test]
+#[ignore = "needs etcd and etcdctl"]
 fn reclaim_ends_nospace_and_a_snapshot_can_be_restored() {
     let Some(etcd) = start(&["--quota-backend-bytes=4000000"]) else { return };
     assert_eq!(etcdctl(&etcd, 0, "put city Oslo").code, 0);
@@ -123,6 +125,7 @@ fn reclaim_ends_nospace_and_a_snapshot_can_be_restored() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_damaged_snapshot_gives_an_error_or_values_but_no_panic() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let path = etcd.directory.path().join("backup.db");

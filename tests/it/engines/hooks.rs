@@ -27,6 +27,7 @@ fn begin(cluster: &Hooked, fault: &str, ttl: &str) -> Owned {
 }
 
 #[test]
+#[ignore = "needs root, iproute2, nftables and etcd"]
 fn hooks_kill_the_leader_of_etcd_only_when_allowed() {
     let Some(cluster) = Hooked::etcd() else { return };
     for (flags, missing) in [
@@ -45,6 +46,7 @@ fn hooks_kill_the_leader_of_etcd_only_when_allowed() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2, nftables and etcd"]
 fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
     let Some(cluster) = Hooked::native() else { return };
     for fault in ["crash follower", "isolate follower"] {
@@ -60,7 +62,7 @@ fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/nightly runs it"]
+#[ignore = "takes minutes; runs nightly"]
 fn shipped_drills_hold_with_hooks_on_both_engines() {
     for cluster in [Hooked::native, Hooked::etcd].into_iter().filter_map(|start| start()) {
         for drill in ["kill-leader", "rolling-restart"] {
@@ -79,7 +81,7 @@ fn shipped_drills_hold_with_hooks_on_both_engines() {
 }
 
 #[test]
-#[ignore = "waits for a hook's timer; .ci/nightly runs it"]
+#[ignore = "takes minutes; runs nightly"]
 fn a_hook_that_does_nothing_is_inconclusive_and_a_frozen_console_leaves_no_fault() {
     let Some(cluster) = Hooked::etcd() else { return };
     let file = cluster.0.path("contexts.toml");

@@ -5,27 +5,34 @@ use raft_tui::engine::kind::EngineKind;
 use super::conformance::servers_conform;
 use crate::support::command::{run, run_with};
 use crate::support::program::Program;
-use crate::support::servers::{Servers, program, retry};
+use crate::support::recorded_nats::record;
+use crate::support::servers::{Servers, program};
 use crate::support::terminal::Terminal;
+use crate::support::wait::retry;
 
 #[test]
+#[ignore = "needs nats-server"]
 fn a_shared_cause_is_named_once_and_a_leader_without_a_majority_is_not_believed() {
     let Some(mut nats) = Servers::nats() else { return };
     servers_conform(&nats);
     nats.expect("status --group ORDERS/billing", 0, &["shop:ORDERS/billing", "synced to disk only every 2m"]);
     let [_, one, other] = nats.by_role();
+    record("healthy", &nats.addresses());
     nats.kill(one);
     let cause = format!("s{one} is unreachable");
     let check = nats.expect("check --expect 3", 1, &[&cause, "in 4 groups"]);
     assert_eq!(check.text.matches(&cause).count(), 1, "{}", check.text);
+    record("follower-killed", &nats.addresses());
 
     nats.kill(other);
     let check = nats.run("check --expect 3");
     assert!(check.code == 2 && check.has(&["writes are stalled in 4 groups"]), "{check:?}");
     assert_eq!(nats.run("groups -o json").json()["groups"][3]["state"], "critical");
+    record("quorum-lost", &nats.addresses());
 }
 
 #[test]
+#[ignore = "needs nats-server"]
 fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
     let Some(nats) = Servers::nats() else { return };
     let mut terminal = Terminal::start(120, 30, &["attach", &nats.endpoints()]);
@@ -52,6 +59,7 @@ fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
 }
 
 #[test]
+#[ignore = "needs nats-server"]
 fn a_cluster_that_the_console_starts_stores_keys_and_shows_a_cut_link() {
     let Some(server) = program(EngineKind::Nats) else { return };
     let mut console = Program::start(&["--engine", "nats", "--program", &server.to_string_lossy(), "--nodes", "3"]);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::conformance::servers_conform;
 use crate::support::command::run_with;
-use crate::support::servers::{Servers, is_isolated};
+use crate::support::servers::Servers;
 use crate::support::terminal::Terminal;
 
 const CHECK: &str = "check --expect 3";
@@ -56,7 +56,7 @@ fn is_watched_safely(servers: &Servers) {
     );
     terminal.until_shown("may fail");
     terminal.press("q");
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
     let blocks = Recording::read(file.as_ref(), &std::fs::read(&file).expect("it is saved"))
         .expect("it is whole")
         .recording
@@ -72,7 +72,7 @@ fn is_watched_safely(servers: &Servers) {
 #[test]
 #[ignore = "needs `tests/servers.sh vault`"]
 fn a_sealed_vault_member_is_shown_as_sealed() {
-    let Some(mut vault) = is_isolated().then(|| Servers::start(EngineKind::Vault)).flatten() else { return };
+    let Some(mut vault) = Servers::start_isolated(EngineKind::Vault) else { return };
     let keys = vault.http(0, "PUT /v1/sys/init", &json!({"secret_shares": 1, "secret_threshold": 1}));
     vault.root_token = text(&keys["root_token"]);
     let key = json!({"key": keys["keys"][0]});
@@ -142,7 +142,7 @@ fn loses_its_followers(mut servers: Servers) {
 #[test]
 #[ignore = "needs `tests/servers.sh nomad`"]
 fn a_dead_nomad_server_is_reported_before_autopilot_notices() {
-    let Some(mut nomad) = is_isolated().then(|| Servers::start(EngineKind::Nomad)).flatten() else { return };
+    let Some(mut nomad) = Servers::start_isolated(EngineKind::Nomad) else { return };
     nomad.root_token = text(&nomad.http(0, "POST /v1/acl/bootstrap", &Value::Null)["SecretID"]);
     nomad.http(0, "POST /v1/acl/policy/watch", &json!({"Name": "watch", "Rules": policy("Nomad")}));
     nomad.token =
@@ -153,7 +153,7 @@ fn a_dead_nomad_server_is_reported_before_autopilot_notices() {
 #[test]
 #[ignore = "needs `tests/servers.sh consul`"]
 fn a_dead_consul_server_is_reported_before_autopilot_notices() {
-    let Some(mut consul) = is_isolated().then(|| Servers::start(EngineKind::Consul)).flatten() else { return };
+    let Some(mut consul) = Servers::start_isolated(EngineKind::Consul) else { return };
     consul.root_token = text(&consul.http(0, "PUT /v1/acl/bootstrap", &Value::Null)["SecretID"]);
     consul.http(0, "PUT /v1/acl/policy", &json!({"Name": "watch", "Rules": policy("Consul")}));
     consul.token = text(&consul.http(0, "PUT /v1/acl/token", &json!({"Policies": [{"Name": "watch"}]}))["SecretID"]);

@@ -1,4 +1,4 @@
-//! Replies that `read_only_servers.rs` recorded from real Vault, Nomad and Consul servers.
+//! Replies that `nats.rs` and `read_only_servers.rs` recorded from real NATS, Vault, Nomad and Consul servers.
 
 use raft_tui::engine::kind::EngineOptions;
 use raft_tui::engine::polled::directory::Directory;
@@ -10,6 +10,9 @@ use raft_tui::engine::{nomad, vault};
 use raft_tui::insight;
 use raft_tui::model::{ClusterView, ConnectFailure};
 use serde_json::{Value, json};
+
+use crate::support::command::run;
+use crate::support::recorded_nats::RecordedNats;
 
 fn replies(name: &str) -> Value {
     let file = format!("{}/tests/fixtures/replies/{name}.json", env!("CARGO_MANIFEST_DIR"));
@@ -65,4 +68,24 @@ fn a_sealed_vault_member_does_not_count() {
 fn durations_are_read_as_go_prints_them() {
     let read = ["0", "552µs", "1m2.5s", "never", "", "5"].map(go_duration);
     assert_eq!(read, [Some(0), Some(552), Some(62_500_000), None, None, None]);
+}
+
+#[test]
+fn nats_groups_are_rated_by_their_majority() {
+    for (case, state) in [("healthy", "ok"), ("follower-killed", "warning"), ("quorum-lost", "critical")] {
+        let nats = RecordedNats::start(case);
+        let report = run(&["groups", "-o", "json", "--endpoints", &nats.endpoints()]).json();
+        let states: Vec<_> = report["groups"].as_array().unwrap().iter().map(|group| &group["state"]).collect();
+        assert_eq!(states, [state; 4], "{case}: {report}");
+    }
+}
+
+#[test]
+fn nats_consumer_is_found_by_name() {
+    let nats = RecordedNats::start("healthy");
+    let status = run(&["status", "--group", "ORDERS/billing", "--endpoints", &nats.endpoints()]);
+    assert!(
+        status.has(&["shop:ORDERS/billing", "leader", "s0", "s1", "s2", "synced to disk only every 2m"]),
+        "{status:?}"
+    );
 }

@@ -1,7 +1,7 @@
 //! Addresses that are mistyped, outdated or all changed at once.
 
-use crate::support::members::until;
 use crate::support::nodes::{Nodes, free_ports};
+use crate::support::wait::until;
 
 /// Runs a subcommand, and returns its exit code and everything that it printed.
 fn run(nodes: &Nodes, verb: &str, arguments: &[&str]) -> (Option<i32>, String) {

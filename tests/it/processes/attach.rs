@@ -1,12 +1,10 @@
 //! `raft-tui attach` over real processes: it finds them all, follows them, and changes nothing until it is armed.
 
-use std::time::{Duration, Instant};
-
 use serde_json::Value;
 
 use crate::support::processes::Nodes;
 use crate::support::program::{Program, run_plain};
-use crate::support::scripted::PATIENCE;
+use crate::support::wait::retry;
 
 fn attach(addresses: &str, more: &[&str]) -> Program {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
@@ -16,15 +14,13 @@ fn attach(addresses: &str, more: &[&str]) -> Program {
 
 /// Asks for the state until it is as it should be.
 fn until(program: &mut Program, what: &str, good: impl Fn(&Value) -> bool) -> Value {
-    let began = Instant::now();
-    loop {
+    retry(|| {
         let status = program.good("status");
         if good(&status) {
-            return status;
+            return Ok(status);
         }
-        assert!(began.elapsed() < PATIENCE, "{what} never: {status}; heard last: {:#?}", program.last());
-        std::thread::sleep(Duration::from_millis(100));
-    }
+        Err(format!("{what} never: {status}; heard last: {:#?}", program.last()))
+    })
 }
 
 fn state(answer: &Value, id: u64) -> String {
@@ -106,6 +102,7 @@ fn faults_take_a_token_and_arming_and_are_seen_by_every_console() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn faults_heal_soon_after_their_console_is_killed() {
     let nodes = Nodes::start(3, true);
     let token = nodes.token("chaos");

@@ -17,8 +17,9 @@ use raft_tui::transport::net::Tcp;
 use serde_json::Value;
 
 use crate::support::folders::tree;
-use crate::support::members::{Member, Running, alarm, ask, free_port, node, read, status, three, until, write};
-use crate::support::scripted::{PATIENCE, spec};
+use crate::support::members::{Member, Running, alarm, ask, free_port, node, read, status, three, write};
+use crate::support::scripted::spec;
+use crate::support::wait::{TIMEOUT, until};
 
 fn raft_tui(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
@@ -147,9 +148,9 @@ fn in_session(control: u16, request: SessionRequest) -> ControlReply {
     runtime.block_on(async {
         let line = Connection::open(ConnectionSpec { access: Access::Operator, ..spec(at(control)) });
         let arm = ControlRequest::Arm { access: Access::Operator, duration_ms: 60_000, reason: "a test".into() };
-        let armed = line.client().ask(arm, None, PATIENCE).await;
+        let armed = line.client().ask(arm, None, TIMEOUT).await;
         assert!(matches!(armed, Ok(ControlReply::Done(_))), "{armed:?}");
-        line.client().ask(ControlRequest::InSession(request), None, PATIENCE).await.expect("it runs")
+        line.client().ask(ControlRequest::InSession(request), None, TIMEOUT).await.expect("it runs")
     })
 }
 

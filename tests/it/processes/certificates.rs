@@ -4,7 +4,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use raft_tui::model::operation::Access;
 use raft_tui::raft::NodeId;
@@ -13,7 +12,8 @@ use raft_tui::transport::net::{Net as _, Tcp};
 use raft_tui::transport::tls::{PeerName, Tls};
 
 use crate::support::consoles::{Console, Greeting, token};
-use crate::support::nodes::{Nodes, PATIENCE, PROGRAM};
+use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::wait::{eventually_async, retry};
 
 fn certs(folder: &Path, more: &[&str]) {
     let done = Command::new(PROGRAM).args(["certs", "--out"]).arg(folder).args(more).output().unwrap();
@@ -35,15 +35,13 @@ fn asked(nodes: &Nodes, verb: &str, ca: &Path, more: &[&str]) -> (bool, String) 
 }
 
 fn until_says(nodes: &Nodes, verb: &str, ca: &Path, more: &[&str], good: impl Fn(bool, &str) -> bool) -> String {
-    let began = Instant::now();
-    loop {
+    retry(|| {
         let (fine, said) = asked(nodes, verb, ca, more);
         if good(fine, &said) {
-            return said;
+            return Ok(said);
         }
-        assert!(began.elapsed() < PATIENCE, "{verb}: {said}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+        Err(format!("{verb}: {said}"))
+    })
 }
 
 fn copy(from: &Path, to: &Path, names: &[&str]) {
@@ -90,11 +88,7 @@ async fn replaced_certificates_are_shown_and_believed_without_a_restart() {
     until_says(&nodes, "status", &new_ca, &["-o", "json"], quiet);
     for id in [1, 2] {
         // Each node looks at its files when it comes to it.
-        let began = Instant::now();
-        while shown(&nodes, id, &new_ca).await.is_err() {
-            assert!(began.elapsed() < PATIENCE, "n{id} does not show the new certificate");
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        eventually_async!(shown(&nodes, id, &new_ca).await.is_ok(), "n{id} does not show the new certificate");
         assert!(shown(&nodes, id, &new_ca).await.unwrap().is(NodeId(id)));
         assert!(shown(&nodes, id, &old_ca).await.is_err());
     }
@@ -114,11 +108,7 @@ async fn replaced_certificates_are_shown_and_believed_without_a_restart() {
     let dated = shown(&nodes, 1, &new_ca).await.unwrap();
     certs(&new, &["--renew"]);
     copy(&new, &live, &["n1.pem"]);
-    let began = Instant::now();
-    while shown(&nodes, 1, &new_ca).await.unwrap() == dated {
-        assert!(began.elapsed() < PATIENCE, "the renewed certificate is not shown");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    eventually_async!(shown(&nodes, 1, &new_ca).await.unwrap() != dated, "the renewed certificate is not shown");
 
     for id in [1, 2] {
         let log = fs::read_to_string(nodes.path(&format!("n{id}")).join("raft-tui.log")).unwrap();

@@ -1,14 +1,15 @@
 //! Members that change under load: whoever is killed in whichever phase of a change, and an operator's usual day.
 //!
-//! `RAFT_TUI_PHASE_KILLS=20 cargo test --test it processes::changes -- --nocapture` kills so often in each phase.
+//! `RAFT_TUI_PHASE_KILLS=20 tests/full.sh processes::changes --nocapture` kills so often in each phase.
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use crate::support::load::Load;
-use crate::support::nodes::{Nodes, PATIENCE};
+use crate::support::nodes::Nodes;
 use crate::support::operator::Members;
 use crate::support::program::Program;
+use crate::support::wait::{TIMEOUT, eventually};
 
 /// How far a new node has come that replaces another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +60,7 @@ fn kill_in(phase: Phase, number: usize, nodes: &mut Nodes, console: &mut Program
     assert!(operator.write(&format!("member replace n{old} n{new} {}", nodes.peer_address(new))));
     let began = Instant::now();
     while !phase.is_reached(nodes, &since, new, old) {
-        assert!(began.elapsed() < PATIENCE, "{phase:?} is not reached: {:#?}", operator.last());
+        assert!(began.elapsed() < TIMEOUT, "{phase:?} is not reached: {:#?}", operator.last());
         std::thread::sleep(Duration::from_millis(1));
     }
     let mut victims = match number % 4 {
@@ -78,21 +79,21 @@ fn kill_in(phase: Phase, number: usize, nodes: &mut Nodes, console: &mut Program
     let answer = operator.answer().expect("it is answered");
     assert_eq!(answer["ok"], true, "{phase:?}, {victims:?} killed, n{leader} led: {answer}");
     // All may have been killed a moment ago.
-    while console.ask(&format!("submit SET newest n{new}"))["ok"] != true {
-        assert!(began.elapsed() < 2 * PATIENCE, "nothing can be written: {:#?}", console.last());
-    }
+    eventually!(
+        console.ask(&format!("submit SET newest n{new}"))["ok"] == true,
+        "nothing can be written: {:#?}",
+        console.last()
+    );
     let after = Members::of(console);
     let mut wanted = before.voters;
     wanted.retain(|id| *id != old);
     wanted.push(new);
     assert_eq!((after.voters, after.learners, after.is_joint), (wanted, Vec::new(), false), "{phase:?}");
-    while !nodes.take_removed().contains(&old) {
-        assert!(began.elapsed() < 2 * PATIENCE, "n{old} does not end: {}", nodes.said(old));
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    eventually!(nodes.take_removed().contains(&old), "n{old} does not end: {}", nodes.said(old));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_of_members_ends_whoever_is_killed_in_whichever_phase() {
     let times = std::env::var("RAFT_TUI_PHASE_KILLS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let mut nodes = Nodes::start(3, &["--log-level", "info,raft_tui::node=debug"]);
@@ -126,6 +127,7 @@ pub fn wait_caught_up(console: &mut Program, id: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_day_of_an_operator_costs_no_client_an_operation() {
     let mut nodes = Nodes::start(5, &[]);
     let mut console = nodes.console();
@@ -170,16 +172,9 @@ fn a_node_that_moved_is_named_until_the_others_are_told() {
     nodes.relocate(moved);
     nodes.restart(moved);
     let alarms = |console: &mut Program| console.good("status")["status"]["cluster"]["alarms"].to_string();
-    let began = Instant::now();
     let advice = format!("member move n{moved} {}", nodes.peer_address(moved));
-    while !alarms(&mut console).contains(&advice) {
-        assert!(began.elapsed() < PATIENCE, "nobody says that n{moved} moved: {}", alarms(&mut console));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    eventually!(alarms(&mut console).contains(&advice), "nobody says that n{moved} moved: {}", alarms(&mut console));
     console.good(&advice);
     console.good("wait converged timeout 60s");
-    while alarms(&mut console) != "[]" {
-        assert!(began.elapsed() < 2 * PATIENCE, "the alarm stays: {}", alarms(&mut console));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    eventually!(alarms(&mut console) == "[]", "the alarm stays: {}", alarms(&mut console));
 }

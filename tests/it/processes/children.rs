@@ -1,10 +1,8 @@
 //! `raft-tui --processes`: the same cluster as child processes, by the same commands.
 
-use std::time::{Duration, Instant};
-
 use crate::support::processes::with_word;
 use crate::support::program::{Program, run_plain};
-use crate::support::scripted::PATIENCE;
+use crate::support::wait::eventually;
 
 #[test]
 fn five_children_do_all_that_nodes_in_one_process_do_and_can_be_paused() {
@@ -64,11 +62,7 @@ fn no_child_outlives_a_console_that_was_killed_not_even_a_paused_one() {
     // Three nodes and the console itself.
     assert_eq!(with_word(&data).len(), 4, "{:?}", with_word(&data));
     console.kill();
-    let began = Instant::now();
-    while !with_word(&data).is_empty() {
-        assert!(began.elapsed() < PATIENCE, "still there: {:?}", with_word(&data));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    eventually!(with_word(&data).is_empty(), "still there: {:?}", with_word(&data));
 }
 
 #[test]

@@ -9,9 +9,9 @@ use yaml_rust2::{Yaml, YamlLoader};
 
 use crate::support::command::{Owned, Ran, finish};
 use crate::support::lan::{Lan, OPERATOR, address};
-use crate::support::members::until;
-use crate::support::nodes::PATIENCE;
+use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
+use crate::support::wait::{TIMEOUT, retry, until};
 
 const PAGE: &str = include_str!("../../../docs/operating/deploying.md");
 const UNIT: &str = include_str!("../../../deploy/raft-tui.service");
@@ -57,6 +57,9 @@ struct Rehearsal {
 
 impl Rehearsal {
     fn new(command_line: &str, variables: impl Fn(u64) -> Variables) -> Option<Self> {
+        if !require(&[Need::Program("mount")]) {
+            return None;
+        }
         let (lan, shell, variables) =
             (Lan::without_nodes(3)?, Shell::new(), (1..=3).map(|host| (host, variables(host))).collect());
         let names = |host: u64| format!("{} raft{host} raft-{1}.raft raft-{1}.raft.default\n", address(host), host - 1);
@@ -81,28 +84,28 @@ impl Rehearsal {
 
     /// Repeats a script until it succeeds.
     fn eventually(&self, host: u64, script: &str) -> Ran {
-        let began = std::time::Instant::now();
-        loop {
+        retry(|| {
             let ran = finish(&mut self.on(host, script));
             if ran.code == 0 {
-                return ran;
+                return Ok(ran);
             }
-            assert!(
-                began.elapsed() < 2 * PATIENCE,
-                "{script}: {}\n{}",
-                ran.text,
-                self.shell.run("tail -n 6 raft?/log").stdout
-            );
-            std::thread::sleep(PATIENCE / 200);
-        }
+            Err(format!("{script}: {}\n{}", ran.text, self.shell.run("tail -n 6 raft?/log").stdout))
+        })
     }
 
     fn mount_secrets(&self) {
         self.shell.ok("for host in raft?; do install -m 440 pki/tokens pki/*.pem pki/n*.key $host/etc/; done");
     }
 
+    /// Waits until three nodes have applied the same entries.
     fn assert_healthy(&self, console: u64) {
-        self.eventually(console, "raft-tui status -o json > status; jq -e '[.nodes[] | select(.applied > 0) | .applied] | length == 3 and min == max' status || { raft-tui status; false; }");
+        retry(|| {
+            let status = self.eventually(console, "raft-tui status -o json").json();
+            let nodes = status["nodes"].as_array().expect("the status should list nodes");
+            let applied: Vec<_> =
+                nodes.iter().filter_map(|node| node["applied"].as_u64()).filter(|index| *index > 0).collect();
+            if applied.len() == 3 && applied.iter().all(|index| *index == applied[0]) { Ok(()) } else { Err(status) }
+        });
     }
 
     fn lose_disk(&mut self, host: u64) {
@@ -169,13 +172,14 @@ impl Rehearsal {
 }
 
 #[test]
+#[ignore = "needs root and iproute2"]
 fn the_four_steps_start_the_systemd_unit() {
     let setting = |name: &str| UNIT.lines().find_map(|line| line.strip_prefix(name)).expect(name);
     assert!(setting("RestartPreventExitStatus=").contains("76"));
     let variables = |host| Variables::from_iter((host == 1).then(|| ("NOTIFY_SOCKET".into(), "../notify".into())));
     let Some(mut it) = Rehearsal::new(setting("ExecStart="), variables) else { return };
     let systemd = UnixDatagram::bind(it.shell.path("notify")).expect("a socket");
-    systemd.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    systemd.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let notification = || {
         let mut bytes = [0; 512];
         systemd
@@ -199,7 +203,11 @@ fn the_four_steps_start_the_systemd_unit() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2 and socat"]
 fn the_compose_file_works_through_mapped_ports() {
+    if !require(&[Need::Program("socat")]) {
+        return;
+    }
     let compose = YamlLoader::load_from_str(include_str!("../../../deploy/compose.yaml")).expect("it is YAML");
     let service = |host: u64| &compose[0]["services"][&*format!("raft{host}")];
     let variables = |host| {
@@ -225,7 +233,11 @@ fn the_compose_file_works_through_mapped_ports() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2 and curl"]
 fn the_stateful_set_takes_ids_from_pod_names_and_is_probed_without_a_token() {
+    if !require(&[Need::Program("curl")]) {
+        return;
+    }
     let documents = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).expect("it is YAML");
     let container = &documents[2]["spec"]["template"]["spec"]["containers"][0];
     let variables = |host: u64| {
@@ -255,7 +267,29 @@ fn the_stateful_set_takes_ids_from_pod_names_and_is_probed_without_a_token() {
     };
     probe(&it, "startupProbe", 200);
     probe(&it, "readinessProbe", 200);
+    assert_rollout_waits_for_a_stopped_pod(&mut it);
     it.survive(1, ("RAFT_TUI_NODE_ID_MAP", "raft-1=4"), "raft-1.raft:7001");
     probe(&it, "readinessProbe", 503);
     probe(&it, "livenessProbe", 200);
+}
+
+/// Runs the manual's rollout loop with a `kubectl` that only prints what it would delete.
+fn assert_rollout_waits_for_a_stopped_pod(cluster: &mut Rehearsal) {
+    let rollout = PAGE.split("```").find_map(|block| block.strip_prefix("sh\nfor pod")).expect("the manual has a loop");
+    let script = format!(
+        r#"kubectl() {{ if [ "$1" = exec ]; then "${{@:4}}"; else echo "$*"; fi; }}
+           sleep() {{ echo waiting; exit 1; }}
+           for pod{rollout}"#
+    );
+    assert!(cluster.eventually(3, &script).has(&["delete pod raft-2", "delete pod raft-0"]));
+    cluster.running.remove(&1);
+    let degraded = finish(&mut cluster.on(3, &script));
+    assert!(degraded.has(&["waiting"]) && !degraded.has(&["delete pod"]), "{degraded:?}");
+    cluster.start(1);
+}
+
+#[test]
+fn kubernetes_never_replaces_pods_by_itself() {
+    let documents = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).unwrap();
+    assert_eq!(text(&documents[2]["spec"]["updateStrategy"]["type"]), "OnDelete");
 }

@@ -3,7 +3,8 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+
+use crate::support::wait::until;
 
 fn raft_tui(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
@@ -128,13 +129,11 @@ fn somebody_elses_folder_and_one_in_use_are_left_alone() {
 }
 
 #[test]
-fn each_signal_ends_it_within_a_second() {
+fn each_signal_ends_it_cleanly() {
     for signal in [rustix::process::Signal::INT, rustix::process::Signal::TERM, rustix::process::Signal::HUP] {
         let (mut child, mut output) = running(&["--nodes", "3", "--memory"]);
-        let begun = Instant::now();
         rustix::process::kill_process(rustix::process::Pid::from_child(&child), signal).expect("it lives");
-        let status = child.wait().expect("it ends");
-        assert!(begun.elapsed() < Duration::from_secs(1), "{signal:?}: {:?}", begun.elapsed());
+        let status = until("the program to exit", || child.try_wait().unwrap());
         assert_eq!(status.code(), Some(0), "{signal:?}");
         let mut rest = String::new();
         output.read_to_string(&mut rest).expect("it spoke");

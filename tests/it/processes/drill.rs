@@ -5,8 +5,9 @@ use std::process::{Command, Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::members::{Member, Running, ask, three, until};
+use crate::support::members::{Member, Running, ask, three};
 use crate::support::terminal::Terminal;
+use crate::support::wait::until;
 
 #[test]
 fn a_frozen_leader_gives_way_and_the_report_says_how() {
@@ -120,6 +121,7 @@ fn said(command: &mut Command) -> (Option<i32>, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_elsewhere_loses_its_leader_only_with_a_yes() {
     let elsewhere = Elsewhere::start();
     let drill = || elsewhere.drill("isolate", "leader", ["500ms", "6s"]);
@@ -132,6 +134,7 @@ fn a_cluster_elsewhere_loses_its_leader_only_with_a_yes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_drill_at_a_time_and_one_that_is_killed_leaves_no_fault() {
     let elsewhere = Elsewhere::start();
     let keys = || String::from_utf8_lossy(&elsewhere.ask("read", "LIST drill-").stdout).into_owned();
@@ -158,6 +161,7 @@ fn one_drill_at_a_time_and_one_that_is_killed_leaves_no_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_console_that_is_killed_in_a_drill_leaves_no_fault() {
     let elsewhere = Elsewhere::start();
     let status = || String::from_utf8_lossy(&elsewhere.ask("ctl", "status").stdout).into_owned();
@@ -181,6 +185,7 @@ fn a_console_that_is_killed_in_a_drill_leaves_no_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn of_two_drills_that_begin_together_one_is_refused() {
     let elsewhere = Elsewhere::start();
     let start = |name: &str| {
@@ -256,6 +261,7 @@ fn elections_are_written_as_samples_with_their_sum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_simulated_drill_can_be_repeated_by_its_seed() {
     let run = || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));

@@ -7,10 +7,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 
 use crate::support::command::{Owned, Ran, finish};
-use crate::support::members::until;
 use crate::support::nodes::{PROGRAM, free_ports, write_secret};
 use crate::support::processes::{Nodes, with_word};
+use crate::support::require::{Need, require};
 use crate::support::second_machine::Ledger;
+use crate::support::wait::until;
 
 const STEP: &str = "[[step]]\nfault = 'isolate follower'\nttl = '1s'\nexpect = ['leaders == 1']\n";
 
@@ -74,6 +75,7 @@ fn production_needs_its_name_and_keeps_its_keys_and_voters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_real_failure_ends_the_fault_and_is_named() {
     let mut staging = Staging::start();
     let drill = staging.drill(&STEP.replace("follower", "n1").replace("1s", "4m"));
@@ -87,7 +89,11 @@ fn a_real_failure_ends_the_fault_and_is_named() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn probes_judge_the_application_and_end_with_the_drill() {
+    if !require(&[Need::Program("curl")]) {
+        return;
+    }
     let staging = Staging::start();
     let server = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", server.local_addr().expect("it is bound"));
@@ -123,6 +129,7 @@ fn probes_judge_the_application_and_end_with_the_drill() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_alert_that_cannot_run_or_never_clears_is_inconclusive() {
     let staging = Staging::start();
     for (code, why) in [(127, "could not run"), (1, "still reports an error")] {
@@ -132,6 +139,7 @@ fn an_alert_that_cannot_run_or_never_clears_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_are_readable_in_ci_whatever_the_text_of_the_drill() {
     let directory = tempfile::tempdir().expect("a directory");
     let hostile = r#""::error::\u001b]2;x\u0007\n::warning::x \uFFFF""#;

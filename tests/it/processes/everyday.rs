@@ -1,9 +1,9 @@
 //! What operators look up every day: members, journals, data sizes, and other clusters.
 
-use crate::support::members::until;
 use crate::support::nodes::Nodes;
 use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
+use crate::support::wait::until;
 
 fn add_context(shell: &Shell, name: &str, nodes: &Nodes) {
     let (endpoints, tokens) = (nodes.endpoints(), nodes.path("tokens"));
@@ -58,5 +58,5 @@ fn the_dashboard_switches_contexts_and_returns_from_a_dead_one() {
     terminal.until_shown("cannot switch to dead");
     terminal.until_shown("2 of 2 up");
     terminal.press("q");
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use raft_tui::Client;
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 
-use crate::support::nodes::{Nodes, PATIENCE};
+use crate::support::nodes::Nodes;
+use crate::support::wait::TIMEOUT;
 
 /// Clients that count at the same time, and how far each counts.
 const CLIENTS: u64 = 8;
@@ -16,7 +17,7 @@ async fn each_increment_counts_once_while_leaders_are_killed_under_load() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
     let addresses = (1..=3).map(|id| nodes.control(id));
-    let builder = Client::builder(addresses).token_file(nodes.path("tokens")).client_timeout(PATIENCE);
+    let builder = Client::builder(addresses).token_file(nodes.path("tokens")).client_timeout(TIMEOUT);
     let client = builder.connect().await.expect("the nodes run");
     let mut counting = tokio::task::JoinSet::new();
     for _ in 0..CLIENTS {

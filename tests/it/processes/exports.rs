@@ -1,20 +1,20 @@
 //! What `raft-tui export` makes of a recording: each form can be read by whom it is for, and says what the recording says.
 //!
-//! `RAFT_TUI_RECORDING=FILE RAFT_TUI_INSTANTS=50 cargo test --test it processes::exports` looks at another recording, and longer.
+//! `RAFT_TUI_RECORDING=FILE RAFT_TUI_INSTANTS=50 tests/full.sh processes::exports` looks at another recording, and longer.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use raft_tui::model::grammar::Grammar;
 use raft_tui::raft::rng::Rng;
 use serde_json::Value;
 
-use crate::support::skip::skip;
+use crate::support::command::Owned;
+use crate::support::require::{Need, require};
 use crate::support::terminal::Terminal;
+use crate::support::wait::until;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-tui");
-const PATIENCE: Duration = Duration::from_mins(2);
 
 fn recording() -> PathBuf {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/recording.rtd");
@@ -55,9 +55,9 @@ fn reports_pictures_films_and_scripts_are_what_their_readers_expect() {
     }
 }
 
-/// The page as a browser without any network shows it at a moment; `None` where there is no browser, or none that works.
-fn in_browser(page: &Path, profile: &Path, at_ms: u64) -> Option<String> {
-    let mut browser = Command::new("chromium")
+/// The page as a browser without any network shows it at a moment.
+fn in_browser(page: &Path, profile: &Path, at_ms: u64) -> String {
+    let browser = Command::new("chromium")
         .args([
             "--headless",
             "--no-sandbox",
@@ -72,18 +72,11 @@ fn in_browser(page: &Path, profile: &Path, at_ms: u64) -> Option<String> {
         .stdout(std::fs::File::create(profile.join("page")).expect("a file of our own"))
         .stderr(Stdio::null())
         .spawn()
-        .ok()?;
-    let began = Instant::now();
-    while browser.try_wait().expect("a process of our own").is_none() {
-        if began.elapsed() > PATIENCE {
-            let _ = browser.kill();
-            let _ = browser.wait();
-            panic!("the browser does not end");
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    // One that cannot run here writes nothing.
-    std::fs::read_to_string(profile.join("page")).ok().filter(|page| page.contains("</html>"))
+        .expect("chromium should start");
+    let mut browser = Owned(browser);
+    let status = until("chromium to exit", || browser.0.try_wait().expect("chromium should be a child process"));
+    assert!(status.success(), "chromium: {status}");
+    std::fs::read_to_string(profile.join("page")).expect("chromium should print the page")
 }
 
 /// A row of the page's table, from a node in `status`.
@@ -102,21 +95,29 @@ fn row(node: &Value) -> String {
 }
 
 #[test]
-fn the_page_needs_no_network_and_says_at_each_moment_what_replay_says() {
+fn html_export_needs_no_network() {
     let folder = tempfile::tempdir().expect("a folder");
-    let (page, text) = export(folder.path(), "html", &[]);
+    let (_, text) = export(folder.path(), "html", &[]);
     let outside = text.replace("http://www.w3.org/2000/svg", "");
     for sign in ["http:", "https:", " src=", "url(", "@import", "fetch(", "XMLHttpRequest"] {
         assert!(!outside.contains(sign), "the page has {sign}");
     }
+}
+
+#[test]
+#[ignore = "needs chromium"]
+fn html_export_matches_replay_in_a_browser() {
+    if !require(&[Need::Program("chromium")]) {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let (page, text) = export(folder.path(), "html", &[]);
     let instants = std::env::var("RAFT_TUI_INSTANTS").ok().and_then(|text| text.parse().ok()).unwrap_or(3);
     let lasts_ms = text.split_once("\"lasts_ms\":").and_then(|(_, rest)| rest.split(',').next()?.parse().ok());
     let (mut rng, from) = (Rng::new(1), recording().to_string_lossy().into_owned());
     for _ in 0..instants {
         let at_ms = rng.below(lasts_ms.expect("it says how long it lasts"));
-        let Some(shown) = in_browser(&page, folder.path(), at_ms) else {
-            return skip("chromium is not installed, or does not start");
-        };
+        let shown = in_browser(&page, folder.path(), at_ms);
         let status = program(&["replay", &from, "--at", &format!("{at_ms}ms"), "-o", "json"]);
         let status: Value = serde_json::from_str(&status).expect("one document");
         for node in status["nodes"].as_array().expect("nodes") {
@@ -126,6 +127,7 @@ fn the_page_needs_no_network_and_says_at_each_moment_what_replay_says() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_animation_of_the_readme_shows_the_write_that_is_lost() {
     let image = program(&["scene", "animate", "partition", "heal"]);
     assert!(image.starts_with("<svg ") && image.ends_with("</svg>\n"));
@@ -143,7 +145,7 @@ fn an_export_shows_the_layout_and_the_logs_that_the_user_saw() {
     terminal.press("gcsSET city Oslo\r");
     terminal.until("showed the write on all nodes", |screen| screen.matches("[Oslo]").count() == 5);
     terminal.press("q");
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
     program(&["export", &recording, "--svg", &image]);
     let image = std::fs::read_to_string(image).expect("it was written");
     assert!(image.contains("Nodes and their logs") && image.contains("[Oslo]"), "{image}");

@@ -2,10 +2,9 @@
 
 use std::process::{Command, Stdio};
 
-use crate::support::members::until;
 use crate::support::nodes::{PROGRAM, free_ports};
-use crate::support::skip::skip;
-use crate::support::syncs::strace_works;
+use crate::support::require::{Need, require};
+use crate::support::wait::until;
 
 /// The exit code and standard error of a node whose first table fails with `errno`.
 fn fail_first_table(errno: &str) -> (Option<i32>, String) {
@@ -46,9 +45,10 @@ impl Drop for Killed {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_failed_flush_ends_the_node_with_its_cause_and_exit_code() {
-    if !strace_works() {
-        return skip("strace is not installed, or may not trace processes");
+    if !require(&[Need::Strace]) {
+        return;
     }
     for (errno, exit_code, cause) in [("ENOSPC", 75, "No space left on device"), ("EIO", 74, "Input/output error")] {
         let (code, said) = fail_first_table(errno);

@@ -53,6 +53,7 @@ fn lines_that_cannot_be_read_are_answered_and_the_stream_goes_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_trace_of_a_cluster_that_is_crashed_and_cut_keeps_the_rules_of_raft() {
     let folder = tempfile::tempdir().expect("a folder");
     let (trace, log) = (folder.path().join("trace.jsonl"), folder.path().join("test.log"));

@@ -1,19 +1,19 @@
 //! Leaders that hand over: when they are terminated, and on request under load.
 //!
-//! `RAFT_TUI_TRANSFERS=50 cargo test --test it processes::hand_over -- --nocapture` makes so many of them, and says how long
+//! `RAFT_TUI_TRANSFERS=50 tests/full.sh processes::hand_over --nocapture` makes so many of them, and says how long
 //! clients waited, with links and disks that are slow on purpose; then the same with leaders that are killed. The goal for transfers is
 //! five round trips and five syncs at the median: 200 ms.
 
 use std::io::Write as _;
-use std::time::{Duration, Instant};
 
 use raft_tui::check::history::{HistoryEvent, HistoryRecord};
 use raft_tui::raft::Term;
 use rustix::process::Signal;
 
 use crate::support::load::Load;
-use crate::support::nodes::{Nodes, PATIENCE};
+use crate::support::nodes::Nodes;
 use crate::support::program::Program;
+use crate::support::wait::eventually;
 
 /// Transfers of every test run.
 const TRANSFERS: usize = 4;
@@ -52,11 +52,7 @@ fn a_second_signal_ends_it_at_once() {
         nodes.pause(*id);
     }
     nodes.signal(first, Signal::TERM);
-    let began = Instant::now();
-    while !nodes.log(first).contains("shutdown requested") {
-        assert!(began.elapsed() < PATIENCE, "the first signal was not taken");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    eventually!(nodes.log(first).contains("shutdown requested"), "the first signal was not taken");
     assert!(nodes.terminate(first).success());
     assert!(!nodes.log(first).contains("leadership was not transferred"), "it waited until the transfer had failed");
 }
@@ -108,6 +104,7 @@ fn under_load(times: usize, mut change: impl FnMut(&mut Nodes, &mut Program)) ->
 }
 
 #[test]
+#[ignore = "slow"]
 fn transfers_under_load_lose_nothing() {
     let asked = std::env::var("RAFT_TUI_TRANSFERS").ok().and_then(|text| text.parse().ok());
     let times = asked.unwrap_or(TRANSFERS);

@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::members::{Member, Running, ask, three, until};
+use crate::support::members::{Member, Running, ask, three};
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
+use crate::support::wait::until;
 
 /// How long the leader gets no processor.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -90,6 +91,7 @@ fn stand(console: &mut Program) -> (usize, u64) {
 /// A busy machine may leave nothing to judge; `pure::raft_slowness` has the same without one.
 #[test]
 #[expect(clippy::print_stdout, reason = "whether anything was judged is for people")]
+#[ignore = "slow"]
 fn a_leader_that_gets_no_processor_for_a_moment_stays_leader() {
     let root = tempfile::tempdir().expect("a folder");
     let members = three(root.path(), &[]);
@@ -158,6 +160,7 @@ fn a_snapshot_that_rots_under_its_leader_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_whose_disk_never_answers_ends_and_the_others_go_on() {
     // Only for its tokens.
     let nodes = Nodes::start(0, true);

@@ -6,7 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::members::{Member, ask, three, until, write};
+use crate::support::members::{Member, ask, three, write};
+use crate::support::wait::until;
 
 const SUBCOMMANDS: [&str; 12] =
     ["status", "watch", "check", "submit", "read", "ctl", "load", "client", "context", "completions", "man", "token"];
@@ -205,7 +206,7 @@ fn exit_codes_say_what_happened() {
     assert_eq!(code(&["check", "--endpoints", "lab:1", "--expect", "0", "--sysexits"]), 64);
     let (code, out, _) = run(&none, &["check", "--endpoints", "lab:3", "--expect", "3"], "");
     // It was looked at before or after the first election.
-    assert!((code == 4 && out.starts_with("CRITICAL - ")) || (code == 0 && out.starts_with("OK - ")), "{out}");
+    assert!((code == 2 && out.starts_with("CRITICAL - ")) || (code == 0 && out.starts_with("OK - ")), "{out}");
     let (code, out, err) =
         run(&none, &["ctl", "--endpoints", "lab:3", "--script", "-"], "wait leader\nsubmit SET a b\nread a\n");
     assert_eq!((code, err.as_str()), (0, ""), "{out}");

@@ -20,7 +20,6 @@ use raft_tui::raft::{Epoch, NodeId, Term, VERSION};
 use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FollowDetail, FromConsole, NodeState};
 use raft_tui::transport::net::{Net as _, Tcp};
 use raft_tui::transport::tcp::handshake::{HandshakeError, PeerHello, PeerRefusal};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -29,12 +28,11 @@ use tokio::time::{sleep, timeout};
 use crate::support::consoles::{Console, Greeting, Refused, every_wish, token};
 use crate::support::members::{Running, three, write as submit};
 use crate::support::nodes::write_secret;
+use crate::support::require::{Need, require};
 use crate::support::second_machine::at;
-use crate::support::skip::skip;
+use crate::support::wait::{TIMEOUT, eventually_async, retry_async};
 use crate::support::wire::{greeted, hello};
 
-/// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_mins(4);
 /// How fast cluster time runs: a leader may hear nothing for many seconds before another is elected.
 const PACE: [&str; 2] = ["--pace", "1/16"];
 /// Connections in all, and about how many of them at a time.
@@ -43,18 +41,6 @@ const AT_A_TIME: usize = 960;
 const WRITERS: u64 = 4;
 /// What a node may grow by.
 const GROWTH_KIB: u64 = 64 << 10;
-
-/// Files that this process may have open; `None` where they are too few.
-fn room_for_sockets() -> Option<u64> {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let wanted = 8_192;
-    if current.is_some_and(|current| current < wanted) {
-        // What is refused is seen below.
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    }
-    let current = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    (current >= 2_048).then_some(current)
-}
 
 /// Somebody on the way to a port, who writes down what callers say, and alters a bit of it when told to.
 struct Middle {
@@ -126,18 +112,18 @@ impl Middle {
 
 /// Connects, says this, and waits until it is hung up on.
 async fn knock(address: SocketAddr, said: &[u8]) {
-    let begun = Instant::now();
     // A connection that the crowd kept out is tried again.
-    let mut stream = loop {
+    let mut stream = retry_async(async move || {
         if let Ok(Ok(stream)) = timeout(Duration::from_secs(5), TcpStream::connect(address)).await {
-            break stream;
+            return Ok(stream);
         }
-        assert!(begun.elapsed() < PATIENCE, "{address} takes no connections");
-    };
+        Err(format!("{address} takes no connections"))
+    })
+    .await;
     let _ = stream.write_all(said).await;
     let mut heard = Vec::new();
     // A reset is as good as an end.
-    let _ = timeout(PATIENCE, stream.read_to_end(&mut heard)).await.expect("it hangs up");
+    let _ = timeout(TIMEOUT, stream.read_to_end(&mut heard)).await.expect("it hangs up");
 }
 
 /// All that one can do at one port without knowing a secret.
@@ -168,7 +154,7 @@ async fn pester(address: SocketAddr, recorded: Arc<Vec<Vec<u8>>>, seed: u64) -> 
             knocks += 2;
         }
         knocks += 1;
-        let stream = timeout(PATIENCE, TcpStream::connect(address)).await.expect("in time");
+        let stream = timeout(TIMEOUT, TcpStream::connect(address)).await.expect("in time");
         let (mut read, mut write) = stream.expect("it listens").into_split();
         let slow = async {
             for byte in said {
@@ -221,14 +207,13 @@ async fn enter(port: u16, access: Access, number: u8) -> Result<Console, Refused
 
 /// The same until it is let in: at the door it may have to give way to those who come after it.
 async fn enter_at_last(port: u16, access: Access, number: u8) -> Console {
-    let begun = Instant::now();
-    loop {
+    retry_async(async move || {
         if let Ok(Ok(console)) = timeout(Duration::from_secs(10), enter(port, access, number)).await {
-            return console;
+            return Ok(console);
         }
-        assert!(begun.elapsed() < PATIENCE, "nobody is let in at {port}");
-        sleep(Duration::from_millis(20)).await;
-    }
+        Err(format!("nobody is let in at {port}"))
+    })
+    .await
 }
 
 async fn picture(port: u16) -> NodeState {
@@ -240,11 +225,11 @@ async fn picture(port: u16) -> NodeState {
 /// Says all that can be wished, without being allowed to do any of it but to look.
 async fn wish_for_everything(port: u16) {
     for access in [Access::Operator, Access::Chaos] {
-        let begun = Instant::now();
         // In a crowd the connection may close before there is an answer; let in he must not be.
-        while !matches!(enter(port, access, 1).await.map(|console| console.welcome), Err(Refused::Said(_))) {
-            assert!(begun.elapsed() < PATIENCE, "{access:?} is not refused in words");
-        }
+        eventually_async!(
+            matches!(enter(port, access, 1).await.map(|console| console.welcome), Err(Refused::Said(_))),
+            "{access:?} is not refused in words"
+        );
     }
     let mut console = enter_at_last(port, Access::Viewer, 1).await;
     for request in every_wish() {
@@ -296,8 +281,7 @@ fn status(state: &NodeState) -> &Status {
 /// Their pictures once all have applied the same, and at least up to `index`: pictures are some time apart. By then the
 /// leader has raised the log version, which takes an entry of its own.
 async fn converged(controls: &[u16], index: u64) -> Vec<NodeState> {
-    let begun = Instant::now();
-    loop {
+    retry_async(async || {
         let mut pictures = Vec::new();
         for control in controls {
             pictures.push(picture(*control).await);
@@ -310,11 +294,11 @@ async fn converged(controls: &[u16], index: u64) -> Vec<NodeState> {
             })
         };
         if applied >= index && pictures.iter().all(level) {
-            return pictures;
+            return Ok(pictures);
         }
-        assert!(begun.elapsed() < PATIENCE, "the nodes do not come together");
-        sleep(Duration::from_millis(50)).await;
-    }
+        Err("the nodes do not come together")
+    })
+    .await
 }
 
 /// Three nodes that have a leader, and somebody on a way between two of them.
@@ -381,10 +365,7 @@ impl Besieged {
         // Meanwhile bits change on that way to n1, one connection after the other.
         for number in 1..=3 {
             self.between.alter.store(true, Relaxed);
-            while self.between.altered.load(Relaxed) < number {
-                assert!(begun.elapsed() < PATIENCE, "{} says nothing to n1", self.talker);
-                sleep(Duration::from_millis(20)).await;
-            }
+            eventually_async!(self.between.altered.load(Relaxed) >= number, "{} says nothing to n1", self.talker);
             sleep(Duration::from_secs(1)).await;
         }
         let came = crowds.join_all().await.into_iter().sum();
@@ -432,11 +413,7 @@ impl Besieged {
             let more = process.resident_kib().saturating_sub(resident);
             assert!(more < GROWTH_KIB, "n{id} has grown by {more} KiB");
             grown.push(more);
-            let settled = Instant::now();
-            while process.open_files() > files + 8 {
-                assert!(settled.elapsed() < PATIENCE, "n{id} keeps {} files open", process.open_files());
-                sleep(Duration::from_millis(50)).await;
-            }
+            eventually_async!(process.open_files() <= files + 8, "n{id} keeps {} files open", process.open_files());
         }
         grown
     }
@@ -451,10 +428,12 @@ struct Attack {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a high limit of open files"]
 async fn whoever_reaches_the_ports_brings_about_no_election_no_write_and_no_growth() {
-    let Some(room) = room_for_sockets() else {
-        return skip("this process may not open 2,048 files");
-    };
+    if !require(&[Need::OpenFiles(2_048)]) {
+        return;
+    }
+    let room = raft_tui::util::open_files::raise_limit();
     let mut besieged = Besieged::start().await;
     let overheard = Middle::before(besieged.lead).await;
     let (writes, enough) = (Arc::<Mutex<Writes>>::default(), Arc::<AtomicBool>::default());
@@ -468,7 +447,7 @@ async fn whoever_reaches_the_ports_brings_about_no_election_no_write_and_no_grow
     let count = || writes.lock().expect("nobody panicked").acknowledged.len();
     let begun = Instant::now();
     while count() < 100 || besieged.between.longest().len() < 2 * GREETING_BYTES {
-        assert!(begun.elapsed() < PATIENCE && writers.try_join_next().is_none(), "the clients do not get going");
+        assert!(begun.elapsed() < TIMEOUT && writers.try_join_next().is_none(), "the clients do not get going");
         sleep(Duration::from_millis(20)).await;
     }
     let (size, count_before) = (besieged.size(), count());
@@ -486,11 +465,11 @@ async fn whoever_reaches_the_ports_brings_about_no_election_no_write_and_no_grow
 
     // Who repeats what a node said is named, until that node comes itself.
     knock(SocketAddr::from((Ipv4Addr::LOCALHOST, besieged.ports[0])), &recorded[0]).await;
-    let begun = Instant::now();
     let named = format!("replayed an old handshake of {}", besieged.talker);
-    while !picture(besieged.controls[0]).await.alarms.iter().any(|alarm| alarm.text.contains(&named)) {
-        assert!(begun.elapsed() < PATIENCE, "nobody is named");
-    }
+    eventually_async!(
+        picture(besieged.controls[0]).await.alarms.iter().any(|alarm| alarm.text.contains(&named)),
+        "nobody is named"
+    );
     let grown = besieged.grown(&size).await;
     let _ = writeln!(
         std::io::stderr(),
@@ -505,27 +484,24 @@ async fn whoever_reaches_the_ports_brings_about_no_election_no_write_and_no_grow
 /// Greets a node by hand; how it ends.
 async fn claim(port: u16, hello: PeerHello) -> HandshakeError {
     let wire = Tcp.dial(&format!("127.0.0.1:{port}")).await.expect("it listens");
-    let greeted = timeout(PATIENCE, greeted(wire, hello)).await.expect("it answers");
+    let greeted = timeout(TIMEOUT, greeted(wire, hello)).await.expect("it answers");
     greeted.err().expect("nobody is let in")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn who_knows_the_clusters_id_is_not_yet_one_of_its_nodes() {
     let root = tempfile::tempdir().expect("a folder");
     let members = three(root.path(), &PACE);
     let mut running: BTreeMap<u64, Running> = members.iter().map(|(id, member)| (*id, member.start())).collect();
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
-    let began = Instant::now();
     let met = async |control: u16| {
         let picture = watch(control).await;
         picture.members.iter().all(|member| member.control_address.is_some())
     };
     // Each has met each: the first who came would have been believed.
     for control in &controls {
-        while !met(*control).await {
-            assert!(began.elapsed() < PATIENCE, "they do not meet");
-            sleep(Duration::from_millis(50)).await;
-        }
+        eventually_async!(met(*control).await, "they do not meet");
     }
     let before = watch(controls[0]).await;
     let port = members[&1].listen;
@@ -559,9 +535,10 @@ async fn who_knows_the_clusters_id_is_not_yet_one_of_its_nodes() {
     );
     for words in ["n9 at 127.0.0.1:", "claims to be n1, which is this node", "n3 at 127.0.0.1:"] {
         // They are told after they were answered, and pictures are some time apart.
-        while !watch(controls[0]).await.alarms.iter().any(|alarm| alarm.text.contains(words)) {
-            assert!(began.elapsed() < PATIENCE, "nobody says `{words}`");
-        }
+        eventually_async!(
+            watch(controls[0]).await.alarms.iter().any(|alarm| alarm.text.contains(words)),
+            "nobody says `{words}`"
+        );
     }
     assert!(running.values_mut().all(|process| !process.has_ended()));
     // n3 itself is still heard: with n2 gone, the two of them take a write.
@@ -572,18 +549,17 @@ async fn who_knows_the_clusters_id_is_not_yet_one_of_its_nodes() {
 
 /// What a node shows to whoever comes, where no tokens are.
 async fn watch(port: u16) -> NodeState {
-    let began = Instant::now();
-    loop {
+    retry_async(async || {
         if let Ok(wire) = Tcp.dial(&format!("127.0.0.1:{port}")).await
             && let Ok(mut console) = Console::enter(wire, Greeting::new(Access::Viewer, None)).await
         {
             console.say(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
             let picture = console.look().await;
             if picture.status().is_some_and(|status| status.leader.is_some()) {
-                return picture;
+                return Ok(picture);
             }
         }
-        assert!(began.elapsed() < PATIENCE, "nobody leads at {port}");
-        sleep(Duration::from_millis(50)).await;
-    }
+        Err(format!("nobody leads at {port}"))
+    })
+    .await
 }

@@ -9,14 +9,15 @@ use raft_tui::model::Access;
 use raft_tui::server::control::tokens::Tokens;
 use raft_tui::transport::net::Tcp;
 
-use crate::support::nodes::{Nodes, PATIENCE};
+use crate::support::nodes::Nodes;
 use crate::support::session::Driven;
+use crate::support::wait::TIMEOUT;
 
 /// Waits for three views in a row that are about a second apart, and that all have fresh reports.
 async fn until_idle(cluster: &mut Driven) {
     let (began, mut in_a_row) = (std::time::Instant::now(), 0);
     while in_a_row < 3 {
-        assert!(began.elapsed() < PATIENCE, "never idle: {}", insight::summary(&cluster.view()));
+        assert!(began.elapsed() < TIMEOUT, "never idle: {}", insight::summary(&cluster.view()));
         let last = cluster.view();
         let next = cluster.until("another view", |view| view.version > last.version).await;
         let is_rare = next.version == last.version + 1 && next.real_us > last.real_us + 700_000;
@@ -26,6 +27,7 @@ async fn until_idle(cluster: &mut Driven) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_idle_cluster_takes_operations_and_replaces_a_leader_that_hangs() {
     let nodes = Nodes::start(3, &["--election-timeout", "1s"]);
     let tokens = Tokens::read(&nodes.path("tokens")).expect("they were written");
@@ -43,10 +45,14 @@ async fn an_idle_cluster_takes_operations_and_replaces_a_leader_that_hangs() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "needs strace"]
 fn idle_nodes_wake_for_little_else_than_heartbeats() {
-    use crate::support::{members::until, skip::skip, syncs::strace_works};
-    if !strace_works() {
-        return skip("strace is not installed, or may not trace processes");
+    use crate::support::{
+        require::{Need, require},
+        wait::until,
+    };
+    if !require(&[Need::Strace]) {
+        return;
     }
     let nodes = Nodes::start_with(3, &["--election-timeout", "2s"], true);
     // Its leader keeps the answer for two minutes, which is longer than this test waits.

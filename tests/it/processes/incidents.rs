@@ -12,8 +12,8 @@ use raft_tui::raft::NodeId;
 use crate::support::authority::Authority;
 use crate::support::command::{Owned, Ran, tamper_with_syncs};
 use crate::support::lan::{FAR, Lan, OPERATOR, PEER_PORT, address};
-
-const PATIENCE: Duration = Duration::from_mins(2);
+use crate::support::require::{Need, require};
+use crate::support::wait::retry;
 
 /// Exit codes of `check`.
 const WARNING: i32 = 1;
@@ -35,6 +35,9 @@ struct Incident {
 
 impl Incident {
     fn start(nodes: u64) -> Option<Self> {
+        if !require(&[Need::StraceAttach, Need::Program("nft"), Need::Program("prlimit")]) {
+            return None;
+        }
         let lan = Lan::start(nodes)?;
         let mut leader = None;
         lan.until("a healthy cluster", |lan| {
@@ -132,7 +135,7 @@ impl Incident {
     fn repeat_until(&mut self, mut step: impl FnMut(&mut Self), topic: &str, code: i32, parts: &[&str]) {
         let (began, topic) = (Instant::now(), self.fill(topic));
         let parts: Vec<_> = parts.iter().map(|part| self.fill(part)).collect();
-        loop {
+        retry(|| {
             step(self);
             let why = self.lan.ask(&["why", &topic]);
             println!("{:.1?} why {topic}: {}", began.elapsed(), why.text);
@@ -140,11 +143,11 @@ impl Incident {
                 let check = check(&self.lan);
                 println!("check: {}", check.text);
                 if check.code == code {
-                    return;
+                    return Ok(());
                 }
             }
-            assert!(began.elapsed() < PATIENCE, "expected {parts:?}, a next step, and {code} from `check`");
-        }
+            Err(format!("expected {parts:?}, a next step, and {code} from `check`"))
+        });
     }
 
     fn expect(&mut self, topic: &str, code: i32, parts: &[&str]) {
@@ -155,7 +158,7 @@ impl Incident {
 macro_rules! incidents {
     ($($name:ident($nodes:literal, $it:ident) $body:block)+) => {$(
         #[test]
-        #[ignore = "the suite takes minutes: .ci/nightly runs it"]
+        #[ignore = "takes minutes; runs nightly"]
         fn $name() {
             let run = |$it: &mut Incident| $body;
             Incident::start($nodes).as_mut().map(run);

@@ -83,16 +83,19 @@ fn failed_writes_are_proved() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clocks_are_proved() {
     is_proved(&["skew-clock follower 2"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn flipped_bytes_are_proved() {
     is_proved(&["crash follower", "flip-byte follower log"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn overloads_are_proved() {
     is_proved(&["overload 4x"]);
 }
@@ -100,6 +103,7 @@ fn overloads_are_proved() {
 /// `INJECTOR_SEEDS=20` tries each of them so often.
 #[cfg(feature = "mutants")]
 #[test]
+#[ignore = "slow"]
 fn a_fault_whose_injector_does_nothing_is_never_survived() {
     let seeds = std::env::var("INJECTOR_SEEDS").map_or(1, |seeds| seeds.parse().expect("it is a number"));
     let folder = tempfile::tempdir().expect("a folder");
@@ -119,7 +123,7 @@ fn a_fault_whose_injector_does_nothing_is_never_survived() {
 
 #[cfg(feature = "mutants")]
 #[test]
-#[ignore = "takes several minutes: .ci/nightly runs it"]
+#[ignore = "takes minutes; runs nightly"]
 fn nor_is_it_on_processes() {
     let folder = tempfile::tempdir().expect("a folder");
     for (variant, faults) in INJECTORS.iter().flat_map(|(variant, all)| all.iter().map(move |faults| (variant, faults)))

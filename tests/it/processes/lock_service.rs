@@ -1,10 +1,11 @@
 //! `examples/lock_service.rs` as three processes.
 
 use crate::support::command::Owned;
-use crate::support::members::until;
+use crate::support::http;
 use crate::support::nodes::free_ports;
 use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
+use crate::support::wait::until;
 
 #[test]
 fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
@@ -17,8 +18,9 @@ fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
         let join = if id == 1 { String::new() } else { peer(1) };
         format!("exec {} {id} n{id} {} {} {} {join} > out{id}", program.display(), http(id), peer(id), control(id))
     };
-    let request = |id, method: &str, path: &str| {
-        shell.run(&format!("curl -s -w ' %{{http_code}}' -X {method} {}{path}", http(id))).text
+    let request = |id, method: &str, path: &str| match http::request(&http(id), method, path) {
+        Ok((status, body)) => format!("{} {status}", body.trim()),
+        Err(error) => error.to_string(),
     };
     let expect = |id, method, path: &str, code| {
         until(path, || Some(request(id, method, path)).filter(|reply| reply.ends_with(code)))
@@ -49,5 +51,8 @@ fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
 
     // The founder lists only itself, so only the calls of the later members reveal the cluster.
     nodes[0] = None;
-    shell.expect(&format!("rm -r n1; {}", line(1).replace("exec", "timeout 120")), 1, &["was founded before"]);
+    let mut founder = Owned(shell.command(&format!("rm -r n1; {} 2>&1", line(1))).spawn().unwrap());
+    let status = until("the wiped founder to exit", || founder.0.try_wait().unwrap());
+    let output = shell.read("out1");
+    assert!(status.code() == Some(1) && output.contains("was founded before"), "{status}: {output}");
 }

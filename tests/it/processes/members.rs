@@ -2,12 +2,12 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
-use crate::support::nodes::{Nodes as Cluster, PATIENCE};
+use crate::support::nodes::Nodes as Cluster;
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
 use crate::support::quiet;
+use crate::support::wait::eventually;
 
 /// A node that is not one of the first, killed when it is dropped.
 struct Newcomer {
@@ -128,11 +128,7 @@ fn a_node_that_has_joined_finds_a_member_that_does_not_know_it() {
     console.good(&format!("member replace n{third} n{new} {}", nodes.peer_address(new)));
     console.good("submit SET k 1");
     // Its disk has where the others are once a second has passed.
-    let began = Instant::now();
-    while !nodes.path(&format!("n{new}/addresses")).exists() {
-        assert!(began.elapsed() < PATIENCE, "it is not written down");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    eventually!(nodes.path(&format!("n{new}/addresses")).exists(), "it is not written down");
     for id in [leader, new, asleep] {
         nodes.kill(id);
     }
@@ -150,10 +146,7 @@ fn what_would_end_the_majority_is_not_forced_by_a_line() {
     let leader: u64 = console.leader().trim_start_matches('n').parse().expect("an id");
     let (lost, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     nodes.kill(lost);
-    let began = Instant::now();
-    while console.good("status")["status"]["cluster"]["tolerates"] != 0 {
-        assert!(began.elapsed() < PATIENCE, "the lost node is not missed");
-    }
+    eventually!(console.good("status")["status"]["cluster"]["tolerates"] == 0, "the lost node is not missed");
     let answer = console.ask(&format!("member force remove n{other}"));
     let text = answer["text"].as_str().unwrap_or_default();
     assert!(answer["ok"] == false && text.contains("--confirm proof"), "{answer}");

@@ -9,22 +9,21 @@ use raft_tui::transport::tls::Tls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::support::command::{Owned, finish};
-use crate::support::members;
-use crate::support::nodes::{Nodes, PATIENCE, PROGRAM, free_ports};
+use crate::support::nodes::{Nodes, PROGRAM, free_ports};
+use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
+use crate::support::wait::{TIMEOUT, retry, retry_async};
 
 /// Where a node says that it can be asked.
 fn address(nodes: &Nodes, id: u64) -> String {
-    let began = Instant::now();
-    loop {
+    retry(|| {
         let said = nodes.said(id);
         if let Some((_, after)) = said.split_once("/readyz on ") {
             let port = after.split([' ', '|']).next().unwrap().rsplit(':').next().unwrap();
-            return format!("127.0.0.1:{port}");
+            return Ok(format!("127.0.0.1:{port}"));
         }
-        assert!(began.elapsed() < PATIENCE, "n{id} opens no port for monitoring: {said}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        Err(format!("n{id} opens no port for monitoring: {said}"))
+    })
 }
 
 /// Status and body of the answer to one request.
@@ -43,15 +42,14 @@ async fn get(address: &str, path: &str) -> (u16, String) {
 }
 
 async fn until(address: &str, path: &str, wanted: u16) -> String {
-    let began = Instant::now();
-    loop {
+    retry_async(async || {
         let (status, body) = get(address, path).await;
         if status == wanted {
-            return body;
+            return Ok(body);
         }
-        assert!(began.elapsed() < PATIENCE, "{path} is {status}, not {wanted}: {body}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        Err(format!("{path} is {status}, not {wanted}: {body}"))
+    })
+    .await
 }
 
 /// The value of a metric without other labels than the node's.
@@ -72,8 +70,7 @@ async fn a_cluster_tells_who_leads_what_it_measured_and_whether_it_is_ready() {
     }
     let done = nodes.command("submit").arg("SET secret-key secret-value").output().unwrap();
     assert!(done.status.success());
-    let began = Instant::now();
-    let (leader, metrics) = loop {
+    let (leader, metrics) = retry_async(async || {
         let mut all = Vec::new();
         for address in &addresses {
             all.push(get(address, "/metrics").await.1);
@@ -83,10 +80,11 @@ async fn a_cluster_tells_who_leads_what_it_measured_and_whether_it_is_ready() {
         if let [leader] = leaders[..]
             && value(&all[leader], "commit_seconds_count") > 0
         {
-            break (leader, all.swap_remove(leader));
+            return Ok((leader, all.swap_remove(leader)));
         }
-        assert!(began.elapsed() < PATIENCE, "nobody leads, or no commit was measured: {all:?}");
-    };
+        Err(format!("nobody leads, or no commit was measured: {all:?}"))
+    })
+    .await;
     assert!(metrics.ends_with("# EOF\n"), "{metrics}");
     assert!(!metrics.contains("secret"), "what clients write is in no metric");
     assert_eq!(value(&metrics, "voters"), 3);
@@ -156,7 +154,11 @@ fn a_port_for_everybody_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs a high limit of open files"]
 async fn idle_connections_give_way_and_the_format_follows_the_request() {
+    if !require(&[Need::OpenFiles(1_024)]) {
+        return;
+    }
     let nodes = Nodes::start(1, &["--metrics", "127.0.0.1:0", "--log-file", "-"]);
     let address = address(&nodes, 1);
     until(&address, "/readyz", 200).await;
@@ -179,7 +181,7 @@ async fn idle_connections_give_way_and_the_format_follows_the_request() {
             .1
             .contains("# TYPE raft_tui_elections_total counter")
     );
-    members::until("a log on standard error", || nodes.said(1).contains(" INFO ").then_some(()));
+    crate::support::wait::until("a log on standard error", || nodes.said(1).contains(" INFO ").then_some(()));
 }
 
 /// Starts Prometheus with the configuration in the manual, and returns its address.
@@ -205,8 +207,11 @@ fn prometheus(shell: &Shell, clusters: &[(&str, Nodes)]) -> (Owned, String) {
 }
 
 #[test]
-#[ignore = "the rules wait for a minute before they fire"]
+#[ignore = "takes minutes; runs nightly"]
 fn prometheus_raises_exactly_the_right_alerts() {
+    if !require(&[Need::Program("prometheus"), Need::Program("promtool")]) {
+        return;
+    }
     let shell = Shell::new();
     shell.ok("raft-tui certs -o . -n 4");
     let [ca, cert, key] = ["ca.pem", "n{id}.pem", "n{id}.key"].map(|name| shell.path(name).display().to_string());
@@ -232,7 +237,7 @@ fn prometheus_raises_exactly_the_right_alerts() {
             if printed == expected.join(" ") {
                 return;
             }
-            assert!(began.elapsed() < 4 * PATIENCE, "{query}: {printed}");
+            assert!(began.elapsed() < 4 * TIMEOUT, "{query}: {printed}");
             std::thread::sleep(Duration::from_secs(1));
         }
     };

@@ -10,7 +10,7 @@ use crate::support::museum::VARIANT;
 /// Whether the test passes, in a process of its own.
 fn passes(test: &str, variant: Option<&str>) -> bool {
     let mut alone = Command::new(std::env::current_exe().expect("this is a program"));
-    alone.args(["--exact", test]).env_remove(VARIANT);
+    alone.args(["--include-ignored", "--exact", test]).env_remove(VARIANT);
     if let Some(name) = variant {
         alone.env(VARIANT, name);
     }
@@ -21,11 +21,15 @@ fn passes(test: &str, variant: Option<&str>) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_broken_variant_of_files_is_found_by_the_test_that_was_named() {
+    let mut checked = std::collections::BTreeSet::new();
     for variant in BY_TESTS {
         assert!(!variant.found_by.is_empty());
         for test in variant.found_by {
-            assert!(passes(test, None), "{test} fails without any variant");
+            if checked.insert(test) {
+                assert!(passes(test, None), "{test} fails without any variant");
+            }
             assert!(!passes(test, Some(variant.name)), "{test} does not see {}: {}", variant.name, variant.what);
         }
     }
@@ -35,6 +39,7 @@ fn every_broken_variant_of_files_is_found_by_the_test_that_was_named() {
 const RUNS: &str = "RAFT_TUI_BOARD_RUNS";
 
 #[test]
+#[ignore = "slow"]
 fn five_bugs_turn_the_board_red_within_a_minute() {
     let runs = std::env::var(RUNS).map_or(1, |runs| runs.parse().expect("it is a number"));
     for name in ["M07", "M09", "M11", "M20", "M46"] {
@@ -54,6 +59,7 @@ fn five_bugs_turn_the_board_red_within_a_minute() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_that_finds_a_bug_is_opened_on_the_screen() {
     for name in ["M02", "M07", "M09", "M20"] {
         let mut alone = Command::new(std::env::current_exe().expect("this is a program"));
@@ -79,6 +85,7 @@ const SEEN_BY_DRILLS: [(&str, &str); 5] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn a_drill_never_holds_over_a_bug_that_it_should_see() {
     for (name, drill) in SEEN_BY_DRILLS {
         for seed in ["1", "2", "3"] {

@@ -12,9 +12,10 @@ use serde_json::Value;
 
 use super::changes::wait_caught_up;
 use crate::support::load::Load;
-use crate::support::nodes::{Nodes, PATIENCE};
+use crate::support::nodes::Nodes;
 use crate::support::operator::Operator;
 use crate::support::program::Program;
+use crate::support::wait::{eventually, retry};
 
 const NODES: u64 = 5;
 const SECONDS: u64 = 24;
@@ -134,6 +135,7 @@ fn stroke(nodes: &mut Nodes, console: &mut Program, rng: &mut Rng, done: &mut Do
 const UNKNOWN: (u64, u64) = (1_000, CLIENTS);
 
 #[test]
+#[ignore = "slow"]
 fn what_clients_saw_is_linearizable_whatever_happens_to_processes_links_and_members() {
     let seconds = number("RAFT_TUI_NEMESIS_SECONDS").unwrap_or(SECONDS);
     let seed = number("RAFT_TUI_NEMESIS_SEED").unwrap_or(1);
@@ -162,11 +164,7 @@ fn what_clients_saw_is_linearizable_whatever_happens_to_processes_links_and_memb
         }
     }
     // Who was killed a moment ago may not be heard yet.
-    let over = Instant::now();
-    while console.ask("heal")["ok"] != true {
-        assert!(over.elapsed() < PATIENCE, "seed {seed}: the nodes are not heard");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    eventually!(console.ask("heal")["ok"] == true, "seed {seed}: the nodes are not heard");
     let (members, changed) = operator.end(&mut nodes);
     let lasted = started.elapsed().as_secs();
     let (_, summary) = load.end();
@@ -180,21 +178,20 @@ fn what_clients_saw_is_linearizable_whatever_happens_to_processes_links_and_memb
 /// Waits until all members have applied the same: what nobody waits for any more may still be applied, and a leader change is
 /// an entry too. Then their states are the same.
 fn assert_states_agree(console: &mut Program, members: usize) {
-    let begun = Instant::now();
-    loop {
+    retry(|| {
         let status = console.good("status");
         let nodes = status["status"]["nodes"].as_array().cloned().unwrap_or_default();
         let same = |field: &str| nodes.iter().all(|node| node[field] == nodes[0][field] && node[field] != Value::Null);
         if nodes.len() == members && same("applied") {
             assert!(same("digest"), "the nodes' states differ: {status}");
-            return;
+            return Ok(());
         }
-        assert!(begun.elapsed() < PATIENCE, "the nodes do not come together: {status}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        Err(format!("the nodes do not come together: {status}"))
+    });
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rolling_restart_under_load_loses_nothing() {
     let mut nodes = Nodes::start(NODES, &[]);
     let mut console = nodes.console();

@@ -5,6 +5,7 @@ use crate::support::lan::{Lan, address};
 const HOSTS: u64 = 5;
 
 #[test]
+#[ignore = "needs root and iproute2"]
 fn links_that_go_down_one_by_one_take_writes_away_with_the_majority_and_nothing_else() {
     let Some(lan) = Lan::start(HOSTS) else { return };
     // While a majority is joined writes go through, whoever was cut off, the leader too.

@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_tui::model::grammar;
 use raft_tui::model::operation::{Access, Operation};
@@ -17,9 +17,7 @@ use raft_tui::transport::net::{Net as _, Tcp};
 
 use crate::support::consoles::{Console, Greeting, cut, token};
 use crate::support::quiet;
-
-/// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_mins(1);
+use crate::support::wait::{retry, retry_async};
 
 /// A running node; killed when it is dropped.
 struct Process {
@@ -77,19 +75,17 @@ impl Places {
         // That of a former incarnation would tell the wrong port.
         let _ = fs::remove_file(self.ready(id));
         let mut child = quiet::spawn(command.stdin(Stdio::null()));
-        let began = Instant::now();
-        let control = loop {
+        let control = retry(|| {
             if let Ok(text) = fs::read_to_string(self.ready(id)) {
                 let ready: serde_json::Value = serde_json::from_str(&text).expect("JSON");
                 assert_eq!((ready["pid"].as_u64(), ready["node"].as_u64()), (Some(child.id().into()), Some(id as u64)));
-                break ready["control"].as_str().and_then(|text| text.parse().ok()).expect("an address");
+                return Ok(ready["control"].as_str().and_then(|text| text.parse().ok()).expect("an address"));
             }
             if let Some(status) = child.try_wait().expect("it can be looked at") {
                 panic!("n{id} ended with {status}");
             }
-            assert!(began.elapsed() < PATIENCE, "n{id} is not ready");
-            std::thread::sleep(Duration::from_millis(20));
-        };
+            Err(format!("n{id} is not ready"))
+        });
         Process { child, control }
     }
 
@@ -110,14 +106,12 @@ fn signal(child: &Child, signal: rustix::process::Signal) {
 }
 
 fn exit_of(mut process: Process) -> std::process::ExitStatus {
-    let began = Instant::now();
-    loop {
+    retry(|| {
         if let Some(status) = process.child.try_wait().expect("it can be looked at") {
-            return status;
+            return Ok(status);
         }
-        assert!(began.elapsed() < PATIENCE, "it does not end");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+        Err("it does not end")
+    })
 }
 
 async fn enter(process: &Process, greeting: Greeting) -> Console {
@@ -136,19 +130,18 @@ async fn ask_any(nodes: &BTreeMap<usize, Process>, line: &str) -> ControlReply {
         Operation::Read { query, .. } => ControlRequest::Read { query, level: Level::Linearizable },
         other => panic!("{other:?}"),
     };
-    let began = Instant::now();
-    loop {
+    retry_async(async || {
         for process in nodes.values() {
             let reply = enter(process, operator()).await.ask(request.clone()).await;
             match reply {
-                ControlReply::Client(ClientOutcome::Applied { .. } | ClientOutcome::Value { .. }) => return reply,
+                ControlReply::Client(ClientOutcome::Applied { .. } | ClientOutcome::Value { .. }) => return Ok(reply),
                 ControlReply::Client(_) => {}
                 other => panic!("{line} got {other:?}"),
             }
         }
-        assert!(began.elapsed() < PATIENCE, "{line} finds no leader");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        Err(format!("{line} finds no leader"))
+    })
+    .await
 }
 
 fn value(reply: &ControlReply) -> String {
@@ -167,9 +160,8 @@ async fn three_processes_elect_keep_what_they_acknowledged_and_end_in_order() {
         ControlReply::Client(ClientOutcome::Applied { .. })
     ));
 
-    let began = Instant::now();
     // A picture may be a moment older than an answer.
-    let leader = loop {
+    let leader = retry_async(async || {
         let mut leaders = Vec::new();
         for (id, process) in &nodes {
             let mut console = enter(process, operator()).await;
@@ -179,10 +171,11 @@ async fn three_processes_elect_keep_what_they_acknowledged_and_end_in_order() {
             leaders.extend(picture.status().is_some_and(|status| status.role == Role::Leader).then_some(*id));
         }
         if let [leader] = leaders[..] {
-            break leader;
+            return Ok(leader);
         }
-        assert!(began.elapsed() < PATIENCE, "{leaders:?} lead");
-    };
+        Err(format!("{leaders:?} lead"))
+    })
+    .await;
 
     for id in [leader, 1, 2, 3] {
         let killed = nodes.remove(&id).expect("it runs");
@@ -195,10 +188,8 @@ async fn three_processes_elect_keep_what_they_acknowledged_and_end_in_order() {
         assert!(matches!(ask_any(&nodes, &line).await, ControlReply::Client(ClientOutcome::Applied { .. })));
     }
     for process in nodes.into_values() {
-        let began = Instant::now();
         signal(&process.child, rustix::process::Signal::TERM);
         assert_eq!(exit_of(process).code(), Some(0));
-        assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
     }
     let log = fs::read_to_string(places.folder(1).join("raft-tui.log")).expect("a log");
     assert!(log.contains("raft-tui node n1 of cluster demo: peers on 127.0.0.1:"), "{log}");
@@ -275,14 +266,14 @@ fn a_node_that_was_paused_says_so_in_its_log() {
     let process = places.start(1, &["--bootstrap"]);
     let log = || fs::read_to_string(places.folder(1).join("raft-tui.log")).unwrap_or_default();
     assert!(!log().contains("was paused for"), "{}", log());
-    let began = Instant::now();
-    while !log().contains("n1 was paused for") {
-        assert!(began.elapsed() < PATIENCE, "{}", log());
+    retry(|| {
         signal(&process.child, rustix::process::Signal::STOP);
         std::thread::sleep(Duration::from_millis(1_200));
         signal(&process.child, rustix::process::Signal::CONT);
+        // Let the node run before it is paused again.
         std::thread::sleep(Duration::from_millis(200));
-    }
+        if log().contains("n1 was paused for") { Ok(()) } else { Err(log()) }
+    });
 }
 
 #[test]

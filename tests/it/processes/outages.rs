@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::support::members::{Member, Running, ask, node, status, three, until, write};
+use crate::support::members::{Member, Running, ask, node, status, three, write};
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
+use crate::support::wait::{eventually, until};
 
 /// A running `raft-tui client`. Killed when it is dropped.
 struct Client {
@@ -128,6 +129,7 @@ fn a_named_node_is_found_among_several_addresses() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_timeout_holds_for_answers_and_for_what_is_waited_for() {
     let root = tempfile::tempdir().expect("a folder");
     let (mut running, controls, _) = led(root.path());
@@ -201,10 +203,7 @@ fn what_ends_with_its_command_does_not_say_that_it_lasts() {
     held.args(["ctl", "--endpoints", &nodes.address(1), "--token-file", &nodes.token("chaos"), "--arm", "a test"]);
     let mut held =
         held.args(["--yes", "slow-disk n3 20ms", "--hold", "60s"]).stdin(Stdio::null()).spawn().expect("it starts");
-    let began = Instant::now();
-    while !ctl(&["status"]).1.contains("slow-disk n3 20ms") {
-        assert!(began.elapsed() < Duration::from_secs(30), "the fault is never there");
-    }
+    eventually!(ctl(&["status"]).1.contains("slow-disk n3 20ms"), "the fault is never there");
     let (code, said) = ctl(&["slow-disk n3 0ms"]);
     assert!(code == 1 && said.contains("use `heal` to remove it"), "{code}: {said}");
     assert!(ctl(&["status"]).1.contains("slow-disk n3 20ms"));

@@ -8,9 +8,11 @@ use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::support::program::{Acknowledged, Program};
-use crate::support::skip::skip;
-use crate::support::syncs::{CALLS, strace_works, synced_lengths};
+use crate::support::require::{Need, require};
+use crate::support::syncs::{CALLS, synced_lengths};
 
 /// Acknowledged writes before the power goes.
 const WRITES: u64 = 300;
@@ -18,9 +20,10 @@ const WRITES: u64 = 300;
 const CUTS: usize = 3;
 
 #[test]
+#[ignore = "needs strace"]
 fn nothing_acknowledged_is_missing_when_unsynced_bytes_are() {
-    if !strace_works() {
-        return skip("strace is not installed, or may not trace processes");
+    if !require(&[Need::Strace]) {
+        return;
     }
     let folder = tempfile::tempdir().expect("a folder");
     let log = folder.path().join("power.log");
@@ -87,8 +90,8 @@ fn kill_traced(program: &mut Program) {
     let children = format!("/proc/{0}/task/{0}/children", program.id());
     let children = fs::read_to_string(children).expect("the system tells who is whose child");
     let child = children.split_whitespace().next().expect("strace runs the program");
-    let killed = Command::new("kill").args(["-KILL", child]).status().expect("kill runs");
-    assert!(killed.success(), "the program can be killed");
+    let pid = child.parse().ok().and_then(Pid::from_raw).expect("the file should list process ids");
+    kill_process(pid, Signal::KILL).expect("the program should be running");
 }
 
 /// Copies a data folder; of each journal only what was synced. Gives how many journals there were.

@@ -5,9 +5,10 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::members::{Member, ask, until};
+use crate::support::members::{Member, ask};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::trio::Cluster;
+use crate::support::wait::until;
 
 /// The exit code, and everything that the command printed.
 fn run(command: &mut Command) -> (Option<i32>, String) {

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::support::members::{Member, alarm, ask, copy, node, read, status, until};
+use crate::support::members::{Member, alarm, ask, copy, node, read, status};
 use crate::support::trio::Cluster;
+use crate::support::wait::until;
 
 fn leader(cluster: &Cluster) -> u64 {
     cluster.stand().0.as_str().and_then(|id| id.strip_prefix('n')?.parse().ok()).expect("a node leads")
@@ -56,6 +57,7 @@ fn the_only_node_with_acknowledged_writes_halts_and_keeps_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wiped_majority_does_not_serve_even_after_the_survivor_has_stopped() {
     let mut cluster = Cluster::start();
     for id in [2, 3] {
@@ -88,6 +90,7 @@ fn a_wiped_majority_does_not_serve_even_after_the_survivor_has_stopped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn voters_that_restart_with_a_shorter_timeout_keep_the_lease_that_they_granted() {
     const PROMISED: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::still();

@@ -1,13 +1,13 @@
 //! The console on a terminal, over child processes and over a cluster elsewhere: a few keys, and nothing left behind.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::processes::{Nodes, with_word};
-use crate::support::scripted::PATIENCE;
 use crate::support::terminal::Terminal;
+use crate::support::wait::eventually;
 
 /// Pressed sooner, keys are taken for what was there before a dialog.
 fn once_it_asks(terminal: &Terminal, words: &str) {
@@ -16,11 +16,7 @@ fn once_it_asks(terminal: &Terminal, words: &str) {
 }
 
 fn nobody_is_left(word: &str) {
-    let began = Instant::now();
-    while !with_word(word).is_empty() {
-        assert!(began.elapsed() < PATIENCE, "still there: {:?}", with_word(word));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    eventually!(with_word(word).is_empty(), "still there: {:?}", with_word(word));
 }
 
 fn is_given_back(terminal: &Terminal) {
@@ -50,7 +46,7 @@ fn keys_break_and_mend_child_processes_and_none_is_left() {
     terminal.until_shown("PAUSED");
     // Stopped processes end too.
     terminal.press("q");
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
     is_given_back(&terminal);
     nobody_is_left(&data);
 }
@@ -68,6 +64,7 @@ fn no_child_outlives_a_closed_terminal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drill_over_a_cluster_elsewhere_leaves_it_whole() {
     let mut nodes = Nodes::start(3, true);
     let token = nodes.token("chaos");
@@ -106,11 +103,11 @@ fn a_drill_over_a_cluster_elsewhere_leaves_it_whole() {
     terminal.press("q");
     once_it_asks(&terminal, "(heal all, then quit)");
     terminal.press("\r");
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
     is_given_back(&terminal);
     other.until_shown("no faults");
     other.press("q");
-    assert!(other.end().0.success());
+    assert!(other.end().success());
     is_given_back(&other);
     for id in 1..=3 {
         assert!(nodes.runs(id), "n{id} is left as it is");
@@ -132,7 +129,7 @@ fn who_is_not_let_in_reads_why_and_gets_no_screen() {
         (&["attach", &address], "requires a token"),
     ] {
         let mut terminal = Terminal::start(120, 40, arguments);
-        let (status, _) = terminal.end();
+        let status = terminal.end();
         assert_eq!(status.exit_code(), 77, "{}", terminal.picture());
         terminal.until_shown(why);
         assert!(!terminal.is_taken() && !terminal.picture().contains("OBSERVE"), "{}", terminal.picture());
@@ -143,6 +140,7 @@ fn who_is_not_let_in_reads_why_and_gets_no_screen() {
 const SECRET: &str = "hunter2-correct-horse-battery-staple-and-more-of-it";
 
 #[test]
+#[ignore = "slow"]
 fn a_masked_value_is_on_no_pane_and_in_no_line() {
     let nodes = Nodes::start(1, false);
     let address = nodes.address(1);
@@ -199,6 +197,6 @@ fn a_masked_value_is_on_no_pane_and_in_no_line() {
     masked.until_shown("hunter2");
     for terminal in [&mut masked, &mut open] {
         terminal.press("q");
-        assert!(terminal.end().0.success());
+        assert!(terminal.end().success());
     }
 }

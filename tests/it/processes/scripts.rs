@@ -75,7 +75,7 @@ fn a_leader_in_a_minority_cannot_commit() {
     program.good("submit SET a after");
     program.all_good(&["heal", "wait converged"]);
     assert_eq!(program.value("read a"), "after");
-    assert!(program.end().success() || answer["ok"] == false);
+    assert_eq!(program.end().code(), Some(1), "one command failed");
 }
 
 #[test]

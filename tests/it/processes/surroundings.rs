@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use crate::support::members::{three, write};
 use crate::support::processes::Nodes;
 use crate::support::quiet;
-use crate::support::scripted::PATIENCE;
 use crate::support::terminal::Terminal;
+use crate::support::wait::until;
 
 fn program(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
@@ -33,14 +33,6 @@ fn run(mut command: Command, input: &[u8]) -> (i32, String) {
 
 fn signal(child: &Child, signal: rustix::process::Signal) {
     rustix::process::kill_process(rustix::process::Pid::from_child(child), signal).expect("it is ours");
-}
-
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < PATIENCE, "{what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 #[test]
@@ -145,7 +137,7 @@ fn a_flag_goes_before_no_color() {
         terminal.until_shown("LEADER");
         assert_eq!(terminal.is_coloured(), coloured, "--color {color}");
         terminal.press("q");
-        assert!(terminal.end().0.success());
+        assert!(terminal.end().success());
     }
 }
 
@@ -385,15 +377,15 @@ fn a_terminal_gets_what_it_can_show() {
     old.until("drawn", |picture| picture.contains("LEADER"));
     old.until("in ASCII", str::is_ascii);
     old.press("q");
-    assert!(old.end().0.success());
+    assert!(old.end().success());
     let mut latin = Terminal::start_in(80, 24, &arguments, &[("LANG", "en_US.ISO-8859-1")]);
     latin.until("drawn", |picture| picture.contains("LEADER"));
     latin.until("in ASCII", str::is_ascii);
     latin.press("q");
-    assert!(latin.end().0.success());
+    assert!(latin.end().success());
     let mut dumb = Terminal::start_in(80, 24, &arguments, &[("TERM", "dumb")]);
     dumb.until("plain", |picture| picture.contains("leads term 1"));
     assert!(!dumb.is_taken(), "nothing is drawn");
     dumb.press("quit\r");
-    assert!(dumb.end().0.success());
+    assert!(dumb.end().success());
 }

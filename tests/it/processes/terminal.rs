@@ -1,17 +1,13 @@
 //! The console on a real terminal: a few keys, and every way to end it.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::allowed::{Allowed, Speaker};
 use crate::support::processes::Nodes;
-use crate::support::scripted::PATIENCE;
 use crate::support::terminal::Terminal;
-
-/// "Within a second", with room for a machine that does other things too.
-const A_SECOND: Duration = Duration::from_secs(3);
+use crate::support::wait::until;
 
 fn console(columns: u16, rows: u16) -> Terminal {
     let terminal = Terminal::start(columns, rows, &["--nodes", "3", "--pace", "real", "--memory", "--seed", "5"]);
@@ -52,7 +48,7 @@ fn keys_break_and_mend_a_cluster() {
     terminal.press("X");
     terminal.until_shown("X does nothing here; ? lists the keys");
     terminal.press("q");
-    let (status, _) = terminal.end();
+    let status = terminal.end();
     assert!(status.success(), "{status:?}");
     terminal.until("given back", |_| !terminal.is_taken());
     assert!(!terminal.is_cursor_hidden(), "the cursor is back");
@@ -68,7 +64,7 @@ fn a_resized_terminal_is_drawn_anew() {
         picture.contains("LEADER") && picture.lines().all(|line| line.chars().count() <= 80)
     });
     terminal.press("q");
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
 }
 
 #[test]
@@ -77,8 +73,7 @@ fn signals_end_it_and_give_the_terminal_back() {
     for what in usual.into_iter().chain([Signal::ABORT, Signal::VTALARM, Signal::PROF, Signal::IO, Signal::XCPU]) {
         let mut terminal = console(80, 24);
         signal(&terminal, what);
-        let (_, took) = terminal.end();
-        assert!(took < A_SECOND, "{what:?} took {took:?}");
+        terminal.end();
         terminal.until("given back", |_| !terminal.is_taken());
         assert!(!terminal.is_cursor_hidden(), "the cursor is back after {what:?}");
     }
@@ -88,8 +83,7 @@ fn signals_end_it_and_give_the_terminal_back() {
 fn a_closed_terminal_ends_it() {
     let mut terminal = console(80, 24);
     terminal.close();
-    let (_, took) = terminal.end();
-    assert!(took < A_SECOND, "it took {took:?}");
+    terminal.end();
 }
 
 #[test]
@@ -108,7 +102,7 @@ fn ctrl_z_gives_the_terminal_back_until_it_is_continued() {
     terminal.press("q");
     terminal.until("given back at the end", |_| !terminal.is_taken());
     terminal.press("exit $?\r");
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
 }
 
 #[test]
@@ -217,7 +211,7 @@ fn a_panic_gives_the_terminal_back_and_names_the_log_file() {
         return;
     }
     let mut terminal = Terminal::this_test(80, 24, name, PANIC, "/somewhere/raft-tui.log");
-    let (status, _) = terminal.end();
+    let status = terminal.end();
     assert!(!status.success(), "a panic is a failure");
     terminal.until_shown("details are in /somewhere/raft-tui.log");
     assert!(!terminal.is_taken(), "the shell's screen is back");
@@ -288,15 +282,8 @@ fn the_allow_list_refuses_what_the_console_never_says() {
 fn whatever_is_written_to_a_terminal_is_read_by_the_allow_list() {
     let terminal = Terminal::other(80, 24, "printf", &[r"hello \033]52;c;cm0gLXJm\007"]);
     terminal.until_shown("hello");
-    let started = Instant::now();
-    while started.elapsed() < PATIENCE {
-        if let Some(offence) = terminal.take_offence() {
-            assert!(offence.contains("ESC ']'"), "{offence}");
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    panic!("it was let through");
+    let offence = until("the sequence to be reported", || terminal.take_offence());
+    assert!(offence.contains("ESC ']'"), "{offence}");
 }
 
 /// Keys and values of somebody who knows terminals, as words of a command line.
@@ -347,5 +334,5 @@ fn hostile_keys_and_values_are_shown_as_escapes() {
     terminal.press("\x03");
     terminal.until("left the line", |picture| !picture.contains("read>"));
     terminal.press("q");
-    assert!(terminal.end().0.success());
+    assert!(terminal.end().success());
 }

@@ -36,8 +36,8 @@ pub(super) fn example(name: &str) -> PathBuf {
         if cfg!(feature = "mutants") {
             cargo.args(["--features", "mutants"]);
         }
-        if profile.ends_with("release") {
-            cargo.arg("--release");
+        if !profile.ends_with("debug") {
+            cargo.arg("--profile").args(profile.file_name());
         }
         assert!(cargo.status().expect("cargo runs").success(), "the example builds");
     }

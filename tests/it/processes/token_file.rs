@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use crate::support::members::until;
 use crate::support::nodes::{Nodes, PROGRAM, write_secret};
 use crate::support::program::Program;
+use crate::support::wait::until;
 
 const REFUSED: Option<i32> = Some(77);
 

@@ -1,24 +1,21 @@
 //! Nodes that are upgraded one by one, and back.
 
-use std::time::{Duration, Instant};
-
 use raft_tui::raft::VERSION;
 use serde_json::{Value, json};
 
-use crate::support::nodes::{Nodes, PATIENCE};
+use crate::support::nodes::Nodes;
 use crate::support::program::Program;
+use crate::support::wait::retry;
 
 /// Waits until a status says this of the log.
 fn wait_log(console: &mut Program, version: u16, waits_for: &Value) {
-    let began = Instant::now();
-    loop {
+    retry(|| {
         let cluster = console.good("status")["status"]["cluster"].clone();
         if cluster["log_version"] == version && cluster["log_version_waits_for"] == *waits_for {
-            return;
+            return Ok(());
         }
-        assert!(began.elapsed() < PATIENCE, "{version}, {waits_for}: {cluster}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        Err(format!("{version}, {waits_for}: {cluster}"))
+    });
 }
 
 #[test]

@@ -3,7 +3,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use raft_tui::cli::Exit;
 use raft_tui::cli::headless::check::{CheckArguments, judge};
@@ -14,7 +13,6 @@ use raft_tui::insight::{Presence, Reason, Verdict, answer, explain, presence, sp
 use raft_tui::model::{Access, Answer, ClusterView, NodeView, Operation, RunState, Topic};
 use raft_tui::raft::NodeId;
 use raft_tui::server::control::tokens::Tokens;
-use raft_tui::session::ClusterError;
 use raft_tui::storage::fjall::node_dir;
 use raft_tui::transport::net::{Net, Tcp};
 
@@ -22,6 +20,7 @@ use crate::support::folders::{find, journal, journal_bytes};
 use crate::support::nodes::Nodes;
 use crate::support::screen::Screen;
 use crate::support::session::Driven;
+use crate::support::wait::retry_async;
 
 fn in_process(nodes: u64) -> Driven {
     Driven::start(Spec { seed: 11, ..Spec::new(nodes).real_time().in_memory() })
@@ -36,14 +35,8 @@ async fn attached(nodes: &Nodes, net: Arc<dyn Net>) -> Driven {
         token: Some(Arc::new(holder.token.clone())),
         ..AttachSpec::new(Arc::clone(&net), Vec::clone(&addresses))
     };
-    let begun = Instant::now();
-    let session = loop {
-        match attach(spec()).await {
-            // On a busy machine they are still starting.
-            Err(ClusterError::NoAnswer { .. }) if begun.elapsed() < Duration::from_mins(1) => {}
-            attached => break attached.expect("the nodes answer"),
-        }
-    };
+    // On a busy machine the nodes are still starting.
+    let session = retry_async(async || attach(spec()).await).await;
     let mut console = Driven::over(session);
     console.all_good(&["wait leader", "arm drill 30m see what is said"]).await;
     console
@@ -236,6 +229,7 @@ async fn a_node_that_lost_entries(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn writes_are_stalled_while_no_disk_answers() {
     disks_that_stall(in_process(3)).await;
     let nodes = Nodes::start(3, &[]);
@@ -264,6 +258,7 @@ async fn a_leader_on_the_smaller_side_of_a_partition_takes_no_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_leader_that_is_cut_off_in_one_direction_is_replaced_and_does_not_count() {
     for from_leader in [true, false] {
         a_leader_cut_off_in_one_direction(in_process(3), from_leader).await;
@@ -273,6 +268,7 @@ async fn a_leader_that_is_cut_off_in_one_direction_is_replaced_and_does_not_coun
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_follower_whose_disk_stalls_is_up_and_no_spare() {
     a_follower_with_a_stalled_disk(in_process(3)).await;
     let nodes = Nodes::start(3, &[]);

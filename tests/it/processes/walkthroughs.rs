@@ -69,7 +69,7 @@ impl Reader {
     fn quit(mut self) {
         assert_eq!(self.steps.next(), None, "a step of the page is not tested");
         self.terminal.press("q");
-        assert!(self.terminal.end().0.success());
+        assert!(self.terminal.end().success());
     }
 }
 

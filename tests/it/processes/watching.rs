@@ -11,8 +11,9 @@ use raft_tui::server::control::protocol::FollowDetail;
 use raft_tui::server::control::tokens::Tokens;
 use tokio::task::JoinSet;
 
-use crate::support::nodes::{Nodes, PATIENCE};
-use crate::support::scripted::{heard, soon, spec};
+use crate::support::nodes::Nodes;
+use crate::support::scripted::{heard, spec};
+use crate::support::wait::{TIMEOUT, with_timeout};
 
 async fn follow(nodes: &Nodes, id: u64, detail: FollowDetail) -> Connection {
     let tokens = Tokens::read(&nodes.path("tokens")).expect("they were written");
@@ -48,7 +49,7 @@ async fn a_busy_node_tells_of_a_thousand_commands_a_second() {
     let nodes = Nodes::start(1, &[]);
     let mut console = follow(&nodes, 1, FollowDetail::Everything { every_ms: 1_000 }).await;
     let client = raft_tui::Client::builder([nodes.control(1)]).token_file(nodes.path("tokens"));
-    let client = client.client_timeout(PATIENCE).connect().await.expect("the node answers");
+    let client = client.client_timeout(TIMEOUT).connect().await.expect("the node answers");
     let (began, mut writers) = (Instant::now(), JoinSet::new());
     for _ in 0..500 {
         let (client, command) = (client.clone(), KvCommand::Set { key: "k".into(), value: "v".into() }.encode());
@@ -56,7 +57,7 @@ async fn a_busy_node_tells_of_a_thousand_commands_a_second() {
     }
     let (mut told, mut last) = (0, 0);
     while last < 8_000 {
-        if let NodeEvent::Event(event) = soon(console.events().recv()).await.expect("it is connected")
+        if let NodeEvent::Event(event) = with_timeout(console.events().recv()).await.expect("it is connected")
             && let ClusterEventKind::Applied { index, .. } = event.what
         {
             (told, last) = (told + 1, index.0);

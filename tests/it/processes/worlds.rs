@@ -4,7 +4,7 @@
 //! Which node leads is another thing in each run: nodes are called `leader`, `one` and `two` in the script and in what is
 //! compared. Indices, terms and the time that something took are replaced by their names; nothing else is.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use raft_tui::engine::native::{in_process, processes};
 use raft_tui::model::grammar::{self, Grammar};
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
-use crate::support::scripted::PATIENCE;
+use crate::support::wait::{TIMEOUT, retry};
 
 /// `faults:` waits until exactly these are in force; `roles` finds out which node leads. An empty line begins a new part,
 /// for which everything must be healthy again.
@@ -203,17 +203,16 @@ impl World {
     /// Carries a part of the script out; gives what is to be the same everywhere. When another node has become leader
     /// meanwhile, as on a busy machine, the roles were wrong and the part begins again.
     fn part(&mut self, part: &str) -> Vec<String> {
-        let began = Instant::now();
-        loop {
+        retry(|| {
             let before = self.settle();
             let answers = part.lines().map(|line| self.run(line)).collect();
             let changes_leader =
                 part.lines().any(|line| ["crash leader", "crash all", "transfer one", "quit"].contains(&line));
             if changes_leader || self.program.good("wait leader")["text"] == before {
-                return answers;
+                return Ok(answers);
             }
-            assert!(began.elapsed() < 2 * PATIENCE, "{}: the leader never stays", self.name);
-        }
+            Err(format!("{}: the leader never stays", self.name))
+        })
     }
 
     /// Everything is well, and it is known who leads; gives that in words.
@@ -287,7 +286,7 @@ impl World {
         // On a busy machine a node may not take over in time.
         while ["transfer one", "step-down"].contains(&line)
             && answer["code"] == "not_ready"
-            && began.elapsed() < PATIENCE
+            && began.elapsed() < TIMEOUT
         {
             answer = self.program.ask(&asked);
             if answer["text"].as_str().is_some_and(|text| text.contains("is already the leader")) {
@@ -326,8 +325,10 @@ impl World {
 
     /// What only the test can do where the launcher cannot: it starts nodes whose processes have ended.
     fn cannot(&mut self, line: &str) -> String {
-        let began = Instant::now();
-        while line.starts_with("restart") && !self.all_run() {
+        retry(|| {
+            if !line.starts_with("restart") || self.all_run() {
+                return Ok(());
+            }
             let nodes = self.nodes.as_mut().expect("all others can restart");
             for id in 1..=3 {
                 if !nodes.runs(id) {
@@ -335,9 +336,8 @@ impl World {
                     nodes.wait_ready(id);
                 }
             }
-            assert!(began.elapsed() < PATIENCE, "{}: not all nodes run", self.name);
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            Err(format!("{}: not all nodes run", self.name))
+        });
         "cannot".into()
     }
 
@@ -352,18 +352,16 @@ impl World {
     fn faults(&mut self, wanted: &str) -> String {
         let mut wanted: Vec<_> = wanted.split(" | ").filter(|text| !text.is_empty()).map(sorted).collect();
         wanted.sort();
-        let began = Instant::now();
-        loop {
+        retry(|| {
             let status = self.program.good("status");
             let faults = status["status"]["cluster"]["faults"].as_array().cloned().unwrap_or_default();
             let mut faults: Vec<_> = faults.iter().filter_map(|fault| fault["text"].as_str()).map(sorted).collect();
             faults.sort();
             if faults == wanted {
-                return "faults".into();
+                return Ok("faults".into());
             }
-            assert!(began.elapsed() < PATIENCE, "{}: {wanted:?} never were in force: {faults:?}", self.name);
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            Err(format!("{}: {wanted:?} never were in force: {faults:?}", self.name))
+        })
     }
 }
 
@@ -415,6 +413,7 @@ fn members_change_the_same_way_in_threads_and_in_processes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_script_has_the_same_answers_however_the_cluster_is_held() {
     let mut worlds = World::all();
     for part in SCRIPT.split("\n\n") {

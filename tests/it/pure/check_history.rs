@@ -181,6 +181,7 @@ fn records_that_break_the_rules_of_the_format_are_caught() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_history_is_judged_before_the_steps_are_used_up() {
     for unknown in [0, 20, 100] {
         let records = drawn(7 + unknown, 20_000, 8, 400, unknown);

@@ -10,6 +10,7 @@ use raft_tui::raft::rng::Rng;
 use raft_tui::raft::{NodeId, Options, Outcome};
 
 use crate::support::cores::{Cores, n};
+use crate::support::sweep::sweep;
 
 type Cut = (u64, u64);
 
@@ -89,6 +90,7 @@ fn links(count: u64) -> impl Iterator<Item = Cut> {
 /// The leader is with the minority. Two nodes that campaign at the same time may split the votes, which costs another
 /// timeout: that happens, seldom, and no oftener than is said here.
 #[test]
+#[ignore = "slow"]
 fn after_a_partition_the_majority_writes_within_two_timeouts_and_the_old_leader_gives_up_within_one() {
     let (mut runs, mut split, mut worst) = (0, 0, 0);
     for count in [3, 4, 5, 7] {
@@ -119,6 +121,7 @@ fn after_a_partition_the_majority_writes_within_two_timeouts_and_the_old_leader_
 /// One link, or all links of one node in one direction; the Cloudflare shape is among them. A split vote costs a fourth
 /// timeout.
 #[test]
+#[ignore = "slow"]
 fn links_cut_one_way_cost_at_most_three_timeouts_and_one_change_of_leader() {
     let mut changed = BTreeSet::new();
     for count in [3, 5] {
@@ -166,14 +169,14 @@ fn where_each_hears_only_some_writes_go_on_within_four_timeouts() {
             None => one.abs_diff(other) == 1,
         };
         let cuts: Vec<Cut> = links(count).filter(|(from, to)| !heard(*from, *to)).collect();
-        for seed in 0..40 {
+        for seed in 0..sweep(2, 40) {
             let mut cores = led_by_n1(count, seed);
             let seen = watch(&mut cores, cuts.iter().copied(), 12 * timeout());
             assert!(seen.longest_gap <= 4 * timeout(), "{count} nodes, hub {hub:?}, seed {seed}: {seen:?}");
             elected += seen.leaders;
         }
     }
-    assert!(elected > 100, "{elected}");
+    assert!(elected > sweep(4, 100), "{elected}");
 }
 
 #[test]

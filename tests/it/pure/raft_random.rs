@@ -13,6 +13,7 @@ use raft_tui::raft::rng::Rng;
 use raft_tui::raft::{Index, NodeId, Outcome, Role};
 
 use crate::support::cores::Cores;
+use crate::support::sweep::sweep;
 use crate::support::telling::picture;
 
 const STEPS: u64 = 2_500;
@@ -233,7 +234,7 @@ fn number(name: &str) -> Option<u64> {
 fn no_walk_breaks_a_law_and_every_walk_ends_well() {
     let (first, count) = match number("RAFT_SEED") {
         Some(seed) => (seed, 1),
-        None => (number("RAFT_FIRST").unwrap_or(1), number("RAFT_SEEDS").unwrap_or(50)),
+        None => (number("RAFT_FIRST").unwrap_or(1), number("RAFT_SEEDS").unwrap_or_else(|| sweep(50, 300))),
     };
     let mut failed = Vec::new();
     let mut seen = BTreeMap::new();

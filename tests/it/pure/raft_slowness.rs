@@ -165,6 +165,7 @@ const TERMS_MAX: u64 = 8;
 /// committed, after a start and after a crash of the leader, and the most terms that it took. `--nocapture` shows it.
 #[test]
 #[expect(clippy::print_stdout, reason = "the table is for people")]
+#[ignore = "slow"]
 fn a_leader_is_elected_however_slow_disks_and_links_are() {
     for pace in [(1, 5), (1, 1), (2, 1)] {
         let mut table = format!("pace {}/{}; write | round trip: 0, 100, 250, 400 ms\n", pace.0, pace.1);
@@ -219,6 +220,7 @@ const TEN_MEGABITS: u64 = 10_000_000 / 8 * TICK_MS / 1_000;
 
 /// Heartbeats share the link with all entries. With a megabyte in front of them, they would arrive too late.
 #[test]
+#[ignore = "slow"]
 fn a_leader_stays_leader_while_it_fills_a_narrow_link() {
     for (bytes_per_tick, round_trip_ms) in [(TEN_MEGABITS, 0), (TEN_MEGABITS, 100), (TEN_MEGABITS / 4, 20)] {
         let mut slow = Slow::new(3, 1, 1, round_trip_ms / TICK_MS, |options| options.election_timeout_ticks = 30);

@@ -9,6 +9,7 @@ use raft_tui::tui::replay::Replay;
 use raft_tui::tui::seek::Seek;
 
 use crate::support::screen::Screen;
+use crate::support::sweep::sweep;
 use crate::support::views;
 
 fn screen(traces: Traces) -> (Replay, Screen) {
@@ -59,7 +60,7 @@ fn the_log_of_another_implementation_is_seen_on_the_dashboard() {
 
 #[test]
 fn traces_of_simulated_nodes_end_where_the_nodes_did() {
-    for seed in 1..=8 {
+    for seed in 1..=sweep(1, 8) {
         let (mut traces, mut applied) = (Traces::default(), Vec::new());
         let mut take = |line: &raft_tui::check::trace::TraceLine| {
             let json = serde_json::to_string(&line.json()).expect("it can be written");
@@ -79,6 +80,6 @@ fn traces_of_simulated_nodes_end_where_the_nodes_did() {
             assert!(node.applied >= last, "seed {seed}: {:?} {last:?}", node.applied);
         }
         assert!(view.nodes.iter().any(|node| !node.sent.is_empty()), "seed {seed}: messages are seen");
-        assert!(screen.shows(&["slowed"]) || screen.shows(&["RECORDING"]), "{}", screen.picture());
+        assert!(screen.shows(&["RECORDING"]), "{}", screen.picture());
     }
 }

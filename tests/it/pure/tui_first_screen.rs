@@ -58,6 +58,7 @@ fn assert_table(screen: &Screen, rows: &[[String; 7]]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_size_from_80x24_shows_all_figures_of_3_to_9_nodes() {
     // Both sides of every width at which the layout changes, and every height up to the last change.
     let widths = [80, 99, 100, 120, 132, 149, 150, 200];

@@ -355,6 +355,7 @@ fn a_prefix_says_what_can_follow() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_key_in_every_mode_is_harmless() {
     let all = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:;,.-+<>?!/ ";
     let named = [

@@ -67,6 +67,7 @@ fn pictures() -> Vec<ClusterView> {
 
 /// Each mode and picture has its turn, so that every size is drawn and every mode is drawn at sizes of all kinds.
 #[test]
+#[ignore = "slow"]
 fn every_size_from_one_cell_to_a_wall() {
     let mut screens: Vec<Screen> = Vec::new();
     for view in pictures() {
@@ -91,6 +92,7 @@ fn every_size_from_one_cell_to_a_wall() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_edges_of_each_form_in_every_mode() {
     let mut screens = attached();
     for view in pictures() {

@@ -124,6 +124,7 @@ fn the_whole_dashboard_is_one_key_away_and_the_scenes_wait() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_stage_is_drawn_at_every_size() {
     let mut screen = presenting(80, 24);
     screen.keys("<pgdn>");

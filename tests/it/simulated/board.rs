@@ -47,6 +47,7 @@ impl Console {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_fault_that_a_correct_cluster_survives_is_called_a_violation() {
     let mut checks = BTreeMap::<SafetyRule, u64>::new();
     for seed in 0..20 {

@@ -14,7 +14,7 @@ use raft_tui::transport::net::Net as _;
 use tokio::time::sleep;
 use turmoil::{Builder, Sim};
 
-use super::wire_turmoil::Simulated;
+use super::wire_turmoil::{Simulated, until};
 use crate::support::consoles::{BOTH, Console, Fake, Greeting, cut, lock, server, token, tokens};
 
 /// Session of the console, over all its connections.
@@ -80,15 +80,6 @@ async fn visit(seen: &Seen) {
         };
         sleep(Duration::from_secs(1)).await;
     }
-}
-
-fn until(sim: &mut Sim<'static>, seconds: u64, what: &str, mut holds: impl FnMut() -> bool) -> Duration {
-    let begun = sim.elapsed();
-    while !holds() {
-        sim.step().unwrap();
-        assert!(sim.elapsed().saturating_sub(begun) < Duration::from_secs(seconds), "{what}: not in {seconds} s");
-    }
-    sim.elapsed().saturating_sub(begun)
 }
 
 #[test]

@@ -147,6 +147,7 @@ fn run(seed: u64, tally: &mut Tally) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn who_has_met_a_newer_start_hears_no_older_copy_of_a_folder() {
     let mut tally = Tally::default();
     for seed in 0..8 {

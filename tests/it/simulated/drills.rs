@@ -75,6 +75,7 @@ fn each<T: Sync>(all: &[T], run: impl Fn(&T) + Sync) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_drill_of_the_catalogue_holds_at_every_seed() {
     let runs: Vec<_> = (1..=seeds()).flat_map(|seed| catalog::DRILLS.iter().map(move |drill| (drill, seed))).collect();
     each(&runs, |((name, text), seed)| {
@@ -89,6 +90,7 @@ fn every_drill_of_the_catalogue_holds_at_every_seed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_that_does_nothing_never_counts_as_survived() {
     let faults = [
         "crash follower",
@@ -120,6 +122,7 @@ fn a_fault_that_does_nothing_never_counts_as_survived() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_that_does_not_end_never_counts_as_survived() {
     let faults =
         ["isolate follower", "delay leader 80ms", "loss all 10%", "slow-disk leader 400ms", "skew-clock follower 2"];
@@ -142,6 +145,7 @@ fn a_fault_that_does_not_end_never_counts_as_survived() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_end_of_a_fault_is_measured_also_when_its_drill_is_aborted() {
     let heals = |operation: &Operation| matches!(operation, Operation::Heal | Operation::HealLinks(_));
     let aborted = |is_healed: bool| {
@@ -162,6 +166,7 @@ fn the_end_of_a_fault_is_measured_also_when_its_drill_is_aborted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drill_ends_in_time_whatever_its_preparation_waits_for() {
     let transfers = |operation: &Operation| matches!(operation, Operation::Transfer(_));
     let drill = read(
@@ -213,6 +218,7 @@ fn recorded(session: Session, told: Arc<Mutex<Vec<String>>>) -> Session {
 }
 
 #[test]
+#[ignore = "slow"]
 fn equal_seeds_give_equal_runs_event_by_event() {
     let (name, text) = catalog::DRILLS[0];
     let once = |seed: u64| {

@@ -11,10 +11,11 @@ use raft_tui::sim::{DrivenWorld, Limits, Profile, RunPlan, World};
 use raft_tui::util::sync::lock;
 
 use crate::support::session::Driven;
+use crate::support::sweep::sweep;
+use crate::support::wait::TIMEOUT;
 
 /// What is looked at, in microseconds of cluster time.
 const LOOKED_AT_US: u64 = 1_500_000;
-const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Does these things in a run; gives what happened in its first time, and the run.
 async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
@@ -23,7 +24,7 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
     let watched = async {
         for (line, id) in lines.iter().zip(1..) {
             let operation = grammar::parse(line).expect("it is an operation");
-            session.operations.send(Request { id, operation, within: Some(PATIENCE) }).await.expect("it is taken");
+            session.operations.send(Request { id, operation, within: Some(TIMEOUT) }).await.expect("it is taken");
             loop {
                 match session.observations.recv().await.expect("the cluster runs") {
                     Observation::Event(event) => told.push(event),
@@ -42,7 +43,7 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, watched).await.expect("it goes on");
+    tokio::time::timeout(TIMEOUT, watched).await.expect("it goes on");
     while let Ok(Observation::Event(event)) = session.observations.try_recv() {
         told.push(event);
     }
@@ -133,7 +134,7 @@ async fn whoever_waits_in_a_branch_that_is_left_hears_so() {
     }
     let mut answers = BTreeMap::new();
     while answers.len() < 2 {
-        let heard = tokio::time::timeout(PATIENCE, cluster.session.observations.recv()).await.expect("in time");
+        let heard = tokio::time::timeout(TIMEOUT, cluster.session.observations.recv()).await.expect("in time");
         if let Observation::Answered { id, answer } = heard.expect("the cluster runs") {
             answers.insert(id, answer);
         }
@@ -204,16 +205,18 @@ async fn single_messages_wait_and_are_released_lost_or_doubled() {
 
 #[test]
 fn who_looks_on_changes_nothing_in_the_run_of_a_seed() {
-    for seed in 1..=24 {
+    for seed in 1..=sweep(2, 24) {
         let plan = || RunPlan::draw(seed, Profile::Everything, &Limits { events: Some(3_000), ..Limits::default() });
         let ran = World::new(plan(), None).run();
         assert_eq!(ran.violation, None, "seed {seed}");
         let mut looked_at = DrivenWorld::of_plan(plan());
+        let mut events = 0;
         for part in 1..=50 {
             looked_at.run_until(ran.virtual_us * part / 50);
-            let crashed = looked_at.take_happened().len();
-            assert!(crashed < 1_000_000 && looked_at.violation().is_none(), "seed {seed}");
+            events += looked_at.take_happened().len();
+            assert!(looked_at.violation().is_none(), "seed {seed}");
         }
+        assert!(events > 0, "seed {seed}: the observer saw no events");
         assert_eq!(looked_at.fingerprint(), ran.fingerprint, "seed {seed}");
     }
 }

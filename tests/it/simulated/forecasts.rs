@@ -16,6 +16,7 @@ use raft_tui::raft::rng::Rng;
 use raft_tui::sim::{Intervention, InterventionStage, ReportedCluster, World};
 
 use crate::support::reported::{self, Session, from_env};
+use crate::support::sweep::sweep;
 
 /// How many are tried where nobody says.
 const FORECASTS: usize = 100;
@@ -205,7 +206,7 @@ impl Tally {
 
 #[test]
 fn forecasts_come_true() {
-    let (wanted, from) = (from_env("FORECASTS", FORECASTS), from_env("FORECASTS_FROM", 0) as u64);
+    let (wanted, from) = (from_env("FORECASTS", sweep(8, FORECASTS)), from_env("FORECASTS_FROM", 0) as u64);
     let mut tally = Tally::default();
     let mut seeds = (from..).filter(|seed| !reported::plan(*seed).beyond_model);
     while tally.tried() < wanted {

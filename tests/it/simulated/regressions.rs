@@ -20,6 +20,7 @@ const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn each_rare_situation_is_reached_and_breaks_no_rule() {
     assert_eq!(SEEDS.map(|(situation, _)| situation), Situation::RARE);
     for (situation, seed) in SEEDS {

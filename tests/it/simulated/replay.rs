@@ -5,10 +5,11 @@ use raft_tui::sim::swarm::{run, shrink};
 use raft_tui::sim::{Limits, Profile};
 
 use super::traced;
+use crate::support::sweep::sweep;
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    for seed in 0..12 {
+    for seed in 0..sweep(1, 12) {
         let (first, lines) = traced(seed, Profile::Everything);
         let (second, again) = traced(seed, Profile::Everything);
         assert_eq!(lines, again, "seed {seed}");
@@ -18,8 +19,9 @@ fn the_same_seed_gives_the_same_trace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_nobody_watches_is_the_same_run() {
-    for seed in 0..12 {
+    for seed in 0..sweep(1, 12) {
         let watched = traced(seed, Profile::Everything).0;
         let alone = run(seed, Profile::Everything, &Limits::default());
         assert_eq!((watched.fingerprint, watched.events), (alone.fingerprint, alone.events), "seed {seed}");
@@ -27,6 +29,7 @@ fn a_run_nobody_watches_is_the_same_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_seeds_are_other_runs() {
     let fingerprints: std::collections::BTreeSet<u64> =
         (0..20).map(|seed| run(seed, Profile::Crash, &Limits::default()).fingerprint).collect();

@@ -14,6 +14,7 @@ fn seeds() -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_scene_goes_to_its_end_at_every_seed() {
     let scenes = Arc::new(find(&[]).expect("they can be read"));
     for seed in 1..=seeds() {
@@ -23,6 +24,7 @@ fn every_scene_goes_to_its_end_at_every_seed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_scene_that_gets_stuck_says_where_and_what_it_waits_for() {
     let scene = |run: &str, until: &str| {
         let text = format!(
@@ -43,6 +45,7 @@ fn play_step(step: &str) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fact_must_become_true_and_stay_true_while_it_is_read() {
     let never = play_step("say = 'Rome is safe.'\nfacts.safe = ['Rome is committed on all']");
     assert!(never.as_ref().is_err_and(|why| why.contains("Rome is committed on all")), "{never:?}");

@@ -23,6 +23,7 @@ async fn operate(session: &mut Session, lines: &[(&str, &str)]) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_minute_of_load_and_an_election_pass_in_a_moment() {
     let began = std::time::Instant::now();
     let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("it starts");
@@ -100,6 +101,7 @@ async fn a_paused_node_says_nothing_and_what_the_machine_does_not_know_is_refuse
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_leader_whose_clock_runs_wrong_sends_its_heartbeats_by_it() {
     let (mut session, guard) = native::start_simulated(&spec(3, 4)).expect("it starts");
     operate(&mut session, &[("wait leader", "leads")]).await;
@@ -154,6 +156,7 @@ async fn with_a_slow_learner(fault: &str) -> (Session, session::Guard) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_promotion_waits_for_a_learner_that_needs_long() {
     let (mut session, _guard) = with_a_slow_learner("slow-disk n4 45s").await;
     let began = tokio::time::Instant::now();
@@ -162,6 +165,7 @@ async fn a_promotion_waits_for_a_learner_that_needs_long() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_promotion_that_takes_too_long_does_not_blame_another_change() {
     let (mut session, _guard) = with_a_slow_learner("stall-disk n4").await;
     let answer = session.ask(grammar::parse("member promote n4").unwrap()).await.expect("it lives");

@@ -12,6 +12,7 @@ use raft_tui::raft::{NodeId, Role};
 use raft_tui::sim::{Cure, Flow, Limits, Profile, ReportedCluster, RunPlan, Running, World};
 
 use crate::support::reported::{self, Session, from_env};
+use crate::support::sweep::sweep;
 
 /// How many stalls are looked at where nobody says.
 const STALLS: usize = 200;
@@ -139,7 +140,7 @@ impl Tally {
 
 #[test]
 fn stalls_are_explained_and_what_is_named_ends_them() {
-    let (wanted, from) = (from_env("STALLS", STALLS), from_env("STALLS_FROM", 0) as u64);
+    let (wanted, from) = (from_env("STALLS", sweep(3, STALLS)), from_env("STALLS_FROM", 0) as u64);
     let mut tally = Tally::default();
     let mut seeds = (from..).filter(|seed| !reported::plan(*seed).beyond_model);
     while tally.stalls < wanted {
@@ -158,7 +159,7 @@ fn stalls_are_explained_and_what_is_named_ends_them() {
 #[test]
 fn nothing_is_called_stalled_where_nothing_is_wrong() {
     let mut tally = Tally::default();
-    for seed in 0..16 {
+    for seed in 0..sweep(1, 16) {
         let (mut session, mut has_led) = (Session::default(), false);
         let mut look = |cluster: &ReportedCluster, _: Flow| {
             let view = session.view(cluster);

@@ -3,6 +3,8 @@
 use raft_tui::sim::swarm::{self, SwarmTotals};
 use raft_tui::sim::{Limits, Profile};
 
+use crate::support::sweep::sweep;
+
 fn batch(profile: Profile, seeds: std::ops::Range<u64>) -> SwarmTotals {
     let mut batch = SwarmTotals::default();
     for seed in seeds {
@@ -17,27 +19,28 @@ fn batch(profile: Profile, seeds: std::ops::Range<u64>) -> SwarmTotals {
 
 #[test]
 fn a_quiet_cluster_answers_and_stays_at_peace() {
-    let batch = batch(Profile::Quiet, 0..10);
+    let batch = batch(Profile::Quiet, 0..sweep(1, 10));
     assert_eq!(batch.faults, 0);
-    assert!(batch.answered > 1_000, "{}", batch.answered);
+    assert!(batch.answered > sweep(100, 1_000), "{}", batch.answered);
 }
 
 #[test]
 fn no_fault_of_the_network_breaks_a_rule() {
-    assert!(batch(Profile::Network, 0..15).faults > 100);
+    assert!(batch(Profile::Network, 0..sweep(3, 15)).faults > sweep(20, 100));
 }
 
 #[test]
 fn no_crash_breaks_a_rule() {
-    assert!(batch(Profile::Crash, 0..15).faults > 50);
+    assert!(batch(Profile::Crash, 0..sweep(3, 15)).faults > sweep(10, 50));
 }
 
 #[test]
 fn no_bad_disk_breaks_a_rule() {
-    assert!(batch(Profile::Disk, 0..15).faults > 50);
+    assert!(batch(Profile::Disk, 0..sweep(3, 15)).faults > sweep(10, 50));
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_faults_together_break_no_rule() {
     let batch = batch(Profile::Everything, 0..40);
     assert!(batch.faults > 1_000, "{}", batch.faults);

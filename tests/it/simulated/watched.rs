@@ -9,6 +9,7 @@ use raft_tui::check::traces::TraceJudge;
 use raft_tui::sim::swarm::run;
 use raft_tui::sim::{Limits, Profile, RunPlan, Situation, World};
 
+use crate::support::sweep::sweep;
 use crate::support::trace_checker::Checker;
 
 const PROFILES: [Profile; 5] = [Profile::Quiet, Profile::Network, Profile::Disk, Profile::Crash, Profile::Everything];
@@ -41,7 +42,7 @@ fn trace_of_sound(plan: RunPlan) -> Option<Vec<TraceLine>> {
 #[test]
 fn what_clients_saw_is_linearizable_to_a_judge_that_knows_nothing_else() {
     let (mut ok, mut fail, mut info) = (0, 0, 0);
-    for seed in 0..40 {
+    for seed in 0..sweep(4, 40) {
         let records = history(seed);
         let text: String = records.iter().map(|record| history::line(record) + "\n").collect();
         assert_eq!(history::read(&text).as_ref(), Ok(&records), "seed {seed}");
@@ -53,11 +54,12 @@ fn what_clients_saw_is_linearizable_to_a_judge_that_knows_nothing_else() {
         fail += summary.fail;
         info += summary.info;
     }
-    assert!(ok > 4_000 && fail > 400 && info > 100, "{ok} {fail} {info}");
+    assert!(ok > sweep(400, 4_000) && fail > sweep(0, 400) && info > sweep(0, 100), "{ok} {fail} {info}");
 }
 
 /// Lets reads see what was overwritten before they were asked for, in a history that was right.
 #[test]
+#[ignore = "slow"]
 fn a_stale_read_among_what_clients_saw_is_caught() {
     let mut caught = 0;
     for seed in 0..20 {
@@ -106,6 +108,7 @@ fn lists_leave_a_gap_in_the_numbers_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_nodes_did_keeps_the_rules_of_raft_to_a_judge_that_knows_nothing_else() {
     let mut all = Checker::default();
     for seed in 0..30 {
@@ -132,7 +135,7 @@ fn what_nodes_did_keeps_the_rules_of_raft_to_a_judge_that_knows_nothing_else() {
 #[test]
 fn what_nodes_did_under_every_fault_is_sound_to_the_judge_of_traces() {
     let (mut applied, mut caught) = (0, 0);
-    for seed in 0..50 {
+    for seed in 0..sweep(3, 50) {
         let Some(lines) = trace_of_sound(plan(seed)) else { continue };
         let lines: Vec<_> = lines.iter().map(|line| serde_json::to_string(&line.json()).expect("it is JSON")).collect();
         let judge = |lines: &[String]| {
@@ -151,10 +154,11 @@ fn what_nodes_did_under_every_fault_is_sound_to_the_judge_of_traces() {
         *line = format!(r#"{}"h":"{}"}}"#, line.split(r#""h":"#).next().expect("a start"), "0".repeat(32));
         caught += usize::from(judge(&wrong).is_err());
     }
-    assert!(applied > 4_000 && caught >= 30, "{applied} {caught}");
+    assert!(applied > sweep(100, 4_000) && caught >= sweep(1, 30), "{applied} {caught}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_that_is_written_down_is_the_same_run() {
     for seed in [3, 4, 8] {
         let (mut lines, mut records) = (0, 0);

@@ -136,7 +136,7 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, each_ms: u64) -> Arc<Se
 }
 
 /// Lets time pass until something holds; how much time it took.
-fn until(sim: &mut Sim<'static>, seconds: u64, what: &str, mut holds: impl FnMut() -> bool) -> Duration {
+pub(super) fn until(sim: &mut Sim<'static>, seconds: u64, what: &str, mut holds: impl FnMut() -> bool) -> Duration {
     let begun = sim.elapsed();
     while !holds() {
         sim.step().unwrap();
@@ -217,6 +217,7 @@ fn a_connection_that_is_open_at_one_end_only_is_noticed_and_its_bytes_never_arri
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_that_does_not_read_is_bounded_and_hung_up_on() {
     let mut sim = simulation(7);
     let (one, three) = (node(&mut sim, N1, 1), node(&mut sim, N3, 20));

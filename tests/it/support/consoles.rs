@@ -6,7 +6,6 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 use bytes::Bytes;
 use raft_tui::machine::sessions::SessionRequest;
@@ -31,6 +30,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{Notify, mpsc};
 
 use super::views;
+use super::wait::TIMEOUT;
 
 /// Size of the state of which a backup can be taken: three pieces and a bit.
 pub const STATE_BYTES: usize = 800 << 10;
@@ -332,8 +332,6 @@ pub struct Console {
     pub id: u64,
 }
 
-const PATIENCE: Duration = Duration::from_mins(1);
-
 impl Console {
     pub async fn enter(wire: Wire, greeting: Greeting) -> Result<Self, Refused> {
         let token = greeting.token.clone();
@@ -375,7 +373,7 @@ impl Console {
 
     /// The next that is heard; `None`: the node has closed the connection.
     pub async fn hear(&mut self) -> Option<FromNode> {
-        let next = tokio::time::timeout(PATIENCE, self.reader.next::<FromNode>()).await.expect("it says something");
+        let next = tokio::time::timeout(TIMEOUT, self.reader.next::<FromNode>()).await.expect("it says something");
         let message = next.ok().flatten()?;
         match &message {
             FromNode::State { state, .. } => self.picture = Some((**state).clone()),

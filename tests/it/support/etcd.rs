@@ -2,7 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -15,9 +15,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::command::{Owned, Ran, run, tamper_with_syncs};
-use super::members::until;
 use super::relay::{self, Cuts};
-use super::skip::skip;
+use super::require::require_server;
+use super::wait::{retry, until};
 
 pub const CLIENT_PORT: u16 = 23_790;
 pub const METRICS_PORT: u16 = 23_810;
@@ -26,18 +26,9 @@ pub const ADMIN_PORT: u16 = 23_795;
 const RELAY_PORT: u16 = 23_800;
 const PEER_PORT: u16 = 23_801;
 
-const PATIENCE: Duration = Duration::from_mins(1);
-
-/// `$RAFT_TUI_ETCD`, or the one that `tests/servers.sh` has fetched, or the one on the `PATH`. Without one, the test is skipped.
+/// The etcd to test, which `$RAFT_TUI_ETCD` overrides. Without one, the test is skipped.
 pub fn program() -> Option<PathBuf> {
-    let fetched = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/servers/etcd-3.5/etcd");
-    let named = std::env::var_os("RAFT_TUI_ETCD").map(PathBuf::from);
-    let works = |program: &PathBuf| Command::new(program).arg("--version").output().is_ok();
-    let found = named.or_else(|| [fetched, PathBuf::from("etcd")].into_iter().find(works));
-    if found.is_none() {
-        skip("there is no etcd: run tests/servers.sh, or set RAFT_TUI_ETCD");
-    }
-    found
+    std::env::var_os("RAFT_TUI_ETCD").map(PathBuf::from).or_else(|| require_server("etcd-3.5", "etcd"))
 }
 
 pub struct Etcd {
@@ -244,12 +235,12 @@ impl Etcd {
 /// Runs a subcommand until its result is as expected.
 pub fn until_ran(arguments: &[&str], expected: impl Fn(&Ran) -> bool) -> Ran {
     let began = Instant::now();
-    loop {
+    retry(|| {
         let ran = run(arguments);
         println!("{:.1?} {}: {} {}", began.elapsed(), arguments[0], ran.code, ran.text);
         if expected(&ran) {
-            return ran;
+            return Ok(ran);
         }
-        assert!(began.elapsed() < PATIENCE, "{arguments:?}: {ran:?}");
-    }
+        Err(format!("{arguments:?}: {ran:?}"))
+    })
 }

@@ -14,6 +14,7 @@ use crate::support::logs::{Log, identity, load, put};
 /// A folder for a test; in memory where there is such a place: these tests sync thousands of times, and what a sync is
 /// worth is not what they are about.
 pub fn root_folder() -> tempfile::TempDir {
+    raft_tui::util::open_files::raise_limit();
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder")
 }
 

@@ -8,6 +8,7 @@ use super::command::{Ran, finish};
 use super::etcd;
 use super::lan::{Lan, OPERATOR, address};
 use super::nodes::PROGRAM;
+use super::require::{Need, require};
 
 /// A service manager: `service start|stop HOST`. Members end by themselves if the test is killed.
 const SERVICE: &str = r#"#!/bin/bash
@@ -25,10 +26,17 @@ fn each(text: impl Fn(u64) -> String) -> String {
     [1, 2, 3].map(text).join(",")
 }
 
+fn network() -> Option<Lan> {
+    if !require(&[Need::Program("nft"), Need::Program("setsid"), Need::Program("timeout")]) {
+        return None;
+    }
+    Lan::without_nodes(3)
+}
+
 impl Hooked {
     /// Nodes that accept no faults of their own.
     pub fn native() -> Option<Self> {
-        let lan = Lan::without_nodes(3)?;
+        let lan = network()?;
         let commands = [1, 2, 3].map(|host| format!("{PROGRAM} node {}", lan.flags(host)));
         let endpoints = each(|host| format!("'{}:9001'", address(host)));
         Some(Self::start(
@@ -40,7 +48,7 @@ impl Hooked {
     }
 
     pub fn etcd() -> Option<Self> {
-        let (program, lan) = (etcd::program()?, Lan::without_nodes(3)?);
+        let (program, lan) = (etcd::program()?, network()?);
         let peers = each(|host| format!("cp-{host}=http://{}:2380", address(host)));
         let commands = [1, 2, 3].map(|host| {
             format!(

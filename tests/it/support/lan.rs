@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_tui::raft::NodeId;
 use serde_json::Value;
@@ -16,7 +16,8 @@ use super::authority::Authority;
 use super::command::{Owned, Ran, finish};
 use super::nodes::PROGRAM;
 use super::quiet;
-use super::skip::skip;
+use super::require::{Need, require};
+use super::wait::eventually;
 
 /// The number of the operator's host.
 pub const OPERATOR: u64 = 99;
@@ -25,8 +26,6 @@ pub const PEER_PORT: u16 = 7001;
 
 /// When certificates expire unless a test says otherwise: in the year 2130.
 pub const FAR: Duration = Duration::from_hours(24 * 58_440);
-
-const PATIENCE: Duration = Duration::from_mins(2);
 
 /// Everything that was created is removed when this value is dropped.
 pub struct Lan {
@@ -61,12 +60,12 @@ impl Lan {
     /// The hosts, with tokens and certificates.
     pub fn without_nodes(nodes: u64) -> Option<Self> {
         static MADE: AtomicU32 = AtomicU32::new(0);
-        let name = format!("rt{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
-        let lan = Self { name, nodes: (0..nodes).map(|_| None).collect(), authority: Authority::new(FAR) };
-        if let Err(why) = lan.connect() {
-            skip(&format!("network namespaces cannot be created: {why}"));
+        if !require(&[Need::NetworkNamespaces]) {
             return None;
         }
+        let name = format!("rt{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
+        let lan = Self { name, nodes: (0..nodes).map(|_| None).collect(), authority: Authority::new(FAR) };
+        lan.connect().expect("the namespaces should be created");
         lan.write_tokens("tokens", "5a");
         for host in lan.hosts() {
             lan.authority.sign(NodeId(host), FAR);
@@ -190,11 +189,7 @@ impl Lan {
     }
 
     pub fn until(&self, what: &str, mut holds: impl FnMut(&Self) -> bool) {
-        let started = Instant::now();
-        while !holds(self) {
-            assert!(started.elapsed() < PATIENCE, "timeout waiting for {what}; the status is {:#}", self.status());
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        eventually!(holds(self), "timeout waiting for {what}; the status is {:#}", self.status());
     }
 
     /// Whether the write was acknowledged.

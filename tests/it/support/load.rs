@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
 
 use raft_tui::check::clients::{Summary, judge};
 use raft_tui::check::history::{self, HistoryRecord};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::nodes::{Nodes, PATIENCE};
+use super::nodes::Nodes;
+use super::wait::retry;
 
 /// A running `raft-tui load`. Killed when it is dropped.
 pub struct Load {
@@ -28,14 +28,12 @@ impl Load {
     /// Lets what is under way end, and judges it.
     pub fn end(mut self) -> (Vec<HistoryRecord>, Summary) {
         kill_process(Pid::from_child(&self.child), Signal::INT).expect("a process of our own");
-        let asked = Instant::now();
-        let status = loop {
+        let status = retry(|| {
             if let Some(status) = self.child.try_wait().expect("a process of our own") {
-                break status;
+                return Ok(status);
             }
-            assert!(asked.elapsed() < PATIENCE, "the load does not end");
-            std::thread::sleep(Duration::from_millis(20));
-        };
+            Err("the load does not end")
+        });
         assert!(status.success(), "the load ended with {status}");
         let text = std::fs::read_to_string(&self.file).expect("a history");
         let records = history::read(&text).expect("a history");

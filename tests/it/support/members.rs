@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-/// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_mins(1);
+use super::wait::{retry, until};
 
 /// Where a node is started, and what it is told.
 #[derive(Clone)]
@@ -136,18 +134,6 @@ impl Drop for Running {
     }
 }
 
-/// Asks until there is an answer.
-pub fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(answer) = ask() {
-            return answer;
-        }
-        assert!(began.elapsed() < PATIENCE, "{what}: not in time");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 /// Runs a subcommand against these control ports.
 pub fn ask(verb: &str, controls: &[u16], more: &[&str]) -> Output {
     let endpoints: Vec<_> = controls.iter().map(|port| format!("127.0.0.1:{port}")).collect();
@@ -170,20 +156,18 @@ pub fn node(status: &Value, id: u64) -> &Value {
 /// Waits until `by` raises an alarm with these words, and gives it.
 pub fn alarm(controls: &[u16], by: u64, words: &str) -> String {
     let mut heard = Value::Null;
-    let began = Instant::now();
-    loop {
+    retry(|| {
         heard = match status(controls) {
-            Value::Null => heard,
+            Value::Null => heard.take(),
             status => status["cluster"]["alarms"].clone(),
         };
         let alarms = heard.as_array().map(Vec::as_slice).unwrap_or_default();
         let found = alarms.iter().filter(|alarm| alarm["node"] == format!("n{by}"));
         if let Some(text) = found.filter_map(|alarm| alarm["text"].as_str()).find(|text| text.contains(words)) {
-            return text.to_owned();
+            return Ok(text.to_owned());
         }
-        assert!(began.elapsed() < PATIENCE, "n{by} does not say `{words}`, but {heard}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        Err(format!("n{by} does not say `{words}`, but {heard}"))
+    })
 }
 
 /// Writes, and waits until it is acknowledged.

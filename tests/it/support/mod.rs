@@ -17,6 +17,7 @@ pub mod headless;
 pub mod histories;
 #[cfg(target_os = "linux")]
 pub mod hooked;
+pub mod http;
 pub mod journals;
 #[cfg(target_os = "linux")]
 pub mod lan;
@@ -33,9 +34,11 @@ pub mod processes;
 pub mod program;
 pub mod quiet;
 pub mod recorded_files;
+pub mod recorded_nats;
 #[cfg(target_os = "linux")]
 pub mod relay;
 pub mod reported;
+pub mod require;
 pub mod screen;
 pub mod script;
 pub mod scripted;
@@ -45,7 +48,7 @@ pub mod served;
 pub mod servers;
 pub mod session;
 pub mod shell;
-pub mod skip;
+pub mod sweep;
 #[cfg(target_os = "linux")]
 pub mod syncs;
 pub mod telling;
@@ -54,4 +57,5 @@ pub mod trace_checker;
 pub mod trio;
 pub mod unplugged;
 pub mod views;
+pub mod wait;
 pub mod wire;

@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::program::Program;
+use super::wait::{eventually, retry};
 
 /// The program.
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-tui");
-/// How long anything may take before a test gives up.
-pub const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Exit code of a node that was removed from its cluster.
 pub const REMOVED: i32 = 76;
@@ -82,11 +80,7 @@ impl Nodes {
             self.restart(id);
         }
         // Programs that find nobody there do not wait for long.
-        let began = Instant::now();
-        while TcpStream::connect(self.control(1)).is_err() {
-            assert!(began.elapsed() < PATIENCE, "n1 does not listen: {}", self.said(1));
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        eventually!(TcpStream::connect(self.control(1)).is_ok(), "n1 does not listen: {}", self.said(1));
     }
 
     /// A file in the cluster's folder.
@@ -210,28 +204,24 @@ impl Nodes {
     /// Waits for a node to end by itself; gives its exit code.
     pub fn wait_end(&mut self, id: u64) -> Option<i32> {
         let mut child = self.children.remove(&id).unwrap_or_else(|| panic!("n{id} does not run"));
-        let started = Instant::now();
-        loop {
+        retry(|| {
             if let Some(status) = child.try_wait().expect("a process of our own") {
-                return status.code();
+                return Ok(status.code());
             }
-            assert!(started.elapsed() < PATIENCE, "n{id} does not end; it says {}", self.said(id));
-            std::thread::sleep(Duration::from_millis(10));
-        }
+            Err(format!("n{id} does not end; it says {}", self.said(id)))
+        })
     }
 
     /// SIGTERM, and waits for its end.
     pub fn terminate(&mut self, id: u64) -> ExitStatus {
         self.signal(id, Signal::TERM);
         let mut child = self.children.remove(&id).expect("it was signalled");
-        let started = Instant::now();
-        loop {
+        retry(|| {
             if let Some(status) = child.try_wait().expect("a process of our own") {
-                return status;
+                return Ok(status);
             }
-            assert!(started.elapsed() < PATIENCE, "n{id} does not end on SIGTERM; it says {}", self.said(id));
-            std::thread::sleep(Duration::from_millis(10));
-        }
+            Err(format!("n{id} does not end on SIGTERM; it says {}", self.said(id)))
+        })
     }
 
     /// The nodes that have ended because they were removed. Whatever else ends without being asked fails the test.

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use raft_tui::raft::rng::Rng;
 use serde_json::Value;
 
-use super::nodes::{Nodes, PATIENCE};
+use super::nodes::Nodes;
 use super::program::Program;
+use super::wait::retry;
 
 /// A cluster has so many voters at least, and at most.
 const VOTERS: (usize, usize) = (3, 5);
@@ -170,8 +171,7 @@ impl Operator {
             self.changed.count(&asked, &answer);
             self.unannounced.retain(|_, line| *line != asked || answer["ok"] != true);
         }
-        let began = Instant::now();
-        loop {
+        retry(|| {
             let members = Members::of(&mut self.console);
             self.spare.take_if(|spare| members.has(*spare));
             self.see_off(nodes, &members);
@@ -179,11 +179,10 @@ impl Operator {
             let console = &mut self.console;
             self.unannounced.retain(|_, line| console.ask(line)["ok"] != true);
             if self.leaving.is_empty() && self.unannounced.is_empty() && !members.is_joint {
-                return (members, self.changed);
+                return Ok((members, self.changed));
             }
-            assert!(began.elapsed() < PATIENCE, "{:?} do not end: {members:?}", self.leaving);
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            Err(format!("{:?} do not end: {members:?}", self.leaving))
+        })
     }
 }
 

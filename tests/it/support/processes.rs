@@ -3,10 +3,9 @@
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use super::quiet;
-use super::scripted::PATIENCE;
+use super::wait::{eventually, until};
 
 /// A cluster whose nodes listen at fixed places; its processes are killed when it is dropped.
 pub struct Nodes {
@@ -95,13 +94,11 @@ impl Nodes {
     }
 
     pub fn wait_ready(&mut self, id: usize) {
-        let began = Instant::now();
-        while !self.path(&format!("ready-{id}")).exists() {
+        until(&format!("n{id} to be ready"), || {
             let ended = self.children[id - 1].as_mut().and_then(|child| child.try_wait().expect("it can be asked"));
             assert!(ended.is_none(), "n{id} ended: {ended:?}");
-            assert!(began.elapsed() < PATIENCE, "n{id} is not ready");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            self.path(&format!("ready-{id}")).exists()
+        });
     }
 
     /// SIGKILL, and the end of it.
@@ -114,11 +111,7 @@ impl Nodes {
 
     /// Waits until a node has ended by itself; gives its exit code.
     pub fn wait_end(&mut self, id: usize) -> Option<i32> {
-        let began = Instant::now();
-        while self.runs(id) {
-            assert!(began.elapsed() < PATIENCE, "n{id} does not end");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        eventually!(!self.runs(id), "n{id} does not end");
         self.children[id - 1].take().expect("it was started").wait().expect("it has ended").code()
     }
 

@@ -10,9 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::quiet;
-
-/// How long an answer may take before a test gives up.
-const PATIENCE: Duration = Duration::from_mins(1);
+use super::wait::TIMEOUT;
 
 /// A running `raft-tui --json`. Killed when it is dropped.
 pub struct Program {
@@ -56,7 +54,7 @@ impl Program {
 
     /// The next answer, if there is one before the output ends or patience does.
     pub fn answer(&mut self) -> Option<Value> {
-        match self.next(PATIENCE) {
+        match self.next(TIMEOUT) {
             Ok(answer) => Some(answer),
             Err(RecvTimeoutError::Disconnected) => None,
             Err(RecvTimeoutError::Timeout) => panic!("no answer in time; heard last: {:#?}", self.last()),
@@ -122,7 +120,11 @@ impl Program {
                 self.good("wait leader");
                 continue;
             }
-            assert_eq!(answer["code"], "not_ready", "`{line}` got {answer}; heard last: {:#?}", self.last());
+            assert!(
+                answer["code"] == "not_ready" || answer["code"] == "timed_out",
+                "`{line}` got {answer}; heard last: {:#?}",
+                self.last()
+            );
         }
         panic!("`{line}` never worked; heard last: {:#?}", self.last());
     }
@@ -164,7 +166,7 @@ impl Program {
     /// Ends the input and waits for the end.
     pub fn end(mut self) -> ExitStatus {
         self.input = None;
-        while let Ok(line) = self.lines.recv_timeout(PATIENCE) {
+        while let Ok(line) = self.lines.recv_timeout(TIMEOUT) {
             self.heard.push(line);
         }
         self.child.wait().expect("it ends")

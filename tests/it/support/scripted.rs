@@ -6,7 +6,6 @@ use raft_tui::server::control::protocol::{
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use raft_tui::model::{Access, RefusalCode, RunState, Surroundings};
 use raft_tui::raft::{Epoch, NodeId};
@@ -15,13 +14,7 @@ use raft_tui::transport::frame::{FrameReader, FrameWriter, frames};
 use raft_tui::transport::net::{Listener, Net as _, Tcp};
 
 use super::views;
-
-/// How long anything may take on a busy machine.
-pub const PATIENCE: Duration = Duration::from_mins(1);
-
-pub async fn soon<T>(what: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, what).await.expect("it does not take for ever")
-}
+use super::wait::with_timeout;
 
 pub struct Scripted {
     pub door: Box<dyn Listener>,
@@ -42,9 +35,9 @@ impl Scripted {
 
     /// Takes the next console in as far as its first words.
     pub async fn greeted(&mut self) -> (Talk, Hello) {
-        let (wire, _) = soon(self.door.accept()).await.expect("somebody comes");
+        let (wire, _) = with_timeout(self.door.accept()).await.expect("somebody comes");
         let (mut reader, writer) = frames(wire, HELLO_BYTES_MAX);
-        let hello = soon(reader.next()).await.expect("a frame").expect("a hello");
+        let hello = with_timeout(reader.next()).await.expect("a frame").expect("a hello");
         (Talk { reader, writer }, hello)
     }
 
@@ -58,7 +51,7 @@ impl Scripted {
         let (mut talk, _) = self.greeted().await;
         let challenge = Challenge::Prove { version, nonce: [7; 32], proof_wanted: false };
         talk.writer.send(&challenge).await.expect("it listens");
-        let _: Proof = soon(talk.reader.next()).await.expect("a frame").expect("a proof");
+        let _: Proof = with_timeout(talk.reader.next()).await.expect("a frame").expect("a proof");
         talk.let_in(welcome).await;
         talk
     }
@@ -137,7 +130,7 @@ impl Talk {
     /// The next that the console says but that it is there, and what was before it: that is answered.
     pub async fn next(&mut self) -> FromConsole {
         loop {
-            match soon(self.reader.next()).await.expect("a frame").expect("it goes on") {
+            match with_timeout(self.reader.next()).await.expect("a frame").expect("it goes on") {
                 FromConsole::Alive { echo } => self.say(FromNode::Alive { echo }).await,
                 FromConsole::Ask { id, request: ControlRequest::Journal, .. } => {
                     let reply = ControlReply::Refused { code: RefusalCode::Unsupported, why: "no journal".into() };
@@ -152,7 +145,7 @@ impl Talk {
     pub async fn until_alive(&mut self) -> Vec<FromConsole> {
         let (mut said, mut alive) = (Vec::new(), 0);
         while alive < 2 {
-            match soon(self.reader.next()).await.expect("a frame").expect("it goes on") {
+            match with_timeout(self.reader.next()).await.expect("a frame").expect("it goes on") {
                 FromConsole::Alive { .. } => alive += 1,
                 other => said.push(other),
             }
@@ -173,6 +166,6 @@ impl Talk {
 /// Waits until a line has heard something.
 pub async fn heard(line: &Connection, what: impl FnMut(&NodeSnapshot) -> bool) -> NodeSnapshot {
     let mut heard = line.heard();
-    let heard = soon(heard.wait_for(what)).await.expect("the line lives");
+    let heard = with_timeout(heard.wait_for(what)).await.expect("the line lives");
     heard.clone()
 }

@@ -5,16 +5,16 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_tui::engine::kind::EngineKind;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::command::{Owned, Ran, finish, run_with};
-use super::skip::skip;
+use super::require::{Need, require, require_server};
+use super::wait::{TIMEOUT, retry};
 
-const TIMEOUT: Duration = Duration::from_mins(2);
 const API_PORT: u16 = 24_200;
 const PEER_PORT: u16 = 24_201;
 /// For clients of NATS, and for gossip elsewhere.
@@ -23,20 +23,16 @@ const THIRD_PORT: u16 = 24_202;
 /// The server that `tests/servers.sh` has fetched. Without it, the test is skipped.
 pub fn program(engine: EngineKind) -> Option<PathBuf> {
     let name = engine.name();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("target/servers")
-        .join(name)
-        .join(name.replace("nats", "nats-server"));
-    if !path.exists() {
-        skip(&format!("there is no {name}: run tests/servers.sh {name}"));
-    }
-    path.exists().then_some(path)
+    require_server(name, &name.replace("nats", "nats-server"))
 }
 
 /// Whether this test runs in a network namespace of its own. If not, it is run again in one, and must pass there.
-pub fn is_isolated() -> bool {
+fn is_isolated() -> bool {
     if std::env::var_os("RAFT_TUI_TEST_ISOLATED").is_some() {
         return true;
+    }
+    if !require(&[Need::UserNamespaces]) {
+        return false;
     }
     let mut again = Command::new("unshare");
     again
@@ -46,19 +42,6 @@ pub fn is_isolated() -> bool {
     let ran = finish(again.env("RAFT_TUI_TEST_ISOLATED", "1").env("CI", "1"));
     assert!(ran.code == 0 && ran.has(&["1 passed"]), "{}", ran.text);
     false
-}
-
-/// Repeats an attempt until it succeeds.
-#[track_caller]
-pub fn retry<T, E: std::fmt::Debug>(mut attempt: impl FnMut() -> Result<T, E>) -> T {
-    let began = Instant::now();
-    loop {
-        match attempt() {
-            Ok(value) => return value,
-            Err(error) => assert!(began.elapsed() < TIMEOUT, "{error:?}"),
-        }
-        std::thread::sleep(Duration::from_millis(250));
-    }
 }
 
 pub struct Servers {
@@ -93,6 +76,13 @@ impl Servers {
                 .push(Some(Owned(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts"))));
         }
         Some(servers)
+    }
+
+    /// Starts the servers in a private network. Returns `None` if the test was skipped, or has
+    /// already passed in a child process inside that network.
+    pub fn start_isolated(engine: EngineKind) -> Option<Self> {
+        program(engine)?;
+        is_isolated().then(|| Self::start(engine)).flatten()
     }
 
     /// NATS with the streams ORDERS and EVENTS, and the consumer ORDERS/billing.
@@ -216,7 +206,11 @@ impl Servers {
     pub fn expect(&self, line: &str, code: i32, parts: &[&str]) -> Ran {
         retry(|| {
             let ran = self.run(line);
-            if ran.code == code && ran.has(parts) { Ok(ran) } else { Err((ran.code, ran.text)) }
+            if ran.code == code && ran.has(parts) {
+                Ok(ran)
+            } else {
+                Err(format!("exit code {}: {}", ran.code, ran.text))
+            }
         })
     }
 

@@ -3,15 +3,13 @@
 use raft_tui::engine::native;
 use raft_tui::node::ClientOutcome;
 use std::sync::Arc;
-use std::time::Duration;
 
 use raft_tui::engine::native::Spec;
 use raft_tui::model::{Answer, ClusterView, Observation, Operation, Request, grammar};
 use raft_tui::session::{Guard, Session, SessionClients};
 use tokio::sync::mpsc;
 
-/// How long any answer may take before a test gives up; answers come as soon as they are known.
-const PATIENCE: Duration = Duration::from_mins(1);
+use super::wait::TIMEOUT;
 
 pub struct Driven {
     pub session: Session,
@@ -33,7 +31,7 @@ impl Driven {
     /// Waits until the cluster looks like this; `what` says it in words.
     pub async fn until(&mut self, what: &str, holds: impl Fn(&ClusterView) -> bool) -> Arc<ClusterView> {
         let mut view = self.session.view.clone();
-        let waited = tokio::time::timeout(PATIENCE, view.wait_for(|view| holds(view))).await;
+        let waited = tokio::time::timeout(TIMEOUT, view.wait_for(|view| holds(view))).await;
         match waited {
             Ok(Ok(view)) => view.clone(),
             Ok(Err(_)) => panic!("{what}: the cluster has ended"),
@@ -58,7 +56,7 @@ impl Driven {
                 }
             }
         };
-        match tokio::time::timeout(PATIENCE, answered).await {
+        match tokio::time::timeout(TIMEOUT, answered).await {
             Ok(answer) => answer,
             Err(tokio::time::error::Elapsed { .. }) => panic!(
                 "`{line}` was not answered; heard last: {:#?}",

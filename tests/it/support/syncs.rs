@@ -5,16 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::process::Command;
 
 /// The calls that have to be in the trace.
 pub const CALLS: &str = "openat,lseek,ftruncate,write,pwrite64,fsync,fdatasync";
-
-/// Whether `strace` can be run here at all.
-pub fn strace_works() -> bool {
-    let tried = Command::new("strace").args(["-f", "-qq", "-o", "/dev/null", "true"]).status();
-    tried.is_ok_and(|status| status.success())
-}
 
 #[derive(Default)]
 struct Files {

@@ -12,9 +12,7 @@ use std::time::{Duration, Instant};
 use portable_pty::{Child, CommandBuilder, ExitStatus, MasterPty, PtySize, native_pty_system};
 
 use super::allowed::{Allowed, Speaker};
-
-/// How long a picture may take to come.
-const PATIENCE: Duration = Duration::from_mins(1);
+use super::wait::{eventually, retry};
 
 /// How long what an ended program wrote may take to be read; what it started may hold the terminal open for longer.
 const READ_WITHIN: Duration = Duration::from_secs(5);
@@ -197,11 +195,7 @@ impl Terminal {
 
     /// Waits until the picture is like that.
     pub fn until(&self, what: &str, like: impl Fn(&str) -> bool) {
-        let started = Instant::now();
-        while !like(&self.picture()) {
-            assert!(started.elapsed() < PATIENCE, "never {what}:\n{}", self.picture());
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        eventually!(like(&self.picture()), "never {what}:\n{}", self.picture());
     }
 
     /// Waits until these words are shown.
@@ -226,16 +220,9 @@ impl Terminal {
         self.master = None;
     }
 
-    /// Waits for the end and tells how long it took.
-    pub fn end(&mut self) -> (ExitStatus, Duration) {
-        let started = Instant::now();
-        loop {
-            if let Some(status) = self.ended() {
-                return (status, started.elapsed());
-            }
-            assert!(started.elapsed() < PATIENCE, "it does not end:\n{}", self.picture());
-            std::thread::sleep(Duration::from_millis(5));
-        }
+    /// Waits for the program to exit.
+    pub fn end(&mut self) -> ExitStatus {
+        retry(|| self.ended().ok_or_else(|| format!("the program does not exit:\n{}", self.picture())))
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::members::{Member, Running, ask, node, read, status, three, until, write};
+use super::members::{Member, Running, ask, node, read, status, three, write};
+use super::wait::until;
 
 pub struct Cluster {
     pub root: tempfile::TempDir,

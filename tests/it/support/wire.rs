@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use bytes::Bytes;
 use raft_tui::raft::{Envelope, Epoch, Incarnation, LogPosition, Message, NodeId, Term};
@@ -18,6 +17,8 @@ use raft_tui::transport::tcp::handshake::{
     HELLO_BYTES_MAX, HandshakeError, MAGIC, Negotiated, PeerHello, VERSIONS, connect,
 };
 use raft_tui::transport::tcp::{FRAME_BYTES_MAX, KnownPeer, KnownPeerError, KnownPeers, Peers, TcpSpec, open};
+
+use super::wait::until_async;
 
 pub const N1: NodeId = NodeId(1);
 pub const N2: NodeId = NodeId(2);
@@ -89,6 +90,7 @@ impl KnownPeers for Memory {
 
 /// A node of three in [`CLUSTER`], whose peers are dialled as `n1`, `n2`, `n3`.
 pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
+    raft_tui::util::open_files::raise_limit();
     TcpSpec {
         net: Arc::new(net),
         clock: ClusterClock::on_tokio_time(1, 1),
@@ -171,21 +173,10 @@ pub fn envelope(from: NodeId, to: NodeId, epoch: Epoch, number: u64) -> Envelope
     Envelope { from, to, epoch, number, term: Term(1), message }
 }
 
-/// Waits until something holds. The bound is for a machine that is busy with other things.
-pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    for _ in 0..6_000 {
-        if holds() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    panic!("{what}: not in time");
-}
-
 /// Says things from one end to another until one arrives.
 pub async fn until_heard(from: &mut End, to: &mut End) {
     let node = to.node;
-    until("a message arrives", || {
+    until_async("a message arrives", || {
         from.say(node);
         to.heard().iter().any(|envelope| envelope.from == from.node)
     })

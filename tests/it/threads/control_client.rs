@@ -15,7 +15,8 @@ use raft_tui::server::control::tokens::{Claim, Holder, Token, Tokens};
 use raft_tui::util::text::is_safe;
 use tokio::io::AsyncWriteExt as _;
 
-use crate::support::scripted::{PATIENCE, Scripted, heard, picture, soon, spec, welcome};
+use crate::support::scripted::{Scripted, heard, picture, spec, welcome};
+use crate::support::wait::{TIMEOUT, with_timeout};
 
 fn submit() -> ControlRequest {
     ControlRequest::Submit { command: Bytes::from_static(b"SET k v") }
@@ -49,14 +50,14 @@ async fn a_request_goes_out_again_under_its_number_to_the_same_incarnation() {
     let mut node = Scripted::new().await;
     let line = Connection::open(node.spec());
     let asker = line.client();
-    let asked = tokio::spawn(async move { asker.ask(submit(), None, PATIENCE).await });
+    let asked = tokio::spawn(async move { asker.ask(submit(), None, TIMEOUT).await });
     let mut talk = node.accept(&welcome(1)).await;
     let number = talk.asked().await;
     drop(talk);
     let mut talk = node.accept(&welcome(1)).await;
     assert_eq!(talk.asked().await, number, "the node acts once on each number");
     talk.say(FromNode::Answered { id: number, reply: ControlReply::Done("done".into()) }).await;
-    assert_eq!(soon(asked).await.expect("it ends"), Ok(ControlReply::Done("done".into())));
+    assert_eq!(with_timeout(asked).await.expect("it ends"), Ok(ControlReply::Done("done".into())));
 }
 
 #[tokio::test]
@@ -64,14 +65,14 @@ async fn what_another_incarnation_was_asked_may_have_acted_and_is_not_asked_agai
     let mut node = Scripted::new().await;
     let line = Connection::open(node.spec());
     let asker = line.client();
-    let asked = tokio::spawn(async move { asker.ask(submit(), None, PATIENCE).await });
+    let asked = tokio::spawn(async move { asker.ask(submit(), None, TIMEOUT).await });
     let mut talk = node.accept(&welcome(1)).await;
     talk.asked().await;
     drop(talk);
     let mut talk = node.accept(&welcome(2)).await;
     let said = talk.until_alive().await;
     assert!(!said.iter().any(|said| matches!(said, FromConsole::Ask { .. })), "{said:?}");
-    let lost = soon(asked).await.expect("it ends").expect_err("nobody answered");
+    let lost = with_timeout(asked).await.expect("it ends").expect_err("nobody answered");
     assert!(lost.maybe_acted, "{lost:?}");
 }
 
@@ -80,11 +81,11 @@ async fn what_a_node_was_asked_that_is_gone_is_given_up_before_its_time() {
     let mut node = Scripted::new().await;
     let line = Connection::open(node.spec());
     let asker = line.client();
-    let asked = tokio::spawn(async move { asker.ask(submit(), None, 10 * PATIENCE).await });
+    let asked = tokio::spawn(async move { asker.ask(submit(), None, 10 * TIMEOUT).await });
     let mut talk = node.accept(&welcome(1)).await;
     talk.asked().await;
     drop((talk, node));
-    let lost = soon(asked).await.expect("it ends").expect_err("nobody answered");
+    let lost = with_timeout(asked).await.expect("it ends").expect_err("nobody answered");
     assert!(lost.maybe_acted, "{lost:?}");
 }
 
@@ -149,7 +150,7 @@ async fn a_token_is_proved_and_never_sent() {
     let challenge = Challenge::Prove { version: VERSIONS.1, nonce: [9; 32], proof_wanted: true };
     talk.writer.send(&challenge).await.expect("it listens");
     let proof: raft_tui::server::control::protocol::Proof =
-        soon(talk.reader.next()).await.expect("a frame").expect("a proof");
+        with_timeout(talk.reader.next()).await.expect("a frame").expect("a proof");
     let claim = Claim { console_nonce: hello.nonce, node_nonce: [9; 32], session: hello.session, access: hello.access };
     let tokens = Tokens::new(vec![Holder { access: Access::Operator, name: "ann".into(), token: token.clone() }]);
     assert_eq!(tokens.check(&claim, &proof.hmac).expect("it is proved").name, "ann");
@@ -162,7 +163,7 @@ async fn whatever_a_hostile_node_sends_only_its_own_line_suffers() {
     let mut node = Scripted::new().await;
     let line = Connection::open(node.spec());
     // Garbage in place of a challenge.
-    let (mut wire, _) = soon(node.door.accept()).await.expect("somebody comes");
+    let (mut wire, _) = with_timeout(node.door.accept()).await.expect("somebody comes");
     wire.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n\x1b]0;x\x07").await.expect("it listens");
     let safe = |heard: &NodeSnapshot| match &heard.connection {
         ConnectionState::Lost { why, .. } => is_safe(why),
@@ -244,15 +245,15 @@ async fn no_string_of_a_node_can_move_a_cursor() {
     let seen = heard(&line, |heard| heard.node_state.is_some()).await;
     let mut shown = vec![format!("{seen:?}")];
     for _ in 0..count {
-        let told = soon(line.events().recv()).await.expect("the line lives");
+        let told = with_timeout(line.events().recv()).await.expect("the line lives");
         assert!(matches!(told, NodeEvent::Event(_)));
         shown.push(format!("{told:?}"));
     }
     let asker = line.client();
-    let asked = tokio::spawn(async move { asker.ask(submit(), None, PATIENCE).await });
+    let asked = tokio::spawn(async move { asker.ask(submit(), None, TIMEOUT).await });
     let id = talk.asked().await;
     talk.say(FromNode::Answered { id, reply: ControlReply::Refused { code: RefusalCode::Invalid, why: evil() } }).await;
-    shown.push(format!("{:?}", soon(asked).await.expect("it ends")));
+    shown.push(format!("{:?}", with_timeout(asked).await.expect("it ends")));
     for shown in shown {
         // Debug writes a control character as `\u{…}` with one backslash; what was made safe has two.
         let bare = shown.replace("\\\\", "");

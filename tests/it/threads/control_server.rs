@@ -288,6 +288,7 @@ async fn what_is_long_forgotten_is_not_acted_on_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn sessions_that_are_gone_lose_their_answers_the_oldest_first() {
     let stand = Stand::new(NO_KEYS, None);
     let sessions = [(); 6].map(|()| operator());
@@ -547,6 +548,7 @@ async fn nonsense_is_closed_and_the_server_serves_on() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs a high limit of open files"]
 async fn thousands_who_say_nothing_keep_nobody_out() {
     let stand = Stand::new(NO_KEYS, None);
     let crowd: Vec<_> = (0..10_000).map(|_| stand.dial()).collect();

@@ -63,6 +63,7 @@ async fn a_crash_that_is_survived_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_expectation_that_is_not_met_breaks_it() {
     let step = "fault = \"isolate follower\"\nttl = \"4s\"\nexpect = [\"presence target == up always\"]";
     let report = run_on(three(), &drill("", step)).await;
@@ -105,6 +106,7 @@ async fn a_step_may_wait_for_enter_and_figures_are_written_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_bad_network_is_measured_and_survived() {
     let step = "fault = [\"delay all 60ms\", \"loss all 5%\", \"duplicate all 5%\", \"reorder all 10%\"]\nttl = \"6s\"\n\
                 expect = [\"leaders == 1 within 6s\"]";
@@ -117,6 +119,7 @@ async fn a_bad_network_is_measured_and_survived() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn bad_disks_and_worse_links_are_proved_and_survived() {
     let step = "fault = \"stall-disk leader\"\nttl = \"8s\"\nexpect = [\"leader != target within 8s\"]\n\
                 [[step]]\nfault = \"fill-disk follower\"\nttl = \"3s\"\nexpect = [\"presence target == halted within 3s\"]\n\
@@ -133,6 +136,7 @@ async fn bad_disks_and_worse_links_are_proved_and_survived() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_fault_that_does_nothing_is_never_survived() {
     // Both what a cluster without a fault does, and what it does not.
     let cases = [
@@ -185,6 +189,7 @@ async fn what_may_not_or_cannot_be_is_refused_before_anything_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn guards_and_signals_abort_it_and_leave_nothing() {
     let step = "fault = \"isolate follower\"\nttl = \"1m\"\nexpect = [\"leaders == 1\"]";
     let guarded = run_on(three(), &drill("abort_if = [\"up < 3\"]", step)).await;

@@ -1,14 +1,11 @@
 //! The library's interface, used as a program of its own would use it.
 
-use std::time::Duration;
-
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 use raft_tui::{Client, Cluster, NodeError, NotificationKind, OperationError, Server, SubmitError};
 
 use crate::support::nodes::free_ports;
 use crate::support::second_machine::Ledger;
-
-const PATIENCE: Duration = Duration::from_mins(1);
+use crate::support::wait::TIMEOUT;
 
 fn set(key: &str, value: &str) -> Vec<u8> {
     KvCommand::Set { key: key.to_owned().into(), value: value.to_owned().into() }.encode().to_vec()
@@ -21,13 +18,13 @@ async fn get(client: &Client, key: &str) -> KvReply {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_tasks_submit_while_the_leader_crashes() {
-    let cluster = Cluster::builder().nodes(3).in_memory().client_timeout(PATIENCE).start().await.expect("it starts");
+    let cluster = Cluster::builder().nodes(3).in_memory().client_timeout(TIMEOUT).start().await.expect("it starts");
     let mut tasks = tokio::task::JoinSet::new();
     for number in 0..20 {
         let client = cluster.client();
         tasks.spawn(async move { (number, client.submit(set(&format!("k{number}"), "v")).await) });
     }
-    let leader = cluster.wait_for_leader(PATIENCE).await.expect("a leader");
+    let leader = cluster.wait_for_leader(TIMEOUT).await.expect("a leader");
     cluster.crash(leader).await.expect("it crashes");
     while let Some(done) = tasks.join_next().await {
         let (number, submitted) = done.expect("no task panics");
@@ -35,18 +32,18 @@ async fn many_tasks_submit_while_the_leader_crashes() {
         let read = get(&cluster.client(), &format!("k{number}")).await;
         assert_eq!(read, KvReply::Value(Some("v".into())), "k{number} was acknowledged");
     }
-    assert_ne!(cluster.wait_for_leader(PATIENCE).await.expect("a leader"), leader);
+    assert_ne!(cluster.wait_for_leader(TIMEOUT).await.expect("a leader"), leader);
     cluster.restart(leader).await.expect("it restarts");
-    cluster.wait_for_equal_nodes(PATIENCE).await.expect("it catches up");
+    cluster.wait_for_equal_nodes(TIMEOUT).await.expect("it catches up");
     cluster.shut_down().await.expect("all stop");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_is_seen_and_healed() {
-    let cluster = Cluster::builder().in_memory().client_timeout(PATIENCE).start().await.expect("it starts");
+    let cluster = Cluster::builder().in_memory().client_timeout(TIMEOUT).start().await.expect("it starts");
     let client = cluster.client();
     let mut events = cluster.events();
-    let old = cluster.wait_for_leader(PATIENCE).await.expect("a leader");
+    let old = cluster.wait_for_leader(TIMEOUT).await.expect("a leader");
     let others: Vec<_> = (1..=3).filter(|node| *node != old).collect();
     cluster.partition(&[&[old], &others]).await.expect("it is cut off");
     let elected = async {
@@ -61,11 +58,11 @@ async fn a_partition_is_seen_and_healed() {
             }
         }
     };
-    let new = tokio::time::timeout(PATIENCE, elected).await.expect("the majority elects");
+    let new = tokio::time::timeout(TIMEOUT, elected).await.expect("the majority elects");
     assert!(others.contains(&new));
     client.submit(set("a", "1")).await.expect("the majority commits");
     cluster.heal().await.expect("it is healed");
-    cluster.wait_for_equal_nodes(PATIENCE).await.expect("it catches up");
+    cluster.wait_for_equal_nodes(TIMEOUT).await.expect("it catches up");
     let refused = cluster.crash(9).await.expect_err("there is no node 9");
     assert!(matches!(refused, OperationError::Refused(_)), "{refused:?}");
     cluster.shut_down().await.expect("all stop");
@@ -92,7 +89,7 @@ async fn a_server_runs_any_machine_and_clients_find_it() {
     let running = tokio::spawn(server.run_until(async {
         let _ = stopped.await;
     }));
-    let client = Client::builder([control]).client_timeout(PATIENCE).connect().await.expect("it answers");
+    let client = Client::builder([control]).client_timeout(TIMEOUT).connect().await.expect("it answers");
     let applied = client.submit(40_i64.to_le_bytes().to_vec()).await.expect("it elects itself");
     assert_eq!(applied.reply, 1_u64.to_le_bytes().to_vec());
     assert_eq!(client.read("").await.expect("it reads"), 40_i64.to_le_bytes().to_vec());

@@ -9,13 +9,15 @@ use raft_tui::storage::memory::MemoryDisk;
 use raft_tui::{Client, Cluster, NodeError, Server, ServerBuilder, ServerHandle, ServerStatus};
 use tokio::task::JoinHandle;
 
-use crate::support::nodes::{PATIENCE, free_ports};
+use crate::support::http;
+use crate::support::nodes::free_ports;
 use crate::support::shell::Shell;
+use crate::support::wait::TIMEOUT;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 fn builder(id: u64, directory: &Path) -> ServerBuilder {
-    Server::builder().id(id).data_dir(directory).election_timeout(Duration::from_secs(1)).client_timeout(PATIENCE)
+    Server::builder().id(id).data_dir(directory).election_timeout(Duration::from_secs(1)).client_timeout(TIMEOUT)
 }
 
 async fn start(builder: ServerBuilder) -> Outcome<(ServerHandle, JoinHandle<Result<(), NodeError>>)> {
@@ -94,23 +96,20 @@ async fn a_server_has_timers_and_a_metrics_port() -> Outcome {
     let (address, node) = (server.metrics_address().expect("a port"), server.handle());
     let running = tokio::spawn(server.run());
     node.wait_for(ServerStatus::is_leader).await;
-    shell.expect(
-        &format!("curl -sf http://{address}/metrics"),
-        0,
-        &["raft_tui_is_leader{node=\"n1\",cluster=\"cluster\"} 1"],
-    );
+    let (status, metrics) = http::request(&address.to_string(), "GET", "/metrics")?;
+    assert!(status == 200 && metrics.contains("raft_tui_is_leader{node=\"n1\",cluster=\"cluster\"} 1"), "{metrics}");
     node.stop();
     Ok(running.await??)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_replaces_its_only_node() -> Outcome {
-    let cluster = Cluster::builder().nodes(1).in_memory().client_timeout(PATIENCE).start().await?;
+    let cluster = Cluster::builder().nodes(1).in_memory().client_timeout(TIMEOUT).start().await?;
     set(&cluster.client(), "kept").await?;
     assert_eq!(cluster.add_node().await?, 2);
     cluster.admin().transfer_leadership(2).await?;
     cluster.admin().remove(1).await?;
-    assert_eq!(cluster.wait_for_leader(PATIENCE).await?, 2);
+    assert_eq!(cluster.wait_for_leader(TIMEOUT).await?, 2);
     assert_value(&cluster.client(), "kept").await?;
     Ok(cluster.shut_down().await?)
 }

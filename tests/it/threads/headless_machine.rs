@@ -19,6 +19,7 @@ use raft_tui::transport::net::Tcp;
 
 use crate::support::second_machine::Ledger;
 use crate::support::served::Served;
+use crate::support::wait::retry_async;
 
 async fn ledger() -> (Session, Guard) {
     let spec = Spec { seed: 7, ..Spec::new(1).real_time().in_memory() }.with_machine(Ledger::default);
@@ -33,6 +34,21 @@ fn load_arguments(line: &[&str]) -> LoadArguments {
         Some(Command::Headless(Headless::Load(arguments))) => arguments,
         other => panic!("{other:?}"),
     }
+}
+
+/// Repeats a short load, because on a busy machine it can end before its first write.
+async fn assert_load_succeeds(connect: impl AsyncFn() -> (Session, Guard)) {
+    let arguments = load_arguments(&["--duration", "300ms", "--json"]);
+    retry_async(async || {
+        let (session, guard) = connect().await;
+        let mut out = Vec::new();
+        let exit = load::run(session, &arguments, &mut out, &mut Vec::new(), &End::never())
+            .await
+            .expect("the load should run");
+        guard.ended().await;
+        if exit == Exit::Fine { Ok(()) } else { Err(String::from_utf8_lossy(&out).into_owned()) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -80,22 +96,14 @@ async fn an_attached_console_submits_the_commands_of_any_machine() {
     }
     assert_eq!(String::from_utf8_lossy(&err), "failed without any effect: an amount is a whole number\n");
 
-    let (session, guard) = session().await.expect("it answers");
-    let arguments = load_arguments(&["--duration", "100ms", "--json"]);
-    let exit = load::run(session, &arguments, &mut out, &mut err, &End::never()).await.expect("it is written");
-    assert_eq!(exit, Exit::Fine, "{}", String::from_utf8_lossy(&out));
-    guard.ended().await;
+    assert_load_succeeds(async || session().await.expect("it answers")).await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_load_sends_what_the_machine_generates_and_refuses_the_stores_options() {
     let (mut out, mut err) = (Vec::new(), Vec::new());
-    let (session, guard) = ledger().await;
-    let arguments = load_arguments(&["--duration", "100ms", "--json"]);
-    let exit = load::run(session, &arguments, &mut out, &mut err, &End::never()).await.expect("it is written");
-    assert_eq!(exit, Exit::Fine, "{}", String::from_utf8_lossy(&out));
-    guard.ended().await;
+    assert_load_succeeds(ledger).await;
 
     let (session, guard) = ledger().await;
     let arguments = load_arguments(&["--mix", "get=1", "--duration", "100ms"]);

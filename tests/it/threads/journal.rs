@@ -16,9 +16,10 @@ use raft_tui::server::control::port::EventBus;
 use raft_tui::server::control::protocol::{ControlReply, ControlRequest};
 use raft_tui::transport::net::Tcp;
 
-use crate::support::scripted::{PATIENCE, Scripted, soon, welcome};
+use crate::support::scripted::{Scripted, welcome};
 use crate::support::served::Served;
 use crate::support::session::Driven;
+use crate::support::wait::{TIMEOUT, with_timeout};
 
 const N1: NodeId = NodeId(1);
 
@@ -148,7 +149,7 @@ async fn a_node_of_an_older_version_is_not_asked_for_what_it_does_not_know() {
     let mut node = Scripted::new().await;
     let line = raft_tui::server::control::client::Connection::open(node.spec());
     let mut talk = node.accept_as(3, &welcome(1)).await;
-    let refused = soon(line.ask(ControlRequest::Journal, None, PATIENCE)).await.expect("an answer");
+    let refused = with_timeout(line.ask(ControlRequest::Journal, None, TIMEOUT)).await.expect("an answer");
     assert!(matches!(refused, ControlReply::Refused { code: RefusalCode::Unsupported, .. }), "{refused:?}");
     let said = talk.until_alive().await;
     assert!(!said.iter().any(|said| format!("{said:?}").contains("Journal")), "{said:?}");

@@ -15,7 +15,8 @@ use raft_tui::session::Session;
 use raft_tui::transport::net::Tcp;
 use tokio::sync::mpsc;
 
-use crate::support::scripted::{Scripted, Talk, picture, soon, welcome};
+use crate::support::scripted::{Scripted, Talk, picture, welcome};
+use crate::support::wait::with_timeout;
 
 /// Node `id` of three: answers what it is asked with `reply`, and tells what it was asked.
 struct Node {
@@ -106,18 +107,18 @@ async fn three(replies: [fn(&ControlRequest) -> ControlReply; 3]) -> (Session, V
     let all = |view: &Arc<raft_tui::model::ClusterView>| {
         view.nodes.len() == 3 && view.nodes.iter().all(|node| node.run_state == RunState::Running)
     };
-    soon(session.view.wait_for(all)).await.expect("the session lives");
+    with_timeout(session.view.wait_for(all)).await.expect("the session lives");
     (session, served)
 }
 
 async fn ask(session: &mut Session, line: &str) -> Answer {
-    soon(session.ask(grammar::parse(line).expect("a line"))).await.expect("the session lives")
+    with_timeout(session.ask(grammar::parse(line).expect("a line"))).await.expect("the session lives")
 }
 
 /// The next request of this sort that a node was asked for.
 async fn wished(node: &mut Node, sort: fn(&ControlRequest) -> bool) -> FromConsole {
     loop {
-        let said = soon(node.asked.recv()).await.expect("the node is there");
+        let said = with_timeout(node.asked.recv()).await.expect("the node is there");
         if matches!(&said, FromConsole::Ask { request, .. } if sort(request)) {
             return said;
         }
@@ -141,7 +142,8 @@ async fn the_leader_alone_tells_of_commands_each_once_and_what_is_missing_leaves
     let (mut session, mut nodes) = three([yes, yes, yes]).await;
     let mut told = Vec::new();
     while told.last().is_none_or(|(_, index)| *index < 12) {
-        if let Observation::Event(happened) = soon(session.observations.recv()).await.expect("the session lives")
+        if let Observation::Event(happened) =
+            with_timeout(session.observations.recv()).await.expect("the session lives")
             && let ClusterEventKind::Applied { index, .. } = happened.what
         {
             told.push((happened.number, index.0));
@@ -152,7 +154,7 @@ async fn the_leader_alone_tells_of_commands_each_once_and_what_is_missing_leaves
     let gaps: Vec<_> = told.windows(2).map(|two| two[1].0 - two[0].0 - 1).collect();
     assert_eq!(gaps[1..], [0, 0, 2], "two commands are missing before the last: {told:?}");
     let all = |view: &Arc<raft_tui::model::ClusterView>| view.dropped_details == 2;
-    soon(session.view.wait_for(all)).await.expect("the session lives");
+    with_timeout(session.view.wait_for(all)).await.expect("the session lives");
     for (at, node) in nodes.iter_mut().enumerate() {
         let mut asked = std::iter::from_fn(|| node.asked.try_recv().ok());
         let commands = asked.any(|said| matches!(said, FromConsole::Follow(FollowDetail::Everything { .. })));
@@ -234,7 +236,7 @@ async fn a_node_of_another_cluster_is_left_out_and_two_leaders_of_one_term_are_a
         let says = |words: &str| view.alarms.iter().any(|alarm| alarm.text.contains(words));
         says("another cluster") && says("both lead term 4")
     };
-    let view = soon(session.view.wait_for(both)).await.expect("the session lives").clone();
+    let view = with_timeout(session.view.wait_for(both)).await.expect("the session lives").clone();
     assert!(matches!(view.node(NodeId(3)).expect("a member").run_state, RunState::Unreachable { .. }));
 }
 
@@ -249,7 +251,7 @@ async fn masked_values_are_in_nothing_that_a_session_tells() {
         let (mut session, _guard) = attach(spec).await.expect("it answers");
         assert_eq!(session.view.borrow().session.values_masked, said.is_some());
         let command = loop {
-            let heard = soon(session.observations.recv()).await.expect("it lives");
+            let heard = with_timeout(session.observations.recv()).await.expect("it lives");
             let Observation::Event(happened) = heard else { continue };
             if let ClusterEventKind::Applied { command, .. } = &happened.what {
                 break command.clone();

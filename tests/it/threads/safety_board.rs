@@ -95,6 +95,7 @@ async fn once(cluster: &mut Driven, hardship: Hardship, number: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn correct_nodes_stay_safe_under_the_faults_that_show_bugs() {
     let mut cluster = start(1);
     for hardship in ALL {

@@ -7,7 +7,7 @@ use raft_tui::storage::files::{Files, OsFiles};
 
 use crate::support::folders::{open, root_folder};
 use crate::support::logs::{Log, put, read_body, write_body};
-use crate::support::members::until;
+use crate::support::wait::until;
 
 /// More than is freed in one step.
 const LARGE_BYTES: usize = 5 << 20;

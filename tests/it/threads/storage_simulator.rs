@@ -7,7 +7,7 @@
 //! flipped bit is found or harmless. An incarnation in quarantine that says how far the log was promised says it
 //! exactly, even if the mark was not synced.
 //!
-//! `RAFT_TUI_DISKS=2000 cargo test --test it threads::storage_simulator -- --nocapture` tries that many disks;
+//! `RAFT_TUI_DISKS=2000 tests/full.sh threads::storage_simulator --nocapture` tries that many disks;
 //! `RAFT_TUI_DISK=17` repeats one.
 
 use std::cell::Cell;
@@ -411,6 +411,7 @@ fn try_disk(seed: u64, tried: &mut Tried) {
 
 #[test]
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "what was tried, and how to repeat what failed")]
+#[ignore = "slow"]
 fn whatever_a_crash_leaves_of_a_disk_all_that_was_promised_is_there() {
     museum::enter();
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
@@ -422,7 +423,7 @@ fn whatever_a_crash_leaves_of_a_disk_all_that_was_promised_is_there() {
     for seed in seeds {
         let disk = std::panic::AssertUnwindSafe(|| try_disk(seed, &mut tried));
         if let Err(why) = std::panic::catch_unwind(disk) {
-            eprintln!("to repeat it: RAFT_TUI_DISK={seed} cargo test --test it threads::storage_simulator");
+            eprintln!("to repeat it: RAFT_TUI_DISK={seed} tests/full.sh threads::storage_simulator");
             std::panic::resume_unwind(why);
         }
     }

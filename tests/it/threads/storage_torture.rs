@@ -14,6 +14,7 @@ use raft_tui::storage::StorageError;
 use crate::support::folders::{assert_takes_a_thousand_writes, copy, lived, open, root_folder, tree, try_open, used};
 use crate::support::logs::{Log, put, read_body, write_body};
 use crate::support::museum;
+use crate::support::sweep::sweep;
 
 #[derive(Debug, Default)]
 struct Outcomes {
@@ -167,7 +168,7 @@ fn run(count: u64) {
 fn no_rot_is_silent() {
     museum::enter();
     let asked = std::env::var("RAFT_TUI_ROT").ok();
-    run(asked.map_or(60, |count| count.parse().expect("RAFT_TUI_ROT is a number")));
+    run(asked.map_or_else(|| sweep(60, 100), |count| count.parse().expect("RAFT_TUI_ROT is a number")));
 }
 
 /// The manifest of a keyspace, byte by byte: the database stops the process at some of them.

@@ -16,7 +16,9 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use crate::support::museum;
-use crate::support::wire::{Book, End, N1, N2, N3, envelope, greeted, hello, spec, until, until_heard};
+use crate::support::require::{Need, require};
+use crate::support::wait::until_async;
+use crate::support::wire::{Book, End, N1, N2, N3, envelope, greeted, hello, spec, until_heard};
 
 /// Numbers of what must not be heard start here; nodes that behave do not count so far.
 const BAD: u64 = 1 << 40;
@@ -67,7 +69,7 @@ async fn garbage_is_hung_up_on() {
         let _ = stream.write_all(&garbage).await;
         hung_up(&mut stream).await;
     }
-    until("it is counted", || one.peers.listener().malformed > 0).await;
+    until_async("it is counted", || one.peers.listener().malformed > 0).await;
     unharmed(one, two).await;
 }
 
@@ -80,7 +82,7 @@ async fn a_frame_that_is_too_long_is_refused_by_its_first_four_bytes() {
         stream.write_all(&length.to_be_bytes()).await.unwrap();
         hung_up(&mut stream).await;
     }
-    until("each is counted, none ran into its time limit", || one.peers.listener().malformed >= 3).await;
+    until_async("each is counted, none ran into its time limit", || one.peers.listener().malformed >= 3).await;
     // One that was let in may send longer frames, but not any.
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let (mut raw, tapped) = tap(wire);
@@ -146,7 +148,7 @@ async fn altered_bytes_are_never_decoded() {
     writer.set_seed(settled.seed ^ 1);
     writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD))).await.unwrap();
     assert!(!matches!(timeout(SOON, reader.next::<PeerFrame>()).await.expect("it hangs up"), Ok(Some(_))));
-    until("it is counted", || one.peers.listener().malformed > before).await;
+    until_async("it is counted", || one.peers.listener().malformed > before).await;
     unharmed(one, two).await;
 }
 
@@ -166,8 +168,10 @@ async fn who_speaks_in_anothers_name_is_hung_up_on_and_counted() {
         // What follows on that connection is not heard either.
         let _ = writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD + 1))).await;
         assert!(!matches!(timeout(SOON, reader.next::<PeerFrame>()).await.expect("it hangs up"), Ok(Some(_))));
-        until("it is counted", || one.peers.view().iter().any(|peer| peer.id == N3 && peer.dropped.forged == count))
-            .await;
+        until_async("it is counted", || {
+            one.peers.view().iter().any(|peer| peer.id == N3 && peer.dropped.forged == count)
+        })
+        .await;
     }
     unharmed(one, two).await;
 }
@@ -182,7 +186,7 @@ async fn what_was_recorded_on_one_connection_is_worth_nothing_on_another() {
         hung_up(&mut stream).await;
     }
     assert!(nothing_bad(&mut one));
-    until("it is named", || one.alarmed("replayed an old handshake of n3")).await;
+    until_async("it is named", || one.alarmed("replayed an old handshake of n3")).await;
 
     // Nor does it help to be let in first.
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
@@ -206,7 +210,7 @@ async fn two_troubles_in_the_name_of_one_peer_are_both_told_and_each_once() {
     }
     let both =
         || one.alarmed("belongs to another cluster") && one.alarmed("supports none of the peer protocol versions");
-    until("both are told", both).await;
+    until_async("both are told", both).await;
     assert_eq!(one.peers.alarms().len(), 2, "{:?}", one.peers.alarms());
     unharmed(one, two).await;
 }
@@ -219,7 +223,7 @@ async fn an_old_connection_is_not_heard_once_a_new_one_is_open() {
     let (_reader, mut new, _) = greeted(wire().await, hello(N3, N1)).await.unwrap();
     new.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), 10))).await.unwrap();
     let mut heard = Vec::new();
-    until("the new one is heard", || {
+    until_async("the new one is heard", || {
         heard.extend(one.heard().into_iter().filter(|envelope| envelope.from == N3));
         !heard.is_empty()
     })
@@ -242,7 +246,11 @@ async fn a_greeting_with_odd_words_for_an_address_is_no_greeting() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a high limit of open files"]
 async fn thousands_who_come_at_once_keep_no_node_out() {
+    if !require(&[Need::OpenFiles(2_048), Need::LoopbackRange]) {
+        return;
+    }
     let book = Book::default();
     let one = open(spec(book.clone(), N1)).await.unwrap();
     let address = one.address();
@@ -266,15 +274,15 @@ async fn thousands_who_come_at_once_keep_no_node_out() {
         there
     });
     let mut most = 0;
-    until("some came", || one.peers.listener().turned_away > 50).await;
+    until_async("some came", || one.peers.listener().turned_away > 50).await;
     let mut two = End::plain(&book, N2).await;
-    until("a node gets through", || {
+    until_async("a node gets through", || {
         two.say(N1);
         most = most.max(one.peers.listener().handshakes);
         one.heard().iter().any(|envelope| envelope.from == N2)
     })
     .await;
-    until("all came", || {
+    until_async("all came", || {
         most = most.max(one.peers.listener().handshakes);
         flood.is_finished()
     })
@@ -282,7 +290,7 @@ async fn thousands_who_come_at_once_keep_no_node_out() {
     let there = flood.await.unwrap();
     assert!(most <= HANDSHAKE_LIMITS.total, "{most} handshakes at once");
     assert!(most > HANDSHAKE_LIMITS.per_address, "the flood was no flood: {most}");
-    until("all have gone", || one.peers.listener().handshakes == 0).await;
+    until_async("all have gone", || one.peers.listener().handshakes == 0).await;
     drop(there);
     until_heard(&mut two, &mut one).await;
 }
@@ -294,8 +302,10 @@ async fn one_address_takes_only_its_share_of_the_door() {
     for _ in 0..40 {
         there.push(dial(&one).await);
     }
-    until("they are turned away", || one.peers.listener().turned_away >= 40 - HANDSHAKE_LIMITS.per_address as u64)
-        .await;
+    until_async("they are turned away", || {
+        one.peers.listener().turned_away >= 40 - HANDSHAKE_LIMITS.per_address as u64
+    })
+    .await;
     assert!(one.peers.listener().handshakes <= HANDSHAKE_LIMITS.per_address);
     unharmed(one, two).await;
 }
@@ -306,7 +316,7 @@ async fn recorded(end: &mut End, from: NodeId) -> Vec<u8> {
     let (tap, tapped) = tap(wire);
     let (reader, mut writer, _) = greeted(tapped, hello(from, N1)).await.unwrap();
     writer.send(&PeerFrame::Message(envelope(from, N1, Epoch(1), BAD))).await.unwrap();
-    until("it is heard when it is said", || !nothing_bad(end)).await;
+    until_async("it is heard when it is said", || !nothing_bad(end)).await;
     drop((reader, writer));
     tap.written.lock().unwrap().clone()
 }

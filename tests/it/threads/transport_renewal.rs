@@ -20,7 +20,8 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
 use crate::support::authority::Authority;
 use crate::support::scripted;
-use crate::support::wire::{Book, End, N1, N2, pair, spec, store, until, until_heard};
+use crate::support::wait::until_async;
+use crate::support::wire::{Book, End, N1, N2, pair, spec, store, until_heard};
 
 const DAY: Duration = Duration::from_hours(24);
 /// 2130-01-02: later than any machine that runs this.
@@ -196,12 +197,12 @@ async fn an_expired_certificate_of_a_peer_is_an_alarm_that_says_so() {
     live.sign(N2, yesterday());
     let mut one = End::open(&book, with(&book, N1, &live.load(N1))).await;
     let mut two = End::open(&book, with(&book, N2, &live.load(N2))).await;
-    until("the one that is good says so", || {
+    until_async("the one that is good says so", || {
         one.say(N2);
         one.alarmed("the certificate of n2 at n2 has expired: renew it there")
     })
     .await;
-    until("the one that has expired says so", || {
+    until_async("the one that has expired says so", || {
         two.say(N1);
         two.alarmed("n1 at n1 does not accept the certificate of this node: it has expired")
     })
@@ -225,7 +226,7 @@ async fn a_console_says_that_the_certificate_of_a_node_has_expired() {
             assert!(tls.accept_console(wire).await.is_err());
         }
     });
-    until("it is told", || match &line.heard().borrow().connection {
+    until_async("it is told", || match &line.heard().borrow().connection {
         ConnectionState::Lost { why, .. } => why.contains("its certificate has expired: renew it there"),
         ConnectionState::Connecting | ConnectionState::Live => false,
     })
@@ -252,14 +253,14 @@ async fn a_console_reads_its_ca_again_when_it_does_not_believe_a_node() {
             }
         }
     });
-    until("it is told", || match &line.heard().borrow().connection {
+    until_async("it is told", || match &line.heard().borrow().connection {
         ConnectionState::Lost { why, .. } => why.contains("its certificate is not signed by a CA trusted here"),
         ConnectionState::Connecting | ConnectionState::Live => false,
     })
     .await;
     assert!(!doorkeeper.is_finished());
     fs::copy(live.file("ca.pem"), believed).unwrap();
-    until("it is believed", || doorkeeper.is_finished()).await;
+    until_async("it is believed", || doorkeeper.is_finished()).await;
     doorkeeper.await.unwrap();
 }
 

@@ -21,7 +21,8 @@ use raft_tui::transport::tcp::{KnownPeer, KnownPeers, QUEUE_BYTES_MAX, QUEUE_MES
 
 use crate::support::folders::{copy, made};
 use crate::support::museum;
-use crate::support::wire::{Book, End, Memory, N1, N2, N3, envelope, greeted, hello, spec, store, until, until_heard};
+use crate::support::wait::until_async;
+use crate::support::wire::{Book, End, Memory, N1, N2, N3, envelope, greeted, hello, spec, store, until_heard};
 
 type Ids = Vec<(NodeId, u64)>;
 
@@ -33,7 +34,7 @@ async fn three() -> (Book, End, End, End) {
     let book = Book::default();
     let (one, two, three) = (End::plain(&book, N1).await, End::plain(&book, N2).await, End::plain(&book, N3).await);
     for end in [&one, &two, &three] {
-        until("all are connected", || end.peers.view().iter().all(|peer| peer.connected && peer.inbound)).await;
+        until_async("all are connected", || end.peers.view().iter().all(|peer| peer.connected && peer.inbound)).await;
     }
     (book, one, two, three)
 }
@@ -47,7 +48,7 @@ async fn three_nodes_exchange_messages_in_order() {
         two.say(N1);
     }
     let (mut at_two, mut at_one) = (Vec::new(), Vec::new());
-    until("all arrive", || {
+    until_async("all arrive", || {
         at_two.extend(ids(&two.heard()));
         at_one.extend(ids(&one.heard()));
         at_two.len() == 200 && at_one.len() == 100
@@ -76,7 +77,7 @@ async fn nobody_is_let_in_before_the_node_is_attached() {
     let mut one = End::plain(&book, N1).await;
     let peers = open(spec(book.clone(), N2)).await.unwrap();
     book.put("n2", peers.address());
-    until("it was tried", || {
+    until_async("it was tried", || {
         one.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("no response"))
     })
     .await;
@@ -90,7 +91,7 @@ async fn nobody_is_let_in_before_the_node_is_attached() {
 async fn a_node_that_was_away_is_connected_again() {
     let (book, mut one, mut two, three) = three().await;
     drop(three);
-    until("it is missed", || !one.is_connected(N3)).await;
+    until_async("it is missed", || !one.is_connected(N3)).await;
     until_heard(&mut one, &mut two).await;
     assert!(one.peers.alarms().is_empty(), "being away is no alarm: {:?}", one.peers.alarms());
     let mut again = End::plain(&book, N3).await;
@@ -105,15 +106,15 @@ async fn a_node_that_was_away_is_connected_again() {
 async fn an_incarnation_that_was_detached_says_and_hears_nothing() {
     let (_book, mut one, mut two, _three) = three().await;
     two.peers.detach();
-    until("the link ends", || {
+    until_async("the link ends", || {
         matches!(two.link.incoming.try_recv(), Err(tokio::sync::mpsc::error::TryRecvError::Disconnected))
     })
     .await;
-    until("it is missed", || !one.is_connected(N2)).await;
+    until_async("it is missed", || !one.is_connected(N2)).await;
     let former = one.say(N2);
     two.live(2, store(N2));
     let mut heard = Vec::new();
-    until("the new incarnation hears", || {
+    until_async("the new incarnation hears", || {
         one.say(N2);
         heard.extend(two.heard());
         !heard.is_empty()
@@ -133,7 +134,7 @@ async fn the_queue_to_a_node_that_is_away_is_bounded_and_delays_nobody() {
     for number in 0..sent {
         one.link.send(envelope(N1, N3, Epoch(1), number));
     }
-    until("all are queued or dropped", || {
+    until_async("all are queued or dropped", || {
         queued(&one).is_some_and(|(queued, dropped)| queued as u64 + dropped.by_queue == sent)
     })
     .await;
@@ -144,7 +145,7 @@ async fn the_queue_to_a_node_that_is_away_is_bounded_and_delays_nobody() {
     // What is told when it comes back is what is new, not what waited for too long.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
     let mut three = End::plain(&book, N3).await;
-    until("it hears", || {
+    until_async("it hears", || {
         one.say(N3);
         !three.heard().is_empty()
     })
@@ -168,19 +169,19 @@ async fn the_queue_is_bounded_in_bytes_too() {
         one.link.send(envelope);
     }
     let view = || one.peers.view().into_iter().find(|peer| peer.id == N3).unwrap();
-    until("all are queued or dropped", || view().queued as u64 + view().dropped.by_queue == 40).await;
+    until_async("all are queued or dropped", || view().queued as u64 + view().dropped.by_queue == 40).await;
     assert_eq!(view().queued as u64, QUEUE_BYTES_MAX / (1 << 20) - 1);
 }
 
 /// Neither of two has heard anything, and both say why.
 async fn refused(one: &mut End, here: &str, two: &mut End, there: &str) {
     let (first, second) = (one.node, two.node);
-    until(here, || {
+    until_async(here, || {
         one.say(second);
         one.alarmed(here)
     })
     .await;
-    until(there, || {
+    until_async(there, || {
         two.say(first);
         two.alarmed(there)
     })
@@ -245,7 +246,7 @@ async fn the_wrong_node_at_an_address_is_refused_and_named() {
     let mut one = End::plain(&book, N1).await;
     let three = End::plain(&book, N3).await;
     book.put("n2", three.peers.address());
-    until("it is named", || {
+    until_async("it is named", || {
         one.say(N2);
         one.alarmed("n3 is at n2, where n2 is expected")
     })
@@ -259,8 +260,8 @@ async fn who_is_no_member_is_refused_and_named_on_both_sides() {
     let n9 = NodeId(9);
     let mut one = End::plain(&book, N1).await;
     let mut nine = End::open(&book, spec(book.clone(), n9)).await;
-    until("here", || one.alarmed("n9 at 127.0.0.1")).await;
-    until("there", || nine.alarmed("does not recognize this node as a member")).await;
+    until_async("here", || one.alarmed("n9 at 127.0.0.1")).await;
+    until_async("there", || nine.alarmed("does not recognize this node as a member")).await;
     nine.say(N1);
     assert!(one.heard().is_empty());
 }
@@ -275,19 +276,19 @@ async fn of_two_processes_with_one_identity_neither_is_heard_until_one_starts_ag
     let own = Book::default();
     own.put("n1", one.peers.address());
     let mut copy = End::plain(&own, N2).await;
-    until("here", || one.alarmed("two processes are running as n2")).await;
+    until_async("here", || one.alarmed("two processes are running as n2")).await;
     one.heard();
-    until("there", || {
+    until_async("there", || {
         two.say(N1);
         two.alarmed("two processes with the identity of this node")
     })
     .await;
-    until("at the copy", || {
+    until_async("at the copy", || {
         copy.say(N1);
         copy.alarmed("two processes with the identity of this node")
     })
     .await;
-    until("we do not speak with it either", || !one.is_connected(N2)).await;
+    until_async("we do not speak with it either", || !one.is_connected(N2)).await;
     assert!(one.heard().is_empty());
 
     two.live(2, store(N2));
@@ -295,8 +296,8 @@ async fn of_two_processes_with_one_identity_neither_is_heard_until_one_starts_ag
     until_heard(&mut one, &mut two).await;
     assert!(!one.alarmed("two processes"));
     copy.live(1, store(N2));
-    until("the copy is old", || copy.alarmed("has already seen epoch 2 of this node")).await;
-    until("here too", || one.alarmed("an older copy of its data directory")).await;
+    until_async("the copy is old", || copy.alarmed("has already seen epoch 2 of this node")).await;
+    until_async("here too", || one.alarmed("an older copy of its data directory")).await;
     copy.say(N1);
     until_heard(&mut two, &mut one).await;
 }
@@ -360,7 +361,7 @@ async fn a_copy_of_a_running_nodes_folder_does_not_take_its_place() {
     own.put("n1", one.peers.address());
     let clone = on(&own, &copied, N2).await;
     assert_eq!(clone.epoch, Epoch(2));
-    until("both are named", || {
+    until_async("both are named", || {
         two.say(N1);
         one.alarmed("two processes are running as n2")
     })
@@ -387,7 +388,7 @@ async fn settings_that_differ_are_named_and_other_versions_after_a_day() {
     tokio::time::pause();
     tokio::time::advance(Duration::from_hours(25)).await;
     tokio::time::resume();
-    until("the upgrade takes too long", || {
+    until_async("the upgrade takes too long", || {
         one.alarmed("n2 has run version 0.2.0 for more than a day") && one.alarmed("finish the upgrade")
     })
     .await;
@@ -399,7 +400,7 @@ async fn a_later_incarnation_takes_over_at_once() {
     until_heard(&mut two, &mut one).await;
     let begun = Instant::now();
     two.live(2, store(N2));
-    until("the new incarnation speaks", || {
+    until_async("the new incarnation speaks", || {
         two.say(N1);
         one.heard().iter().any(|envelope| envelope.epoch == Epoch(2))
     })
@@ -428,7 +429,7 @@ async fn a_cut_in_one_direction_leaves_the_other() {
         }
         let mut drops = 0;
         let taken = if cut_at_the_receiver { two.peers.clone() } else { one.peers.clone() };
-        until("all are dropped, and counted where the cut is known", || {
+        until_async("all are dropped, and counted where the cut is known", || {
             drops += taken
                 .take_drops()
                 .iter()
@@ -456,7 +457,7 @@ async fn a_kind_can_be_cut_alone() {
     let other = Envelope { message, ..envelope(N1, N2, Epoch(1), 500) };
     one.link.send(other);
     let mut heard = Vec::new();
-    until("the other kind arrives", || {
+    until_async("the other kind arrives", || {
         heard.extend(two.heard());
         !heard.is_empty()
     })
@@ -474,7 +475,7 @@ async fn delays_are_cluster_time_and_duplicates_arrive_twice() {
     let begun = Instant::now();
     one.say(N2);
     let mut heard = Vec::new();
-    until("both arrive", || {
+    until_async("both arrive", || {
         heard.extend(two.heard());
         heard.len() == 2
     })
@@ -533,7 +534,7 @@ async fn a_node_that_is_in_no_configuration_stays_out() {
     one.peers.follow(&Configuration::first(3));
     let mut stranger = End::open(&book, spec(book.clone(), N4)).await;
     stranger.peers.follow(&Configuration::first(3));
-    until("it is named", || {
+    until_async("it is named", || {
         stranger.say(N1);
         one.alarmed("n4 at") && one.alarmed("is not a member")
     })
@@ -567,9 +568,9 @@ async fn what_peers_read_is_known_while_they_are_connected() {
     assert_eq!(one.peers.versions(), BTreeMap::new());
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let old = greeted(wire, PeerHello { versions: (1, 3), ..hello(N2, N1) }).await.unwrap();
-    until("it is known", || one.peers.versions() == BTreeMap::from([(N2, 3)])).await;
+    until_async("it is known", || one.peers.versions() == BTreeMap::from([(N2, 3)])).await;
     drop(old);
-    until("it may be another program when it comes back", || one.peers.versions().is_empty()).await;
+    until_async("it may be another program when it comes back", || one.peers.versions().is_empty()).await;
 }
 
 #[tokio::test]
@@ -600,7 +601,7 @@ async fn a_node_that_has_moved_is_dialed_at_its_new_address() {
     let link = moved.attach(Epoch(2), store(N3));
     let mut three = End { node: N3, epoch: Epoch(2), peers: moved, link, number: 0 };
     one.peers.follow(&changed(5, &[MemberChange::Move { node: N3, address: "elsewhere".to_owned() }]));
-    until("it is reached there", || one.peers.address_of(N3).as_deref() == Some("elsewhere")).await;
+    until_async("it is reached there", || one.peers.address_of(N3).as_deref() == Some("elsewhere")).await;
     until_heard(&mut one, &mut three).await;
 }
 
@@ -609,22 +610,22 @@ async fn probes_show_which_direction_works_and_older_peers_get_none() {
     let (_book, one, two, three) = three().await;
     let link = |end: &End, peer| end.peers.probed().into_iter().find(|link| link.peer == peer);
     let knows = |end: &End, peer| link(end, peer).is_some_and(|link| link.round_trip_us.is_some());
-    until("all are measured", || knows(&one, N2) && knows(&two, N1) && knows(&three, N1)).await;
+    until_async("all are measured", || knows(&one, N2) && knows(&two, N1) && knows(&three, N1)).await;
     let clock = link(&one, N2).unwrap().clock.unwrap();
     assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "it is one machine: {clock:?}");
 
     // Only the receiver knows of the cut.
     two.peers.set_rules(ruled(Links::One { from: N1, to: N2 }, LinkRule::Cut { kind: None }));
-    until("the first node is told", || link(&one, N2).unwrap().lost_to.lost >= 2).await;
+    until_async("the first node is told", || link(&one, N2).unwrap().lost_to.lost >= 2).await;
     assert_eq!(link(&one, N2).unwrap().lost_from.lost, 0);
     assert!(link(&two, N1).unwrap().lost_from.lost >= 2);
 
     drop(three);
-    until("it is missed", || !one.is_connected(N3)).await;
+    until_async("it is missed", || !one.is_connected(N3)).await;
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let versions = (1, PROBES_SINCE - 1);
     let _old = greeted(wire, PeerHello { versions, epoch: Epoch(2), boot: 9, ..hello(N3, N1) }).await.unwrap();
-    until("it is not probed any more", || link(&one, N3).is_none()).await;
+    until_async("it is not probed any more", || link(&one, N3).is_none()).await;
 }
 
 #[tokio::test]

@@ -13,7 +13,8 @@ use raft_tui::transport::tls::{Tls, TlsError};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::support::wire::{Book, End, N1, N2, pair, spec, until, until_heard};
+use crate::support::wait::until_async;
+use crate::support::wire::{Book, End, N1, N2, pair, spec, until_heard};
 
 fn made() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
@@ -54,12 +55,12 @@ async fn the_certificate_of_another_node_is_refused_and_named_on_both_sides() {
     let (folder, book) = (made(), Book::default());
     let mut one = End::open(&book, with(&book, N1, load(&folder, "n1"))).await;
     let mut two = End::open(&book, with(&book, N2, load(&folder, "n3"))).await;
-    until("here", || {
+    until_async("here", || {
         one.say(N2);
         one.alarmed("does not belong to n2")
     })
     .await;
-    until("there", || {
+    until_async("there", || {
         two.say(N1);
         two.alarmed("does not accept the certificate of this node")
     })
@@ -72,18 +73,18 @@ async fn a_certificate_of_another_ca_or_of_another_node_opens_no_door_of_nodes()
     let (folder, other, book) = (made(), made(), Book::default());
     let mut one = End::open(&book, with(&book, N1, load(&folder, "n1"))).await;
     let mut stranger = End::open(&book, with(&book, N2, load(&other, "n2"))).await;
-    until("it was tried", || {
+    until_async("it was tried", || {
         stranger.say(N1);
         stranger.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("not signed by a CA"))
     })
     .await;
-    until("it was tried from here", || one.peers.view()[0].connect_error.is_some()).await;
-    until("it is an alarm", || one.alarmed("not signed by a CA trusted")).await;
-    until("it is counted", || one.peers.listener().malformed > 0).await;
+    until_async("it was tried from here", || one.peers.view()[0].connect_error.is_some()).await;
+    until_async("it is an alarm", || one.alarmed("not signed by a CA trusted")).await;
+    until_async("it is counted", || one.peers.listener().malformed > 0).await;
     assert!(one.heard().is_empty() && !one.is_connected(N2) && !stranger.is_connected(N1));
     drop(stranger);
     let mut third = End::open(&book, with(&book, N2, load(&folder, "n3"))).await;
-    until("it is refused", || {
+    until_async("it is refused", || {
         third.say(N1);
         third.alarmed("does not accept the certificate") || third.peers.view()[0].connect_error.is_some()
     })
@@ -96,7 +97,7 @@ async fn a_node_without_tls_does_not_get_through_to_one_with_it_and_both_say_why
     let (folder, book) = (made(), Book::default());
     let mut one = End::open(&book, with(&book, N1, load(&folder, "n1"))).await;
     let mut two = End::plain(&book, N2).await;
-    until("both say why", || {
+    until_async("both say why", || {
         two.say(N1);
         one.say(N2);
         two.alarmed("n1 at n1 uses TLS, but this node does not")

@@ -71,7 +71,11 @@ fn every_file_means_the_same_in_each_encoding_and_through_a_pipe() {
 #[cfg(target_os = "linux")]
 fn input_past_a_limit_is_refused_in_bounded_memory_and_time() {
     let shell = with_samples();
-    shell.ok("truncate -s 8G file.toml; echo 'raft-tui recording' > big.rtd; truncate -s 8G big.rtd");
+    shell.write("big.rtd", "raft-tui recording\n");
+    for name in ["file.toml", "big.rtd"] {
+        let file = std::fs::File::options().create(true).append(true).open(shell.path(name)).unwrap();
+        file.set_len(8 << 30).unwrap();
+    }
     let refused = |line: &str, name: &str, limit: InputLimit| {
         let ran = shell.run(&format!("ulimit -d 400000 -t 30; TOKIO_WORKER_THREADS=2 {line}"));
         assert!((1..100).contains(&ran.code) && ran.has(&[name, &exact_size(limit.bytes)]), "{line}: {ran:?}");

@@ -95,6 +95,7 @@ fn a_bad_destination_is_refused_before_the_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_commands_that_a_drill_leaves_behind_run() {
     let shell = Shell::new();
     shell.write("my drill;x.toml", "[drill]\nname = \"x\"\nhypothesis = \"y\"\nnodes = 3\n[[step]]\nfault = \"Crash Leader\"\nttl = \"0m02s\"\nexpect = [\"Leaders == 1  Within 2 s\"]\n");

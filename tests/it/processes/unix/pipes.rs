@@ -5,12 +5,13 @@ use std::process::Stdio;
 
 use super::with_recording;
 use crate::support::command::Owned;
-use crate::support::members::until;
 use crate::support::shell::Shell;
+use crate::support::wait::until;
 
 const BROKEN_DRILL: &str = "[drill]\nname = \"x\"\nhypothesis = \"y\"\n[[step]]\nfault = \"crash follower\"\nttl = \"1s\"\nexpect = [\"leaders == 0\"]\n";
 
 #[test]
+#[ignore = "slow"]
 fn a_closed_output_keeps_the_exit_code_and_the_files() {
     let shell = with_recording();
     shell.write("broken.toml", BROKEN_DRILL);
@@ -66,6 +67,7 @@ fn a_streaming_command_ends_after_its_reader_with_nothing_to_print() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn messages_are_ascii_without_a_utf8_locale() {
     let shell = with_recording();
     for command in [

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use raft_tui::transport::tls::Tls;
 
 use super::NODE;
+use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
 
 const NAME: &str = "subjectAltName=DNS:n1.raft-tui";
@@ -13,13 +14,18 @@ const NAME: &str = "subjectAltName=DNS:n1.raft-tui";
 fn issue(shell: &Shell, curve: &str, extensions: &str, days: u32) {
     shell.write("extensions", extensions);
     shell.ok(&format!(
-        "umask 077; openssl req -new -nodes -newkey ec -pkeyopt ec_paramgen_curve:{curve} -keyout own.key -subj /CN=n1.raft-tui |
+        "umask 077; openssl req -new -nodes -newkey ec -pkeyopt ec_paramgen_curve:{curve} -pkeyopt ec_param_enc:named_curve \
+         -keyout own.key -subj /CN=n1.raft-tui |
          openssl x509 -req -CA ca.pem -CAkey ca.key -set_serial 7 -days {days} -extfile extensions -out own.pem"
     ));
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_refusal_names_what_the_certificate_lacks() {
+    if !require(&[Need::Program("openssl")]) {
+        return;
+    }
     let shell = Shell::new();
     shell.ok("raft-tui certs -o . -n 1");
     let check = |cert: &str, key: &str, code, why: &str| {
@@ -48,7 +54,11 @@ fn a_refusal_names_what_the_certificate_lacks() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn warnings_start_in_the_last_quarter_of_the_lifetime() {
+    if !require(&[Need::Program("openssl")]) {
+        return;
+    }
     let shell = Shell::new();
     shell.ok("raft-tui certs -o . -n 1");
     for (days, warned_hours) in [(1, 6), (8, 48), (400, 30 * 24)] {
@@ -62,10 +72,17 @@ fn warnings_start_in_the_last_quarter_of_the_lifetime() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn certs_adds_nodes_to_an_existing_ca() {
+    if !require(&[Need::Program("openssl")]) {
+        return;
+    }
     let shell = Shell::new();
     shell.ok("raft-tui certs -o . -n 1; cat ca.* n1.* > before; raft-tui certs -o . -n 2; raft-tui certs -o . --add 'n31, 32'");
-    shell.ok("cat ca.* n1.* | cmp - before; openssl verify -CAfile ca.pem -verify_hostname node.raft-tui n2.pem n31.pem n32.pem");
+    shell.ok("cat ca.* n1.* | cmp - before; openssl verify -CAfile ca.pem n2.pem n31.pem n32.pem");
+    for node in ["n2", "n31", "n32"] {
+        shell.expect(&format!("openssl x509 -in {node}.pem -noout -text"), 0, &["DNS:node.raft-tui"]);
+    }
     shell.expect("raft-tui certs -o . --add 3,2", 73, &["n2.pem"]);
     assert!(!shell.path("n3.key").exists());
 }

@@ -90,6 +90,6 @@ fn thresholds_give_the_state_that_they_are_named_after() {
         [("--seen-warning", "WARNING - n1 was last seen"), ("--seen-critical", "CRITICAL - n1 was last seen")]
     {
         let check = || crate::support::command::finish(nodes.command("check").args(["--expect", "1", flag, "0us"]));
-        crate::support::members::until(state, || check().has(&[state]).then_some(()));
+        crate::support::wait::until(state, || check().has(&[state]).then_some(()));
     }
 }

@@ -26,6 +26,7 @@ use raft_tui::raft::{
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::support::cores::{log_of, n};
+use crate::support::sweep::sweep;
 use said::{Action, SHAPES, action, answer_to, body_of};
 
 /// What the world has done by which it could be accused.
@@ -403,7 +404,7 @@ impl Lone {
 }
 
 fn cases() -> u32 {
-    std::env::var("FUZZ_CASES").ok().and_then(|count| count.parse().ok()).unwrap_or(400)
+    std::env::var("FUZZ_CASES").ok().and_then(|count| count.parse().ok()).unwrap_or_else(|| sweep(100, 2_000))
 }
 
 /// What a batch must have met, or it has not tried much.

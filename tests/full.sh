@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# The full test run: the default tests with more seeds, the slow tests, and those that need other programs.
+#
+# Usage: tests/full.sh [FILTER…]    arguments go to the test harness
+#
+# It fetches etcd and NATS into target/servers and installs nothing. A test that lacks a program or a
+# privilege is listed as skipped at the end, or fails if CI is set.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+excluded=(
+  # .ci/nightly runs these, which take minutes or need large downloads.
+  --skip compat::rolling_upgrade
+  --skip engines::etcd_local::a_drill_whose_fault_is_left_out
+  --skip engines::hooks::a_hook_that_does_nothing
+  --skip engines::hooks::shipped_drills
+  --skip engines::read_only_servers
+  --skip processes::incidents
+  --skip processes::injectors::nor_is_it_on_processes
+  --skip processes::monitoring::prometheus_raises
+  # Other tests start these in a child process.
+  --skip the_chosen_bug
+  # A maintenance tool, not a test.
+  --skip find_a_seed_for_each_rare_situation
+)
+
+tests/servers.sh || echo "Could not fetch the servers. The tests will look for etcd and nats-server on the PATH." >&2
+
+log=$(mktemp)
+trap 'rm -f "$log"' EXIT
+export FULL_TESTS=1 RUSTC_WORKSPACE_WRAPPER=$PWD/tests/rustc-wrapper.sh
+status=0
+cargo test --profile full --all-features --locked -- --include-ignored "${excluded[@]}" "$@" 2>&1 | tee "$log" || status=$?
+
+if skipped=$(grep -o 'SKIPPED .*' "$log"); then
+  printf 'These tests are counted as passed, but did not run:\n%s\n' "$skipped"
+elif [ $status = 0 ] && ! grep -q '^test result: ok. [1-9]' "$log"; then
+  echo "No test ran: nothing matches '$*', or only .ci/nightly runs it." >&2
+  status=1
+fi
+exit $status
