@@ -29,21 +29,11 @@ install_missing() {
 }
 
 install_test_tools() {
-  install_missing strace=strace ip=iproute2 chromium=chromium curl=curl etcdctl=etcd-client nft=nftables openssl=openssl jq=jq socat=socat
+  local pairs
+  mapfile -t pairs < <(grep -v '^#' tests/packages.txt | tr ' ' =)
+  install_missing "${pairs[@]}" cc=build-essential git=git setpriv=util-linux python3=python3
+  python3 -c 'import ensurepip' 2>/dev/null || install_missing ensurepip=python3-venv
+  # tests/servers.sh downloads Debian packages, also on Ubuntu.
+  [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || install_missing debian-keyring=debian-archive-keyring
   tests/servers.sh
-}
-
-# one_test NAME [ARGUMENT…]: runs one test by its full name. Unlike cargo, it fails if no test has that name.
-one_test() {
-  cargo test --all-features --locked --test it -- --include-ignored --nocapture --exact "$1" |
-    tee >(cat >&2) | grep -E '^test result: ok\. 1 passed' >/dev/null
-}
-
-# simulated_drills PROGRAM SEED…: runs every drill in virtual time, and prints the score of each seed.
-simulated_drills() {
-  local program=$1 seed
-  shift
-  for seed in "$@"; do
-    "$program" drill run resilience --simulated --seed "$seed" 2>/dev/null | tail -n 1
-  done
 }

@@ -18,6 +18,7 @@ jobs:
         with:
           repository: OWNER/raft-tui # the repository to build raft-tui from
           path: raft-tui
+      - run: rustup toolchain install stable --profile minimal
       - run: cargo install --path raft-tui --locked
       # Exits with 0 if every drill held. See docs/guide/drills.md for the other exit codes.
       - run: raft-tui drill run quick --processes --report drills

@@ -12,7 +12,32 @@ jobs:
   ci:
     runs-on: ubuntu-latest
     timeout-minutes: 45
+    # The scripts install Debian packages, and the tests create network namespaces.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v4
-      # The network namespace test needs root, and CI may not skip it.
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install stable --profile default
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: .ci/run
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 45
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install stable --profile minimal
+      - name: Run the demo, and read a write after its leader has crashed
+        run: |
+          printf '%s\n' 'wait leader' 'submit SET city Oslo' 'crash leader' 'wait leader' 'read city' |
+            cargo run -- --nodes 5 | tee demo.log
+          grep '^= read city.*Oslo' demo.log
+      - run: cargo test --all-features

@@ -12,9 +12,18 @@ jobs:
   nightly:
     runs-on: ubuntu-latest
     timeout-minutes: 180
+    # The scripts install Debian packages, and the tests create network namespaces.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the rolling upgrade builds an earlier release
-      # The network namespace test needs root, and CI may not skip it.
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/nightly
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install stable --profile default
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: .ci/nightly
