@@ -224,8 +224,16 @@ pub fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
 pub fn default_file(data_dir: Option<&Path>) -> PathBuf {
     match data_dir {
         Some(folder) => folder.join(DEFAULT_NAME),
-        None => durable::temporary().join(format!("raft-tui-{}.log", std::process::id())),
+        None => temporary_file(&durable::temporary(), geteuid().as_raw()),
     }
+}
+
+/// `raft-tui-PID.log`, or `raft-tui-PID-UID.log` if another user's process has left a log with that id.
+fn temporary_file(directory: &Path, uid: u32) -> PathBuf {
+    let pid = std::process::id();
+    let path = directory.join(format!("raft-tui-{pid}.log"));
+    let is_taken = path.symlink_metadata().is_ok_and(|metadata| metadata.uid() != uid);
+    if is_taken { directory.join(format!("raft-tui-{pid}-{uid}.log")) } else { path }
 }
 
 /// How long the temporary log of a program that ended badly is there to be read.
@@ -235,7 +243,9 @@ const KEPT: Duration = Duration::from_hours(24);
 pub fn sweep(folder: &Path) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name();
-        let id = name.to_str().and_then(|name| name.strip_prefix("raft-tui-")?.strip_suffix(".log")?.parse().ok());
+        let id = name
+            .to_str()
+            .and_then(|name| name.strip_prefix("raft-tui-")?.strip_suffix(".log")?.split('-').next()?.parse().ok());
         let Some(id) = id.and_then(Pid::from_raw) else { continue };
         let is_old = entry.metadata().is_ok_and(|meta| {
             let age = meta.modified().ok().and_then(|at| at.elapsed().ok());
@@ -338,5 +348,20 @@ impl Visit for Fields {
 
     fn record_str(&mut self, field: &Field, value: &str) {
         self.add(field.name(), value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn temporary_log_avoids_another_users_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let uid = geteuid().as_raw();
+        let leftover = temporary_file(directory.path(), uid);
+        std::fs::write(&leftover, "").unwrap();
+        assert_eq!(temporary_file(directory.path(), uid), leftover);
+        assert!(!temporary_file(directory.path(), uid + 1).exists());
     }
 }
