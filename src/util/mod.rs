@@ -13,6 +13,7 @@ pub mod random;
 pub mod secrets;
 pub mod settings;
 pub mod signals;
+pub mod sweep;
 pub mod sync;
 pub mod text;
 pub mod units;

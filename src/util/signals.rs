@@ -76,7 +76,7 @@ impl Signals {
 }
 
 /// Whether this process ignores SIGHUP.
-fn ignores_hangup() -> bool {
+pub fn ignores_hangup() -> bool {
     let Ok(status) = std::fs::read_to_string("/proc/self/status") else {
         // macOS has no `/proc`. A child inherits ignored signals, so this one survives only if SIGHUP is ignored.
         let mut probe = Command::new("/bin/sh");

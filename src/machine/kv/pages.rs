@@ -210,7 +210,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(48))]
+        #![proptest_config(ProptestConfig::with_cases(crate::util::sweep::sweep(12, 48)))]
 
         #[test]
         fn pages_behave_as_a_b_tree_and_a_clone_keeps_what_it_had(

@@ -130,6 +130,12 @@ fn somebody_elses_folder_and_one_in_use_are_left_alone() {
 
 #[test]
 fn each_signal_ends_it_cleanly() {
+    // Under nohup, the program would inherit an ignored SIGHUP. A handled one is reset by exec.
+    if raft_tui::util::signals::ignores_hangup() {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let _context = runtime.enter();
+        drop(tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap());
+    }
     for signal in [rustix::process::Signal::INT, rustix::process::Signal::TERM, rustix::process::Signal::HUP] {
         let (mut child, mut output) = running(&["--nodes", "3", "--memory"]);
         rustix::process::kill_process(rustix::process::Pid::from_child(&child), signal).expect("it lives");

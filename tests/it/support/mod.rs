@@ -48,7 +48,7 @@ pub mod served;
 pub mod servers;
 pub mod session;
 pub mod shell;
-pub mod sweep;
+pub use raft_tui::util::sweep;
 #[cfg(target_os = "linux")]
 pub mod syncs;
 pub mod telling;

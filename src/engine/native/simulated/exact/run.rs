@@ -323,7 +323,7 @@ mod tests {
     /// Any moment of a run is there again byte for byte, and what follows is too if nothing else is asked.
     #[test]
     fn a_run_that_goes_back_is_what_it_was_then_and_has_the_same_future() {
-        for seed in 1..=4 {
+        for seed in 1..=crate::util::sweep::sweep(1, 4) {
             let mut run = Run::start(&spec(seed), None).expect("it starts");
             let mut chance = Rng::new(seed);
             let lines = [
