@@ -306,7 +306,7 @@ pub(super) fn tell_start(
     )?;
     writeln!(
         out,
-        "keep the node's TLS and token settings; in a node.toml, set `data-dir`, `peers` and `cluster` as above"
+        "keep the node's TLS and token settings; in a node.toml, `id`, `cluster`, `peers` and `data-dir` must match"
     )?;
     Ok(Exit::Fine)
 }
