@@ -17,6 +17,7 @@ trap 'rm -rf "$scratch"' EXIT
 # from_debian SUITE PACKAGE PROGRAM: uses package lists of its own, so that it does not matter which ones this machine has.
 from_debian() {
   local apt=$scratch/$1 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+  command -v apt-get >/dev/null || { echo "Fetching $2 needs apt-get. Install it yourself and put it on the PATH." >&2; exit 1; }
   if [ ! -e "$keyring" ]; then
     echo "$keyring is missing: install debian-archive-keyring, or set RAFT_TUI_ETCD to an etcd binary." >&2
     exit 1
