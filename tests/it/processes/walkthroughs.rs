@@ -151,7 +151,11 @@ fn the_time_travel_of_the_simulation_page() {
     reader.until_event("n1 crashed");
     reader.step(&[]);
     reader.terminal.until("showed the branches side by side", |screen| {
-        screen.lines().any(|line| line.contains("you: rewind") && line.contains("n3 crashed"))
+        // The row of each event depends on when the keys arrived, so only its column is checked.
+        let column = |start| screen.lines().flat_map(|line| line.chars().skip(start).take(60)).collect::<String>();
+        screen.contains("Since the branch point")
+            && column(0).contains("n1 crashed")
+            && column(60).contains("n3 crashed")
     });
     reader.step(&["n3 ✗ DOWN"]);
     reader.until_event("you: branch main");
