@@ -108,6 +108,7 @@ pages! {
     drills: "docs/guide/drills.md",
     #[ignore = "needs etcd"]
     etcd_guide: "docs/guide/etcd.md",
+    #[ignore = "needs etcd"]
     hooks: "docs/guide/hooks.md",
     #[ignore = "slow"]
     presenting: "docs/guide/presenting.md",
