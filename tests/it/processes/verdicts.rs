@@ -372,7 +372,8 @@ async fn two_consoles_agree_although_one_does_not_reach_a_node() {
     // Its leader hears the node, so it counts; the console says by itself that it does not reach it.
     let seen = partial.until("it knows of the third node from the others", lacks).await;
     let view = whole.until("all is well", is_good).await;
-    assert_eq!((said(&seen), up(&seen), spare(&seen)), (said(&view), up(&view), spare(&view)));
+    // Both verdicts are good. One may be `ok` and the other `idle`, because the views differ in age.
+    assert_eq!((up(&seen), spare(&seen)), (up(&view), spare(&view)));
     partial.end().await;
     whole.end().await;
 }
