@@ -236,6 +236,12 @@ fn temporary_file(directory: &Path, uid: u32) -> PathBuf {
     if is_taken { directory.join(format!("raft-tui-{pid}-{uid}.log")) } else { path }
 }
 
+/// The process id in a name from [`temporary_file`], or `None` for any other name.
+fn pid_of_temporary_file(name: &str, uid: u32) -> Option<i32> {
+    let stem = name.strip_prefix("raft-tui-")?.strip_suffix(".log")?;
+    stem.strip_suffix(&format!("-{uid}")).unwrap_or(stem).parse().ok()
+}
+
 /// How long the temporary log of a program that ended badly is there to be read.
 const KEPT: Duration = Duration::from_hours(24);
 
@@ -243,9 +249,7 @@ const KEPT: Duration = Duration::from_hours(24);
 pub fn sweep(folder: &Path) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name();
-        let id = name
-            .to_str()
-            .and_then(|name| name.strip_prefix("raft-tui-")?.strip_suffix(".log")?.split('-').next()?.parse().ok());
+        let id = name.to_str().and_then(|name| pid_of_temporary_file(name, geteuid().as_raw()));
         let Some(id) = id.and_then(Pid::from_raw) else { continue };
         let is_old = entry.metadata().is_ok_and(|meta| {
             let age = meta.modified().ok().and_then(|at| at.elapsed().ok());
@@ -354,6 +358,12 @@ impl Visit for Fields {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cleanup_matches_only_generated_names() {
+        let names = ["raft-tui-42.log", "raft-tui-42-1000.log", "raft-tui-2026-12-01.log", "raft-tui-42-saved.log"];
+        assert_eq!(names.map(|name| pid_of_temporary_file(name, 1000)), [Some(42), Some(42), None, None]);
+    }
 
     #[test]
     fn temporary_log_avoids_another_users_file() {
