@@ -110,7 +110,8 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_good: answer.is_good(), is_milestone })];
     state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
     if is_of_scene || milestones::changes_clock(&asked.operation) && answer.is_good() {
-        state.toast = None;
+        // A warning may be about a key that was pressed after this operation.
+        state.toast.take_if(|toast| is_of_scene || toast.tone != Tone::Warn);
     } else if !answer.is_good() {
         toast(state, tone, format!("{}: {sentence}", asked.line));
     } else if let Operation::Simulation(SimulationOperation::Compare(branch)) = asked.operation {

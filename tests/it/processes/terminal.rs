@@ -28,7 +28,7 @@ fn keys_break_and_mend_a_cluster() {
     terminal.until("able to write", |picture| picture.contains("writes work"));
     assert!(terminal.is_taken(), "the console has a screen of its own");
     terminal.press("sSET colour blue\r");
-    terminal.until_shown("SET colour blue");
+    terminal.until_shown("stored (entry");
     terminal.press("Rcolour\r");
     terminal.until_shown("read from");
     terminal.press(":crash leader\r");
