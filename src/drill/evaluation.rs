@@ -38,7 +38,7 @@ impl DrillCondition {
     }
 
     /// The highest value that its metric can have in a cluster of this size, if there is one.
-    fn maximum(&self, nodes: u64) -> Option<u64> {
+    pub(super) fn maximum(&self, nodes: u64) -> Option<u64> {
         match (self.figure, self.figure.unit()) {
             (Figure::Leaders, _) => Some(1),
             (_, FigureUnit::Nodes) => Some(nodes),
@@ -94,27 +94,5 @@ impl super::Drill {
             start.into_iter().chain(&step.expect).chain(&step.after)
         });
         self.steady_state.iter().chain(&self.abort_if).chain(of_steps)
-    }
-
-    /// Why the drill cannot hold on any cluster, and the text in its file that this is about.
-    #[must_use]
-    pub fn impossibility(&self) -> Option<(String, String)> {
-        if self.steps.iter().map(|step| step.ttl_us).sum::<u64>() > self.time_box_us {
-            return Some((
-                "the steps' `ttl` values add up to more than `time_box`: raise it, or shorten them".into(),
-                "time_box".into(),
-            ));
-        }
-        let is_impossible = |condition: &&DrillCondition| {
-            let (Operand::Number(number), Some(most)) =
-                (condition.operand, condition.maximum(crate::session::NODES_MAX))
-            else {
-                return false;
-            };
-            !(0..=most).any(|value| condition.comparison.holds(value.cmp(&number)))
-        };
-        self.conditions()
-            .find(is_impossible)
-            .map(|it| (format!("`{it}` can never be true, in a cluster of any size"), it.to_string()))
     }
 }

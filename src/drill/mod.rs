@@ -32,6 +32,7 @@ pub mod catalog;
 mod clients;
 pub mod command;
 pub mod condition;
+mod contradictions;
 mod evaluation;
 pub mod fault;
 pub mod figures;

@@ -335,7 +335,8 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
                 let drill = read(path)?;
                 if let Some((why, about)) = drill.impossibility() {
                     let text = text_of_file(path)?;
-                    let at = text.find(&about).unwrap_or(0);
+                    // The same words may stand in the hypothesis or in a comment.
+                    let at = text.find(&format!("\"{about}\"")).or_else(|| text.find(&about)).unwrap_or(0);
                     return Err(with_line(path, &text, DrillFileError::Value { at, why }, &[]).into());
                 }
                 let steps = crate::util::units::counted(drill.steps.len(), "step", "steps");

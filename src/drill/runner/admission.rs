@@ -6,7 +6,7 @@
 use super::Runner;
 use super::person::NO_TERMINAL;
 use crate::drill::fault::StepFault;
-use crate::drill::file::{Drill, LOSE_LEADER, LOSE_QUORUM};
+use crate::drill::file::Drill;
 use crate::drill::hooks::{self, Hooks};
 use crate::drill::lock::{DrillLock, runs_already};
 use crate::drill::names;
@@ -213,9 +213,8 @@ impl Runner<'_> {
     /// Whether it can be done and taken back, and neither the drill nor the cluster forbids it.
     pub(super) fn allowed(&self, view: &ClusterView, fault: &StepFault) -> Result<(), Finding> {
         let text = fault.print(Grammar::new(self.hand.commands));
-        let never = |word: &str| self.drill.never.iter().any(|never| never == word);
-        if text.split(' ').next().is_some_and(never) {
-            return refused(format!("`{text}`: the drill forbids it with `never`"));
+        if let Some(word) = self.drill.prohibition(view, fault) {
+            return refused(format!("`{text}`: the drill forbids it with `{word}` in `never`"));
         }
         let StepFault::Operation(operation) = fault else { return Ok(()) };
         if self.settings.hooks.covers(operation) {
@@ -234,12 +233,6 @@ impl Runner<'_> {
             return refused(format!("`{text}` changes the membership {how_long}. Add --yes to proceed"));
         }
         let Some(impact) = impact::of(view, operation) else { return Ok(()) };
-        if impact.quorum && never(LOSE_QUORUM) || impact.leader && never(LOSE_LEADER) {
-            return refused(format!(
-                "`{text}`: the drill forbids it with `never`. {}",
-                insight::expected(view, operation)
-            ));
-        }
         if view.session.hosting == Hosting::Attached && !impact.is_mild() && !self.settings.confirmed {
             let (object, count) = (impact.object, impact.count);
             return refused(format!(
