@@ -398,6 +398,7 @@ async fn console_bytes(nodes: &Nodes) -> u64 {
             name: "nemesis".into(),
             session: u128::from(std::process::id()),
             token: token.clone(),
+            token_file: None,
             tls: None,
             detail: FollowDetail::States { every_ms: 60_000 },
         });

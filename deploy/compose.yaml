@@ -13,7 +13,8 @@ x-node: &node
 x-environment: &environment
   RAFT_TUI_NODE_CLUSTER: prod
   RAFT_TUI_NODE_PEERS: 1=raft1:7001,2=raft2:7001,3=raft3:7001
-  RAFT_TUI_NODE_BOOTSTRAP_ONCE: "true"
+  # Only for the first start, so that nodes that lose their data cannot found a second cluster.
+  RAFT_TUI_NODE_BOOTSTRAP_ONCE: ${RAFT_BOOTSTRAP:-false}
   RAFT_TUI_NODE_TOKEN_FILE: /etc/raft-tui/tokens
   RAFT_TUI_NODE_TLS_CA: /etc/raft-tui/ca.pem
   RAFT_TUI_NODE_TLS_CERT: /etc/raft-tui/n{id}.pem

@@ -71,7 +71,10 @@ spec:
                 configMapKeyRef: { name: raft-ids, key: map, optional: true }
             - { name: RAFT_TUI_NODE_CLUSTER, value: prod }
             - { name: RAFT_TUI_NODE_PEERS, value: "1=raft-0.raft:7001,2=raft-1.raft:7001,3=raft-2.raft:7001" }
-            - { name: RAFT_TUI_NODE_BOOTSTRAP_ONCE, value: "true" }
+            # Exists only for the first start, so that pods that lose their volumes cannot found a second cluster.
+            - name: RAFT_TUI_NODE_BOOTSTRAP_ONCE
+              valueFrom:
+                configMapKeyRef: { name: raft-bootstrap, key: enabled, optional: true }
             - { name: RAFT_TUI_NODE_ADVERTISE_CONTROL, value: "$(RAFT_TUI_NODE_ID).raft.$(NAMESPACE):7101" }
             - { name: RAFT_TUI_NODE_TOKEN_FILE, value: /etc/raft-tui/tokens }
             - { name: RAFT_TUI_NODE_TLS_CA, value: /etc/raft-tui/ca.pem }

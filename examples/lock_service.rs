@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! cargo build --example lock_service && cd target/debug/examples
-//! #              id  directory  HTTP            peers           consoles        node to join
+//! #              id  directory  HTTP            peers           consoles        `init`, or a node to join
+//! ./lock_service 1   locks-1    127.0.0.1:8001  127.0.0.1:7001  127.0.0.1:7101  init
 //! ./lock_service 1   locks-1    127.0.0.1:8001  127.0.0.1:7001  127.0.0.1:7101 &
 //! ./lock_service 2   locks-2    127.0.0.1:8002  127.0.0.1:7002  127.0.0.1:7102  127.0.0.1:7001 &
 //!
@@ -12,6 +13,9 @@
 //! curl -X DELETE 127.0.0.1:8001/locks/backup/worker-a
 //! raft-tui attach 127.0.0.1:7101
 //! ```
+//!
+//! `init` creates the cluster and exits. Run it once, by hand: if the service did this itself, a
+//! first node that had lost its disk would grant locks in a second, empty cluster.
 //!
 //! The HTTP port has no authentication, so keep it on a loopback address.
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]
@@ -145,11 +149,18 @@ async fn serve_http(listener: TcpListener, node: ServerHandle) -> io::Result<()>
 async fn main() -> Result<(), Error> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     let [id, directory, http, peer, control, join @ ..] = &arguments[..] else {
-        return Err("usage: lock_service ID DIRECTORY HTTP-ADDRESS PEER-ADDRESS CONTROL-ADDRESS [PEER-TO-JOIN]".into());
+        return Err("usage: lock_service ID DIRECTORY HTTP-ADDRESS PEER-ADDRESS CONTROL-ADDRESS [init|PEER]".into());
     };
     let (id, listener) = (id.parse()?, TcpListener::bind(http).await?);
     let builder = Server::builder().id(id).data_dir(directory).listen(peer).control(control).machine(Locks::default);
-    let builder = if join.is_empty() { builder.peers([(id, peer)]).bootstrap_once(true) } else { builder.join(join) };
+    let builder = match join {
+        [] => builder.peers([(id, peer)]),
+        [word] if word == "init" => {
+            let server = builder.peers([(id, peer)]).bootstrap_once(true).start().await?;
+            return Ok(server.run_until(async {}).await?);
+        }
+        _ => builder.join(join),
+    };
     let server = builder.start().await?;
     let node = server.handle();
     tokio::select! {

@@ -105,8 +105,7 @@ pub struct NodeArguments {
     #[arg(long)]
     bootstrap: bool,
 
-    /// Like --bootstrap, but safe to leave in a service definition: exit if a member remembers this node, and join if
-    /// it is not in --peers
+    /// Like --bootstrap, but exit if a reachable member remembers this node, and join if it is not in --peers
     #[arg(long)]
     bootstrap_once: bool,
 
@@ -307,11 +306,14 @@ impl NodeArguments {
         let data_dir =
             self.data_dir.clone().or_else(|| file.data_dir.clone()).ok_or(ConfigError::Missing("data-dir"))?;
         let (peers, join) = self.others(config, &data_dir)?;
+        // Later members share the settings of the founders, and `bootstrap_once` makes them join.
+        let is_later_member = id.is_some_and(|id| !peers.contains_key(&id))
+            && (self.id_map.is_some() || file.id_map.is_some() || host::has_joined(&data_dir));
         let yes = |flag: bool, in_file: Option<bool>| flag || in_file == Some(true);
         Ok(HostSpec {
             data_dir,
             id: id.ok_or(ConfigError::Missing("id"))?,
-            bootstrap_once: yes(self.bootstrap_once, file.bootstrap_once),
+            bootstrap_once: yes(self.bootstrap_once, file.bootstrap_once) || is_later_member,
             advertise_control: self.advertise_control(config)?,
             storage: None,
             cluster: cluster.unwrap_or_else(|| CLUSTER.to_owned()),

@@ -200,7 +200,8 @@ pub struct ClientBuilder {
 
 impl ClientBuilder {
     /// Authenticates with a token from `file`, which must grant `operator` access. Create the file
-    /// with `raft-tui token`.
+    /// with `raft-tui token`. If that token is later removed from the file, the client reconnects
+    /// with the next one.
     pub fn token_file(mut self, file: impl Into<PathBuf>) -> Self {
         self.token_file = Some(file.into());
         self
@@ -243,6 +244,7 @@ impl ClientBuilder {
             })?;
             spec.name.clone_from(&holder.name);
             spec.token = Some(Arc::new(holder.token.clone()));
+            spec.token_file = Some(file.clone());
         }
         if let Some(ca) = &self.tls_ca {
             spec.tls = Some(Arc::new(Tls::trusting(ca).map_err(|error| wrong(&error))?));

@@ -294,9 +294,12 @@ impl ServerBuilder {
         self
     }
 
-    /// Like [`bootstrap`](Self::bootstrap), but safe to set on every start. With an empty
-    /// directory, the start first looks for members for a few seconds, and fails if one remembers
-    /// this node. A node that is not among its `peers` joins them.
+    /// Like [`bootstrap`](Self::bootstrap), but with an empty directory, the start first looks for
+    /// members for a few seconds, and fails if one remembers this node. A node that is not among
+    /// its `peers` joins them.
+    ///
+    /// Set it only for the first start. If a majority of `peers` loses its data while no other
+    /// member is reachable, it founds a second, empty cluster. A sole founder is such a majority.
     pub fn bootstrap_once(mut self, once: bool) -> Self {
         self.bootstrap_once = once;
         self

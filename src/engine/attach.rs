@@ -3,6 +3,7 @@
 //! Kept true: nothing here starts, freezes or ends a node; one can only be asked to crash.
 //! Not here: how nodes are found (`hub/nodes.rs`), connections (`server/control/client.rs`).
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::native::member;
@@ -61,6 +62,8 @@ pub struct AttachSpec {
     pub access: Access,
     /// What proves it.
     pub token: Option<Arc<Token>>,
+    /// A file from which to take a new token once `token` is no longer in it.
+    pub token_file: Option<PathBuf>,
     /// Which nodes to trust; without it nothing is encrypted.
     pub tls: Option<Arc<Tls>>,
     /// The console's name, shown where others see what it does.
@@ -104,6 +107,7 @@ impl AttachSpec {
             addresses,
             access: Access::Operator,
             token: None,
+            token_file: None,
             tls: None,
             name: "console".into(),
             faults_last: FaultsLast::Usual,
@@ -126,6 +130,7 @@ impl AttachSpec {
             name: self.name.clone(),
             session,
             token: self.token.clone(),
+            token_file: self.token_file.clone(),
             tls: self.tls.clone(),
             // The hub says what it follows when it has dialled.
             detail: FollowDetail::States { every_ms: 1_000 },

@@ -35,7 +35,7 @@ pub(super) struct Election {
 
 impl Evidence<'_> {
     /// The events of the nodes' journals, with how long ago each happened.
-    fn journal(&self) -> impl Iterator<Item = (NodeId, &crate::raft::Event, u64)> {
+    pub(super) fn journal(&self) -> impl Iterator<Item = (NodeId, &crate::raft::Event, u64)> {
         self.view.past.before.events.iter().filter_map(|earlier| match &earlier.happened.what {
             ClusterEventKind::Node { node, event } => {
                 Some((*node, event, earlier.since_us.saturating_add(self.view.now_us)))

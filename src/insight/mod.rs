@@ -10,7 +10,8 @@
 //! | `leaderless.rs`, `entries.rs` | why no node leads; why an entry is not committed, or gone |
 //! | `links.rs` | what probes and byte counters found of the links between nodes |
 //! | `logs.rs` | the state of each entry on each node |
-//! | `questions.rs` | reads, refused commands, leadership, what may fail next, what was before |
+//! | `questions.rs` | reads, refused commands, leadership, what may fail next |
+//! | `outages.rs` | the most recent outage |
 //! | `upkeep.rs` | what needs somebody before it fails: certificates, disks, clocks, versions |
 //! | `forecast.rs`, `forecast_words.rs` | what an operation will lead to |
 //! | `score.rs` | whether it did |
@@ -38,6 +39,7 @@ mod links;
 pub mod logs;
 mod moments;
 mod next_step;
+mod outages;
 mod questions;
 mod reason;
 pub mod report;

@@ -243,7 +243,7 @@ impl Evidence<'_> {
     /// The observations behind a reason, one sentence each.
     pub(super) fn evidence(&self, reason: &Reason) -> Vec<String> {
         let mut lines = Vec::new();
-        if matches!(reason, Reason::Interrupted { .. }) {
+        if matches!(reason, Reason::Interrupted { .. } | Reason::InterruptedEarlier { .. }) {
             return lines;
         }
         for (node, hold) in reason.missing() {

@@ -1,12 +1,11 @@
-//! What is answered to other questions than those about writes, nodes and entries: reads, refused commands, leadership, what
-//! may fail next, and what was before.
+//! What is answered to other questions than those about writes, nodes and entries: reads, refused commands, leadership, and
+//! what may fail next.
 //!
 //! Kept true: `None` where the reason is the same as that of the writes.
 //! Not here: the record of the past itself (`history.rs`).
 
 use super::entries::applies;
 use super::evidence::{Evidence, spare};
-use super::explain::explain;
 use super::reason::{Hold, Reason};
 use super::verdict::verdict;
 use crate::model::NodeView;
@@ -76,14 +75,5 @@ impl Evidence<'_> {
         let voters = self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node));
         let critical = if spare == 0 { voters.filter(is_critical).collect() } else { Vec::new() };
         Some(Reason::MayFail { spare, critical })
-    }
-
-    /// Why writes did not go through when they last did not.
-    pub(super) fn why_interrupted(&self) -> Reason {
-        let Some(last) = self.view.past.interruptions.last() else {
-            return Reason::NeverInterrupted { for_us: self.view.now_us };
-        };
-        let why = explain(&last.seen).map_or(Reason::NoLeader { unheard: Vec::<NodeId>::new() }, |why| why.reason);
-        Reason::Interrupted { outage: last.outage(self.view.now_us), why: Box::new(why) }
     }
 }

@@ -376,8 +376,20 @@ pub enum Reason {
     },
     /// Writes did not go through for a while.
     Interrupted { outage: OutageParts, why: Box<Self> },
+    /// The journals show an outage that ended before this session began.
+    InterruptedEarlier {
+        at_least_us: u64,
+        ended_ago_us: u64,
+        old_leader: NodeId,
+        /// Why the old leader stepped down, if its journal says.
+        cause: Option<StepDownReason>,
+        new_leader: NodeId,
+        term: Term,
+    },
     /// Writes went through for as long as this session looks.
     NeverInterrupted {
+        /// Whether journals cover the time before this session.
+        has_journals: bool,
         /// So long, in microseconds of cluster time.
         for_us: u64,
     },
@@ -489,7 +501,7 @@ impl Reason {
             Self::LeadersChange { .. } => "leaders-change",
             Self::LeaderStays { .. } => "leader-stays",
             Self::MayFail { .. } => "may-fail",
-            Self::Interrupted { .. } => "interrupted",
+            Self::Interrupted { .. } | Self::InterruptedEarlier { .. } => "interrupted",
             Self::NeverInterrupted { .. } => "never-interrupted",
             Self::LinkOpen { .. } => "link-open",
             Self::LinkUnknown { .. } => "link-unknown",

@@ -383,8 +383,18 @@ impl Reason {
                 write!(f, "{} may fail before writes stop", counted(*spare, "more node", "more nodes"))
             }
             Self::Interrupted { outage, why } => write!(f, "writes stopped {outage}: {why}"),
-            Self::NeverInterrupted { for_us } => {
-                write!(f, "writes were not interrupted in the {} observed", age(*for_us))
+            Self::InterruptedEarlier { at_least_us, ended_ago_us, old_leader, cause, new_leader, term } => {
+                let length =
+                    if *at_least_us > 0 { format!(" for at least {}", age(*at_least_us)) } else { String::new() };
+                write!(f, "writes stopped{length}, until {new_leader} won term {term} {} ago: ", age(*ended_ago_us))?;
+                match cause {
+                    Some(why) => write!(f, "{old_leader} stepped down because {}", stepped_down(*why)),
+                    None => write!(f, "the leader {old_leader} stopped or was unreachable"),
+                }
+            }
+            Self::NeverInterrupted { for_us, has_journals } => {
+                let earlier = if *has_journals { ", and the journals show no unplanned election" } else { "" };
+                write!(f, "writes were not interrupted in the {} observed{earlier}", age(*for_us))
             }
             Self::LinkOpen { from, to, round_trip_us: None } => write!(f, "{from} reaches {to}"),
             Self::LinkOpen { from, to, round_trip_us: Some(us) } => {

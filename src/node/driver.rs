@@ -426,6 +426,7 @@ impl<A: AnswerTo> Driver<A> {
 
     fn turn(&mut self, now_us: u64, inputs: &mut Vec<NodeInput>) -> Result<(), End> {
         let mut outputs = std::mem::take(&mut self.outputs);
+        self.node.set_excluded(self.link.is_excluded());
         let (node, is_quick) = (&mut self.node, self.is_quick);
         if let Some(tracer) = &mut self.tracer {
             tracer.inputs(now_us, inputs);
@@ -449,7 +450,7 @@ impl<A: AnswerTo> Driver<A> {
             self.ticker.was_busy(now_us);
         }
         if turned.is_ok() {
-            self.store_notes.after_turn(now_us, &mut self.node, &self.writer);
+            self.store_notes.after_turn(now_us, &mut self.node, &mut |job| self.writer.send(job));
         }
         outputs.drain(..).for_each(|output| self.carry_out(now_us, output));
         self.outputs = outputs;
@@ -527,7 +528,7 @@ impl<A: AnswerTo> Driver<A> {
     /// Ends the threads, then the trace.
     async fn close(mut self, end: End) -> Ended {
         if matches!(end, End::Requested(Stop::Shutdown)) {
-            self.store_notes.record_commit(&self.node, &self.writer);
+            self.store_notes.record_commit(&self.node, &mut |job| self.writer.send(job));
         }
         let ended_at_us = self.clock.now_us();
         let is_dead = matches!(end, End::DiskDead);

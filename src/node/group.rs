@@ -26,13 +26,33 @@ const IN_VAIN_MAX: u32 = 7;
 
 /// Writes with one sync.
 #[derive(Debug, Default)]
-pub(super) struct Group {
-    pub(super) writes: Vec<Persist>,
+pub(crate) struct Group {
+    pub(crate) writes: Vec<Persist>,
     /// The log is complete again with them.
     log_complete: bool,
     /// Why the log was incomplete before them, if the store does not know that yet.
     log_incomplete: Option<String>,
     committed: Option<Base>,
+}
+
+/// One call to the store.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum StoreCall<'a> {
+    BeginQuarantine(&'a str),
+    NoteCommitted(Base),
+    Persist(&'a [Persist]),
+    EndQuarantine,
+}
+
+impl StoreCall<'_> {
+    pub(crate) fn apply(self, storage: &mut dyn Storage) -> Result<(), StorageError> {
+        match self {
+            Self::BeginQuarantine(why) => storage.begin_quarantine(why),
+            Self::NoteCommitted(entry) => storage.note_committed(entry),
+            Self::Persist(writes) => storage.persist(writes),
+            Self::EndQuarantine => storage.end_quarantine(),
+        }
+    }
 }
 
 impl Group {
@@ -45,7 +65,7 @@ impl Group {
         group
     }
 
-    fn add(&mut self, job: Job) {
+    pub(crate) fn add(&mut self, job: Job) {
         match job {
             Job::Persist(persist) => self.writes.push(*persist),
             Job::Committed(entry) => self.committed = Some(entry),
@@ -54,18 +74,19 @@ impl Group {
         }
     }
 
-    /// Hands everything to the store. A quarantine begins before the writes and ends after them.
+    /// The calls that store this group, in order. A quarantine begins before the writes and ends after them.
+    pub(crate) fn calls(&self) -> impl Iterator<Item = StoreCall<'_>> {
+        let calls = [
+            self.log_incomplete.as_deref().map(StoreCall::BeginQuarantine),
+            self.committed.map(StoreCall::NoteCommitted),
+            (!self.writes.is_empty()).then_some(StoreCall::Persist(&self.writes)),
+            self.log_complete.then_some(StoreCall::EndQuarantine),
+        ];
+        calls.into_iter().flatten()
+    }
+
     pub(super) fn store(&self, storage: &mut dyn Storage) -> Result<(), StorageError> {
-        if let Some(why) = &self.log_incomplete {
-            storage.begin_quarantine(why)?;
-        }
-        if let Some(entry) = self.committed {
-            storage.note_committed(entry)?;
-        }
-        if !self.writes.is_empty() {
-            storage.persist(&self.writes)?;
-        }
-        if self.log_complete { storage.end_quarantine() } else { Ok(()) }
+        self.calls().try_for_each(|call| call.apply(storage))
     }
 
     /// Whether an election waits for it, or it has no write that others could share a sync with.

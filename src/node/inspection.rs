@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::machine::StateMachine;
-use crate::raft::{Base, Index};
+use crate::raft::Index;
 
 /// The lengths of the collections in a node that its status does not show.
 #[derive(Clone, Copy, Debug)]
@@ -36,16 +36,6 @@ impl Node {
     /// Whether it leads and waits for a learner to catch up.
     pub(crate) const fn is_promoting(&self) -> bool {
         self.raft.is_promoting()
-    }
-
-    /// The last entry that is both committed and durable here.
-    pub(crate) fn durable_commit(&self) -> Option<Base> {
-        self.raft.durable_commit()
-    }
-
-    /// The index that a leader has just reported as lost.
-    pub(crate) fn take_reported_loss(&mut self) -> Option<Index> {
-        self.raft.take_reported_loss()
     }
 
     pub(crate) fn machine_mut(&mut self) -> Option<&mut dyn StateMachine> {

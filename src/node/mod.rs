@@ -16,7 +16,7 @@ mod commit_notices;
 mod disk_watch;
 pub mod driver;
 mod failure;
-mod group;
+pub(crate) mod group;
 mod handle;
 pub(crate) mod histogram;
 pub(crate) mod inspection;
@@ -26,7 +26,7 @@ pub(crate) mod opening;
 mod paced;
 pub mod recent;
 mod requests;
-mod store_notes;
+pub(crate) mod store_notes;
 mod ticker;
 pub mod tracer;
 mod trouble;
@@ -325,6 +325,11 @@ impl Node {
         let halted = self.raft.halted().map(|evidence| (evidence.to_owned(), Trouble::Violation));
         let id = self.raft.id();
         halted.or_else(|| Some((trouble::removed(id, self.removed_by?), Trouble::Removed)))
+    }
+
+    /// Sets whether a peer refuses this node's store. The next turn reports the effects.
+    pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
+        self.raft.set_excluded(is_excluded);
     }
 
     /// The newest entries up to `last` that are in memory.

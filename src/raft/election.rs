@@ -139,6 +139,7 @@ impl Raft {
             && !disk_stuck
             && !self.is_vote_pending()
             && !self.removed
+            && !self.is_excluded
     }
 
     fn start_pre_vote(&mut self) {

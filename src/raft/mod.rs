@@ -217,6 +217,8 @@ pub struct Raft {
     peers: Arc<[NodeId]>,
     /// This node is not a member any more, and the entry that says so is committed.
     removed: bool,
+    /// A peer refuses this node's store.
+    is_excluded: bool,
     hard_state: HardState,
     hard_state_changed: bool,
     /// Number of the newest write with term and vote, until it is durable.
@@ -341,6 +343,7 @@ impl Raft {
             peers: members.current().without(options.id),
             members,
             removed: false,
+            is_excluded: false,
             hard_state,
             hard_state_changed: false,
             hard_state_write: None,

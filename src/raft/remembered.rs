@@ -4,8 +4,10 @@
 //! a snapshot, or restart a node with a shorter election timeout. None of this is needed while the assumptions hold.
 
 use super::Raft;
+use super::event::StepDownReason;
 use super::interface::Base;
 use super::types::{Index, Ticks};
+use crate::util::mutants::mutant;
 
 /// See the module.
 #[doc(hidden)]
@@ -20,16 +22,31 @@ pub struct Remembered {
 }
 
 impl Raft {
+    /// Sets whether a peer refuses this node's store. While one does, the node neither leads nor campaigns, even as the only voter.
+    pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
+        if !std::mem::replace(&mut self.is_excluded, is_excluded) && is_excluded {
+            self.votes = None;
+            mutant!("C03", self.step_down(StepDownReason::LostQuorum, None));
+        }
+    }
+
     /// The index up to which this log is known to be committed, in this run or an earlier one.
     pub(super) fn known_commit(&self) -> Index {
         let is_in_log =
             |known: &Base| self.log.has(known.position) && self.log.chain_at(known.position.index) == Some(known.chain);
-        let earlier = self.remembered.committed.filter(|known| known.position.index > self.commit).filter(is_in_log);
+        let earlier = mutant!("K02", self.remembered.committed, None);
+        let earlier = earlier.filter(|known| known.position.index > self.commit).filter(is_in_log);
         earlier.map_or(self.commit, |known| known.position.index)
     }
 
     /// The last entry that is both committed and durable here: the next [`Remembered::committed`].
+    ///
+    /// Returns `None` until the current term is durable. A commit binds only the leaders of its own and later terms, so a node
+    /// that restarted in an earlier term could halt on a legitimate leader (Figure 8).
     pub(crate) fn durable_commit(&self) -> Option<Base> {
+        if mutant!("K01", self.promise().is_some(), false) {
+            return None;
+        }
         self.log.base_at(self.commit.min(self.log.durable()))
     }
 }

@@ -9,48 +9,25 @@
 //! (`docs/internals/design-notes.md`).
 
 use super::coverage::Situation;
+use super::handshakes::{Handshakes, PeerRecords};
 use super::plan::{Profile, RunPlan, Stream};
 use super::world::{SimEvent, World};
 use crate::check::CheckResult;
 use crate::raft::rng::Rng;
-use crate::raft::{Epoch, Incarnation};
 use crate::storage::memory::MemoryDisk;
 use crate::transport::tcp::MetStore;
 
 /// Virtual time until it is tried again, in microseconds.
 const AGAIN_US: u64 = 100_000;
 
-/// What a folder holds besides log, term and vote.
-#[derive(Clone, Debug)]
-struct Folder {
-    /// Id of the store.
-    store: u128,
-    /// Its starts, oldest first.
-    starts: Vec<Incarnation>,
-    /// The other nodes as their newest starts were met, by host.
-    met: Vec<MetStore>,
-}
-
-impl Folder {
-    fn new(store: u128, hosts: usize) -> Self {
-        Self { store, starts: Vec::new(), met: vec![MetStore::default(); hosts] }
-    }
-}
-
-/// Two hosts have shaken hands: their incarnations then, and whether both were admitted.
-type Handshake = (u64, u64, bool);
-
-/// Folders of all hosts, in a run that replaces one of them.
+/// The plan to replace one data directory.
 pub(super) struct Copies {
     rng: Rng,
     victim: usize,
     /// The folder is emptied, not replaced by a copy.
     is_wiped: bool,
-    folders: Vec<Folder>,
-    handshakes: Vec<Vec<Option<Handshake>>>,
     /// An older copy of the victim's folder, with its disk.
-    copy: Option<(MemoryDisk, Folder)>,
-    starts: u128,
+    copy: Option<(MemoryDisk, PeerRecords)>,
     is_done: bool,
 }
 
@@ -65,10 +42,7 @@ impl Copies {
         Some(Self {
             victim: rng.below(hosts as u64) as usize,
             is_wiped: rng.chance(1, 3),
-            folders: (0..hosts).map(|host| Folder::new(host as u128 + 1, hosts)).collect(),
-            handshakes: vec![vec![None; hosts]; hosts],
             copy: None,
-            starts: 0,
             is_done: false,
             rng,
         })
@@ -79,50 +53,12 @@ impl Copies {
         self.is_done && self.victim == host
     }
 
-    /// A node is about to start on this disk.
-    fn start(&mut self, host: usize, disk: &MemoryDisk) {
-        if host == self.victim && !self.is_done && self.rng.chance(1, 2) {
-            self.copy = Some((disk.copy(), self.folders[host].clone()));
-        }
-        self.starts += 1;
-        let starts = &mut self.folders[host].starts;
-        let epoch = starts.last().map_or(Epoch::ZERO, |last| last.epoch).next();
-        starts.push(Incarnation { epoch, boot: self.starts });
-    }
-
-    /// Whether both hosts admit each other, in these incarnations.
-    fn admits(&mut self, (from, to): (usize, usize), incarnations: (u64, u64)) -> bool {
-        if let Some((here, there, admitted)) = self.handshakes[from][to]
-            && (here, there) == incarnations
-        {
-            return admitted;
-        }
-        let mut meets = |one: usize, other: usize| {
-            let Folder { store, starts, .. } = self.folders[other].clone();
-            self.folders[one].met[other].meet(store, &starts)
-        };
-        let admitted = meets(to, from) && meets(from, to);
-        self.handshakes[from][to] = Some((incarnations.0, incarnations.1, admitted));
-        admitted
-    }
-
-    /// Whether all others have met the victim's present start, and there is something to put in place of its folder.
-    fn is_ready(&self) -> bool {
-        let newest = self.folders[self.victim].starts.last().copied();
-        let others = (0..self.folders.len()).filter(|host| *host != self.victim);
-        let have_met = others.map(|host| self.folders[host].met[self.victim].newest()).all(|met| met == newest);
+    /// Whether all others have met the victim's current start, and a replacement exists.
+    fn is_ready(&self, Handshakes { records, .. }: &Handshakes) -> bool {
+        let newest = records[self.victim].starts.last().copied();
+        let mut others = (0..records.len()).filter(|host| *host != self.victim);
+        let have_met = others.all(|host| records[host].met.get(&self.victim).and_then(MetStore::newest) == newest);
         have_met && newest.is_some() && (self.is_wiped || self.copy.is_some())
-    }
-
-    /// Replaces the victim's folder; gives the disk.
-    fn replace(&mut self) -> MemoryDisk {
-        self.is_done = true;
-        let hosts = self.folders.len();
-        let copy = self.copy.take().filter(|_| !self.is_wiped);
-        let (disk, folder) =
-            copy.unwrap_or_else(|| (MemoryDisk::new(), Folder::new((self.victim + 1 + hosts) as u128, hosts)));
-        self.folders[self.victim] = folder;
-        disk
     }
 }
 
@@ -148,37 +84,46 @@ impl World<'_> {
         self.copies.as_ref().is_some_and(|copies| copies.is_replaced(host))
     }
 
-    /// A node is about to start.
+    /// Records that a node starts, after possibly copying its data directory.
     pub(super) fn note_start(&mut self, host: usize) {
-        if let Some(copies) = &mut self.copies {
-            copies.start(host, &self.hosts[host].disk);
+        let Some(handshakes) = &mut self.handshakes else { return };
+        if let Some(copies) = &mut self.copies
+            && host == copies.victim
+            && !copies.is_done
+            && copies.rng.chance(1, 2)
+        {
+            copies.copy = Some((self.hosts[host].disk.copy(), handshakes.records[host].clone()));
         }
+        handshakes.record_start(host);
     }
 
-    /// Whether a message passes the handshake of its connection.
-    pub(super) fn is_admitted(&mut self, from: usize, to: usize) -> bool {
-        let incarnations = (self.hosts[from].incarnation, self.hosts[to].incarnation);
-        let Some(copies) = &mut self.copies else { return true };
-        let admitted = copies.admits((from, to), incarnations);
-        if !admitted {
-            let mark = if copies.is_wiped { Situation::WipedFolderRefused } else { Situation::OlderCopyRefused };
-            self.coverage.hit(mark);
+    pub(super) fn note_refused_store(&mut self) {
+        if let Some(copies) = &self.copies {
+            self.coverage.hit(if copies.is_wiped {
+                Situation::WipedFolderRefused
+            } else {
+                Situation::OlderCopyRefused
+            });
         }
-        admitted
     }
 
     /// Crashes the node and replaces its folder, if the others can do without it.
     pub(super) fn replace_folder(&mut self) -> CheckResult {
         let Some(copies) = self.copies.as_ref().filter(|_| !self.healing.has_begun()) else { return Ok(()) };
         let host = copies.victim;
-        if !copies.is_ready() || !self.hosts[host].is_settled() || !self.may_damage(host) {
+        if !self.handshakes.as_ref().is_some_and(|handshakes| copies.is_ready(handshakes))
+            || !self.hosts[host].is_settled()
+            || !self.may_damage(host)
+        {
             self.after(AGAIN_US, SimEvent::Folder);
             return Ok(());
         }
         let down_us = 10_000 + self.timing.below(200_000);
         self.crash_for(host, true, Some(down_us))?;
-        let Some(copies) = &mut self.copies else { return Ok(()) };
-        self.hosts[host].restore_disk(copies.replace());
+        let (Some(copies), Some(handshakes)) = (&mut self.copies, &mut self.handshakes) else { return Ok(()) };
+        copies.is_done = true;
+        (self.hosts[host].disk, handshakes.records[host]) =
+            copies.copy.take().filter(|_| !copies.is_wiped).unwrap_or_default();
         let what = if copies.is_wiped { "an empty data directory" } else { "an older copy of its data directory" };
         self.trace.line(self.now_us, || format!("{} starts again on {what}", Self::id(host)));
         Ok(())

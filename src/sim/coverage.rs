@@ -192,6 +192,13 @@ situations! {
     DamageAfterUnsyncedSurvived "a disk is damaged after a write has survived a crash without a sync",
     KeptForFollower "a leader keeps more entries behind a snapshot because a follower lacks them",
     LeaderOutsideCore "a node outside the healed core still leads when the core works",
+    DamagedAgain "a disk is damaged again before its node has recovered",
+    HaltedWithLog "a node halts, as it must, and keeps its log",
+    FirstStartRefused "the first-start check stops a wiped founder",
+    SecondClusterStopped "a refusal stops a second cluster",
+    CopyReadmitted "a copy is readmitted after a member that refused it was removed",
+    RollbackSurvived "a rolled-back node withholds its vote until its log is restored",
+    ForgeryIgnored "a node ignores an impossible message",
 }
 
 impl Situation {

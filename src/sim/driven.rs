@@ -138,7 +138,7 @@ pub struct Received {
 /// What is kept of a world that is driven.
 #[derive(Default)]
 pub(super) struct Driven {
-    happened: Vec<HostEvent>,
+    pub(super) happened: Vec<HostEvent>,
     /// The newest message of each kind on each link.
     sent: BTreeMap<(NodeId, NodeId, MessageKind), SentMessage>,
     /// Messages that reached each node, by sender and receiver.
@@ -172,7 +172,7 @@ pub struct DrivenWorld {
 }
 
 impl DrivenPlan {
-    fn run_plan(&self) -> RunPlan {
+    pub(super) fn run_plan(&self) -> RunPlan {
         RunPlan {
             seed: self.seed,
             nodes: self.nodes,

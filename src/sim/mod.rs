@@ -25,6 +25,8 @@
 //! | `stalls.rs` | an onlooker who says why writes wait, and what to do |
 //! | `interventions.rs` | somebody who does something, and what follows |
 //! | `copies.rs` | a node on an older copy of its folder, or on an empty one |
+//! | `handshakes.rs` | the first-start check, and refusals of a store |
+//! | `disasters/` | scripts that break Raft's assumptions |
 //! | `operator.rs`, `operations.rs` | membership changes under faults, and routine operations without any |
 //! | `trials.rs` | provoking a cluster that is at peace |
 //! | `upgrades.rs` | nodes that run an older version of the program at first |
@@ -43,10 +45,12 @@ mod conduct;
 mod copies;
 mod coverage;
 mod custody;
+mod disasters;
 mod driven;
 mod elections;
 mod fault;
 mod former_leaders;
+mod handshakes;
 mod history;
 mod host;
 mod interventions;

@@ -198,6 +198,12 @@ pub const MUSEUM: &[Mutant] = &[
     mutant("H05", "a leader that is leaving keeps appending commands", &[Protocol]),
     mutant("Q06", "a quarantine that the leader orders is not stored", &[Promise]),
     mutant("D03", "a node whose state differs from its leader's campaigns as early as the others", &[Protocol]),
+    mutant("K01", "a commit is recorded before the current term is durable", &[Promise]),
+    mutant("K02", "a restarted node forgets which entries were committed", &[Detection]),
+    mutant("C02", "a wiped founder ignores the refusals of members that joined later", &[Detection]),
+    mutant("C03", "a refused node keeps leading", &[Detection]),
+    mutant("C04", "a refusal outlives the member that made it", &[Liveness]),
+    mutant("C05", "the first-start check ignores members that joined later", &[Detection]),
 ];
 
 /// A variant with a deliberate bug that the simulator cannot meet: in files, handshakes, consoles or the course of time.

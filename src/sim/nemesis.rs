@@ -270,6 +270,7 @@ impl World<'_> {
         if !self.may_damage(host) {
             return Ok(());
         }
+        self.coverage.hit_if(Situation::DamagedAgain, self.hosts[host].damaged);
         self.coverage.hit_if(Situation::DamageAfterUnsyncedSurvived, self.hosts[host].has_unsynced_survivors);
         self.crash_for(host, true, Some(down_us))?;
         let id = Self::id(host);

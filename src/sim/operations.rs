@@ -154,7 +154,7 @@ impl World<'_> {
             Step::CopyDisk(host) => self.operations.copy = Some(self.hosts[host].disk.copy_after_crash()),
             Step::RestoreDisk(host) => {
                 self.crash_for(host, false, Some(10_000))?;
-                self.hosts[host].restore_disk(self.operations.copy.take().unwrap_or_default());
+                self.hosts[host].disk = self.operations.copy.take().unwrap_or_default();
                 self.coverage.hit(Situation::DiskRestored);
                 self.judge.rolled_back(Self::id(host));
                 self.break_disk(host, DiskFault::Slow { latency_us: 30_000 });

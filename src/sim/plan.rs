@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::climate::Climate;
 use super::fault::{FaultKind, PlannedFault};
-use super::schedule::draw_faults;
+use super::schedule::{add_burst, draw_faults};
 use crate::machine::sessions::SessionLimits;
 use crate::raft::TICK_US;
 use crate::raft::rng::Rng;
@@ -55,6 +55,8 @@ pub(super) enum Stream {
     Copies = 18,
     Limits = 19,
     Meddling = 20,
+    Disaster = 21,
+    Burst = 22,
 }
 
 /// Overrides of what a seed draws; `None` leaves it to the seed.
@@ -173,6 +175,7 @@ impl RunPlan {
         let mut rng = root.fork(Stream::Faults as u64);
         let beyond_model = profile == Profile::Everything && rng.chance(1, 25);
         let mut faults = draw_faults(&mut rng, profile, nodes, faults_us, beyond_model);
+        add_burst(&mut faults, &mut root.fork(Stream::Burst as u64), profile, nodes, faults_us);
         let members_change = faults.iter().any(|fault| matches!(fault.kind, FaultKind::ChangeMembers { .. }));
         let spares = if members_change { 1 + shape.below(3) } else { 0 };
         let moves =

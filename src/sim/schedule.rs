@@ -75,11 +75,36 @@ pub(super) fn draw_faults(
             at_us += every_us / 2 + stream.below(every_us) + 1;
         }
     }
+    put_in_order(&mut faults);
+    faults
+}
+
+fn put_in_order(faults: &mut [PlannedFault]) {
     faults.sort_by_key(|fault| fault.at_us);
     for (number, fault) in faults.iter_mut().enumerate() {
         fault.number = number;
     }
-    faults
+}
+
+/// In one seed of six, damages one node's disk and hits it with more rare faults while it recovers. Faults that are drawn
+/// independently almost never meet on one node.
+pub(super) fn add_burst(faults: &mut Vec<PlannedFault>, rng: &mut Rng, profile: Profile, nodes: u64, faults_us: u64) {
+    const DAMAGE: usize = 15;
+    /// Crashes, slow, stalled and failing disks, more damage, and damaged snapshots.
+    const FOLLOW_UPS: [usize; 8] = [8, 8, 12, 13, 14, DAMAGE, DAMAGE, 21];
+    const MOMENTS: [Trigger; 4] =
+        [Trigger::Quarantine, Trigger::Quarantine, Trigger::QuarantineEnd, Trigger::SnapshotReceived];
+    if !matches!(profile, Profile::Disk | Profile::Everything) || faults.is_empty() || !rng.chance(1, 6) {
+        return;
+    }
+    let (victim, at_us) = (Victim::Node(rng.below(nodes)), faults_us / 4 + rng.below(faults_us / 2));
+    for place in 0..3 + rng.below(4) {
+        let when = (place > 0).then(|| MOMENTS[rng.below(MOMENTS.len() as u64) as usize]);
+        let class = when.map_or(DAMAGE, |_| FOLLOW_UPS[rng.below(FOLLOW_UPS.len() as u64) as usize]);
+        let kind = FaultKind::Node { victim, fault: draw_node_fault(rng, class) };
+        faults.push(PlannedFault { number: 0, at_us, for_us: spread(rng, MS, 300 * MS), kind, when });
+    }
+    put_in_order(faults);
 }
 
 /// Some faults are worst when the links of their victim are cut a moment later: what was on its way still arrives, and what

@@ -14,6 +14,7 @@ use super::copies::Copies;
 use super::coverage::{Coverage, Situation};
 use super::driven::Driven;
 use super::former_leaders::FormerLeaders;
+use super::handshakes::Handshakes;
 use super::history::{HistorySink, HistoryWriter};
 use super::host::Host;
 use super::interventions::{Intervene, Interventions};
@@ -188,6 +189,9 @@ pub struct World<'a> {
     pub(super) healing: Healing,
     pub(super) operations: Operations,
     pub(super) copies: Option<Copies>,
+    pub(super) handshakes: Option<Handshakes>,
+    /// A script of `disasters/` drives this world and checks the results, instead of the judge.
+    pub(super) is_disaster: bool,
     pub(super) addresses: Option<Addresses>,
     /// Places in the plan of the faults that wait for their moment.
     pub(super) armed: Vec<usize>,
@@ -254,6 +258,8 @@ impl<'a> World<'a> {
             healing: Healing::new(&plan),
             operations: Operations::default(),
             copies: Copies::new(&plan),
+            handshakes: plan.copies.then(|| Handshakes::new(all.len())),
+            is_disaster: false,
             addresses: Addresses::new(&plan),
             armed: Vec::new(),
             stalls: Stalls::default(),
@@ -311,6 +317,8 @@ impl<'a> World<'a> {
         self.flush_traces();
         self.history.close(self.now_us);
         self.note_sessions();
+        let fingerprint = self.trace.fingerprint();
+        let verdict = verdict.and_then(|()| self.run_disaster());
         let violation = verdict.err().map(|violation| (*violation, self.now_us));
         if let Some((violation, _)) = &violation {
             self.trace.line(self.now_us, || violation.to_string());
@@ -322,7 +330,7 @@ impl<'a> World<'a> {
             faults: self.faults,
             virtual_us: self.now_us,
             answered: self.workload.answered(),
-            fingerprint: self.trace.fingerprint(),
+            fingerprint,
             coverage: self.coverage,
         }
     }

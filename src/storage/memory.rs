@@ -21,9 +21,10 @@ use super::records::may_follow;
 use super::{Identity, Loaded, Snapshots, Storage, StorageError};
 use crate::machine::Frozen;
 use crate::raft::{
-    Batch, Digest, Entry, Epoch, HardState, Index, LogPosition, Persist, Recovered, SnapshotMeta, SnapshotPiece,
+    Base, Batch, Digest, Entry, Epoch, HardState, Index, LogPosition, Persist, Recovered, SnapshotMeta, SnapshotPiece,
 };
 use crate::util::mutants::mutant;
+use crate::util::random;
 use crate::util::sync::lock;
 
 /// Log and snapshot pointer: what a store on disk keeps in its database.
@@ -61,6 +62,9 @@ impl Contents {
 #[derive(Clone, Debug, Default)]
 struct Disk {
     owner: Option<Identity>,
+    /// The store ID, drawn at the first opening.
+    id: u128,
+    committed: Option<Base>,
     epoch: Epoch,
     /// Synced: survives every crash.
     synced_hard_state: HardState,
@@ -128,6 +132,9 @@ impl MemoryDisk {
         let mut state = self.lock();
         if state.open {
             return Err(StorageError::Locked { path: path() });
+        }
+        if state.owner.is_none() {
+            state.id = random::id();
         }
         state.owner.get_or_insert_with(|| identity.clone()).check(identity, &path())?;
         if state.vote_lost {
@@ -413,8 +420,7 @@ impl Storage for MemoryStorage {
                 promised: (state.quarantine.is_some() && !state.is_mark_doubtful).then_some(state.mark.0),
             },
             notes,
-            // Always the same: nothing else can format this disk.
-            store: 1,
+            store: state.id,
         })
     }
 
@@ -427,6 +433,18 @@ impl Storage for MemoryStorage {
         let mut state = self.state()?;
         (state.quarantine, state.is_mark_doubtful) = (Some(why.to_owned()), true);
         Ok(())
+    }
+
+    fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {
+        let mut state = self.state()?;
+        if state.committed.is_none_or(|known| known.position.index < entry.position.index) {
+            state.committed = Some(entry);
+        }
+        Ok(())
+    }
+
+    fn committed(&self) -> Option<Base> {
+        self.disk.lock().committed
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {

@@ -40,6 +40,7 @@ pub mod memory;
 pub(crate) mod preloaded;
 mod records;
 mod salvage;
+pub(crate) mod side_records;
 mod slots;
 #[doc(hidden)]
 pub mod snapshots;
@@ -127,7 +128,8 @@ pub trait Storage: Send {
 
     /// Durably clears the quarantine after a leader has restored the lost entries.
     ///
-    /// Until then, every [`Storage::load`] must report the quarantine again.
+    /// Until then, every [`Storage::load`] must report the quarantine again. The server also keeps
+    /// quarantines of its own, so this must succeed on a store that has reported none.
     fn end_quarantine(&mut self) -> Result<(), StorageError>;
 
     /// Returns a handle to the snapshot bodies, for concurrent use on other threads.

@@ -123,7 +123,7 @@ impl Mesh {
                 mesh.line.send(envelope);
             }
         });
-        Link { outgoing, incoming }
+        Link { outgoing, incoming, is_excluded: Arc::default() }
     }
 
     /// Disconnects `node`: what it sends from now on is lost, and so is what is under way to it.

@@ -39,6 +39,8 @@ pub mod timer;
 pub mod tls;
 
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -50,9 +52,15 @@ pub struct Link {
     outgoing: Box<dyn Fn(Envelope) + Send + Sync>,
     /// Messages from all others. It ends when the node is detached.
     pub incoming: mpsc::Receiver<Envelope>,
+    is_excluded: Arc<AtomicBool>,
 }
 
 impl Link {
+    /// Whether a peer refuses this node's store, so that the node must not lead.
+    pub(crate) fn is_excluded(&self) -> bool {
+        self.is_excluded.load(Ordering::Relaxed)
+    }
+
     /// Puts a message into its receiver's queue, unless a fault rule delays or drops it. Never waits: when that queue is full, or
     /// this node is detached, the message is lost.
     pub fn send(&self, envelope: Envelope) {

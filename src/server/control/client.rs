@@ -8,6 +8,7 @@
 //! Not here: the connection itself (`connection.rs`), who the members are and what they make together (`session/hub/`), what a node may say (`validate.rs`).
 
 use std::fmt;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -53,6 +54,8 @@ pub struct ConnectionSpec {
     pub session: u128,
     /// What proves it.
     pub token: Option<Arc<Token>>,
+    /// A file from which to take a new token once `token` is no longer in it.
+    pub token_file: Option<PathBuf>,
     /// Whom to trust; without it nothing is encrypted.
     pub tls: Option<Arc<Tls>>,
     /// What to follow at first.

@@ -25,7 +25,7 @@ use super::protocol::{
     Admission, Challenge, ControlReply, FRAME_BYTES_MAX, FollowDetail, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
     MAGIC, NodeState, Proof, Rejection, VERSIONS, Welcome,
 };
-use super::tokens::{Claim, proof, random_bytes};
+use super::tokens::{Claim, Tokens, proof, random_bytes};
 use super::{state_parts, validate};
 use crate::model::node_view::ConnectFailure;
 use crate::model::operation::Access;
@@ -184,7 +184,22 @@ impl ConnectionTask {
         }
     }
 
+    /// Takes a new token if the current one has left the token file. An unreadable file changes nothing.
+    async fn reload_token(&mut self) {
+        let Some(path) = self.spec.token_file.clone() else { return };
+        // A pipe cannot be read twice.
+        let read = tokio::task::spawn_blocking(move || path.is_file().then(|| Tokens::read(&path))).await;
+        if let Ok(Some(Ok(tokens))) = read
+            && let Some(holder) = tokens.for_access(self.access)
+            && self.spec.token.as_ref().is_none_or(|token| !tokens.has(token))
+        {
+            self.spec.name.clone_from(&holder.name);
+            self.spec.token = Some(Arc::new(holder.token.clone()));
+        }
+    }
+
     async fn connect(&mut self) -> Result<Established, ConnectError> {
+        self.reload_token().await;
         let ConnectionSpec { net, address, tls, .. } = &self.spec;
         net.look_up(address).await;
         let dialled = timeout(CONNECT_WITHIN, net.dial(address)).await;

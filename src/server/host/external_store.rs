@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::raft::{Configuration, NodeId};
 use crate::storage::preloaded::Preloaded;
+use crate::storage::side_records::WithSideRecords;
 use crate::storage::{Identity, Storage, StorageError};
 use crate::util::{codec, durable};
 
@@ -43,5 +44,5 @@ pub(super) fn open(factory: &StorageFactory, data_dir: &Path, identity: &Identit
         let why = "it names another store than the one that was opened; if that one is lost, join with a new id";
         return Err(StorageError::Corrupt { path, why: why.to_owned() });
     }
-    Ok(store)
+    Preloaded::new(Box::new(WithSideRecords::open(store, data_dir)?))
 }

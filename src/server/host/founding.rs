@@ -3,6 +3,7 @@
 //! The listed peers are asked. Members that joined later are not listed, but they keep dialing
 //! this node's address, so it also listens for longer than their longest back-off.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -12,10 +13,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{HostError, HostSpec};
 use crate::raft::NodeId;
-use crate::transport::cluster_id;
 use crate::transport::net::{Listener, Net};
-use crate::transport::tcp::introduction::{LISTEN_FOR_MEMBERS, Recollection, caller, recall};
+use crate::transport::tcp::first_start::FirstStart;
+use crate::transport::tcp::introduction::{LISTEN_FOR_MEMBERS, caller, recall};
 use crate::transport::tls::Tls;
+use crate::util::sync::lock;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const CALLERS_MAX: usize = 64;
@@ -30,61 +32,46 @@ pub(super) async fn check_first_start(
     let listener = net.listen(&spec.listen).await;
     let listener =
         listener.map_err(|source| HostError::Listen { address: spec.listen.clone(), flag: "--listen", source })?;
-    let (deadline, mut unlisted) = (Instant::now() + LISTEN_FOR_MEMBERS, None);
+    let deadline = Instant::now() + LISTEN_FOR_MEMBERS;
+    let evidence = Mutex::new(FirstStart::new(&spec.cluster, cluster, spec.peers.keys().copied().collect()));
     let asking = async {
         let others = spec.peers.keys().filter(|id| **id != spec.id);
-        let responses = try_join_all(others.map(|id| ask_until(net, tls, spec, *id, cluster, deadline))).await?;
-        let is_expected = responses.contains(&true);
-        if !is_expected {
+        try_join_all(others.map(|id| ask_until(net, tls, spec, *id, &evidence, deadline))).await?;
+        if !lock(&evidence).is_expected() {
             sleep_until(deadline).await;
         }
-        Ok(is_expected)
+        lock(&evidence).decide()
     };
-    let asked = tokio::select! {
-        asked = asking => asked,
-        never = note_callers(listener, tls, spec, &mut unlisted) => match never {},
-    };
-    // A founding member that starts late is dialed by later members too, but a listed peer expects it.
-    match (asked, unlisted) {
-        (Err(by), _) | (Ok(false), Some(by)) => {
-            Err(HostError::DataLost { path: spec.data_dir.clone(), node: spec.id, by })
-        }
-        (Ok(_), _) => Ok(()),
+    tokio::select! {
+        decision = asking => decision.map_err(|by| HostError::DataLost { path: spec.data_dir.clone(), node: spec.id, by }),
+        never = note_callers(listener, tls, &evidence) => match never {},
     }
 }
 
-/// Returns whether a peer responded that it still awaits this node. The error is the peer, if it objects.
+/// Asks a peer until it replies or the deadline passes. The error is the peer, if it objects.
 async fn ask_until(
     net: &dyn Net,
     tls: Option<&Tls>,
     spec: &HostSpec,
     peer: NodeId,
-    cluster: u128,
+    evidence: &Mutex<FirstStart<'_>>,
     deadline: Instant,
-) -> Result<bool, NodeId> {
+) -> Result<(), NodeId> {
     loop {
         let is_last = Instant::now() >= deadline;
         match recall(net, tls, spec.id, &spec.peers[&peer]).await {
-            Some(Recollection::Remembered) => return Err(peer),
-            // The cluster was recovered or restored without this node.
-            Some(Recollection::New { cluster: theirs })
-                if theirs >> 1 != cluster >> 1 && cluster_id::has_name(theirs, &spec.cluster) =>
-            {
-                return Err(peer);
-            }
-            Some(Recollection::New { .. }) => return Ok(true),
-            None if is_last => return Ok(false),
+            Some(reply) => return lock(evidence).on_reply(peer, &reply),
+            None if is_last => return Ok(()),
             None => sleep(RETRY_INTERVAL).await,
         }
     }
 }
 
-/// Notes a member of the cluster that dials this node although it is not a founding member.
+/// Records the nodes that dial this one.
 async fn note_callers(
     mut listener: Box<dyn Listener>,
     tls: Option<&Tls>,
-    spec: &HostSpec,
-    unlisted: &mut Option<NodeId>,
+    evidence: &Mutex<FirstStart<'_>>,
 ) -> std::convert::Infallible {
     let mut callers = FuturesUnordered::new();
     loop {
@@ -94,8 +81,9 @@ async fn note_callers(
                 Err(_) => sleep(RETRY_INTERVAL).await,
             },
             Some(found) = callers.next() => {
-                let is_later = |(id, of): &_| !spec.peers.contains_key(id) && cluster_id::has_name(*of, &spec.cluster);
-                *unlisted = found.filter(is_later).map(|(id, _)| id).or(*unlisted);
+                if let Some((caller, cluster)) = found {
+                    lock(evidence).on_call(caller, cluster);
+                }
             }
         }
     }

@@ -90,8 +90,12 @@ pub(super) fn check_members(spec: &HostSpec) -> Result<(), HostError> {
     if spec.listen == spec.control && !spec.listen.ends_with(":0") {
         return wrong(format!("peers and consoles cannot both use {}: use another port with --control", spec.listen));
     }
-    if spec.peers.len() > MEMBERS_MAX {
-        return wrong(format!("too many members ({}): the limit is {MEMBERS_MAX}", spec.peers.len()));
+    check_member_count(spec.peers.len())
+}
+
+pub(super) fn check_member_count(count: usize) -> Result<(), HostError> {
+    if count > MEMBERS_MAX {
+        return Err(HostError::Members(format!("too many members ({count}): the limit is {MEMBERS_MAX}")));
     }
     Ok(())
 }

@@ -50,6 +50,7 @@ pub fn restore(backup: &Backup, wanted: &Restoration) -> Result<(), HostError> {
         )));
     }
     let members = Configuration::new(members.iter().copied());
+    preflight::check_member_count(members.members().len())?;
     let name = cluster.as_ref().unwrap_or(&backup.label.name);
     let like = cluster_id::of(name, &members, cluster_id::allows_faults(backup.label.cluster));
     let identity =

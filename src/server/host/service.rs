@@ -258,6 +258,9 @@ impl HostedNode {
     pub(crate) fn follow(&self, peers: &Peers) {
         if let Some(report) = self.report() {
             peers.follow(&report.status.configuration);
+            if report.status.configuration.index() <= report.status.commit {
+                peers.set_committed(&report.status.configuration);
+            }
             peers.need(report.present_version);
         }
     }

@@ -382,6 +382,8 @@ impl Clients {
                 return answer(standing.give_up(), via);
             } else if let Some(node) = via {
                 standing.why = format!("{node} is not responding; run `status` for details").into();
+            } else if let Some(why) = view::refusal(&self.shared.view.borrow()) {
+                standing.why = why.into();
             }
             if deadline.is_over(&**clock) {
                 return answer(standing.give_up(), last);

@@ -3,7 +3,7 @@
 //! Kept true: only what was reported counts, not what was asked for.
 //! Not here: who asks for reports (`mod.rs`), whether the cluster takes writes (`insight/`).
 
-use crate::model::{ClusterView, RunState, SessionMode};
+use crate::model::{AlarmKind, ClusterView, ConnectFailure, RunState, SessionMode};
 use crate::raft::{NodeId, names};
 
 /// A node that could not be reached for so long is not waited for, in microseconds.
@@ -53,6 +53,20 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
         }
         _ => None,
     }
+}
+
+/// A refused token or data directory that may explain why no leader is found.
+pub(super) fn refusal(view: &ClusterView) -> Option<String> {
+    let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.reach.as_ref()?.failure?) {
+        (RunState::Unreachable { why, .. }, ConnectFailure::Denied) => {
+            Some(format!("{} refuses this client: {why}", node.id))
+        }
+        _ => None,
+    });
+    denied.or_else(|| {
+        let node = view.alarms.iter().find(|alarm| alarm.kind == AlarmKind::DataDirectory)?.about;
+        Some(format!("no leader was found, and peers refuse the data directory of {node}; run `why` for details"))
+    })
 }
 
 const fn is_down(state: &RunState) -> bool {

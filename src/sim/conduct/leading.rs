@@ -139,7 +139,7 @@ impl Leading {
                 EventKind::MembersChanged { .. } => {
                     self.silence_from_us = self.silence_from_us.max(step.facts.awake_us);
                 }
-                EventKind::SteppedDown { why } => self.check_step_down(step, why)?,
+                EventKind::SteppedDown { why } if !turn.is_excluded => self.check_step_down(step, why)?,
                 _ => {}
             }
         }

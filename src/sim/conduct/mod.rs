@@ -8,6 +8,7 @@
 //! | `voting.rs` | when a node may vote, campaign or change its term |
 //! | `leading.rs` | what a leader may conclude from replies: commits, reads, leases, keeping office |
 //! | `sending.rs` | the content and size of messages |
+//! | `promptness.rs` | rules that only save time |
 //! | `requests.rs` | what clients are told, and what a node keeps for them |
 //! | `changes.rs` | what operators are told about membership changes and transfers |
 //!
@@ -16,6 +17,7 @@
 
 mod changes;
 mod leading;
+mod promptness;
 mod requests;
 mod sending;
 mod voting;
@@ -47,6 +49,8 @@ pub(super) struct Turn<'a> {
     pub(super) bytes: Option<LogBytes>,
     /// It votes in its committed configuration, or in its newest one. False if that is not known.
     pub(super) may_lead: bool,
+    /// A peer refuses its store.
+    pub(super) is_excluded: bool,
     pub(super) holds_lease: bool,
     pub(super) held: Held,
 }
@@ -95,6 +99,7 @@ pub(super) struct Conduct {
     voting: Voting,
     leading: Option<Leading>,
     sending: sending::Sending,
+    promptness: promptness::Promptness,
     requests: Requests,
     changes: Changes,
 }
@@ -113,6 +118,7 @@ impl Conduct {
             voting: Voting::new(&status, promise),
             leading: None,
             sending: sending::Sending::new(&status),
+            promptness: promptness::Promptness::default(),
             requests: Requests::default(),
             changes: Changes::default(),
             facts: Facts {
@@ -196,6 +202,7 @@ impl Conduct {
         if let Some(leading) = &mut self.leading {
             leading.check(&step, turn)?;
         }
+        self.promptness.check(&step, turn.status.is_some())?;
         let disputed_in = step.open_dispute();
         self.leading.take_if(|_| after.role != Role::Leader);
         self.facts.disputed_in = disputed_in;

@@ -22,7 +22,7 @@ impl LocalClock {
     }
 
     /// What it shows at a virtual time.
-    pub(super) const fn now_us(&self, virtual_us: u64) -> u64 {
+    pub(in crate::sim) const fn now_us(&self, virtual_us: u64) -> u64 {
         self.at_us + (virtual_us - self.since_us) * 1000 / self.permille
     }
 

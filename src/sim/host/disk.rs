@@ -8,6 +8,7 @@ use crate::check::{CheckResult, Property, broken};
 use crate::machine::kv::KvStore;
 use crate::machine::sessions::SessionLimits;
 use crate::machine::{Frozen, ReplicatedState};
+use crate::node::group::{Group, StoreCall};
 use crate::node::opening::restore;
 use crate::node::{NodeInput, read_chunk};
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest, SyncPoint};
@@ -15,30 +16,36 @@ use crate::sim::coverage::Situation;
 use crate::sim::world::{SimEvent, World};
 use crate::storage::faults::{DiskRequest, DiskVerdict, Survival};
 use crate::storage::faulty::bytes_of;
-use crate::storage::{Snapshots, Storage, StorageError};
+use crate::storage::{Snapshots, StorageError};
 use crate::util::mutants::mutant;
+
+const fn is_record(call: &StoreCall<'_>) -> bool {
+    !matches!(call, StoreCall::Persist(_))
+}
 
 impl World<'_> {
     /// Writes everything that is queued as one group, if no other is being written.
     pub(in crate::sim) fn start_writing(&mut self, host: usize) -> CheckResult {
-        let Host { running: Some(incarnation), disk_faults, incarnation: number, .. } = &mut self.hosts[host] else {
-            return Ok(());
-        };
-        if incarnation.writing > 0 || incarnation.queue.is_empty() {
+        let Host { running: Some(incarnation), disk_faults, .. } = &mut self.hosts[host] else { return Ok(()) };
+        if !incarnation.storing.writes.is_empty() || incarnation.queue.calls().next().is_none() {
             return Ok(());
         }
-        incarnation.stalled = disk_faults.is_stalled();
+        // As with injected faults on a real node, a stall delays only the log.
+        incarnation.stalled = disk_faults.is_stalled() && !incarnation.queue.writes.is_empty();
         if incarnation.stalled {
             return Ok(());
         }
-        if std::mem::take(&mut incarnation.has_reported_loss) {
-            self.coverage.hit(Situation::LossReported);
-            incarnation.is_storing_loss = true;
-            if let Err(error) = incarnation.storage.begin_quarantine("its leader reports that the log was longer") {
-                return broken(Property::Assertion, || format!("{}: {error}", Self::id(host)));
-            }
-        }
-        let group = incarnation.queue.make_contiguous();
+        let group = std::mem::take(&mut incarnation.queue);
+        group.calls().take_while(is_record).try_for_each(|call| self.store_record(host, call))?;
+        if group.writes.is_empty() { Ok(()) } else { self.write_group(host, group) }
+    }
+
+    fn write_group(&mut self, host: usize, group: Group) -> CheckResult {
+        let Host { running: Some(incarnation), disk_faults, incarnation: number, .. } = &mut self.hosts[host] else {
+            return Ok(());
+        };
+        incarnation.storing = group;
+        let group = &incarnation.storing.writes;
         let write = disk_faults.decide(DiskRequest::Write { bytes: bytes_of(group) });
         let mut fate = write;
         if write.result == DiskVerdict::Done {
@@ -61,8 +68,6 @@ impl World<'_> {
                 fate = disk_faults.decide(DiskRequest::Sync);
             }
         });
-        incarnation.writing = group.len();
-        incarnation.queue.clear();
         let (incarnation, wait_us) = (*number, fate.delay_us.unwrap_or(0));
         self.after(
             wait_us,
@@ -80,10 +85,10 @@ impl World<'_> {
     ) -> CheckResult {
         let id = Self::id(host);
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        let group = std::mem::take(&mut incarnation.writing);
+        let group = std::mem::take(&mut incarnation.storing);
         let since_us = std::mem::replace(
             &mut incarnation.unsynced_since_us,
-            (!incarnation.queue.is_empty()).then_some(self.now_us),
+            (!incarnation.queue.writes.is_empty()).then_some(self.now_us),
         );
         incarnation.node.meters().sync.add(since_us.map_or(0, |since_us| self.now_us - since_us));
         let written = incarnation.storage.disk().unsynced() > 0;
@@ -94,10 +99,7 @@ impl World<'_> {
             if let Err(error) = incarnation.storage.sync() {
                 return broken(Property::Assertion, || format!("{id}: {error}"));
             }
-            if std::mem::take(&mut incarnation.is_storing_loss) {
-                self.judge.quarantine_stored(id);
-            }
-            if !self.is_replaced(host) {
+            if self.is_judged(host) {
                 self.judge.synced(id, point.number)?;
             }
         }
@@ -112,7 +114,8 @@ impl World<'_> {
                 if result == DiskVerdict::NoSpace { "the disk is full" } else { "injected fault: its disk failed" };
             return self.halt(host, why);
         }
-        self.coverage.hit_if(Situation::GroupCommit, group > 1);
+        group.calls().skip_while(is_record).skip(1).try_for_each(|call| self.store_record(host, call))?;
+        self.coverage.hit_if(Situation::GroupCommit, group.writes.len() > 1);
         self.trace.line(self.now_us, || format!("{id} synced {}", point.number));
         self.give(host, NodeInput::Persisted(point))?;
         self.start_writing(host)

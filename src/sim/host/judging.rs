@@ -10,8 +10,14 @@ use crate::sim::workload::Response;
 use crate::sim::world::World;
 
 impl World<'_> {
+    /// Whether the judge models this node. It cannot once an operator has broken Raft's assumptions.
+    pub(super) fn is_judged(&self, host: usize) -> bool {
+        !self.is_disaster && !self.is_replaced(host)
+    }
+
     pub(super) fn judge_turn(&mut self, host: usize, led_before: bool, outputs: &[NodeOutput]) -> CheckResult {
-        let is_modeled = !self.is_replaced(host) && !self.is_damaged_in_memory();
+        let is_modeled = self.is_judged(host) && !self.is_damaged_in_memory();
+        let is_excluded = self.is_excluded(host);
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         let is_idle = outputs.is_empty() && incarnation.conduct.has_only_ticked();
         let status = (!is_idle).then(|| incarnation.node.status());
@@ -42,7 +48,15 @@ impl World<'_> {
             return Ok(());
         }
         let (holds_lease, held) = (incarnation.node.holds_lease(), incarnation.node.held());
-        incarnation.conduct.check(&Turn { outputs, status: status.as_ref(), bytes, may_lead, holds_lease, held })
+        incarnation.conduct.check(&Turn {
+            outputs,
+            status: status.as_ref(),
+            bytes,
+            may_lead,
+            is_excluded,
+            holds_lease,
+            held,
+        })
     }
 
     /// The run ends with this turn. Its answers go into the history, because one of them may be the violation.

@@ -62,8 +62,7 @@ impl World<'_> {
             return Ok(());
         }
         let Some((storage, recovered)) = self.open_disk(host)? else { return Ok(()) };
-        // Nobody counts on a node whose folder was replaced, and so nobody judges it.
-        let is_judged = !self.is_replaced(host);
+        let is_judged = self.is_judged(host);
         let is_resumed =
             recovered.quarantine.is_some() && !self.judge.is_quarantined(id) && self.judge.has_stored_quarantine(id);
         self.coverage.hit_if(Situation::QuarantineResumed, is_judged && is_resumed);
@@ -75,7 +74,10 @@ impl World<'_> {
         self.coverage.hit_if(Situation::RestartWithSnapshot, recovered.snapshot.is_some());
         self.coverage.hit_if(Situation::QuarantineEntered, recovered.quarantine.is_some());
         (this.damaged, this.has_rotten_snapshots) = (recovered.quarantine.is_some(), false);
-        if recovered.quarantine.is_some() && recovered.configuration(&this.options.configuration).voters() == [id] {
+        if is_judged
+            && recovered.quarantine.is_some()
+            && recovered.configuration(&this.options.configuration).voters() == [id]
+        {
             // No other node could restore its log.
             this.dead = true;
             self.coverage.hit_if(Situation::OnlyVoterLost, self.judge.members().voters() != [id]);
@@ -100,7 +102,8 @@ impl World<'_> {
             .map(|traces| Tracer::boot(traces.of(id), self.now_us, &this.options.configuration, &recovered));
         let clock_us = this.clock.uptime_us(self.now_us);
         let lease_ticks = this.settings.start(&this.options, clock_us);
-        let remembered = Remembered { committed: this.committed, lease_ticks, has_met_peers: false };
+        let has_met_peers = self.handshakes.as_ref().is_some_and(|handshakes| handshakes.has_met_peers(host));
+        let remembered = Remembered { committed: storage.committed(), lease_ticks, has_met_peers };
         let raft = Raft::resume(this.options.clone(), recovered, remembered, seed).with_limits(self.plan.limits);
         let node = Node::new(raft, state, self.plan.client_timeout_ticks);
         let promise = this.promise.take().filter(|_| is_judged);
@@ -153,7 +156,6 @@ impl World<'_> {
         let Some(incarnation) = this.running.take() else { return Ok(()) };
         this.settings.stop(this.clock.uptime_us(self.now_us));
         this.promise = incarnation.conduct.lasting_promise();
-        this.committed = incarnation.node.durable_commit().or(this.committed);
         let unsynced = this.disk.unsynced();
         let fates = if power { this.disk_faults.crash(unsynced) } else { vec![Survival::Kept; unsynced] };
         this.disk.crash(|place| fates.get(place).copied().unwrap_or(Survival::Lost));
@@ -174,11 +176,11 @@ impl World<'_> {
         self.leader_crashed |= leads;
         self.coverage.hit_if(Situation::LeaderCrashed, leads);
         self.coverage
-            .hit_if(Situation::LeaderCrashedUnsynced, leads && (unsynced > 0 || !incarnation.queue.is_empty()));
+            .hit_if(Situation::LeaderCrashedUnsynced, leads && (unsynced > 0 || !incarnation.queue.writes.is_empty()));
         self.coverage.hit_if(Situation::CandidateCrashed, incarnation.role == Role::Candidate);
         self.coverage.hit_if(
             Situation::VoteUnsyncedAtCrash,
-            incarnation.queue.iter().any(|write| write.hard_state.is_some()) || torn,
+            incarnation.queue.writes.iter().any(|write| write.hard_state.is_some()) || torn,
         );
         self.coverage.hit_if(Situation::PowerLostWrite, power && kept < unsynced);
         self.coverage.hit_if(Situation::PowerKeptWrite, power && kept > 0);
@@ -186,10 +188,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::CrashWhileInstalling, incarnation.installing);
         self.coverage.hit_if(Situation::CrashWhileTaking, incarnation.taking_snapshot);
         self.coverage.hit_if(Situation::CrashWhileJoint, incarnation.members.is_joint());
-        if incarnation.is_storing_loss {
-            self.judge.quarantine_stored(id);
-        }
-        if !self.is_replaced(host) {
+        if self.is_judged(host) {
             self.judge.crashed(id, kept, torn)?;
         }
         let Incarnation { tickets, inbox, tracer, .. } = incarnation;

@@ -13,14 +13,16 @@ mod disk;
 mod judging;
 mod lifecycle;
 mod report;
+mod side_records;
 mod situations;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use clock::LocalClock;
 pub use report::{ReportedNode, Running};
+use side_records::SideRecords;
 
 use super::conduct::{Conduct, VotingPromise};
 use super::coverage::Situation;
@@ -29,11 +31,12 @@ use super::settings::Settings;
 use super::world::{SimEvent, World};
 use crate::check::{CheckResult, Property, broken};
 use crate::machine::sessions::{SessionRequest, Stamp};
+use crate::node::group::Group;
 use crate::node::tracer::Tracer;
+use crate::node::writer::Job;
 use crate::node::{Applier, ClientOutcome, Node, NodeInput, NodeOutput};
 use crate::raft::{
-    Base, Configuration, Epoch, EventKind, Index, NodeId, Options, Persist, Role, Status, TICK_US, Term, Ticket,
-    TransferError,
+    Configuration, Epoch, EventKind, Index, NodeId, Options, Role, Status, TICK_US, Term, Ticket, TransferError,
 };
 use crate::storage::faults::{DiskFaults, DiskRequest};
 use crate::storage::memory::{MemoryDisk, MemoryStorage};
@@ -45,10 +48,11 @@ struct Incarnation {
     node: Node,
     storage: MemoryStorage,
     snapshots: Arc<dyn Snapshots>,
-    /// Writes that wait for the group before them.
-    queue: VecDeque<Persist>,
-    /// Number of writes in the group that is being synced.
-    writing: usize,
+    /// Jobs that wait for the group before them.
+    queue: Group,
+    /// The group that is being synced.
+    storing: Group,
+    records: SideRecords,
     /// Since when a write waits for the disk.
     unsynced_since_us: Option<u64>,
     /// The disk does not complete requests.
@@ -70,10 +74,6 @@ struct Incarnation {
     members: Configuration,
     /// Its configuration after the last turn.
     configuration: Configuration,
-    /// Its leader has reported lost entries. The store records the quarantine with the next write.
-    has_reported_loss: bool,
-    /// That write has begun.
-    is_storing_loss: bool,
     conduct: Conduct,
     taking_snapshot: bool,
     installing: bool,
@@ -92,8 +92,9 @@ impl Incarnation {
             node,
             snapshots: storage.snapshots(),
             storage,
-            queue: VecDeque::new(),
-            writing: 0,
+            queue: Group::default(),
+            storing: Group::default(),
+            records: SideRecords::default(),
             unsynced_since_us: None,
             stalled: false,
             inbox: Vec::new(),
@@ -108,8 +109,6 @@ impl Incarnation {
             durable: Index::ZERO,
             members: configuration.clone(),
             configuration,
-            has_reported_loss: false,
-            is_storing_loss: false,
             conduct,
             taking_snapshot: false,
             installing: false,
@@ -132,8 +131,6 @@ pub(super) struct Host {
     pub(super) settings: Settings,
     /// What its previous node promised a leader.
     promise: Option<VotingPromise>,
-    /// The last entry that its previous nodes knew to be committed.
-    committed: Option<Base>,
     /// How long its state machine works at most before it comes back, in microseconds; zero: it takes no time.
     pub(super) work_us: u64,
     seed: u64,
@@ -171,7 +168,6 @@ impl Host {
             options: plan.options_of(id),
             settings: Settings::default(),
             promise: None,
-            committed: None,
             work_us: plan.apply_us,
             seed: plan.rng(Stream::Nodes).fork(id.0).next_u64(),
             clock: LocalClock::new(plan.clock_permille(id.0 as usize - 1)),
@@ -233,11 +229,6 @@ impl Host {
     /// The client operation that has this ticket.
     pub(super) fn operation_of(&self, ticket: Ticket) -> Option<u64> {
         self.running.as_ref()?.tickets.get(&ticket).copied()
-    }
-
-    /// Replaces the disk of a node that is down by an earlier copy.
-    pub(super) fn restore_disk(&mut self, copy: MemoryDisk) {
-        (self.disk, self.committed) = (copy, None);
     }
 
     pub(super) fn role(&self) -> Option<Role> {
@@ -320,7 +311,7 @@ impl World<'_> {
         self.judge_turn(host, led_before, &outputs).inspect_err(|_| self.record_last_answers(host, &outputs))?;
         if outputs.is_empty() {
             self.keep_outputs(outputs);
-            return Ok(());
+            return self.start_writing(host);
         }
         self.carry_out_all(host, &mut outputs)?;
         self.keep_outputs(outputs);
@@ -348,9 +339,11 @@ impl World<'_> {
         let is_slow = self.hosts[host].work_us > 0;
         let (uptime_us, timeout_us) =
             (self.hosts[host].clock.uptime_us(now_us), self.plan.client_timeout_ticks * TICK_US);
+        let is_excluded = self.is_excluded(host);
         let timing = &mut self.timing;
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         let Incarnation { node, tracer, conduct, stamps, .. } = incarnation;
+        node.set_excluded(is_excluded);
         let inputs = inputs.into_iter().inspect(|input| {
             conduct.input(uptime_us, timeout_us, input);
             if let NodeInput::InSession { ticket, request: SessionRequest::Submit { stamp, .. } } = input {
@@ -369,7 +362,7 @@ impl World<'_> {
             let words = words.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");
             return broken(Property::Assertion, || format!("{}: {words}", Self::id(host)));
         }
-        incarnation.has_reported_loss |= incarnation.node.take_reported_loss().is_some();
+        incarnation.queue_records(uptime_us);
         if let Some(tracer) = incarnation.tracer.as_mut().filter(|_| !outputs.is_empty()) {
             // Outputs after the planned crash do not happen.
             let happen = crash_after.map_or(outputs.len(), |left| outputs.len().min(left as usize));
@@ -413,7 +406,7 @@ impl World<'_> {
             NodeOutput::Send(envelope) => self.send(envelope),
             NodeOutput::Persist(persist) => {
                 incarnation.unsynced_since_us.get_or_insert(self.now_us);
-                incarnation.queue.push_back(persist);
+                incarnation.queue.add(Job::Persist(Box::new(persist)));
             }
             NodeOutput::TakeSnapshot { request, digest, frozen } => {
                 incarnation.taking_snapshot = true;
@@ -462,26 +455,11 @@ impl World<'_> {
             NodeOutput::Event(event) => {
                 self.trace.note([event.term.0]);
                 if event.kind == EventKind::QuarantineLeft {
-                    self.hosts[host].damaged = self.hosts[host].has_rotten_snapshots;
-                    return self.end_quarantine(host);
+                    incarnation.queue.add(Job::EndQuarantine);
                 }
             }
             NodeOutput::Applied { index, .. } => self.trace.note([index.0]),
         }
         Ok(())
-    }
-
-    fn end_quarantine(&mut self, host: usize) -> CheckResult {
-        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        incarnation.has_reported_loss = false;
-        match incarnation.storage.end_quarantine() {
-            Ok(()) => {
-                if !self.is_replaced(host) {
-                    self.judge.quarantine_cleared(Self::id(host));
-                }
-                Ok(())
-            }
-            Err(error) => broken(Property::Assertion, || format!("{}: {error}", Self::id(host))),
-        }
     }
 }

@@ -1,8 +1,10 @@
 //! Tests for an implementation of [`Storage`].
 //!
 //! They write logs, votes and snapshots, reopen the store, and compare what it loads. They also
-//! check that the epoch counts the openings from 1, that a store cannot be opened twice at once,
-//! and that it refuses another node. They cannot check that `persist` survives a power failure.
+//! check store IDs, epochs, locking, ownership and the verification of snapshot bodies.
+//!
+//! They cannot cut the power or damage your files. Test yourself that `persist` survives a power
+//! failure, and that a store which has lost entries reports a quarantine until it is ended.
 //!
 //! ```
 //! use raft_tui::storage::memory::MemoryDisk;
@@ -16,7 +18,7 @@ pub mod model;
 use super::preloaded::Preloaded;
 use super::{Identity, Storage, StorageError};
 use crate::raft::rng::Rng;
-use crate::raft::{Base, Epoch, Index, LogPosition};
+use crate::raft::{Base, Digest, Epoch, Index, LogPosition, SnapshotMeta};
 use model::{Log, identity, load, put, read_body, write_body};
 
 /// Runs all tests. For each, `create` makes an empty location such as a temporary directory, and
@@ -30,6 +32,10 @@ pub fn check<L, S: Storage + 'static>(create: impl Fn() -> L, open: impl Fn(&L, 
         let location = create();
         case(&Place(&|identity| Preloaded::new(Box::new(open(&location, identity)?))));
     }
+    let [first, second] = [create(), create()].map(|location| {
+        open(&location, &identity()).and_then(|mut store| store.load()).expect("a new store should load").store
+    });
+    assert_ne!(first, second, "each new store must get a random ID");
 }
 
 struct Place<'a>(&'a dyn Fn(&Identity) -> Result<Preloaded, StorageError>);
@@ -59,6 +65,9 @@ const CASES: &[fn(&Place<'_>)] = &[
     only_one_incarnation_at_a_time,
     another_node_is_refused,
     a_body_is_read_in_pieces,
+    open_verifies_the_body,
+    a_body_arrives_in_several_writes,
+    ending_a_quarantine_keeps_the_data,
     any_history_comes_back,
 ];
 
@@ -320,5 +329,54 @@ fn any_history_comes_back(place: &Place<'_>) {
 
 fn the_id_of_a_store_stays(place: &Place<'_>) {
     let id = || place.open().load().expect("the store loads").store;
-    assert_eq!(id(), id());
+    assert_eq!(id(), id(), "the store ID must survive reopening");
+    assert_ne!(id(), 0, "the store ID must not be zero");
 }
+
+fn open_verifies_the_body(place: &Place<'_>) {
+    let mut log = Log::default();
+    let mut store = place.open();
+    put(store.as_mut(), &[log.append(1, 3, 10)]);
+    let (meta, missing) = (log.meta(2, b"body"), log.meta(3, b"body"));
+    write_body(store.as_ref(), meta.last, b"body");
+    put(store.as_mut(), &[log.take(&meta, 1)]);
+    for (field, wrong) in [
+        ("checksum", SnapshotMeta { checksum: Digest(meta.checksum.0 ^ 1), ..meta.clone() }),
+        ("size", SnapshotMeta { size_bytes: meta.size_bytes + 1, ..meta.clone() }),
+        ("size", SnapshotMeta { size_bytes: meta.size_bytes - 1, ..meta.clone() }),
+    ] {
+        let is_refused = matches!(store.snapshots().open(&wrong), Err(StorageError::Corrupt { .. }));
+        assert!(is_refused, "`Snapshots::open` must return `Corrupt` if the {field} does not match");
+    }
+    assert!(store.snapshots().open(&missing).is_err(), "`Snapshots::open` must fail if the body is missing");
+    write_body(store.as_ref(), missing.last, b"newer");
+    assert_eq!(read_body(store.as_ref(), &meta), b"body", "writing a body must keep the previous one");
+}
+
+fn a_body_arrives_in_several_writes(place: &Place<'_>) {
+    let mut theirs = Log::default();
+    theirs.append(1, 5, 10);
+    let meta = theirs.meta(5, b"theirs");
+    let mut log = Log::default();
+    let mut store = place.open();
+    put(store.as_mut(), &[log.receive(meta.last, b"an abandoned attempt")]);
+    put(store.as_mut(), &[log.receive(meta.last, b"the")]);
+    let mut rest = log.install(&meta, b"theirs");
+    rest.pieces.remove(0);
+    put(store.as_mut(), &[rest]);
+    assert_eq!(read_body(store.as_ref(), &meta), b"theirs", "offset 0 must start a new body");
+}
+
+fn ending_a_quarantine_keeps_the_data(place: &Place<'_>) {
+    let mut log = Log::default();
+    let mut store = place.open();
+    put(store.as_mut(), &[log.vote(1, Some(1)), log.append(1, 3, 10)]);
+    store.settle().and_then(|()| store.idle()).expect("`settle` and `idle` should succeed");
+    store.end_quarantine().expect("`end_quarantine` should succeed on an undamaged store");
+    put(store.as_mut(), &[log.append(1, 1, 10)]);
+    drop(store);
+    log.assert_is(&load(place.open().as_mut()));
+}
+
+#[cfg(test)]
+mod tests;

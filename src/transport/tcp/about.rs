@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::raft::{Epoch, Incarnation, Index, NodeId};
+use crate::raft::{Configuration, Epoch, Incarnation, Index, NodeId};
 use crate::util::codec;
 use crate::util::text::sanitize_str;
 
@@ -21,6 +21,7 @@ const MEMBERSHIP: u8 = 4;
 const LISTENS: u8 = 5;
 const VIOLATION: u8 = 6;
 const HALTED: u8 = 7;
+const COMMITTED_MEMBERS: u8 = 8;
 
 /// So much of the evidence of a violation is told, in bytes.
 const VIOLATION_BYTES_MAX: usize = 160;
@@ -50,6 +51,23 @@ pub struct Membership {
     pub address: String,
 }
 
+/// The ids in a configuration, without its roles and addresses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberIds {
+    members: Vec<NodeId>,
+    next_id: NodeId,
+}
+
+impl MemberIds {
+    pub(crate) fn of(configuration: &Configuration) -> Self {
+        Self { members: configuration.members(), next_id: configuration.next_id() }
+    }
+
+    pub(super) fn has_removed(&self, node: NodeId) -> bool {
+        node < self.next_id && !self.members.contains(&node)
+    }
+}
+
 /// What a node tells of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct About {
@@ -67,6 +85,8 @@ pub struct About {
     pub violation: Option<String>,
     /// The reason, if it has halted for another cause.
     pub halted: Option<String>,
+    /// The newest membership that it knows to be committed.
+    pub committed_members: Option<MemberIds>,
 }
 
 impl About {
@@ -120,6 +140,7 @@ impl About {
             (SETTINGS, Some(codec::encode(&self.settings))),
             (PROGRAM, Some(codec::encode(&self.program))),
             (LISTENS, self.listens.as_ref().map(codec::encode)),
+            (COMMITTED_MEMBERS, self.committed_members.as_ref().map(codec::encode)),
         ];
         for (number, part) in all {
             let Some(Ok(part)) = part else { continue };
@@ -148,6 +169,7 @@ impl About {
                 LISTENS => about.listens = codec::decode(&part).ok(),
                 VIOLATION => about.violation = codec::decode(&part).ok(),
                 HALTED => about.halted = codec::decode(&part).ok(),
+                COMMITTED_MEMBERS => about.committed_members = codec::decode(&part).ok(),
                 _ => {}
             }
         }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::about::About;
 use super::dialer::{FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT, PeerFrame, Pong, SILENCE_TIMEOUT, WRITE_TIMEOUT};
-use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, PeerHello, PeerRefusal};
+use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, NonceProof, PeerHello, PeerRefusal};
 use super::peer::{Peer, count};
 use super::{Local, Shared};
 use crate::raft::{Envelope, NodeId};
@@ -108,8 +108,19 @@ async fn enter(
         let peer = shared.meet(&theirs, &host);
         shared.identify(&peer, &theirs, &host).await
     };
-    let negotiated = handshake::accept(&mut reader, &mut writer, ours, check, identify).await?;
-    Ok((reader, writer, negotiated))
+    let echo = NonceProof::Echo(ours.nonce);
+    let accepted = handshake::accept(&mut reader, &mut writer, ours, check, identify).await;
+    match &accepted {
+        Ok(negotiated) => shared.accepted_by(&negotiated.peer).await,
+        Err((HandshakeError::RefusedThere(refusal), Some(peer))) if refusal.is_about_store() => {
+            // With TLS, `check` has verified the caller's certificate.
+            if shared.spec.tls.is_some() || reader.next().await.is_ok_and(|proof| proof == Some(echo)) {
+                shared.refused_by(*peer, *refusal).await;
+            }
+        }
+        Err(_) => {}
+    }
+    Ok((reader, writer, accepted?))
 }
 
 /// Takes what a peer sends, until the connection ends or a newer one replaces it.

@@ -199,6 +199,7 @@ async fn connect(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Ended {
                 continue;
             }
             _ = restarts.changed() => "the peer restarted".to_owned(),
+            () = shared.exclusion.recheck_due() => "reconnecting to check the membership".to_owned(),
             why = exchange(shared, peer, (local.incarnation.epoch, negotiated.version), reader, writer) => why,
         };
         let why = format!("connection to {place}: {why}");
@@ -272,18 +273,16 @@ async fn greet(shared: &Arc<Shared>, local: &Local, peer: &Peer, place: &str) ->
         .await?;
         Ok::<_, HandshakeError>(Greeted { place: place.to_owned(), reader, writer, negotiated })
     });
-    let Ok(greeted) = handshake.await else {
+    let Ok(mut greeted) = handshake.await else {
         return Err(failed(format!("handshake with {place}: no response in {HANDSHAKE_TIMEOUT:?}")));
     };
-    match &greeted {
-        Ok(_) => {
+    match &mut greeted {
+        Ok(greeted) => {
             shared.roster.locate(peer.id, place);
-            shared.exclusion.record(peer.id, false).await;
+            shared.accepted_by(&greeted.negotiated.peer).await;
         }
         Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => shared.roster.locate(*here, place),
-        Err(HandshakeError::RefusedThere(refusal)) if refusal.is_about_store() => {
-            shared.exclusion.record(peer.id, true).await;
-        }
+        Err(HandshakeError::RefusedThere(refusal)) => shared.refused_by(peer.id, *refusal).await,
         Err(_) => {}
     }
     greeted.map_err(|error| handshake_failed(&error, peer.id, place))

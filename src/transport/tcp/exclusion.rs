@@ -1,46 +1,62 @@
-//! A node that a peer refuses for its store stays out of the whole cluster.
+//! Stores a node's [`Refusals`] across restarts, and shares them between its connections.
 //!
-//! One peer that remembers another store, or a later start, proves that this node has forgotten what it promised. Peers that
-//! cannot know this would still accept it: two wiped nodes of three would elect each other and serve an empty state. So the node
-//! sends and accepts no Raft messages until every peer that refused it has accepted it again. This survives restarts.
+//! An excluded node sends and accepts no Raft messages, does not lead, and serves no reads.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::watch;
 
 use super::KnownPeers;
-use crate::raft::{NodeId, names};
-use crate::util::sync::lock;
+use super::refusals::Refusals;
+use crate::raft::names;
 
-/// The peers that refuse this node for its store.
+/// How often an excluded node repeats its handshakes, which tell it about removed members.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
+
 pub(super) struct Exclusion {
     known: Arc<dyn KnownPeers>,
-    refused_by: Mutex<BTreeSet<NodeId>>,
-    /// Whether that set is not empty; it is read for every message.
-    is_on: AtomicBool,
-    /// Held while the set is changed and stored.
+    refusals: watch::Sender<Refusals>,
+    /// Mirrors `refusals`, because it is read for every message.
+    pub(super) flag: Arc<AtomicBool>,
+    /// Held while the refusals are stored.
     storing: tokio::sync::Mutex<()>,
 }
 
 impl Exclusion {
     pub(super) fn new(known: Arc<dyn KnownPeers>) -> Self {
-        let refused_by = known.refused_by();
-        let is_on = AtomicBool::new(!refused_by.is_empty());
-        Self { known, refused_by: Mutex::new(refused_by), is_on, storing: tokio::sync::Mutex::default() }
+        let refusals = Refusals(known.refused_by());
+        let flag = Arc::new(AtomicBool::new(refusals.excludes_node()));
+        Self { known, refusals: watch::Sender::new(refusals), flag, storing: tokio::sync::Mutex::default() }
     }
 
     pub(super) fn is_on(&self) -> bool {
-        self.is_on.load(Relaxed)
+        self.flag.load(Relaxed)
     }
 
-    /// Records whether `peer` has just refused or accepted this node's store.
-    pub(super) async fn record(&self, peer: NodeId, refuses: bool) {
-        {
-            let mut refused_by = lock(&self.refused_by);
-            if !(if refuses { refused_by.insert(peer) } else { refused_by.remove(&peer) }) {
+    /// Completes when the node has been excluded for [`RECHECK_INTERVAL`].
+    pub(super) async fn recheck_due(&self) {
+        loop {
+            // The sender lives as long as `self`.
+            drop(self.refusals.subscribe().wait_for(Refusals::excludes_node).await);
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+            if self.is_on() {
                 return;
             }
-            self.is_on.store(!refused_by.is_empty(), Relaxed);
+        }
+    }
+
+    /// Applies the result of a handshake, and stores the refusals if they changed.
+    pub(super) async fn update(&self, change: impl FnOnce(&mut Refusals)) {
+        let has_changed = self.refusals.send_if_modified(|refusals| {
+            let before = refusals.clone();
+            change(refusals);
+            self.flag.store(refusals.excludes_node(), Relaxed);
+            *refusals != before
+        });
+        if !has_changed {
+            return;
         }
         if let Some(alarm) = self.alarm() {
             tracing::warn!("{alarm}");
@@ -48,7 +64,7 @@ impl Exclusion {
             tracing::info!("peers no longer refuse this node's data directory");
         }
         let _alone = self.storing.lock().await;
-        let (known, refused_by) = (Arc::clone(&self.known), lock(&self.refused_by).clone());
+        let (known, refused_by) = (Arc::clone(&self.known), self.refusals.borrow().0.clone());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || known.store_refused_by(&refused_by)).await {
             tracing::error!("cannot save the list of peers that refuse this node: {error}");
         }
@@ -56,7 +72,7 @@ impl Exclusion {
 
     /// Why this node takes no part, if it does not.
     pub(super) fn alarm(&self) -> Option<String> {
-        let refused_by: Vec<_> = lock(&self.refused_by).iter().copied().collect();
+        let refused_by: Vec<_> = self.refusals.borrow().0.iter().copied().collect();
         (!refused_by.is_empty()).then(|| {
             format!(
                 "this node neither votes nor serves, because its data directory is not the one known to {}: use `member replace`, \

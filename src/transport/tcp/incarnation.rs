@@ -96,9 +96,9 @@ impl KnownIncarnation {
 pub struct MetStore(KnownIncarnation);
 
 impl MetStore {
-    /// A node connects whose folder has this store and these starts, the present one last. False: it is refused.
-    pub fn meet(&mut self, store: u128, starts: &[Incarnation]) -> bool {
-        let Some(now) = starts.last() else { return false };
+    /// A node connects whose folder has this store and these starts, the present one last.
+    pub fn meet(&mut self, store: u128, starts: &[Incarnation]) -> Result<(), PeerRefusal> {
+        let now = starts.last().ok_or(PeerRefusal::NotAPeer)?;
         let hello = PeerHello {
             magic: MAGIC,
             versions: (0, 0),
@@ -113,12 +113,13 @@ impl MetStore {
             more: About::new(starts, Vec::new(), String::new()).encode(),
         };
         match self.0.compare(&hello, false) {
-            Compared::Current => true,
+            Compared::Current => Ok(()),
             Compared::Newer => {
                 self.0.replace(&hello);
-                true
+                Ok(())
             }
-            Compared::Refused(_) | Compared::Duplicate => false,
+            Compared::Refused(refusal) => Err(refusal),
+            Compared::Duplicate => Err(PeerRefusal::Duplicate),
         }
     }
 

@@ -6,7 +6,8 @@
 //! | `introduction.rs` | how a new node learns to which cluster it belongs |
 //! | `about.rs` | what a node tells of itself besides who it is |
 //! | `incarnation.rs` | which store of a peer, and which start of it, is the right one |
-//! | `exclusion.rs` | what a node does when a peer refuses its store |
+//! | `first_start.rs` | whether a node with an empty data directory may found the cluster |
+//! | `refusals.rs`, `exclusion.rs` | what a node does when a peer refuses its store |
 //! | `roster.rs`, `directory.rs`, `route.rs` | who the peers are, and where they are reached |
 //! | `peer.rs` | what is kept of one peer: queue, connections that count, errors, counters |
 //! | `dialer.rs` | this node's connection to a peer, for what it sends |
@@ -24,10 +25,12 @@ mod acceptor;
 mod dialer;
 mod directory;
 mod exclusion;
+pub(crate) mod first_start;
 pub mod handshake;
 mod incarnation;
 pub mod introduction;
 mod peer;
+pub(crate) mod refusals;
 mod roster;
 mod route;
 
@@ -55,7 +58,7 @@ use crate::raft::{Configuration, Envelope, Epoch, Incarnation, MessageKind, Node
 use crate::util::mutants::mutant;
 use crate::util::random;
 use crate::util::sync::lock;
-use about::About;
+use about::{About, MemberIds};
 use exclusion::Exclusion;
 use handshake::{HandshakeError, MAGIC, PeerHello, PeerRefusal, VERSIONS};
 use peer::{Peer, count};
@@ -222,6 +225,7 @@ impl Local {
         let listens = shared.address.to_string();
         let mut about = self.about.with(shared.roster.claim(&listens));
         about.listens = Some(listens);
+        about.committed_members = lock(&shared.committed).as_ref().map(MemberIds::of);
         if let Some((why, is_violation)) = shared.halt.get() {
             *(if *is_violation { &mut about.violation } else { &mut about.halted }) = Some(why.clone());
         }
@@ -249,6 +253,8 @@ struct Shared {
     line: DelayLine<Arc<Roster>>,
     handshakes: Arc<PendingHandshakes>,
     exclusion: Exclusion,
+    /// The newest configuration that is known to be committed.
+    committed: Mutex<Option<Configuration>>,
     /// Why this node has halted, and whether that was a safety violation.
     halt: OnceLock<(String, bool)>,
     malformed: AtomicU64,
@@ -322,6 +328,18 @@ impl Shared {
         Ok(())
     }
 
+    /// Records that a verified peer has refused this node.
+    async fn refused_by(&self, peer: NodeId, refusal: PeerRefusal) {
+        let own = self.roster.configuration();
+        self.exclusion.update(|refusals| refusals.refused(peer, refusal, &own)).await;
+    }
+
+    /// Records that a peer has completed a handshake with this node.
+    async fn accepted_by(&self, hello: &PeerHello) {
+        let (committed, own) = (About::decode(&hello.more).committed_members, self.roster.configuration());
+        self.exclusion.update(|refusals| refusals.accepted(hello.from, committed.as_ref(), &own)).await;
+    }
+
     /// A probe has come, unless the link is cut here.
     fn hear_probe(&self, peer: &Peer, probe: Probe) {
         let is_cut = self.line.lock().rules().is_cut(peer.id, self.spec.node);
@@ -374,7 +392,7 @@ impl Shared {
         tracing::debug!("{why}");
         if let Some(peer) = self.roster.get(node) {
             if !refused_here && refusal.is_about_store() && !self.exclusion.is_on() {
-                // The other side has proved nothing yet. It will when this node dials it.
+                // Earlier releases do not prove a refusal unless this node dials them.
                 peer.dial_now.notify_one();
             }
             peer.note_refused(
@@ -450,6 +468,7 @@ pub async fn open(spec: TcpSpec) -> Result<Peers, TcpError> {
         roster,
         handshakes: Arc::new(PendingHandshakes::new(HANDSHAKE_LIMITS)),
         exclusion: Exclusion::new(Arc::clone(&spec.known)),
+        committed: Mutex::default(),
         halt: OnceLock::new(),
         malformed: AtomicU64::new(0),
         oldest_version: AtomicU16::new(VERSIONS.0),
@@ -489,6 +508,11 @@ impl Peers {
             // One that has another store than is remembered is refused at its next handshake.
             tokio::spawn(async move { shared.remember(known).await });
         }
+    }
+
+    /// Sets the committed membership that this node reports in handshakes.
+    pub(crate) fn set_committed(&self, configuration: &Configuration) {
+        *lock(&self.shared().committed) = Some(configuration.clone());
     }
 
     /// It takes this version to read the node's log and state: peers that speak only older ones are refused from now on.
@@ -545,13 +569,13 @@ impl Peers {
         for peer in shared.roster.all() {
             shared.dial(&peer);
         }
-        let shared = Arc::downgrade(shared);
+        let (is_excluded, shared) = (Arc::clone(&shared.exclusion.flag), Arc::downgrade(shared));
         let outgoing = Box::new(move |envelope| {
             if let Some(shared) = shared.upgrade().filter(|shared| shared.may_send(incarnation, &envelope)) {
                 shared.line.send(envelope);
             }
         });
-        Link { outgoing, incoming }
+        Link { outgoing, incoming, is_excluded }
     }
 
     /// Gives the peers the reason why this node has halted. They raise an alarm until it connects again.

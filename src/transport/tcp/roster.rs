@@ -154,6 +154,10 @@ impl Roster {
         !is_used && !present.directory.is_listed(id) && self.known.list().iter().all(|known| known.node != id)
     }
 
+    pub(super) fn configuration(&self) -> Configuration {
+        lock(&self.present).configuration.clone()
+    }
+
     pub(super) fn has_removed(&self, id: NodeId) -> bool {
         lock(&self.present).configuration.has_removed(id)
     }

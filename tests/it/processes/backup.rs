@@ -226,3 +226,12 @@ fn one_survivor_of_three_goes_on_alone_and_becomes_three_again() {
         child.wait().expect("a process of our own");
     }
 }
+
+#[test]
+fn restore_refuses_more_members_than_a_node_accepts() {
+    let shell = crate::support::shell::Shell::new();
+    shell.ok("raft-tui snapshot save backup --endpoints lab:1");
+    let members = (1..=26).map(|id| id.to_string()).collect::<Vec<_>>().join(",");
+    let ran = shell.run(&format!("raft-tui snapshot restore backup -d large --members {members}"));
+    assert!(ran.code != 0 && ran.has(&["the limit is 25"]) && !shell.path("large").exists(), "{ran:?}");
+}

@@ -17,6 +17,8 @@ const PAGE: &str = include_str!("../../../docs/operating/deploying.md");
 const UNIT: &str = include_str!("../../../deploy/raft-tui.service");
 const DOCKERFILE: &str = include_str!("../../../deploy/Dockerfile");
 
+const BOOTSTRAP: &str = "RAFT_TUI_NODE_BOOTSTRAP_ONCE";
+
 type Variables = BTreeMap<String, String>;
 
 /// Maps the paths of a host or container into its directory, which is also its home.
@@ -119,13 +121,17 @@ impl Rehearsal {
         assert_eq!(self.shell.ok(&format!("find raft{host}/volume -type f")), "");
     }
 
-    /// A kill, a changed address, a lost disk, and then two. `new_id` is the variable that makes host 2 node 4.
-    fn survive(&mut self, console: u64, new_id: (&str, &str), peer_address: &str) {
+    /// A kill, a changed address, a lost disk, and then two. The variables in `new_id` make host 2 node 4.
+    fn survive(&mut self, console: u64, new_id: &[(&str, &str)], peer_address: &str) {
         let write = |this: &Self, key: &str| {
             this.eventually(console, &format!("raft-tui submit SET {key} kept"));
             this.assert_healthy(console);
         };
         write(self, "first");
+        self.variables
+            .values_mut()
+            .filter_map(|all| all.get_mut(BOOTSTRAP))
+            .for_each(|value| "false".clone_into(value));
         self.running.remove(&1);
         self.start(1);
         write(self, "killed");
@@ -141,7 +147,10 @@ impl Rehearsal {
         self.start(2);
         self.assert_refuses_to_start(2);
         self.shell.ok("raft-tui certs --out pki --add 4; install -m 440 pki/n4.* raft2/etc/");
-        self.variables.entry(2).or_default().insert(new_id.0.into(), new_id.1.into());
+        self.variables
+            .entry(2)
+            .or_default()
+            .extend(new_id.iter().map(|(name, value)| ((*name).into(), (*value).into())));
         self.start(2);
         self.eventually(2, "grep 'member add n4' log");
         self.eventually(console, &format!("raft-tui ctl member replace n2 n4 {peer_address} --arm 'lost disk'"));
@@ -158,7 +167,8 @@ impl Rehearsal {
         write(self, "replaced");
         assert_eq!(self.eventually(console, "raft-tui read first --level local --via n4").text, "kept");
 
-        // Two founding members are a majority of the list in their settings.
+        // Two founders are a majority of the list in their settings, and no intact member is there to stop them.
+        self.running.remove(&2);
         for host in [1, 3] {
             self.lose_disk(host);
         }
@@ -168,6 +178,7 @@ impl Rehearsal {
         for host in [1, 3] {
             self.assert_refuses_to_start(host);
         }
+        self.start(2);
     }
 }
 
@@ -191,7 +202,7 @@ fn the_four_steps_start_the_systemd_unit() {
     it.shell.ok(&format!("{hosts}\n{}{}ls raft{{1,2,3}}/enabled", step(2), step(3)));
     (1..=3).for_each(|host| it.start(host));
     assert!(notification().starts_with("READY=1\n"));
-    let connected = finish(&mut it.on(OPERATOR, &step(4)));
+    let connected = finish(&mut it.on(OPERATOR, &format!("{hosts}\n{}", step(4))));
     assert!(connected.code == 0 && connected.has(&["raft3:7001"]), "{connected:?}");
 
     it.shell.ok(&format!("kill {}", it.running[&1].0.id()));
@@ -199,7 +210,7 @@ fn the_four_steps_start_the_systemd_unit() {
     assert!(it.running.remove(&1).expect("it ran").0.wait().expect("it ends").success());
     assert!(it.shell.read("raft1/log").contains(" INFO "));
     it.start(1);
-    it.survive(OPERATOR, ("RAFT_TUI_NODE_ID", "4"), "raft2:7001");
+    it.survive(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
 }
 
 #[test]
@@ -214,7 +225,11 @@ fn the_compose_file_works_through_mapped_ports() {
         let own = &service(host)["environment"];
         let all =
             [&own["<<"], own].into_iter().filter_map(Yaml::as_hash).flatten().filter(|(name, _)| text(name) != "<<");
-        image().1.into_iter().chain(all.map(|(name, value)| (text(name), text(value)))).collect()
+        image()
+            .1
+            .into_iter()
+            .chain(all.map(|(name, value)| (text(name), text(value).replace("${RAFT_BOOTSTRAP:-false}", "true"))))
+            .collect()
     };
     let Some(mut it) = Rehearsal::new(&image().0, variables) else { return };
     it.mount_secrets();
@@ -229,7 +244,7 @@ fn the_compose_file_works_through_mapped_ports() {
     });
     it.shell.ok("raft-tui context set compose --endpoints 127.0.0.1:7101 --token-file pki/tokens --tls-ca pki/ca.pem");
     it.eventually(OPERATOR, "raft-tui member list | grep 'running.*127.0.0.1:7103'");
-    it.survive(OPERATOR, ("RAFT_TUI_NODE_ID", "4"), "raft2:7001");
+    it.survive(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
 }
 
 #[test]
@@ -249,6 +264,9 @@ fn the_stateful_set_takes_ids_from_pod_names_and_is_probed_without_a_token() {
                 }
                 (_, Some("metadata.name")) => format!("raft-{}", host - 1),
                 (_, Some("metadata.namespace")) => "default".to_owned(),
+                _ if variable["valueFrom"]["configMapKeyRef"]["name"].as_str() == Some("raft-bootstrap") => {
+                    "true".to_owned()
+                }
                 _ => continue,
             };
             all.insert(text(&variable["name"]), value);
@@ -268,7 +286,7 @@ fn the_stateful_set_takes_ids_from_pod_names_and_is_probed_without_a_token() {
     probe(&it, "startupProbe", 200);
     probe(&it, "readinessProbe", 200);
     assert_rollout_waits_for_a_stopped_pod(&mut it);
-    it.survive(1, ("RAFT_TUI_NODE_ID_MAP", "raft-1=4"), "raft-1.raft:7001");
+    it.survive(1, &[("RAFT_TUI_NODE_ID_MAP", "raft-1=4")], "raft-1.raft:7001");
     probe(&it, "readinessProbe", 503);
     probe(&it, "livenessProbe", 200);
 }

@@ -26,6 +26,7 @@ fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
         until(path, || Some(request(id, method, path)).filter(|reply| reply.ends_with(code)))
     };
 
+    shell.ok(&format!("{} init", line(1)));
     let mut nodes = vec![Some(Owned(shell.command(&line(1)).spawn().expect("it starts")))];
     let held = expect(1, "PUT", "/locks/backup/a/3600", "200");
     for id in [2, 3] {
@@ -51,8 +52,7 @@ fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
 
     // The founder lists only itself, so only the calls of the later members reveal the cluster.
     nodes[0] = None;
-    let mut founder = Owned(shell.command(&format!("rm -r n1; {} 2>&1", line(1))).spawn().unwrap());
-    let status = until("the wiped founder to exit", || founder.0.try_wait().unwrap());
-    let output = shell.read("out1");
-    assert!(status.code() == Some(1) && output.contains("was founded before"), "{status}: {output}");
+    shell.expect(&format!("rm -r n1; {} init", line(1)), 1, &["was founded before"]);
+    nodes.clear();
+    shell.expect(&line(1), 1, &["contains no node data"]);
 }

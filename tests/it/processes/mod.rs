@@ -46,6 +46,7 @@ mod repeated_commands;
 mod restored_disks;
 mod screens;
 mod scripts;
+mod second_cluster;
 mod service_user;
 mod sim;
 mod surroundings;

@@ -65,6 +65,7 @@ pub fn spec(address: String) -> ConnectionSpec {
         name: "tester".into(),
         session: 5,
         token: None,
+        token_file: None,
         tls: None,
         detail: FollowDetail::Everything { every_ms: 50 },
     }

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use crate::support::http;
 use crate::support::nodes::free_ports;
 use crate::support::shell::Shell;
-use crate::support::wait::TIMEOUT;
+use crate::support::wait::{TIMEOUT, retry_async};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
@@ -112,4 +112,48 @@ async fn a_cluster_replaces_its_only_node() -> Outcome {
     assert_eq!(cluster.wait_for_leader(TIMEOUT).await?, 2);
     assert_value(&cluster.client(), "kept").await?;
     Ok(cluster.shut_down().await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn the_servers_client_follows_a_rotated_token_and_others_learn_of_the_refusal() -> Outcome {
+    let shell = Shell::new();
+    shell
+        .ok("raft-tui token operator old --file tokens; cp -p tokens copy; raft-tui token operator new --file rotated");
+    let control = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let single = builder(1, &shell.path("n1")).peers([(1, "127.0.0.1:0")]).bootstrap(true).control(&control);
+    let (node, running) = start(single.token_file(shell.path("tokens"))).await?;
+    let own = node.client().await?;
+    set(&own, "before").await?;
+    let other = Client::builder([control]).token_file(shell.path("copy")).client_timeout(Duration::from_millis(200));
+    let other = other.connect().await?;
+    shell.ok("mv rotated tokens");
+    retry_async(async || match assert_value(&other, "before").await {
+        Err(error) if error.to_string().contains("refuses this client") => Ok(()),
+        result => Err(format!("{result:?}")),
+    })
+    .await;
+    set(&own, "after").await?;
+    assert_value(&own, "after").await?;
+    node.stop();
+    Ok(running.await??)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_custom_store_that_lacks_committed_entries_does_not_serve() -> Outcome {
+    let (shell, disk) = (Shell::new(), MemoryDisk::new());
+    let on = |disk: MemoryDisk| {
+        builder(1, &shell.path("n1"))
+            .peers([(1, "127.0.0.1:0")])
+            .bootstrap(true)
+            .storage(move |identity| disk.open(identity))
+    };
+    let (node, running) = start(on(disk.clone())).await?;
+    let older = disk.copy();
+    older.crash(|_| raft_tui::storage::faults::Survival::Kept);
+    set(&node.client().await?, "acknowledged").await?;
+    node.stop();
+    running.await??;
+    assert!(start(on(older)).await.unwrap_err().to_string().contains("once had entry"));
+    Ok(())
 }

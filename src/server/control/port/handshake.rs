@@ -114,7 +114,7 @@ fn judge(
     }
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
     let who = proved.clone().unwrap_or_else(|| format!("~{}", hello.name));
-    let stay = state.enter(hello.session, proved.as_deref())?;
+    let stay = state.enter(hello.session, proved.as_deref(), hello.access)?;
     let peer = Peer { who, from, session: hello.session, access: hello.access, holder, version, _guard: stay };
     Ok((peer, welcome))
 }

@@ -40,7 +40,7 @@ impl LocalConsole {
     /// A console of this session.
     pub fn new(server: Arc<ServerState>, session: u128, name: &str) -> Result<Self, Rejection> {
         let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let guard = server.enter(session, None)?;
+        let guard = server.enter(session, None, Access::Chaos)?;
         let peer = Peer {
             who: name.to_owned(),
             from,

@@ -171,8 +171,21 @@ impl ServerState {
         Some(ConnectionPermit { state: Arc::clone(self), ip })
     }
 
+    /// Whether the token file no longer has a token of this name.
+    fn is_revoked(&self, name: &str) -> bool {
+        self.spec
+            .tokens
+            .as_ref()
+            .is_some_and(|live| live.with(|tokens| tokens.holders().iter().all(|it| it.name != name)))
+    }
+
     /// One more connection of a session.
-    pub(super) fn enter(self: &Arc<Self>, session: u128, proved: Option<&str>) -> Result<SessionGuard, Rejection> {
+    pub(super) fn enter(
+        self: &Arc<Self>,
+        session: u128,
+        proved: Option<&str>,
+        access: Access,
+    ) -> Result<SessionGuard, Rejection> {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
         let connections: usize = inner.sessions.values().map(|session| session.connections).sum();
@@ -191,7 +204,11 @@ impl ServerState {
             .entry(session)
             .or_insert_with(|| Session { proved: proved.map(str::to_owned), ..Session::default() });
         if known.proved.as_deref() != proved {
-            return Err(Rejection::NotAllowed);
+            // A client whose token was rotated keeps its session, so that a repeated request still acts only once.
+            if access < Access::Operator || !known.proved.as_deref().is_some_and(|name| self.is_revoked(name)) {
+                return Err(Rejection::NotAllowed);
+            }
+            known.proved = proved.map(str::to_owned);
         }
         known.connections += 1;
         known.heard_ms = now_ms;

@@ -1,0 +1,144 @@
+//! Rules that only save time. A node that breaks one still gives correct results, because a later heartbeat repairs the omission.
+
+use std::collections::BTreeMap;
+
+use super::{ROUNDING_TICKS, Step, is_quorum};
+use crate::check::{CheckResult, Property};
+use crate::raft::event::ProgressMode;
+use crate::raft::message::AppendOutcome;
+use crate::raft::{EventKind, Index, Message, NodeId, Role, Status, Term};
+
+const RULE: Property = Property::Protocol;
+
+#[derive(Default)]
+pub(super) struct Promptness {
+    /// For each follower, `awake_us` at the last `AppendEntries`, and the highest commit index sent in this term.
+    sent: BTreeMap<NodeId, (u64, Index)>,
+    /// The voters that have granted or refused their vote in the node's current campaign.
+    votes: BTreeMap<NodeId, bool>,
+}
+
+fn term_at(status: &Status, index: Index) -> Option<Term> {
+    let run = status.terms.iter().rfind(|run| run.first <= index)?;
+    (index <= status.last.index).then_some(run.term)
+}
+
+impl Promptness {
+    /// `is_current` is false after a tick without output, for which no new status is taken.
+    pub(super) fn check(&mut self, step: &Step<'_>, is_current: bool) -> CheckResult {
+        if !step.leads_throughout() {
+            self.sent.clear();
+        }
+        if !is_current {
+            return Ok(());
+        }
+        check_reply(step)?;
+        check_backtracking(step)?;
+        self.check_election(step)?;
+        if step.after.role == Role::Leader {
+            check_commit(step)?;
+            self.check_replication(step)?;
+        }
+        Ok(())
+    }
+
+    /// A campaign ends as soon as a majority has answered alike.
+    fn check_election(&mut self, step: &Step<'_>) -> CheckResult {
+        if step.before.role != Role::Candidate || step.before.hard_state != step.after.hard_state {
+            self.votes.clear();
+            return Ok(());
+        }
+        let Some(reply) = step.only_message().filter(|reply| reply.term == step.term()) else { return Ok(()) };
+        let Message::RequestVoteReply { granted } = reply.message else { return Ok(()) };
+        self.votes.entry(reply.from).or_insert(granted);
+        let is_decided = is_quorum(&step.after.configuration, |voter| self.votes.get(&voter) == Some(&granted));
+        step.require(RULE, !is_decided || step.after.role != Role::Candidate, || {
+            "is still a candidate, although a majority has given the same answer".to_owned()
+        })
+    }
+
+    /// A leader sends heartbeats on time, and sends entries and commits to an idle follower at once.
+    fn check_replication(&mut self, step: &Step<'_>) -> CheckResult {
+        let (facts, status) = (step.facts, step.after);
+        self.sent.retain(|id, _| status.peers.iter().any(|peer| peer.id == *id));
+        for peer in &status.peers {
+            let (sent_us, commit) = self.sent.entry(peer.id).or_insert((facts.awake_us, Index::ZERO));
+            let silent = facts.ticks_since(*sent_us);
+            step.require(RULE, silent <= 2 * facts.options.heartbeat_ticks + ROUNDING_TICKS, || {
+                format!("has sent {} no heartbeat for {silent} ticks", peer.id)
+            })?;
+            for sent in step.sent().filter(|sent| sent.to == peer.id) {
+                if let Message::AppendEntries(append) = &sent.message {
+                    (*sent_us, *commit) = (facts.awake_us, append.commit.max(*commit));
+                }
+            }
+            let is_idle = peer.mode == ProgressMode::Replicate && peer.in_flight_messages == 0;
+            let has_all = peer.next_index > status.last.index && *commit >= status.commit;
+            step.require(RULE, !is_idle || has_all, || {
+                format!("has not sent its last entry and commit index to {}, which is idle", peer.id)
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// A leader commits in the turn in which it learns that a majority has an entry of its term.
+fn check_commit(step: &Step<'_>) -> CheckResult {
+    let status = step.after;
+    let Some(own) = status.terms.last().filter(|run| run.term == step.term()) else { return Ok(()) };
+    let next = own.first.max(status.commit.next());
+    let has_majority = |status: &Status| {
+        is_quorum(&step.after.configuration, |voter| match status.peers.iter().find(|peer| peer.id == voter) {
+            Some(peer) => peer.counted && peer.match_index >= next,
+            None => voter == status.id && status.durable >= next,
+        })
+    };
+    let same_voters = status.configuration == step.before.configuration
+        && status.peers.iter().map(|peer| peer.counted).eq(step.before.peers.iter().map(|peer| peer.counted));
+    let is_due = step.facts.inputs.count == 1 && same_voters && has_majority(status) && !has_majority(step.before);
+    step.require(RULE, !is_due, || format!("does not commit entry {next}, which a majority has acknowledged"))
+}
+
+/// A node with an idle disk answers a heartbeat at once, even one of an old term, and commits what a matching one allows.
+fn check_reply(step: &Step<'_>) -> CheckResult {
+    let Some(request) = step.only_message().filter(|request| request.term <= step.term()) else { return Ok(()) };
+    let Message::AppendEntries(append) = &request.message else { return Ok(()) };
+    let outcome = step.sent().find_map(|sent| match &sent.message {
+        Message::AppendEntriesReply(reply) => Some(reply.outcome),
+        _ => None,
+    });
+    let is_prompt = match outcome {
+        None => !append.entries.is_empty() || !step.facts.unsynced.is_empty(),
+        Some(AppendOutcome::Accepted { .. }) => step.after.commit >= append.commit.min(append.prev.index),
+        // The hint is the last entry that can match the leader's log.
+        Some(AppendOutcome::Rejected { hint, .. })
+            if !step.after.quarantined && hint.index >= step.after.first_index =>
+        {
+            let next = term_at(step.after, hint.index.next()).filter(|_| hint.index < append.prev.index);
+            hint.term <= append.prev.term && next.is_none_or(|term| term > append.prev.term)
+        }
+        Some(_) => true,
+    };
+    step.require(RULE, is_prompt, || format!("wastes a round trip by answering `{request}` with {outcome:?}"))
+}
+
+/// After a rejection, a leader skips every entry that the hint rules out.
+fn check_backtracking(step: &Step<'_>) -> CheckResult {
+    let Some(Message::AppendEntriesReply(reply)) = step.only_message().map(|it| &it.message) else { return Ok(()) };
+    let AppendOutcome::Rejected { hint, .. } = reply.outcome else { return Ok(()) };
+    for event in step.events() {
+        let EventKind::PeerRejected { peer, next } = event.kind else { continue };
+        let probed = next.previous();
+        let is_sent = step.sent().any(|sent| {
+            sent.to == peer && matches!(&sent.message, Message::AppendEntries(append) if append.prev.index == probed)
+        });
+        let is_acknowledged = step.after.peers.iter().any(|it| it.id == peer && it.match_index >= probed);
+        // The leader cannot go back beyond the entries in its memory, which it may drop once they are committed.
+        let can_match =
+            probed <= hint.index && (probed <= step.before.commit || term_at(step.before, probed) <= Some(hint.term));
+        step.require(RULE, !is_sent || is_acknowledged || can_match, || {
+            format!("probes {peer} at {probed}, despite the hint {hint}")
+        })?;
+    }
+    Ok(())
+}

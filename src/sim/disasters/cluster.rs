@@ -1,0 +1,201 @@
+//! The cluster that a disaster script operates.
+
+use crate::check::{CheckResult, Property, Violation, broken};
+use crate::machine::kv::{KvCommand, KvQuery};
+use crate::node::{ClientOutcome, Node, NodeInput};
+use crate::raft::rng::Rng;
+use crate::raft::{Configuration, MemberChange, MessageKind, NodeId, Options, Status, Ticket};
+use crate::sim::coverage::Coverage;
+use crate::sim::driven::{Driven, DrivenPlan, HostEventKind};
+use crate::sim::handshakes::{Handshakes, PeerRecords};
+use crate::sim::plan::{MS, SECOND, spread};
+use crate::sim::world::World;
+use crate::storage::memory::MemoryDisk;
+use crate::transport::faults::{LinkRule, Links, Rules};
+
+/// The hosts that form the cluster.
+pub(super) const ALL: [usize; 3] = [0, 1, 2];
+/// A host that can join it.
+pub(super) const SPARE: usize = 3;
+
+const TIMEOUT_US: u64 = 20 * SECOND;
+
+type Checked<T> = Result<T, Box<Violation>>;
+pub(super) type DataDirectory = (MemoryDisk, PeerRecords);
+
+pub(super) struct Scripted<'a> {
+    pub(super) world: World<'a>,
+    pub(super) rng: Rng,
+    /// Only what the script itself counts, so that it cannot hide a gap in the random faults.
+    pub(super) coverage: Coverage,
+}
+
+/// Reports a failed defense unless `holds`.
+pub(super) fn require(holds: bool, evidence: impl FnOnce() -> String) -> CheckResult {
+    if holds { Ok(()) } else { broken(Property::Detection, evidence) }
+}
+
+impl Scripted<'_> {
+    pub(super) fn new(mut rng: Rng, founders: u64, now_us: u64) -> Self {
+        let mut options = Options::new(NodeId(1), Configuration::first(founders));
+        options.append_entries_max = [1, 256][rng.below(2) as usize];
+        options.leases = rng.chance(1, 2);
+        let (seed, link_delay_us, spares) =
+            (rng.next_u64(), spread(&mut rng, 100, 4 * MS), SPARE as u64 + 1 - founders);
+        let plan = DrivenPlan { seed, nodes: founders, spares, options, client_timeout_ticks: 100, link_delay_us };
+        let mut world = World::new(plan.run_plan(), None);
+        world.now_us = now_us;
+        world.is_disaster = true;
+        world.driven = Some(Driven::default());
+        world.handshakes = Some(Handshakes::new(world.hosts.len()));
+        Self { world, rng, coverage: Coverage::default() }
+    }
+
+    pub(super) fn status(&self, host: usize) -> Option<Status> {
+        self.world.hosts[host].node().map(Node::status)
+    }
+
+    pub(super) fn has_halted(&self, host: usize) -> bool {
+        self.status(host).is_some_and(|status| status.halted.is_some())
+    }
+
+    pub(super) fn is_quarantined(&self, host: usize) -> bool {
+        self.status(host).is_some_and(|status| status.quarantined)
+    }
+
+    pub(super) fn run_for(&mut self, us: u64) -> CheckResult {
+        self.world.run_until(self.world.now_us + us)
+    }
+
+    pub(super) fn wait_for<T>(&mut self, what: &str, find: impl Fn(&Self) -> Option<T>) -> Checked<T> {
+        let deadline_us = self.world.now_us + TIMEOUT_US;
+        while self.world.now_us < deadline_us {
+            if let Some(found) = find(self) {
+                return Ok(found);
+            }
+            self.run_for(5 * MS)?;
+        }
+        Err(Box::new(Violation { property: Property::Liveness, evidence: format!("timed out waiting for {what}") }))
+    }
+
+    pub(super) fn start(&mut self, hosts: &[usize]) -> CheckResult {
+        hosts.iter().try_for_each(|host| self.world.boot(*host))?;
+        self.world.redial();
+        Ok(())
+    }
+
+    /// Kills nodes or cuts their power, and waits for their last messages to arrive.
+    pub(super) fn stop(&mut self, hosts: &[usize]) -> CheckResult {
+        hosts.iter().try_for_each(|host| self.world.crash_for(*host, self.rng.chance(1, 2), None))?;
+        self.run_for(20 * MS)
+    }
+
+    /// Drops all messages to and from a host, or those of one kind.
+    pub(super) fn cut(&mut self, host: usize, kind: Option<MessageKind>) {
+        let mut rules = self.world.net.rules().clone();
+        for (from, to) in self.world.pairs(|from, to| from == host || to == host) {
+            rules.set(Links::One { from, to }, LinkRule::Cut { kind });
+        }
+        self.world.net.set_rules(rules);
+    }
+
+    pub(super) fn heal(&mut self) {
+        self.world
+            .net
+            .set_rules(Rules::new(self.world.hosts.iter().map(|host| host.id), self.world.plan.base_delay_us));
+        self.world.redial();
+    }
+
+    pub(super) fn records(&mut self, host: usize) -> &mut PeerRecords {
+        &mut self.world.handshakes.as_mut().expect("a scripted cluster has handshakes").records[host]
+    }
+
+    pub(super) fn copy_directory(&mut self, host: usize) -> DataDirectory {
+        (self.world.hosts[host].disk.copy_after_crash(), self.records(host).clone())
+    }
+
+    pub(super) fn replace_directory(&mut self, host: usize, directory: DataDirectory) {
+        self.world.trace.line(self.world.now_us, || format!("the data directory of {} is replaced", World::id(host)));
+        (self.world.hosts[host].disk, *self.records(host)) = directory;
+    }
+
+    /// Waits until one of these hosts leads and all have applied its whole log. Returns the leader.
+    pub(super) fn converge(&mut self, hosts: &[usize]) -> Checked<usize> {
+        self.wait_for("the nodes to agree", |cluster| {
+            let leader = hosts.iter().copied().find(|host| cluster.world.hosts[*host].leads().is_some())?;
+            let goal = cluster.status(leader).filter(|status| !status.configuration.is_joint())?;
+            let agrees = |status: Status| {
+                let is_healthy = !status.quarantined && status.halted.is_none();
+                is_healthy
+                    && (status.leader, status.applied, status.digest) == (Some(goal.id), goal.last.index, goal.digest)
+            };
+            hosts.iter().all(|host| cluster.status(*host).is_some_and(agrees)).then_some(leader)
+        })
+    }
+
+    /// Sends a request, and returns whether it succeeded.
+    fn request(&mut self, host: usize, input: impl FnOnce(Ticket) -> NodeInput) -> Checked<bool> {
+        self.world.driven = Some(Driven::default());
+        let ticket = self.world.hosts[host].new_ticket();
+        self.world.give(host, input(ticket))?;
+        self.wait_for("an answer", |cluster| {
+            cluster.world.driven.as_ref()?.happened.iter().find_map(|event| match &event.what {
+                HostEventKind::Answered(_, outcome) => {
+                    Some(matches!(outcome, ClientOutcome::Applied { .. } | ClientOutcome::Value { .. }))
+                }
+                _ => None,
+            })
+        })
+    }
+
+    fn try_write(&mut self, host: usize) -> Checked<bool> {
+        let command = KvCommand::Set { key: "key".into(), value: self.rng.next_u64().to_string().into() }.encode();
+        self.request(host, |ticket| NodeInput::Submit { ticket, command })
+    }
+
+    pub(super) fn write(&mut self, leader: usize, count: u64) -> CheckResult {
+        for _ in 0..count {
+            if !self.try_write(leader)? {
+                return broken(Property::Liveness, || format!("a write to the leader {} failed", World::id(leader)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a node acknowledges a write or answers a consistent read.
+    pub(super) fn serves(&mut self, host: usize) -> Checked<bool> {
+        let (query, by_lease) = (KvQuery::Get { key: "key".into() }.encode(), self.rng.chance(1, 2));
+        Ok(self.request(host, |ticket| NodeInput::Read { by_lease, ticket, query })? || self.try_write(host)?)
+    }
+
+    /// Changes the membership through the leader of `hosts`.
+    pub(super) fn change(&mut self, hosts: &[usize], change: &MemberChange) -> CheckResult {
+        let (leader, changes) = (self.converge(hosts)?, vec![change.clone()]);
+        if self.request(leader, |ticket| NodeInput::ChangeMembers { ticket, changes, decided_on: None })? {
+            return Ok(());
+        }
+        broken(Property::Liveness, || format!("{change:?} failed"))
+    }
+
+    /// Starts `host` and makes it a voter beside `members`.
+    pub(super) fn join(&mut self, members: &[usize], host: usize) -> CheckResult {
+        let (node, all) = (World::id(host), [members, &[host]].concat());
+        self.start(&[host])?;
+        self.change(members, &MemberChange::Add { node, address: String::new() })?;
+        self.change(&all, &MemberChange::Promote(node))?;
+        self.converge(&all)?;
+        self.world.redial();
+        Ok(())
+    }
+
+    /// Forms a cluster of three that holds some writes. Returns the leader, then the followers.
+    pub(super) fn form(&mut self) -> Checked<[usize; 3]> {
+        let founders = self.world.plan.nodes as usize;
+        self.start(&ALL[..founders])?;
+        (founders..ALL.len()).try_for_each(|host| self.join(&ALL[..host], host))?;
+        let leader = self.converge(&ALL)?;
+        self.write(leader, 2)?;
+        self.converge(&ALL)?;
+        Ok(ALL.map(|offset| (leader + offset) % ALL.len()))
+    }
+}

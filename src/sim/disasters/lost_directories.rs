@@ -1,0 +1,114 @@
+//! Nodes start on empty, damaged or outdated data directories.
+
+use super::cluster::{ALL, DataDirectory, SPARE, Scripted, require};
+use crate::check::CheckResult;
+use crate::raft::{Index, MemberChange};
+use crate::sim::coverage::Situation;
+use crate::sim::plan::{MS, SECOND};
+use crate::sim::world::World;
+
+/// Longer than an election takes.
+const ELECTION_US: u64 = 700 * MS;
+
+fn require_no_service(cluster: &mut Scripted<'_>, hosts: &[usize]) -> CheckResult {
+    for &host in hosts {
+        let serves = cluster.serves(host)? || cluster.world.hosts[host].leads().is_some();
+        require(!serves, || format!("{} leads or serves clients, although it has lost data", World::id(host)))?;
+    }
+    Ok(())
+}
+
+/// A majority of the founders is wiped. They found a cluster only while no intact member runs, and stop when one returns.
+pub(super) fn wiped_founders(cluster: &mut Scripted<'_>) -> CheckResult {
+    cluster.form()?;
+    let (wiped, intact) = ALL.split_at(cluster.world.plan.nodes as usize / 2 + 1);
+    cluster.stop(wiped)?;
+    for &host in wiped {
+        cluster.replace_directory(host, DataDirectory::default());
+        require(cluster.world.check_first_start(host).is_err(), || {
+            format!("{} passes the first-start check, although an intact member is running", World::id(host))
+        })?;
+    }
+    cluster.coverage.hit(Situation::FirstStartRefused);
+    cluster.stop(intact)?;
+    cluster.start(wiped)?;
+    // The refusal may also arrive during the election.
+    let head_start_us = cluster.rng.below(SECOND);
+    cluster.run_for(head_start_us)?;
+    cluster.coverage.hit_if(Situation::SecondClusterStopped, cluster.world.leader().is_some());
+    cluster.start(&intact[..1])?;
+    require_no_service(cluster, wiped)?;
+    cluster.stop(intact)?;
+    if cluster.rng.chance(1, 2) {
+        cluster.stop(wiped)?;
+        cluster.start(wiped)?;
+    }
+    cluster.run_for(ELECTION_US)?;
+    require_no_service(cluster, wiped)
+}
+
+/// A founder that starts for the first time must be admitted, even if a later member dials it.
+pub(super) fn late_founder(cluster: &mut Scripted<'_>) -> CheckResult {
+    for host in ALL {
+        if host == 2 && cluster.rng.chance(1, 2) {
+            cluster.join(&ALL[..2], SPARE)?;
+        }
+        let check = cluster.world.check_first_start(host);
+        require(check.is_ok(), || format!("{} has never run, but fails the first-start check", World::id(host)))?;
+        cluster.start(&[host])?;
+    }
+    cluster.converge(&ALL).map(drop)
+}
+
+/// A damaged log makes the founder look like the only voter. It must halt if it is, and recover otherwise.
+pub(super) fn damaged_founder(cluster: &mut Scripted<'_>) -> CheckResult {
+    let has_peers = cluster.rng.chance(1, 2);
+    if has_peers {
+        cluster.form()?;
+    } else {
+        cluster.start(&[0])?;
+        cluster.converge(&[0])?;
+        cluster.write(0, 2)?;
+    }
+    cluster.stop(&ALL)?;
+    cluster.world.hosts[0].disk.lose_synced_from(Index(2));
+    cluster.start(&[0])?;
+    cluster.run_for(ELECTION_US)?;
+    if !has_peers {
+        return require(cluster.has_halted(0), || "the only voter runs on with a part of its log".to_owned());
+    }
+    require_no_service(cluster, &[0])?;
+    cluster.start(&ALL)?;
+    cluster.converge(&ALL).map(drop)
+}
+
+/// Both peers refuse an old copy. It stays out until one has forgotten it and the other has been replaced.
+pub(super) fn readmitted_copy(cluster: &mut Scripted<'_>) -> CheckResult {
+    let [leader, copied, replaced] = cluster.form()?;
+    let copy = cluster.copy_directory(copied);
+    for _ in 0..=cluster.rng.below(2) {
+        cluster.stop(&[copied])?;
+        cluster.start(&[copied])?;
+    }
+    cluster.stop(&[copied])?;
+    cluster.replace_directory(copied, copy);
+    // Enough starts give the copy a higher epoch than the original had.
+    for _ in 0..=cluster.rng.below(3) {
+        cluster.stop(&[copied])?;
+        cluster.start(&[copied])?;
+        require(cluster.world.is_excluded(copied), || "the peers accept an old copy".to_owned())?;
+    }
+    cluster.join(&[leader, replaced], SPARE)?;
+    cluster.records(leader).met.clear();
+    cluster.cut(replaced, None);
+    cluster.world.redial();
+    require(cluster.world.is_excluded(copied), || "the refusal of a current member was dropped".to_owned())?;
+    cluster.heal();
+    cluster.change(&[leader, replaced, SPARE], &MemberChange::Remove(World::id(replaced)))?;
+    cluster.converge(&[leader, SPARE])?;
+    cluster.stop(&[replaced])?;
+    cluster.world.redial();
+    cluster.converge(&[leader, copied, SPARE])?;
+    cluster.coverage.hit(Situation::CopyReadmitted);
+    Ok(())
+}

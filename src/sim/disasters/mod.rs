@@ -1,0 +1,51 @@
+//! Scripts that break Raft's assumptions, to test the defenses that act only then.
+//!
+//! The judge cannot follow a cluster that has lost acknowledged writes, so each script states the result that it expects, such as
+//! a halt with the log intact. One runs on a new cluster after the main run of most seeds, with variations drawn from the seed.
+
+mod cluster;
+mod forged_messages;
+mod lost_directories;
+mod rollbacks;
+
+use cluster::Scripted;
+
+use super::plan::Stream;
+use super::world::World;
+use crate::check::{CheckResult, Violation};
+
+struct Script {
+    name: &'static str,
+    /// Of three nodes. The others join later.
+    founders: u64,
+    run: fn(&mut Scripted<'_>) -> CheckResult,
+}
+
+const SCRIPTS: [Script; 8] = [
+    Script { name: "a restored volume elects a leader that lacks writes", founders: 3, run: rollbacks::unnoticed },
+    Script { name: "a leader notices a restored volume", founders: 3, run: rollbacks::noticed },
+    Script { name: "the sole founder loses its log", founders: 1, run: lost_directories::damaged_founder },
+    Script { name: "the sole founder is wiped", founders: 1, run: lost_directories::wiped_founders },
+    Script { name: "two of three founders are wiped", founders: 3, run: lost_directories::wiped_founders },
+    Script { name: "a founder starts late", founders: 3, run: lost_directories::late_founder },
+    Script { name: "an old copy is readmitted", founders: 3, run: lost_directories::readmitted_copy },
+    Script { name: "a peer sends impossible messages", founders: 3, run: forged_messages::run },
+];
+
+impl World<'_> {
+    /// Runs this seed's script, if it has one.
+    pub(super) fn run_disaster(&mut self) -> CheckResult {
+        let mut rng = self.plan.rng(Stream::Disaster);
+        if !self.plan.operates || self.is_observed() || rng.chance(1, 4) {
+            return Ok(());
+        }
+        let Script { name, founders, run } = SCRIPTS[rng.below(SCRIPTS.len() as u64) as usize];
+        self.trace.line(self.now_us, || format!("on a new cluster: {name}"));
+        let mut cluster = Scripted::new(rng, founders, self.now_us);
+        std::mem::swap(&mut self.trace, &mut cluster.world.trace);
+        let result = run(&mut cluster);
+        std::mem::swap(&mut self.trace, &mut cluster.world.trace);
+        self.coverage.add(&cluster.coverage);
+        result.map_err(|found| Box::new(Violation { evidence: format!("when {name}: {}", found.evidence), ..*found }))
+    }
+}

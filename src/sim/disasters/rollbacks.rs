@@ -1,0 +1,98 @@
+//! A follower is restored from a snapshot of its volume, which no handshake can recognize.
+
+use super::cluster::{ALL, Scripted, require};
+use crate::check::{CheckResult, Violation};
+use crate::raft::{Index, MessageKind};
+use crate::sim::coverage::Situation;
+use crate::sim::plan::{MS, SECOND};
+use crate::sim::world::World;
+
+/// The commit record lags by 100 ms and a tick.
+const RECORDED_WITHIN_US: u64 = 150 * MS;
+
+/// Leaves the only copy of `writes` acknowledged writes on the leader. Returns it, the restored node and the lagging one.
+fn roll_back(cluster: &mut Scripted<'_>, writes: u64) -> Result<[usize; 3], Box<Violation>> {
+    let hosts @ [leader, restored, lagging] = cluster.form()?;
+    let copy = cluster.copy_directory(restored);
+    cluster.stop(&[lagging])?;
+    cluster.write(leader, writes)?;
+    cluster.run_for(RECORDED_WITHIN_US)?;
+    cluster.stop(&[restored])?;
+    cluster.replace_directory(restored, copy);
+    Ok(hosts)
+}
+
+/// The two followers elect a leader. The former leader must halt instead of deleting the writes.
+pub(super) fn unnoticed(cluster: &mut Scripted<'_>) -> CheckResult {
+    let writes = 1 + cluster.rng.below(4);
+    let [former, restored, lagging] = roll_back(cluster, writes)?;
+    cluster.cut(former, None);
+    for _ in 0..cluster.rng.below(3) {
+        cluster.stop(&[former])?;
+        cluster.start(&[former])?;
+    }
+    let log = |cluster: &Scripted<'_>| {
+        let (_, last, chain) = cluster.world.hosts[former].disk.durable();
+        (last, chain)
+    };
+    let (intact, others) = (log(cluster), [restored, lagging]);
+    // The contradiction arrives in a snapshot, in new entries, or after a second election in the entry before them.
+    let variant = cluster.rng.below(3);
+    for host in others.into_iter().filter(|_| variant == 0) {
+        let options = &mut cluster.world.hosts[host].options;
+        (options.snapshot_entries, options.keep_entries, options.keep_in_memory_bytes) = (1, 0, 0);
+    }
+    cluster.start(&others)?;
+    let leader = cluster.converge(&others)?;
+    // A snapshot that ends after the lost writes would show no contradiction.
+    let more = cluster.rng.below(if variant == 0 { writes } else { 6 });
+    cluster.run_for(if variant == 0 { SECOND } else { 0 })?;
+    cluster.write(leader, more)?;
+    if variant == 1 {
+        cluster.stop(&[leader])?;
+        cluster.start(&[leader])?;
+        cluster.converge(&others)?;
+    }
+    cluster.run_for(100 * MS)?;
+    cluster.heal();
+    cluster.wait_for("the former leader to halt", |it| (it.has_halted(former) || log(it) != intact).then_some(()))?;
+    cluster.run_for(100 * MS)?;
+    require(log(cluster) == intact, || {
+        format!("{} has changed the only copy of acknowledged writes", World::id(former))
+    })?;
+    cluster.coverage.hit(Situation::HaltedWithLog);
+    Ok(())
+}
+
+/// The leader reports the loss and then fails. Whatever else happens to the restored node, it must not help elect another.
+pub(super) fn noticed(cluster: &mut Scripted<'_>) -> CheckResult {
+    let writes = 1 + cluster.rng.below(3);
+    let [leader, restored, lagging] = roll_back(cluster, writes)?;
+    cluster.cut(restored, Some(MessageKind::AppendEntries));
+    cluster.start(&[restored])?;
+    cluster.wait_for("the quarantine", |it| it.is_quarantined(restored).then_some(()))?;
+    if cluster.rng.chance(1, 3) {
+        cluster.world.hosts[restored].node_mut().map(crate::node::Node::damage_log);
+    }
+    cluster.run_for(150 * MS)?;
+    cluster.stop(&[leader])?;
+    for _ in 0..cluster.rng.below(3) {
+        cluster.stop(&[restored])?;
+        if cluster.rng.chance(1, 2) {
+            cluster.world.hosts[restored].disk.rot_entry(Index(1 + cluster.rng.below(3)));
+        }
+        cluster.start(&[restored])?;
+    }
+    cluster.start(&[lagging])?;
+    cluster.heal();
+    cluster.run_for(SECOND)?;
+    require(cluster.world.leader().is_none(), || "a node that lacks acknowledged writes was elected".to_owned())?;
+    cluster.start(&[leader])?;
+    cluster.converge(&ALL)?;
+    cluster.run_for(50 * MS)?;
+    cluster.stop(&[restored])?;
+    cluster.start(&[restored])?;
+    require(!cluster.is_quarantined(restored), || "the end of the quarantine was not stored".to_owned())?;
+    cluster.coverage.hit(Situation::RollbackSurvived);
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! Handshakes between simulated nodes. The decisions are those of the TCP transport; only the sockets are missing.
+
+use std::collections::BTreeMap;
+
+use super::world::World;
+use crate::raft::{Epoch, Incarnation, NodeId};
+use crate::transport::cluster_id;
+use crate::transport::tcp::MetStore;
+use crate::transport::tcp::about::MemberIds;
+use crate::transport::tcp::first_start::FirstStart;
+use crate::transport::tcp::introduction::Recollection;
+use crate::transport::tcp::refusals::Refusals;
+
+const CLUSTER_NAME: &str = "sim";
+
+/// What a data directory holds besides the store.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PeerRecords {
+    /// The starts of the store, oldest first. The first one's random number serves as the store's id.
+    pub(super) starts: Vec<Incarnation>,
+    /// The stores of other hosts.
+    pub(super) met: BTreeMap<usize, MetStore>,
+    refusals: Refusals,
+}
+
+pub(super) struct Handshakes {
+    /// By host.
+    pub(super) records: Vec<PeerRecords>,
+    /// For each dialer and acceptor, their incarnations at the last handshake, and whether it succeeded.
+    last: BTreeMap<(usize, usize), ([u64; 2], bool)>,
+    starts: u128,
+}
+
+impl Handshakes {
+    pub(super) fn new(hosts: usize) -> Self {
+        Self { records: vec![PeerRecords::default(); hosts], last: BTreeMap::new(), starts: 0 }
+    }
+
+    pub(super) fn record_start(&mut self, host: usize) {
+        self.starts += 1;
+        let starts = &mut self.records[host].starts;
+        starts.push(Incarnation { epoch: Epoch(starts.len() as u64 + 1), boot: self.starts });
+    }
+
+    pub(super) fn has_met_peers(&self, host: usize) -> bool {
+        !self.records[host].met.is_empty()
+    }
+}
+
+impl World<'_> {
+    pub(super) fn is_excluded(&self, host: usize) -> bool {
+        self.handshakes.as_ref().is_some_and(|handshakes| handshakes.records[host].refusals.excludes_node())
+    }
+
+    /// Whether the transport would deliver a message.
+    pub(super) fn is_admitted(&mut self, from: usize, to: usize) -> bool {
+        let Some(handshakes) = &self.handshakes else { return true };
+        let is_connected = match handshakes.last.get(&(from, to)) {
+            Some((incarnations, success)) if *incarnations == [from, to].map(|host| self.hosts[host].incarnation) => {
+                *success
+            }
+            _ => self.shake_hands(from, to),
+        };
+        is_connected && !self.is_excluded(from) && !self.is_excluded(to)
+    }
+
+    /// The dialer checks the acceptor's store first. Returns whether each accepts the other.
+    fn shake_hands(&mut self, dialer: usize, acceptor: usize) -> bool {
+        let Self { handshakes: Some(Handshakes { records, last, .. }), hosts, .. } = self else { return true };
+        let sides = [(dialer, acceptor), (acceptor, dialer)];
+        let success = sides.into_iter().all(|(checker, checked)| {
+            let starts = records[checked].starts.clone();
+            let Some(first) = starts.first() else { return false };
+            let result = records[checker].met.entry(checked).or_default().meet(first.boot, &starts);
+            if let (Err(refusal), Some(own)) = (result, hosts[checked].members()) {
+                records[checked].refusals.refused(Self::id(checker), refusal, own);
+            }
+            result.is_ok()
+        });
+        for (peer, host) in sides.into_iter().filter(|_| success) {
+            let committed = hosts[peer].members().filter(|members| Some(members.index()) <= hosts[peer].commit());
+            if let Some(own) = hosts[host].members() {
+                records[host].refusals.accepted(Self::id(peer), committed.map(MemberIds::of).as_ref(), own);
+            }
+        }
+        last.insert((dialer, acceptor), ([dialer, acceptor].map(|host| hosts[host].incarnation), success));
+        if !success {
+            self.note_refused_store();
+        }
+        success
+    }
+
+    /// Whether `from` runs, has `to` in its configuration, and can reach its address.
+    fn dials(&self, from: usize, to: usize) -> bool {
+        let is_listed = self.hosts[from].members().is_some_and(|members| members.is_member(Self::id(to)));
+        from != to && is_listed && !self.net.rules().is_cut(Self::id(from), Self::id(to))
+    }
+
+    /// Every node dials the members in its configuration, whether or not it has a message for them.
+    pub(super) fn redial(&mut self) {
+        for from in 0..self.hosts.len() {
+            for to in 0..self.hosts.len() {
+                if self.dials(from, to) && self.hosts[to].is_up() {
+                    self.shake_hands(from, to);
+                }
+            }
+        }
+    }
+
+    /// Runs the check of `--bootstrap-once` for a host with an empty directory. Fails with the member that objects.
+    pub(super) fn check_first_start(&self, host: usize) -> Result<(), NodeId> {
+        let founders = &self.hosts[host].options.configuration;
+        let cluster = cluster_id::of(CLUSTER_NAME, founders, false);
+        let mut evidence = FirstStart::new(CLUSTER_NAME, cluster, founders.members());
+        for peer in (0..self.hosts.len()).filter(|peer| self.dials(*peer, host)) {
+            evidence.on_call(Self::id(peer), cluster);
+            if founders.is_member(Self::id(peer)) {
+                let remembers = self.handshakes.as_ref().is_some_and(|all| all.records[peer].met.contains_key(&host));
+                let reply = if remembers { Recollection::Remembered } else { Recollection::New { cluster } };
+                evidence.on_reply(Self::id(peer), &reply)?;
+            }
+        }
+        evidence.decide()
+    }
+}

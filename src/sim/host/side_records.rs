@@ -1,0 +1,71 @@
+//! Stores the commit and quarantine records with the real writer's code and order, and checks each one against the disk.
+
+use super::Incarnation;
+use crate::check::{CheckResult, Property, broken};
+use crate::node::group::StoreCall;
+use crate::node::store_notes::StoreNotes;
+use crate::node::writer::Job;
+use crate::raft::{Base, Index, Term};
+use crate::sim::coverage::Situation;
+use crate::sim::world::World;
+
+#[derive(Default)]
+pub(super) struct SideRecords {
+    notes: StoreNotes,
+    /// The node's term and commit index when it queued its last commit record.
+    queued_at: (Term, Index),
+}
+
+impl Incarnation {
+    /// Queues the records that the last turn calls for.
+    pub(super) fn queue_records(&mut self, now_us: u64) {
+        let mut has_commit = false;
+        self.records.notes.after_turn(now_us, &mut self.node, &mut |job| {
+            has_commit |= matches!(job, Job::Committed(_));
+            self.queue.add(job);
+        });
+        if has_commit {
+            let status = self.node.status();
+            self.records.queued_at = (status.hard_state.current_term, status.commit);
+        }
+    }
+
+    /// A commit record must be true of the disk, because the node may crash right after it.
+    fn check_commit_record(&self, entry: Base) -> Result<(), String> {
+        let ((hard_state, last, _), (term, commit)) = (self.storage.disk().durable(), self.records.queued_at);
+        let flaw = if hard_state.current_term < term {
+            format!("it is in term {term} and its disk in term {}", hard_state.current_term)
+        } else if entry.position.index > last.index.min(commit) {
+            format!("its commit index is {commit} and its disk ends at {last}")
+        } else {
+            return Ok(());
+        };
+        Err(format!("records entry {} as committed, but {flaw}", entry.position))
+    }
+}
+
+impl World<'_> {
+    /// Makes a call to the store other than `persist`. These take no virtual time.
+    pub(super) fn store_record(&mut self, host: usize, call: StoreCall<'_>) -> CheckResult {
+        let (id, is_judged) = (Self::id(host), self.is_judged(host));
+        let this = &mut self.hosts[host];
+        let Some(incarnation) = &mut this.running else { return Ok(()) };
+        match call {
+            StoreCall::NoteCommitted(entry) => {
+                incarnation
+                    .check_commit_record(entry)
+                    .or_else(|why| broken(Property::Promise, || format!("{id} {why}")))?;
+            }
+            StoreCall::BeginQuarantine(_) => {
+                self.coverage.hit(Situation::LossReported);
+                self.judge.quarantine_stored(id);
+            }
+            StoreCall::EndQuarantine if is_judged => {
+                this.damaged = this.has_rotten_snapshots;
+                self.judge.quarantine_cleared(id);
+            }
+            StoreCall::EndQuarantine | StoreCall::Persist(_) => {}
+        }
+        call.apply(&mut incarnation.storage).or_else(|error| broken(Property::Assertion, || format!("{id}: {error}")))
+    }
+}

@@ -1,0 +1,127 @@
+//! Adds the commit and quarantine records to a custom store, as files in the server's data directory.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
+
+use super::commit_bound::CommitBound;
+use super::files::{Doing as _, OsFiles};
+use super::folder::remove_if_there;
+use super::{Loaded, Snapshots, Storage, StorageError};
+use crate::raft::{Base, Persist};
+use crate::util::durable;
+
+pub(crate) struct WithSideRecords<S> {
+    store: S,
+    commit: CommitBound,
+    /// This file exists during a quarantine, and holds the reason.
+    quarantine: PathBuf,
+}
+
+impl<S: Storage> WithSideRecords<S> {
+    pub(crate) fn open(store: S, data_dir: &Path) -> Result<Self, StorageError> {
+        let mut commit = CommitBound::open(&OsFiles, &data_dir.join("commit"))?;
+        // Earlier releases left the record to the store, which may be a built-in one.
+        commit.raise(store.committed().unwrap_or_default())?;
+        Ok(Self { store, commit, quarantine: data_dir.join("quarantine") })
+    }
+}
+
+impl<S: Storage> Storage for WithSideRecords<S> {
+    fn load(&mut self) -> Result<Loaded, StorageError> {
+        let mut loaded = self.store.load()?;
+        let recovered = &mut loaded.recovered;
+        let last = recovered.entries.last().map_or(recovered.base.position.index, |entry| entry.index);
+        let committed = self.commit.get().position.index;
+        if last < committed && recovered.quarantine.is_none() {
+            self.begin_quarantine(&format!("the store ends at entry {last}, but once had entry {committed}"))?;
+        }
+        match fs::read(&self.quarantine) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            read => {
+                let why = String::from_utf8_lossy(&read.doing("reading", &self.quarantine)?).into_owned();
+                (recovered.quarantine, recovered.promised) = (Some(why), None);
+            }
+        }
+        Ok(loaded)
+    }
+
+    fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
+        self.store.persist(writes)
+    }
+
+    fn settle(&mut self) -> Result<(), StorageError> {
+        self.store.settle()
+    }
+
+    fn idle(&mut self) -> Result<(), StorageError> {
+        self.store.idle()?;
+        self.commit.sync()
+    }
+
+    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
+        durable::replace(&self.quarantine, durable::PRIVATE, why.as_bytes()).doing("writing", &self.quarantine)
+    }
+
+    fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {
+        self.commit.raise(entry)
+    }
+
+    fn committed(&self) -> Option<Base> {
+        Some(self.commit.get())
+    }
+
+    fn end_quarantine(&mut self) -> Result<(), StorageError> {
+        self.store.end_quarantine()?;
+        remove_if_there(&self.quarantine, |path| fs::remove_file(path))?;
+        let directory = durable::parent(&self.quarantine);
+        durable::sync_dir(directory).doing("syncing", directory)
+    }
+
+    fn snapshots(&self) -> Arc<dyn Snapshots> {
+        self.store.snapshots()
+    }
+}
+
+impl<S> Drop for WithSideRecords<S> {
+    fn drop(&mut self) {
+        if let Err(error) = self.commit.sync() {
+            tracing::warn!(%error, "cannot sync the commit record");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::contract::model::{Log, identity, load, put};
+    use crate::storage::memory::{MemoryDisk, MemoryStorage};
+
+    fn open(disk: &MemoryDisk, directory: &Path) -> WithSideRecords<MemoryStorage> {
+        WithSideRecords::open(disk.open(&identity()).unwrap(), directory).unwrap()
+    }
+
+    #[test]
+    fn a_quarantine_survives_restarts_until_it_ends() {
+        let (disk, directory) = (MemoryDisk::new(), tempfile::tempdir().unwrap());
+        open(&disk, directory.path()).begin_quarantine("rolled back").unwrap();
+        for _ in 0..2 {
+            assert_eq!(load(&mut open(&disk, directory.path())).quarantine.as_deref(), Some("rolled back"));
+        }
+        open(&disk, directory.path()).end_quarantine().unwrap();
+        assert_eq!(load(&mut open(&disk, directory.path())).quarantine, None);
+    }
+
+    #[test]
+    fn the_commit_record_survives_a_restart_and_reveals_an_older_store() {
+        let (disk, directory, mut log) = (MemoryDisk::new(), tempfile::tempdir().unwrap(), Log::default());
+        put(&mut open(&disk, directory.path()), &[log.append(1, 2, 1)]);
+        let older = disk.copy();
+        put(&mut open(&disk, directory.path()), &[log.append(1, 1, 1)]);
+        let entry = Base { position: log.last(), chain: log.chain() };
+        open(&disk, directory.path()).note_committed(entry).unwrap();
+        assert_eq!(open(&disk, directory.path()).committed(), Some(entry));
+        assert_eq!(load(&mut open(&disk, directory.path())).quarantine, None);
+        assert!(load(&mut open(&older, directory.path())).quarantine.is_some());
+    }
+}

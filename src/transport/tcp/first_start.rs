@@ -1,0 +1,58 @@
+//! Decides whether a node with an empty data directory may found its cluster. The server and the simulator share these rules.
+
+use super::introduction::Recollection;
+use crate::raft::NodeId;
+use crate::transport::cluster_id;
+use crate::util::mutants::mutant;
+
+/// The evidence that `--bootstrap-once` has collected.
+pub(crate) struct FirstStart<'a> {
+    name: &'a str,
+    /// The id that the cluster would get.
+    cluster: u128,
+    founders: Vec<NodeId>,
+    /// A founder is running and has never met this node.
+    is_expected: bool,
+    /// A member that joined later has dialed this node.
+    later_member: Option<NodeId>,
+}
+
+impl<'a> FirstStart<'a> {
+    pub(crate) const fn new(name: &'a str, cluster: u128, founders: Vec<NodeId>) -> Self {
+        Self { name, cluster, founders, is_expected: false, later_member: None }
+    }
+
+    /// Records a founder's reply. Fails with that founder if the reply shows an earlier cluster.
+    pub(crate) fn on_reply(&mut self, peer: NodeId, reply: &Recollection) -> Result<(), NodeId> {
+        match *reply {
+            Recollection::Remembered => Err(peer),
+            // The cluster was recovered or restored without this node.
+            Recollection::New { cluster }
+                if cluster >> 1 != self.cluster >> 1 && cluster_id::has_name(cluster, self.name) =>
+            {
+                Err(peer)
+            }
+            Recollection::New { .. } => {
+                self.is_expected = true;
+                Ok(())
+            }
+        }
+    }
+
+    /// Records that a node of `cluster` has dialed this one.
+    pub(crate) fn on_call(&mut self, caller: NodeId, cluster: u128) {
+        if !self.founders.contains(&caller) && cluster_id::has_name(cluster, self.name) {
+            mutant!("C05", self.later_member = Some(caller));
+        }
+    }
+
+    /// Whether a founder still waits for this node, so that there is no need to listen for other members.
+    pub(crate) const fn is_expected(&self) -> bool {
+        self.is_expected
+    }
+
+    /// Fails with the member that shows an earlier cluster. Later members also dial a founder that merely starts late.
+    pub(crate) fn decide(&self) -> Result<(), NodeId> {
+        self.later_member.filter(|_| !self.is_expected).map_or(Ok(()), Err)
+    }
+}

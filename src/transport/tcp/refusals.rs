@@ -1,0 +1,66 @@
+//! Decides when a peer's refusal of this node's store begins and ends. The transport and the simulator share these rules.
+//!
+//! One peer that remembers another store, or a later start, proves that this node has lost data. Peers that cannot know this
+//! would still accept it: two wiped nodes of three would elect each other and serve an empty state. So a single refusal excludes
+//! the node from the whole cluster.
+
+use std::collections::BTreeSet;
+
+use super::about::MemberIds;
+use super::handshake::PeerRefusal;
+use crate::raft::{Configuration, NodeId};
+use crate::util::mutants::mutant;
+
+/// The peers that refuse this node's store.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Refusals(pub(super) BTreeSet<NodeId>);
+
+impl Refusals {
+    pub(crate) fn excludes_node(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Records a refusal, whichever side dialed. `own` is the newest configuration in this node's log.
+    ///
+    /// The peer need not be in `own`, because a wiped founder has forgotten the members that joined later.
+    pub(crate) fn refused(&mut self, peer: NodeId, refusal: PeerRefusal, own: &Configuration) {
+        // A removed member does not know that an operator has readmitted this copy.
+        let is_outdated = matches!(refusal, PeerRefusal::OldEpoch { .. }) && own.has_removed(peer);
+        if refusal.is_about_store() && !is_outdated && mutant!("C02", true, own.is_member(peer)) {
+            self.0.insert(peer);
+        }
+    }
+
+    /// Records that a peer accepts this node, and drops the refusals of nodes that its `committed` members no longer include.
+    pub(crate) fn accepted(&mut self, peer: NodeId, committed: Option<&MemberIds>, own: &Configuration) {
+        // If `own` also skips the id, both nodes may be in a second cluster that never had that member.
+        let was_removed = |node| committed.is_some_and(|members| members.has_removed(node)) && !own.has_removed(node);
+        self.0.retain(|node| *node != peer && !mutant!("C04", was_removed(*node), false));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::Epoch;
+
+    #[test]
+    fn a_second_cluster_cannot_lift_a_refusal() {
+        let second = Configuration::new([1, 4].map(NodeId));
+        let mut refusals = Refusals::default();
+        refusals.refused(NodeId(2), PeerRefusal::Store, &second);
+        refusals.accepted(NodeId(4), Some(&MemberIds::of(&second)), &second);
+        assert!(refusals.excludes_node());
+    }
+
+    #[test]
+    fn a_removed_member_cannot_exclude_a_readmitted_copy() {
+        let mut refusals = Refusals::default();
+        refusals.refused(
+            NodeId(2),
+            PeerRefusal::OldEpoch { newest: Epoch(3) },
+            &Configuration::new([1, 3, 4].map(NodeId)),
+        );
+        assert!(!refusals.excludes_node());
+    }
+}

@@ -1,0 +1,111 @@
+//! Nodes whose data directory a peer refuses.
+
+use crate::support::command::{Owned, Ran};
+use crate::support::nodes::free_ports;
+use crate::support::shell::Shell;
+use crate::support::wait::{retry, until};
+
+/// A cluster that n1 has founded alone.
+struct Grown {
+    nodes: [Option<Owned>; 5],
+    shell: Shell,
+    ports: Vec<u16>,
+}
+
+impl Grown {
+    fn new() -> Self {
+        let mut cluster = Self { nodes: Default::default(), shell: Shell::new(), ports: free_ports(10) };
+        cluster.start(1);
+        cluster.expect(&[1], "submit SET k old", 0, "");
+        cluster.add(2);
+        cluster.add(3);
+        cluster
+    }
+
+    fn address(&self, place: usize) -> String {
+        format!("127.0.0.1:{}", self.ports[place])
+    }
+
+    fn start(&mut self, id: usize) {
+        self.nodes[id] = None;
+        let how = if id == 1 { "--bootstrap --peers 1=" } else { "--join " };
+        let [founder, peer, control] = [1, id, id + 5].map(|place| self.address(place));
+        let line = format!(
+            "exec raft-tui node --id {id} -d n{id} --listen {peer} --control {control} {how}{founder} &> out{id}"
+        );
+        self.nodes[id] = Some(Owned(self.shell.command(&line).spawn().expect("the node should start")));
+    }
+
+    fn add(&mut self, id: usize) {
+        self.start(id);
+        self.expect(&[1], &format!("ctl member add n{id} {} --arm test --yes", self.address(id)), 0, "");
+    }
+
+    fn expect(&self, ids: &[usize], arguments: &str, code: i32, text: &str) -> Ran {
+        let endpoints: Vec<_> = ids.iter().map(|id| self.address(id + 5)).collect();
+        retry(|| {
+            let ran = self.shell.run(&format!("raft-tui {arguments} --endpoints {}", endpoints.join(",")));
+            if ran.code == code && ran.has(&[text]) { Ok(ran) } else { Err(format!("{arguments}: {ran:?}")) }
+        })
+    }
+
+    fn wait_for_refusals(&self, id: usize, peers: &str) {
+        until("the refusals", || self.shell.run(&format!("cat n{id}/refused-by")).text == peers);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_wiped_founder_stops_serving_when_a_later_member_dials_it() {
+    let mut cluster = Grown::new();
+    cluster.expect(&[1], "ctl wait converged", 0, "");
+    cluster.nodes = Default::default();
+    cluster.shell.ok("rm -r n1");
+    cluster.start(1);
+    cluster.expect(&[1], "submit SET k second", 0, "");
+    cluster.start(2);
+    cluster.start(3);
+    cluster.wait_for_refusals(1, "2 3");
+    cluster.expect(&[1, 2, 3], "check --expect 3", 2, "n1 may have acknowledged writes in a second cluster");
+    cluster.expect(&[1, 2, 3], "read k", 0, "old");
+    for request in ["submit SET k lost", "read k", "read k --level local", "snapshot save backup"] {
+        let ran = cluster.shell.run(&format!("raft-tui {request} --timeout 1s --endpoints {}", cluster.address(6)));
+        assert!(![0, 64].contains(&ran.code), "{request}: {ran:?}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_refusal_ends_when_its_member_is_removed() {
+    let mut cluster = Grown::new();
+    cluster.nodes[3] = None;
+    cluster.shell.ok("cp -a n3 copy");
+    cluster.start(3);
+    for peer in [2, 1] {
+        cluster.expect(&[1], &format!("ctl transfer n{peer} --arm test --yes"), 0, "");
+        cluster.expect(&[1], "read k --via n3", 0, "old");
+    }
+    cluster.nodes[3] = None;
+    cluster.shell.ok("rm -r n3 && mv copy n3");
+    cluster.start(3);
+    cluster.wait_for_refusals(3, "1 2");
+    cluster.nodes[1] = None;
+    cluster.shell.ok("rm n1/peers");
+    cluster.start(1);
+    cluster.wait_for_refusals(3, "2");
+    cluster.add(4);
+    cluster.expect(&[1], "ctl member remove n2 --arm test --yes", 0, "");
+    cluster.expect(&[1], "read k --via n3", 0, "old");
+}
+
+#[test]
+#[ignore = "slow"]
+fn why_finds_an_outage_in_the_journals() {
+    let mut cluster = Grown::new();
+    cluster.expect(&[1], "ctl transfer n2 --arm test --yes", 0, "");
+    (cluster.nodes[1], cluster.nodes[3]) = (None, None);
+    cluster.expect(&[2], "why outage -o jsonl", 0, r#""reason":"interrupted""#);
+    cluster.start(1);
+    cluster.expect(&[1, 2], "submit SET k new", 0, "");
+    cluster.expect(&[1, 2], "why outage", 0, "writes stopped for at least");
+}
