@@ -54,6 +54,8 @@ mod order;
 mod outcomes;
 mod promises;
 mod property;
+#[doc(hidden)]
+pub mod revisions;
 mod sessions;
 mod snapshots;
 mod state_machine_safety;

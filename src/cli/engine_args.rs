@@ -275,7 +275,7 @@ fn credentials(cluster: &ClusterContext, engine: EngineKind) -> Result<Option<Cr
         (None, None) => return Ok(None),
     };
     let password = password.or(inline).ok_or_else(|| TargetError::Setting("--user needs --password-file".into()))?;
-    Ok(Some(Credentials { user, password }))
+    Ok(Some(Credentials { user, password, password_file: cluster.password_file.clone() }))
 }
 
 fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<ClientTls>> {

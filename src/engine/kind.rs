@@ -1,5 +1,6 @@
 //! The engines that an address can name, and the options that they share.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::ForeignEngine;
@@ -7,6 +8,7 @@ use super::nomad::{CONSUL, NOMAD};
 use super::polled::tls::ClientTls;
 use crate::model::Access;
 use crate::raft::NodeId;
+use crate::util::text::{absolute_shell_path, shell_word};
 
 /// The engines that an address can name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +59,18 @@ impl ClientVariables {
         token_in_home: "",
         use_tls: "",
     };
+
+    /// Prefixes a suggested command with the variables that send it to the watched cluster, whatever the shell has set.
+    pub(super) fn command(&self, options: &EngineOptions, address: &str, command: &str) -> String {
+        let scheme = if options.tls.is_some() { "https" } else { "http" };
+        let mut words = vec![format!("{}={scheme}://{address}", self.endpoints)];
+        if let Some(tls) = &options.tls {
+            let files = [self.ca, self.cert, self.key].into_iter().zip(&tls.files);
+            words.extend(files.map(|(name, file)| format!("{name}={}", absolute_shell_path(file))));
+            words.extend(tls.server_name.iter().map(|name| format!("{}={}", self.server_name, shell_word(name))));
+        }
+        format!("{} {command}", words.join(" "))
+    }
 }
 
 impl EngineKind {
@@ -135,6 +149,8 @@ impl std::fmt::Display for Scheme {
 pub struct Credentials {
     pub user: String,
     pub password: String,
+    /// Where the password was read, unless it came from the environment.
+    pub password_file: Option<PathBuf>,
 }
 
 /// How to reach the members of a cluster.

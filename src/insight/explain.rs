@@ -162,6 +162,7 @@ impl Evidence<'_> {
         let mut broken = self.broken(None);
         broken.retain(|(_, hold)| !names_node_of(&missing, hold));
         missing.extend(broken);
+        missing.retain(|(node, _)| !self.is_stray(*node));
         missing.extend(view.nodes.iter().flat_map(|node| self.symptoms(node)));
         missing
     }
@@ -170,7 +171,9 @@ impl Evidence<'_> {
     fn symptoms(&self, node: &NodeView) -> Vec<(NodeId, Hold)> {
         let slow = self.disk_trouble(node).filter(|hold| matches!(hold, Hold::SlowSync { .. }));
         let not_serving = (self.fails_reads(node) && self.leader().is_some()).then_some(Hold::NotServing);
-        let holds = [slow, not_serving, self.restarts(node.id), self.lateness(node.id)];
+        let diverged = self.has_diverged(node.id).then_some(Hold::Diverged);
+        let stray = self.is_stray(node.id).then_some(Hold::OtherCluster);
+        let holds = [diverged, stray, slow, not_serving, self.restarts(node.id), self.lateness(node.id)];
         holds.into_iter().flatten().map(|hold| (node.id, hold)).collect()
     }
 
@@ -178,6 +181,7 @@ impl Evidence<'_> {
     fn why_behind(&self, node: NodeId) -> Option<Reason> {
         let Some(it) = self.view.node(node) else { return Some(Reason::NoSuchNode { node }) };
         let hold = match self.leader() {
+            _ if self.is_stray(node) => return Some(Reason::NodeBehind { missing: self.symptoms(it) }),
             Some(leader) if leader.id == node => {
                 let missing = self.symptoms(it);
                 let reason = if missing.is_empty() { Reason::InStep { node } } else { Reason::NodeBehind { missing } };
@@ -206,7 +210,8 @@ impl Evidence<'_> {
         if view.stopped {
             return Reason::ClockStopped;
         }
-        if let Some(alarm) = view.alarms.iter().find(|alarm| alarm.kind.stops_writes()) {
+        let blocking = view.alarms.iter().filter(|alarm| alarm.kind.stops_writes());
+        if let Some(alarm) = blocking.min_by_key(|alarm| alarm.kind != AlarmKind::Corrupt) {
             let database = view.node(alarm.about).and_then(|node| node.vitals.database);
             let database = database.filter(|_| alarm.kind == AlarmKind::NoSpace);
             return Reason::Refuses { node: alarm.about, kind: alarm.kind.clone(), text: alarm.text.clone(), database };
@@ -332,6 +337,8 @@ impl Evidence<'_> {
             | Hold::Unreachable { .. }
             | Hold::Excluded { .. }
             | Hold::Leaderless
+            | Hold::Diverged
+            | Hold::OtherCluster
             | Hold::NotServing
             | Hold::DiskStuck { .. }
             | Hold::SlowSync { .. }

@@ -5,7 +5,8 @@
 //! | `evidence.rs` | who is there and who leads, by the best evidence there is |
 //! | `verdict.rs` | the verdict on writes: unknown, stalled, slow, idle or ok |
 //! | `explain.rs` | why, and the operation that fixes it |
-//! | `next_step.rs` | the evidence for a reason, and what to do about it |
+//! | `integrity.rs` | different data, and second clusters |
+//! | `next_step.rs`, `procedures.rs` | the evidence for a reason, and what to do about it |
 //! | `elections.rs` | past elections and restarts |
 //! | `leaderless.rs`, `entries.rs` | why no node leads; why an entry is not committed, or gone |
 //! | `links.rs` | what probes and byte counters found of the links between nodes |
@@ -34,12 +35,14 @@ mod forecast;
 mod forecast_words;
 pub mod group_list;
 mod history;
+mod integrity;
 mod leaderless;
 mod links;
 pub mod logs;
 mod moments;
 mod next_step;
 mod outages;
+mod procedures;
 mod questions;
 mod reason;
 pub mod report;
@@ -58,6 +61,7 @@ pub use forecast_words::{
     sentence as forecast_sentence,
 };
 pub use history::History;
+pub use integrity::second_clusters;
 pub use links::{MeasuredLink, Reachability, broken_links, groups, link};
 pub use moments::{Lately, lately};
 pub use next_step::NextStep;

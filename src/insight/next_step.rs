@@ -22,7 +22,7 @@ pub struct NextStep {
 }
 
 impl NextStep {
-    fn say(text: impl AsRef<str>) -> Self {
+    pub(super) fn say(text: impl AsRef<str>) -> Self {
         Self { text: safe(text.as_ref()), command: None }
     }
 }
@@ -34,7 +34,7 @@ impl std::fmt::Display for NextStep {
     }
 }
 
-fn address(node: &NodeView) -> &str {
+pub(super) fn address(node: &NodeView) -> &str {
     node.reach.as_ref().map(|reach| reach.address.as_str()).filter(|address| !address.is_empty()).unwrap_or("HOST:PORT")
 }
 
@@ -55,23 +55,6 @@ fn reach_from_here(it: &NodeView) -> NextStep {
 }
 
 impl Evidence<'_> {
-    /// The engine's procedure, filled in for one member.
-    fn procedure(&self, repair: Repair, node: NodeId) -> Option<NextStep> {
-        let (procedure, it) = (self.view.engine.procedure(repair)?, self.view.node(node)?);
-        let id = it.label.as_ref().map_or_else(|| node.to_string(), |label| label.native_id.clone());
-        let fill = |template: &str| {
-            let filled = template
-                .replace("{id}", &id)
-                .replace("{address}", address(it))
-                .replace("{leader_address}", self.leader().map_or("HOST:PORT", address))
-                .replace("{new}", &self.view.members.next_id().to_string())
-                // Last, because a member's name may look like a placeholder.
-                .replace("{node}", &node.to_string());
-            safe(&filled)
-        };
-        Some(NextStep { text: fill(&procedure.steps), command: procedure.command.as_deref().map(fill) })
-    }
-
     /// The reporting node whose log is the best to continue from.
     fn best_survivor(&self) -> Option<NodeId> {
         let intact = self.reporting().filter(|node| self.exclusion(node.id).is_none());
@@ -81,16 +64,20 @@ impl Evidence<'_> {
     /// What to do about a reason; `None` if nothing is wrong, or the problem passes by itself.
     pub(super) fn next_step(&self, reason: &Reason) -> Option<NextStep> {
         let of_nodes = || reason.missing().iter().find_map(|(node, hold)| self.step_for(*node, hold));
+        let is_past = matches!(reason, Reason::Interrupted { .. } | Reason::InterruptedEarlier { .. });
         match reason {
+            _ if is_past => None,
+            _ if let Some(step) = self.integrity_step() => Some(step),
             Reason::Refuses { kind: AlarmKind::NoSpace, node, .. } => {
                 let has_room = |it: &NodeView| {
                     it.vitals
                         .database
                         .is_some_and(|database| database.quota_bytes.is_some() && !is_nearly_full(&database))
                 };
-                self.procedure(if self.reporting().all(has_room) { Repair::ClearAlarm } else { Repair::Reclaim }, *node)
+                let all_have_room = self.view.nodes.iter().all(|it| self.reports(it) && has_room(it));
+                let through = self.leader().map_or(*node, |leader| leader.id);
+                self.procedure(if all_have_room { Repair::ClearAlarm } else { Repair::Reclaim }, through)
             }
-            Reason::Refuses { node, .. } => self.procedure(Repair::Replace, *node),
             Reason::TooFewRun { missing, .. } => Some(self.restore_majority(missing)),
             Reason::NobodyCanWin { missing } if self.has_lost_majority(missing) => {
                 self.procedure(Repair::Recover, self.best_survivor()?)
@@ -115,7 +102,6 @@ impl Evidence<'_> {
                     Some(NextStep::say(format!("{causes}; if there are none, raise the election timeout")))
                 })
             }
-            Reason::Interrupted { .. } => None,
             Reason::Good { .. } => of_nodes()
                 .or_else(|| self.upkeep_step())
                 .or_else(|| Some(reach_from_here(self.unreached(reason).next()?.0))),
@@ -140,7 +126,14 @@ impl Evidence<'_> {
         } else {
             format!("start {nodes}")
         };
-        match self.best_survivor().and_then(|survivor| self.procedure(Repair::Recover, survivor)) {
+        // A recovery discards the others' data, so it is no answer to members that are merely sealed or paused.
+        let is_alive =
+            |voter| missing.iter().all(|(node, hold)| *node != voter || matches!(hold, Hold::Sealed | Hold::Paused));
+        match self
+            .best_survivor()
+            .filter(|_| !self.view.members.is_majority(is_alive))
+            .and_then(|survivor| self.procedure(Repair::Recover, survivor))
+        {
             Some(recover) => NextStep::say(format!("{first}. Only if their data is lost: {recover}")),
             None => NextStep::say(first),
         }
@@ -152,9 +145,17 @@ impl Evidence<'_> {
     }
 
     fn upkeep_step(&self) -> Option<NextStep> {
-        let with = |test: fn(&_) -> bool| self.reporting().find(|node| node.vitals.database.as_ref().is_some_and(test));
-        let fragmented = || self.procedure(Repair::Defragment, with(is_fragmented)?.id);
-        fragmented().or_else(|| self.procedure(Repair::Reclaim, with(is_nearly_full)?.id))
+        let with = |test: fn(&_) -> bool| {
+            let voters =
+                self.reporting().filter(|node| !node.is_learner && node.vitals.database.as_ref().is_some_and(test));
+            voters.min_by_key(|node| node.is_leader())
+        };
+        // Defragmenting a voter that the majority needs would stop writes.
+        let fragmented = with(is_fragmented).filter(|_| self.view.nodes.iter().all(|node| self.reports(node)));
+        match fragmented {
+            Some(node) => self.procedure(Repair::Defragment, node.id),
+            None => self.procedure(Repair::Reclaim, with(is_nearly_full)?.id),
+        }
     }
 
     fn step_for(&self, node: NodeId, hold: &Hold) -> Option<NextStep> {
@@ -167,13 +168,19 @@ impl Evidence<'_> {
             Hold::Sealed => return self.procedure(Repair::Unseal, node),
             Hold::Paused => format!("resume the process of {node}"),
             Hold::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
-            Hold::Unreachable { failure: ConnectFailure::Refused, .. } => {
-                return Some(match self.procedure(Repair::Replace, node).and_then(|replace| replace.command) {
-                    Some(command) => NextStep::say(format!(
-                        "start {node}. Only if its data is lost, replace it with a new member, starting with `{command}`"
-                    )),
-                    None => NextStep::say(format!("start {node}")),
-                });
+            Hold::Unreachable { failure: ConnectFailure::Refused, silent_us } => {
+                // A closed API port does not show that the member is gone; the leader must miss it too.
+                return Some(
+                    match silent_us
+                        .and_then(|_| self.procedure(Repair::Replace, node))
+                        .and_then(|replace| replace.command)
+                    {
+                        Some(command) => NextStep::say(format!(
+                            "start {node}. Only if its data is lost, replace it with a new member, starting with `{command}`"
+                        )),
+                        None => NextStep::say(format!("start {node}")),
+                    },
+                );
             }
             Hold::Unreachable { failure: ConnectFailure::NoAnswer, .. } => {
                 format!("the process of {node} may be frozen or overloaded: inspect it on its host, and restart it")
@@ -205,6 +212,8 @@ impl Evidence<'_> {
                 format!("send clients to the other members, and check the network between {node} and them")
             }
             Hold::Starting
+            | Hold::Diverged
+            | Hold::OtherCluster
             | Hold::Cut { .. }
             | Hold::Link { .. }
             | Hold::Quarantined
@@ -252,7 +261,12 @@ impl Evidence<'_> {
         let is_fine = reason.is_good() && reason.missing().is_empty();
         // Nodes know causes that do not show in their Raft state, such as a refused data directory.
         let is_told = |kind: &AlarmKind| matches!(kind, AlarmKind::Halted { .. }) || kind.stops_writes();
-        let alarms = self.view.distinct_alarms().into_iter().filter(|alarm| !is_fine && !is_told(&alarm.kind));
+        let is_urgent = |kind: &AlarmKind| matches!(kind, AlarmKind::Diverged { .. } | AlarmKind::OtherCluster { .. });
+        let alarms = self
+            .view
+            .distinct_alarms()
+            .into_iter()
+            .filter(|alarm| is_urgent(&alarm.kind) || !is_fine && !is_told(&alarm.kind));
         lines.extend(alarms.map(|alarm| format!("alarm on {}: {}", alarm.node, alarm.text)));
         if matches!(reason, Reason::Good { .. }) {
             lines.extend(self.unreached(reason).map(|(it, why)| format!("this console cannot reach {}: {why}", it.id)));

@@ -47,6 +47,10 @@ pub enum Hold {
     Leaderless,
     /// Reads through it fail, or get no answer.
     NotServing,
+    /// Its data differs from the majority's.
+    Diverged,
+    /// Another cluster responds at its address.
+    OtherCluster,
     /// It has completed no sync for so long, in microseconds, although it has entries to write.
     DiskStuck {
         for_us: u64,
@@ -423,6 +427,8 @@ impl Hold {
             Self::Starting => "starting",
             Self::Unheard | Self::Unreachable { silent_us: None, .. } => "unheard",
             Self::Excluded { .. } => "excluded",
+            Self::Diverged => "diverged",
+            Self::OtherCluster => "other-cluster",
             Self::Leaderless => "no-leader",
             Self::NotServing => "not-serving",
             Self::Restarts { .. } => "restarts",

@@ -38,6 +38,8 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
         None => String::new(),
         Some(Hold::Down) => format!("{names} {are} down"),
         Some(Hold::NotJoined) => format!("{names} {} added but never joined", if is_one { "was" } else { "were" }),
+        Some(Hold::Diverged) => format!("the data of {names} differs from the majority's"),
+        Some(Hold::OtherCluster) => format!("another cluster responds at the address of {names}"),
         Some(Hold::Sealed) => format!("{names} {are} sealed"),
         Some(Hold::Paused) => format!("{names} {are} paused"),
         Some(Hold::Halted) => format!("{names} halted"),

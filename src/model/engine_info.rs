@@ -23,12 +23,15 @@ pub enum Repair {
     ClearAlarm,
     /// Unseal a member.
     Unseal,
+    /// Find out which members hold different data.
+    CompareData,
 }
 
 /// How to carry out a [`Repair`] on one engine.
 ///
-/// Both texts may contain placeholders for the member concerned: `{node}` for its name, `{id}` for the id that the engine's
-/// tools take, and `{address}`; also `{leader_address}`, and `{new}` for the id of a new member.
+/// Both texts may contain placeholders for the member concerned: `{node}` for its name in this console, `{name}` and `{id}`
+/// for those that the engine's tools take, and `{address}`; also `{leader_address}`, and `{new}` for the id of a new member. In the
+/// command, each value is quoted for the shell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Procedure {
     pub repair: Repair,

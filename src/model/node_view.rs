@@ -181,6 +181,9 @@ pub struct MemberLabel {
     pub native_id: String,
     /// Where its peers wait for it, if it was added and has never joined.
     pub awaited_at: Option<String>,
+    /// Its id and name exactly as the server sent them, which may be unsafe to show. Recordings omit them.
+    #[serde(skip)]
+    pub verbatim: Option<(String, String)>,
 }
 
 /// Why the console cannot reach a member.

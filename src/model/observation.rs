@@ -396,6 +396,14 @@ impl ClusterView {
         out
     }
 
+    /// The most specific alarm that says that the members hold different data.
+    #[must_use]
+    pub fn data_alarm(&self) -> Option<&Alarm> {
+        let kinds =
+            [AlarmKind::Diverged { is_outlier: true }, AlarmKind::Diverged { is_outlier: false }, AlarmKind::Corrupt];
+        kinds.iter().find_map(|kind| self.alarms.iter().find(|alarm| alarm.kind == *kind))
+    }
+
     /// The alarms with one for each cause: several nodes often report the same problem.
     #[must_use]
     pub fn distinct_alarms(&self) -> Vec<&Alarm> {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, timeout};
 
+use crate::check::revisions::RevisionSample;
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::{
@@ -70,6 +71,8 @@ pub struct MemberState {
     pub members: Vec<Member>,
     /// Their names, if the engine has any.
     pub labels: Vec<(NodeId, MemberLabel)>,
+    /// Recent revisions of its data, newest first, if the engine has any.
+    pub revisions: Vec<RevisionSample>,
     /// Events that its observers were too slow for.
     pub dropped_details: u64,
     pub surroundings: Surroundings,

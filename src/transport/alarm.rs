@@ -38,6 +38,10 @@ pub enum AlarmKind {
     LateMessages,
     /// A certificate is near the end of its lifetime, or past it.
     CertificateExpiry,
+    /// Members hold different data. If `is_outlier`, the one that the alarm is about differs from a majority that agrees.
+    Diverged { is_outlier: bool },
+    /// An address serves another cluster. If `is_member`, it is the address of the member that the alarm is about.
+    OtherCluster { is_member: bool },
 }
 
 impl AlarmKind {
@@ -51,7 +55,8 @@ impl AlarmKind {
             Self::Certificate | Self::CertificateExpiry => "certificate",
             Self::Identity => "identity",
             Self::Address => "address",
-            Self::Settings => "settings",
+            Self::Settings | Self::OtherCluster { .. } => "settings",
+            Self::Diverged { .. } => "diverged",
             Self::Halted { .. } => "halted",
             Self::Violation { .. } => "violation",
             Self::Disk => "disk",

@@ -90,6 +90,12 @@ impl NewFile {
         }
     }
 
+    /// The unpublished file, for reading what was written.
+    #[must_use]
+    pub fn as_file(&self) -> &File {
+        self.file.as_file()
+    }
+
     /// Syncs it and gives it its name. Unless it `replaces` what has that name, it fails with `AlreadyExists` then.
     pub fn publish(self, replaces: bool) -> io::Result<()> {
         let Self { file, path } = self;

@@ -358,6 +358,12 @@ pub fn shell_path(path: impl AsRef<std::ffi::OsStr>) -> String {
     if path.len() > 1 && path.starts_with('-') { shell_word(&format!("./{path}")) } else { shell_word(&path) }
 }
 
+/// Like [`shell_path`], for a command that may be run in another directory.
+#[must_use]
+pub fn absolute_shell_path(path: &std::path::Path) -> String {
+    shell_path(std::path::absolute(path).as_deref().unwrap_or(path))
+}
+
 /// Aligns rows of cells in columns that are two spaces apart.
 #[must_use]
 pub fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {

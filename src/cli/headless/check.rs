@@ -4,7 +4,7 @@
 //! | --- | --- | --- | --- |
 //! | 0 | 0 | `OK` | all nodes are there and follow |
 //! | 1 | 3 | `WARNING` | writes are slow, a node is missing, behind, silent, in quarantine or without its leader, there is an alarm or a stale leader, a link is broken, members run different versions, or a figure is beyond its limit |
-//! | 2 | 4 | `CRITICAL` | writes are stalled, a rule of Raft was broken, or a critical threshold is exceeded |
+//! | 2 | 4 | `CRITICAL` | writes are stalled, a rule of Raft was broken, members hold different data or form a second cluster, or a critical threshold is exceeded |
 //! | 3 | 5 | `UNKNOWN` | no node reports; without `--sysexits` also a wrong command line or a refused token |
 //!
 //! Kept true: always exactly one line, or one document; the worst finding decides, all of them are told; the exit code
@@ -21,6 +21,8 @@ use tokio::time::Instant;
 use super::super::Exit;
 use super::super::lines::Form;
 use super::{Endpoints, Output, OutputArguments, time};
+use crate::check::live::RuleView;
+use crate::check::revisions::NOT_COMPARED;
 use crate::insight::group_list::{GroupList, GroupState};
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Presence, Reason, Upkeep, UpkeepLimits, Verdict};
@@ -335,9 +337,12 @@ impl Findings {
             Verdict::Slow { .. } => found.warnings.push(insight::sentence(view)),
             Verdict::Unknown { .. } | Verdict::Idle | Verdict::Ok { .. } => {}
         }
-        if let violated @ SafetyVerdict::Violated { .. } = view.safety.verdict() {
+        if let violated @ SafetyVerdict::Violated { evidence, .. } = &view.safety.verdict()
+            && !found.critical.iter().any(|finding| finding.contains(evidence))
+        {
             found.critical.push(format!("safety {}", safe(&violated.to_string())));
         }
+        found.critical.extend(insight::second_clusters(view));
         found.passing += usize::from(awaits_leader(view));
         if view.is_polled() && !view.knows_voters() {
             found.warnings.push("the membership is unknown".to_owned());
@@ -371,7 +376,9 @@ impl Findings {
         found.warnings.extend(Some(insight::broken_links(view)).filter(|broken| !broken.is_empty()));
         // The verdict, the run states and the limits already cover these alarms.
         let is_new = |alarm: &&Alarm| {
-            !alarm.kind.stops_writes() && !matches!(alarm.kind, AlarmKind::Halted { .. } | AlarmKind::CertificateExpiry)
+            view.data_alarm() != Some(alarm)
+                && !alarm.kind.stops_writes()
+                && !matches!(alarm.kind, AlarmKind::Halted { .. } | AlarmKind::CertificateExpiry)
         };
         let alarms = view
             .distinct_alarms()
@@ -521,7 +528,10 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
     let leases = lease_reads.filter(|on| *on).map(|_| LEASE_READS.to_owned());
     let missing = insight::missing_sources(view);
     let findings = found.critical.iter().chain(&found.warnings).cloned();
-    let notes = [groups.map(GroupList::summary), learners, safe, leases].into_iter().flatten();
+    let is_uncompared =
+        |line: &RuleView| matches!(&line.verdict, SafetyVerdict::Unknown { why } if why == NOT_COMPARED);
+    let uncompared = view.safety.rules.iter().any(is_uncompared).then(|| NOT_COMPARED.to_owned());
+    let notes = [groups.map(GroupList::summary), learners, safe, uncompared, leases].into_iter().flatten();
     let told: Vec<_> = findings.chain(leads).chain(facts).chain(notes).chain(missing).collect();
     // What is before the bar is for people; a bar in it would end it.
     let told = told.join(", ").replace('|', "/");

@@ -222,7 +222,7 @@ impl EtcdRequest {
                     results.push(result);
                 }
                 Err(error) => {
-                    results.push(StepResult { ok: false, text: with_causes(&error) });
+                    results.push(StepResult::new(false, with_causes(&error)));
                     failure = Some(error);
                     break;
                 }

@@ -6,8 +6,10 @@ use std::time::Duration;
 use prost::Message;
 
 use super::calls::{Cluster, INVALID_ARGUMENT, Member, PERMISSION_DENIED, UNAUTHENTICATED};
+use super::messages::AnyResponse;
 use crate::engine::polled::http::{Channel, GrpcStatus, Protocol};
 use crate::engine::polled::reading::SourceError;
+use crate::engine::polled::track::cluster_name;
 use crate::model::ConnectFailure;
 use crate::model::exchange::RequestError;
 use crate::model::narrate::safe;
@@ -16,10 +18,15 @@ use crate::util::sync::lock;
 /// The most connections that are kept open between calls.
 const IDLE_MAX: usize = 64;
 
+pub(super) const STATUS: &str = "Maintenance/Status";
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
+
 #[derive(Clone)]
 pub(super) struct Api {
     pub(super) member: Arc<Member>,
     idle: Arc<Mutex<Vec<Channel>>>,
+    /// The ids of the only cluster and member that may receive calls.
+    expected: Option<(u64, u64)>,
 }
 
 impl From<SourceError> for RequestError {
@@ -41,13 +48,56 @@ impl From<GrpcStatus> for RequestError {
 
 impl Api {
     pub(super) fn new(cluster: &Arc<Cluster>, address: &str) -> Self {
-        Self { member: Member::new(cluster, address), idle: Arc::default() }
+        Self { member: Member::new(cluster, address), idle: Arc::default(), expected: None }
     }
 
-    fn channel(&self) -> Channel {
+    /// Restricts calls to one member. Each is then sent on a connection on which that member has just identified itself.
+    pub(super) fn expecting(&self, cluster_id: u64, member_id: u64) -> Self {
+        Self { expected: Some((cluster_id, member_id)), ..self.clone() }
+    }
+
+    async fn channel(&self, method: &str) -> Result<Channel, RequestError> {
         let open =
             || Channel::new(self.member.address.clone(), Protocol::Grpc, self.member.cluster.options.tls.clone(), "");
-        lock(&self.idle).pop().unwrap_or_else(open)
+        let mut channel = lock(&self.idle).pop().unwrap_or_else(open);
+        channel.is_pinned = false;
+        if self.expected.is_some() && method != STATUS {
+            let verified = self.call_on::<()>(&mut channel, STATUS, &(), VERIFY_TIMEOUT).await;
+            verified.map_err(|error| RequestError { maybe_acted: false, ..error })?;
+            channel.is_pinned = true;
+        }
+        Ok(channel)
+    }
+
+    fn check_sender(&self, method: &str, message: &[u8]) -> Result<(), SourceError> {
+        let Some(expected) = self.expected else { return Ok(()) };
+        let header = AnyResponse::decode(message).map_err(SourceError::malformed)?.header.unwrap_or_default();
+        let other = match (header.cluster_id, header.member_id) {
+            found if found == expected || found == (0, 0) && method != STATUS => return Ok(()),
+            (cluster, _) if cluster != expected.0 => {
+                format!("another cluster, {},", cluster_name("etcd", cluster.into()))
+            }
+            _ => "another member".to_owned(),
+        };
+        Err(SourceError::new(ConnectFailure::Other, format!("{other} responds at {}", self.member.address)))
+    }
+
+    async fn call_on<Reply: Message + Default>(
+        &self,
+        channel: &mut Channel,
+        method: &str,
+        request: &impl Message,
+        within: Duration,
+    ) -> Result<Reply, RequestError> {
+        let reply =
+            self.member.unary(channel, &format!("/etcdserverpb.{method}"), &request.encode_to_vec(), within).await?;
+        let message = reply.message()?.map_err(|status| match self.member.refusal(&status) {
+            // Its advice is about logging in, and does not apply to the permissions on a key.
+            error if error.failure == ConnectFailure::Denied && !method.starts_with("KV/") => RequestError::from(error),
+            _ => status.into(),
+        })?;
+        self.check_sender(method, message)?;
+        Ok(Reply::decode(message).map_err(SourceError::malformed)?)
     }
 
     /// Calls a method such as `KV/Put`.
@@ -57,20 +107,12 @@ impl Api {
         request: &impl Message,
         within: Duration,
     ) -> Result<Reply, RequestError> {
-        let mut channel = self.channel();
-        let reply = self
-            .member
-            .unary(&mut channel, &format!("/etcdserverpb.{method}"), &request.encode_to_vec(), within)
-            .await?;
+        let mut channel = self.channel(method).await?;
+        let reply = self.call_on(&mut channel, method, request, within).await;
         let mut idle = lock(&self.idle);
         idle.truncate(IDLE_MAX - 1);
         idle.push(channel);
-        let message = reply.message()?.map_err(|status| match self.member.refusal(&status) {
-            // Its advice is about logging in, and does not apply to the permissions on a key.
-            error if error.failure == ConnectFailure::Denied && !method.starts_with("KV/") => RequestError::from(error),
-            _ => status.into(),
-        })?;
-        Ok(Reply::decode(message).map_err(SourceError::malformed)?)
+        reply
     }
 
     /// Calls a method that takes nothing and streams its reply. `within` limits each pause.
@@ -80,7 +122,7 @@ impl Api {
         within: Duration,
         each: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<(), RequestError> {
-        let mut channel = self.channel();
+        let mut channel = self.channel(method).await?;
         let token = self.member.token(&mut channel, None).await?;
         let metadata: Vec<_> = token.iter().map(|token| ("token", token.as_str())).collect();
         Ok(channel.stream(&format!("/etcdserverpb.{method}"), &metadata, within, each).await??)

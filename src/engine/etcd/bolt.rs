@@ -19,9 +19,11 @@ const META_TRANSACTION: u64 = HEADER + 48;
 const BRANCH: u64 = 1;
 const LEAF: u64 = 2;
 
-/// Limits for a bucket of members. They also end a cycle of pages.
-const ELEMENTS_MAX: u64 = 4_096;
-const VALUE_BYTES_MAX: u64 = 16 << 10;
+/// Longer keys and values are cut off. A member is far smaller, and so is the key at the start of a stored revision.
+const READ_BYTES_MAX: u64 = 16 << 10;
+
+/// More values than a small bucket has.
+const VALUES_MAX: usize = 4_096;
 
 /// An offset in the file, and a length.
 type Extent = (u64, u64);
@@ -37,7 +39,7 @@ fn damaged() -> io::Error {
 
 impl Database<'_> {
     fn bytes(&self, (at, length): Extent) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; Some(length).filter(|length| *length <= VALUE_BYTES_MAX).ok_or_else(damaged)? as usize];
+        let mut bytes = vec![0; length.min(READ_BYTES_MAX) as usize];
         self.file.read_exact_at(&mut bytes, at).map(|()| bytes)
     }
 
@@ -50,27 +52,36 @@ impl Database<'_> {
         self.number(at, 8)?.checked_mul(self.page_size).filter(|offset| *offset < 1 << 62).ok_or_else(damaged)
     }
 
-    /// The keys and values in the tree below a page.
-    fn pairs(&self, root: u64) -> io::Result<Vec<(Extent, Extent)>> {
-        let (mut pages, mut pairs, mut budget) = (vec![root], Vec::new(), ELEMENTS_MAX);
+    /// Visits the keys and values in the tree below a page, in the order of the keys.
+    fn walk(&self, root: u64, mut visit: impl FnMut(Extent, Extent) -> io::Result<()>) -> io::Result<()> {
+        // A cycle of pages would have more elements than fit into the file.
+        let (mut pages, mut budget) = (vec![root], self.file.metadata()?.len() / HEADER);
         while let Some(page) = pages.pop() {
             let (flags, count) = (self.number(page + 8, 2)?, self.number(page + 10, 2)?);
             budget = budget.checked_sub(count).filter(|_| matches!(flags, BRANCH | LEAF)).ok_or_else(damaged)?;
-            for element in (1..=count).map(|place| page + place * HEADER) {
-                if flags == BRANCH {
-                    pages.push(self.page(element + 8)?);
-                } else {
-                    let key = (element + self.number(element + 4, 4)?, self.number(element + 8, 4)?);
-                    pairs.push((key, (key.0 + key.1, self.number(element + 12, 4)?)));
-                }
+            let elements = (1..=count).map(|place| page + place * HEADER);
+            if flags == BRANCH {
+                pages.extend(elements.rev().map(|element| self.page(element + 8)).collect::<io::Result<Vec<_>>>()?);
+                continue;
+            }
+            for element in elements {
+                let key = (element + self.number(element + 4, 4)?, self.number(element + 8, 4)?);
+                visit(key, (key.0 + key.1, self.number(element + 12, 4)?))?;
             }
         }
-        Ok(pairs)
+        Ok(())
     }
 }
 
-/// The values of a bucket, in no particular order.
+/// The values of a small bucket.
 pub fn values(file: &File, bucket: &str) -> io::Result<Vec<Vec<u8>>> {
+    let mut values = Vec::new();
+    for_each(file, bucket, |_, value| (values.len() < VALUES_MAX).then(|| values.push(value.to_vec())))?;
+    Ok(values)
+}
+
+/// Visits the keys and values of a bucket in order. `visit` returns `None` for a pair that is invalid.
+pub(super) fn for_each(file: &File, bucket: &str, mut visit: impl FnMut(&[u8], &[u8]) -> Option<()>) -> io::Result<()> {
     let mut database = Database { file, page_size: 0 };
     database.page_size = database.number(META_PAGE_SIZE, 4)?;
     let second = database.page_size;
@@ -79,12 +90,15 @@ pub fn values(file: &File, bucket: &str) -> io::Result<Vec<Vec<u8>>> {
     if database.number(meta + META_MAGIC, 4)? != MAGIC {
         return Err(damaged());
     }
-    for (key, (header, _)) in database.pairs(database.page(meta + META_ROOT)?)? {
+    let mut root = None;
+    database.walk(database.page(meta + META_ROOT)?, |key, (header, _)| {
         if database.bytes(key)? == bucket.as_bytes() {
             // A small bucket has no root page: its only leaf follows its header.
-            let root = Some(database.page(header)?).filter(|root| *root != 0).unwrap_or(header + HEADER);
-            return database.pairs(root)?.into_iter().map(|(_, value)| database.bytes(value)).collect();
+            root = Some(database.page(header)?).filter(|root| *root != 0).or(Some(header + HEADER));
         }
-    }
-    Err(io::Error::new(io::ErrorKind::InvalidData, format!("it has no bucket `{bucket}`")))
+        Ok(())
+    })?;
+    let root =
+        root.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("it has no bucket `{bucket}`")))?;
+    database.walk(root, |key, value| visit(&database.bytes(key)?, &database.bytes(value)?).ok_or_else(damaged))
 }

@@ -55,6 +55,8 @@ pub(super) struct Cluster {
     pub(super) options: EngineOptions,
     /// A token is valid on all members.
     login: Mutex<Login>,
+    /// Where to log in if the member itself refuses, as a learner does.
+    login_addresses: Vec<String>,
 }
 
 enum Login {
@@ -89,11 +91,31 @@ struct Call {
     channel: Channel,
     /// For the probe: whether the member is known to answer it without writing to the log.
     is_harmless: bool,
+    /// For `Status`: the applied index in the previous reply.
+    applied: Option<u64>,
 }
 
 impl Cluster {
     pub(super) fn new(options: EngineOptions) -> Self {
-        Self { options, login: Mutex::new(Login::Needed) }
+        Self { options, login: Mutex::new(Login::Needed), login_addresses: Vec::new() }
+    }
+
+    pub(super) fn logging_in_at(self, login_addresses: Vec<String>) -> Self {
+        Self { login_addresses, ..self }
+    }
+
+    async fn authenticate(&self, own: &mut Channel, request: &[u8]) -> Result<Reply, SourceError> {
+        // With `hasleader`, a member without a leader refuses at once instead of waiting.
+        let metadata = [("hasleader", "true")];
+        let method = "/etcdserverpb.Auth/Authenticate";
+        let mut reply = own.unary(method, request, &metadata, CALL_WITHIN).await?;
+        for address in &self.login_addresses {
+            if reply.message()?.is_err_and(|status| status.code != INVALID_ARGUMENT) {
+                let mut other = Channel::new(address.clone(), Protocol::Grpc, self.options.tls.clone(), "");
+                reply = other.unary(method, request, &metadata, CALL_WITHIN).await.unwrap_or(reply);
+            }
+        }
+        Ok(reply)
     }
 
     fn given(&self, address: &str) -> Option<&String> {
@@ -133,7 +155,8 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
             _ => "",
         };
         let channel = Channel::new(address, protocol, tls, if_silent);
-        Box::new(Call { kind, member: Arc::clone(&member), channel, is_harmless: false }) as Box<dyn Source>
+        Box::new(Call { kind, member: Arc::clone(&member), channel, is_harmless: false, applied: None })
+            as Box<dyn Source>
     };
     [Kind::Vars, Kind::Status, Kind::MemberList, Kind::Metrics, Kind::Health].map(source).into()
 }
@@ -155,18 +178,16 @@ impl Member {
         channel: &mut Channel,
         expired: Option<&str>,
     ) -> Result<Option<String>, SourceError> {
-        let Some(Credentials { user, password }) = self.credentials() else { return Ok(None) };
+        let Some(Credentials { user, password, .. }) = self.credentials() else { return Ok(None) };
         let waiting = || SourceError::new(ConnectFailure::Other, "the login has not completed");
         let mut login = timeout(CALL_WITHIN, self.cluster.login.lock()).await.map_err(|_| waiting())?;
         match &*login {
-            Login::Done(token) if expired.is_none() || token.as_deref() != expired => return Ok(token.clone()),
+            Login::Done(token) if expired != Some(token.as_deref().unwrap_or_default()) => return Ok(token.clone()),
             Login::Rejected(error, at) if at.elapsed() < LOGIN_AGAIN_AFTER => return Err(error.clone()),
             Login::Needed | Login::Done(_) | Login::Rejected(..) => {}
         }
         let request = AuthenticateRequest { name: user.clone(), password: password.clone() }.encode_to_vec();
-        // With `hasleader`, a member without a leader refuses at once instead of waiting.
-        let method = "/etcdserverpb.Auth/Authenticate";
-        let reply = channel.unary(method, &request, &[("hasleader", "true")], CALL_WITHIN).await?;
+        let reply = self.cluster.authenticate(channel, &request).await?;
         let token = match reply.message()? {
             Ok(message) => Some(AuthenticateResponse::decode(message).map_err(SourceError::malformed)?.token),
             Err(status) if status.code == FAILED_PRECONDITION => None,
@@ -197,7 +218,14 @@ impl Member {
             let present = token.as_ref().ok().and_then(Option::as_deref);
             let metadata: Vec<_> = present.iter().map(|token| ("token", *token)).collect();
             let reply = channel.unary(method, request, &metadata, within).await?;
-            match (reply.message()?.err().map(|status| status.code), present.map(str::to_owned)) {
+            let status = reply.message()?.err();
+            let wants_login =
+                token.is_ok() && status.as_ref().is_some_and(|it| it.message.contains("user name is empty"));
+            match (status.map(|status| status.code), present.map(str::to_owned)) {
+                // The login may have reached a member of another cluster, which has authentication turned off.
+                (_, None) if wants_login && !is_renewed && self.credentials().is_some() => {
+                    (token, is_renewed) = (self.token(channel, Some("")).await, true);
+                }
                 (Some(UNAUTHENTICATED), Some(expired)) if !is_renewed => {
                     (token, is_renewed) = (self.token(channel, Some(&expired)).await, true);
                 }
@@ -259,6 +287,31 @@ impl Call {
         Ok(reply.complete(parse(reply.message()?.map_err(|status| self.member.refusal(&status))?)?))
     }
 
+    async fn status_once(&mut self) -> Result<SourceReading, SourceError> {
+        let before = self.applied.take().unwrap_or(0);
+        let parse =
+            |message: &[u8]| Ok(SourceReading { revision: read::revision(message, before), ..read::status(message)? });
+        let mut reading = self.rpc("/etcdserverpb.Maintenance/Status", parse).await?;
+        self.applied = reading.applied;
+        reading.revision.take_if(|_| reading.is_new_connection);
+        Ok(reading)
+    }
+
+    /// Asks a busy member twice, because only two replies in quick succession tie a revision closely to an index.
+    async fn status(&mut self) -> Result<SourceReading, SourceError> {
+        let before = self.applied;
+        let first = self.status_once().await?;
+        if first.applied == before {
+            return Ok(first);
+        }
+        let mut second = self.status_once().await?;
+        // A proxy may pass the calls to different members.
+        second.revision.take_if(|_| second.member != first.member);
+        second.is_new_connection |= first.is_new_connection;
+        second.bytes += first.bytes;
+        Ok(second)
+    }
+
     async fn metrics(&mut self) -> Result<SourceReading, SourceError> {
         let reply = self.channel.get("/metrics", METRICS_WITHIN).await?;
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
@@ -312,7 +365,7 @@ impl Call {
                 let reply = self.channel.get("/debug/vars", CALL_WITHIN).await?;
                 reply.complete(read::vars(reply.content()?)?)
             }
-            Kind::Status => self.rpc("/etcdserverpb.Maintenance/Status", read::status).await?,
+            Kind::Status => self.status().await?,
             Kind::MemberList => {
                 let parse = |message: &[u8]| read::member_list(message, |urls| member.address_among(urls));
                 self.rpc("/etcdserverpb.Cluster/MemberList", parse).await?
@@ -349,7 +402,9 @@ impl Source for Call {
     fn spec(&self) -> SourceSpec {
         let (name, provides, role) = match self.kind {
             Kind::Vars => ("/debug/vars", "terms, votes and the progress of followers", SourceRole::Position),
-            Kind::Status => ("Status", "the applied index, and which member has raised an alarm", SourceRole::Position),
+            Kind::Status => {
+                ("Status", "the applied index, alarms, and whether the revisions agree", SourceRole::Position)
+            }
             Kind::MemberList => ("MemberList", "the voters and their addresses", SourceRole::Members),
             Kind::Metrics => ("/metrics", "cut links, slow disks and the quota", SourceRole::Counters),
             Kind::Health => ("/health", "whether a member serves its clients", SourceRole::Probe),

@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use prost::Message;
 
+use crate::check::revisions::RevisionSample;
+
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct ResponseHeader {
     #[prost(uint64, tag = "1")]
@@ -37,6 +39,37 @@ pub(super) struct StatusResponse {
     /// From 3.6 on.
     #[prost(int64, tag = "12")]
     pub(super) db_size_quota: i64,
+}
+
+impl StatusResponse {
+    /// etcd reads the revision, then the commit index, then the applied index. So the lower bound must come from an earlier reply.
+    pub(super) fn revision_after(&self, applied_before: u64) -> Option<RevisionSample> {
+        RevisionSample::new(applied_before, self.header?.revision.try_into().ok()?, self.raft_index)
+    }
+}
+
+/// The field that all unary replies start with. A few leave it empty.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct AnyResponse {
+    #[prost(message, optional, tag = "1")]
+    pub(super) header: Option<ResponseHeader>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct HashKvRequest {
+    /// Zero means the current revision.
+    #[prost(int64, tag = "1")]
+    pub(super) revision: i64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct HashKvResponse {
+    #[prost(message, optional, tag = "1")]
+    pub(super) header: Option<ResponseHeader>,
+    #[prost(uint32, tag = "2")]
+    pub(super) hash: u32,
+    #[prost(int64, tag = "3")]
+    pub(super) compact_revision: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -8,6 +8,7 @@ use prost::Message as _;
 use serde::Deserialize;
 
 use super::messages::{MemberListResponse, ResponseHeader, StatusResponse};
+use crate::check::revisions::RevisionSample;
 use crate::engine::polled::prometheus;
 use crate::engine::polled::reading::{
     ClusterAlarm, CounterSample, ListedFollower, ListedMember, RaftPosition, SourceError, SourceReading, SyncHistogram,
@@ -154,7 +155,7 @@ fn answered_by(header: Option<ResponseHeader>) -> Result<SourceReading, SourceEr
 fn alarm(name: &str, member: Option<String>) -> ClusterAlarm {
     let (kind, meaning) = match name {
         "NOSPACE" => (AlarmKind::NoSpace, ": a database has reached its quota, and all writes are refused"),
-        "CORRUPT" => (AlarmKind::Corrupt, ": a member's data differs from the others', and all writes are refused"),
+        "CORRUPT" => (AlarmKind::Corrupt, ": the members' data differs, and all writes are refused"),
         _ => (AlarmKind::Other, ""),
     };
     ClusterAlarm { kind, member, text: format!("alarm {name}{meaning}") }
@@ -186,6 +187,11 @@ pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
         alarms: Some(status.errors.iter().filter_map(raised).take(2 * MEMBERS_MAX).collect()),
         ..reading
     })
+}
+
+/// The revision in a message of `Maintenance/Status`, given the applied index in the previous one.
+pub(super) fn revision(message: &[u8], applied_before: u64) -> Option<RevisionSample> {
+    StatusResponse::decode(message).ok()?.revision_after(applied_before)
 }
 
 /// The message of `Cluster/MemberList`. `address` picks where to poll a member from its client URLs.

@@ -44,7 +44,7 @@ fn track_spec(options: &EngineOptions) -> TrackSpec {
 
 pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
     let procedures =
-        vec![Procedure::new(Repair::MoveLeader, "make {node} the leader with `raft-tui ctl transfer {node}`", None)];
+        vec![Procedure::new(Repair::MoveLeader, "make {node} the leader", Some("raft-tui ctl transfer {node}"))];
     let surveyed = options.clone();
     let connect = move || {
         let cluster = Arc::new(source::Cluster::new(options.clone()));

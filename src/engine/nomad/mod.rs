@@ -87,7 +87,7 @@ pub(super) fn engine(product: &'static Product, options: EngineOptions) -> Forei
         Procedure::new(
             Repair::Replace,
             "remove {node}, and start a new server with an empty data directory",
-            Some(product.remove_peer),
+            Some(&product.variables.command(&options, "{leader_address}", product.remove_peer)),
         ),
         Procedure::new(
             Repair::Recover,

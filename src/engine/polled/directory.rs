@@ -40,7 +40,15 @@ impl Directory {
         let entry = |(native_id, id): &(String, NodeId)| {
             (
                 native_id.clone(),
-                (*id, MemberLabel { name: id.to_string(), native_id: native_id.clone(), awaited_at: None }),
+                (
+                    *id,
+                    MemberLabel {
+                        name: id.to_string(),
+                        native_id: native_id.clone(),
+                        awaited_at: None,
+                        verbatim: None,
+                    },
+                ),
             )
         };
         Self { members: members.iter().map(entry).collect(), last_listed: None }
@@ -53,7 +61,8 @@ impl Directory {
         }
         let place = Some(self.members.len()).filter(|place| *place < MEMBERS_MAX)? as u64;
         let id = NodeId(LABELED | place << HASH_BITS | xxh3_64(native_id.as_bytes()) >> (64 - HASH_BITS));
-        let label = MemberLabel { name: word(native_id), native_id: word(native_id), awaited_at: None };
+        let verbatim = Some((native_id.to_owned(), String::new()));
+        let label = MemberLabel { name: word(native_id), native_id: word(native_id), awaited_at: None, verbatim };
         labels::set(id.0, &label.name);
         self.members.insert(native_id.to_owned(), (id, label));
         Some(id)
@@ -67,12 +76,13 @@ impl Directory {
 
     /// Names a member. A name that another member has gets the start of the id appended.
     pub fn name(&mut self, native_id: &str, name: &str, is_shared: bool) {
+        let verbatim = Some((native_id.to_owned(), name.to_owned()));
         let suffix: String = native_id.chars().take(4).collect();
         let name = word(&if is_shared { format!("{name}-{suffix}") } else { name.to_owned() });
         self.id(native_id);
         if let Some((id, label)) = self.members.get_mut(native_id).filter(|_| !name.is_empty()) {
             labels::set(id.0, &name);
-            (label.name, label.awaited_at) = (name, None);
+            (label.name, label.awaited_at, label.verbatim) = (name, None, verbatim);
         }
     }
 

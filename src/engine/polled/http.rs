@@ -57,6 +57,8 @@ pub(in crate::engine) struct Channel {
     if_silent: &'static str,
     open: Option<Open>,
     limit: usize,
+    /// Fail instead of reconnecting, because a new connection may reach another server.
+    pub(in crate::engine) is_pinned: bool,
 }
 
 /// A complete reply.
@@ -134,7 +136,7 @@ impl Channel {
         tls: Option<ClientTls>,
         if_silent: &'static str,
     ) -> Self {
-        Self { address, protocol, tls, if_silent, open: None, limit: REPLY_BYTES_MAX }
+        Self { address, protocol, tls, if_silent, open: None, limit: REPLY_BYTES_MAX, is_pinned: false }
     }
 
     /// Accepts replies of up to `limit` bytes.
@@ -174,7 +176,7 @@ impl Channel {
 
     /// Calls a gRPC method that takes an empty message, and passes each message of its reply to `each`. `within` limits each pause.
     pub(in crate::engine) async fn stream(
-        &self,
+        &mut self,
         method: &str,
         metadata: &[(&'static str, &str)],
         within: Duration,
@@ -182,7 +184,7 @@ impl Channel {
     ) -> Result<Result<(), GrpcStatus>, SourceError> {
         let silent = SourceError::new(ConnectFailure::NoAnswer, format!("no data for {} s", within.as_secs()));
         let broken = |error: hyper::Error| SourceError::new(ConnectFailure::Other, innermost(&error));
-        let mut open = self.connect(Instant::now() + within, within, &silent).await?;
+        let mut open = self.take_connection(Instant::now() + within, within, &silent).await?;
         let sent = timeout(within, open.sender.send(self.grpc_request(method, &[], metadata)?)).await;
         let (mut head, mut body) = sent.map_err(|_| silent.clone())?.map_err(broken)?.into_parts();
         let mut buffer = BytesMut::new();
@@ -227,10 +229,7 @@ impl Channel {
             format!("connected, but no response within {} s{}", within.as_secs(), self.if_silent),
         );
         // After any failure the connection is dropped, because it may be in the middle of a reply.
-        let mut open = match self.open.take().filter(|open| !open.sender.is_closed()) {
-            Some(open) => open,
-            None => self.connect(deadline, within, &silent).await?,
-        };
+        let mut open = self.take_connection(deadline, within, &silent).await?;
         let exchange = async {
             let (head, body) = open.sender.send(request).await?.into_parts();
             let collected = Limited::new(body, self.limit).collect().await?;
@@ -246,6 +245,19 @@ impl Channel {
         let reply = Reply { status, headers, body, is_new_connection, certificate_ends: open.certificate_ends };
         self.open = Some(open);
         Ok(reply)
+    }
+
+    async fn take_connection(
+        &mut self,
+        deadline: Instant,
+        within: Duration,
+        silent: &SourceError,
+    ) -> Result<Open, SourceError> {
+        match self.open.take().filter(|open| !open.sender.is_closed()) {
+            Some(open) => Ok(open),
+            None if self.is_pinned => Err(SourceError::new(ConnectFailure::Refused, "the connection was closed")),
+            None => self.connect(deadline, within, silent).await,
+        }
     }
 
     async fn connect(&self, deadline: Instant, within: Duration, silent: &SourceError) -> Result<Open, SourceError> {

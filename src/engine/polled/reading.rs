@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::check::revisions::RevisionSample;
 use crate::model::{AlarmKind, ConnectFailure};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
@@ -22,6 +23,7 @@ pub struct SourceReading {
     pub version: Option<String>,
     pub position: Option<RaftPosition>,
     pub applied: Option<u64>,
+    pub revision: Option<RevisionSample>,
     pub members: Option<Vec<ListedMember>>,
     pub counters: Option<CounterSample>,
     /// The size of the database, and how much of it is in use.

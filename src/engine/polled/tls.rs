@@ -1,7 +1,7 @@
 //! TLS 1.2 and 1.3 towards other engines. Unlike raft-tui's own nodes, their servers are verified by host name.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,6 +20,8 @@ use crate::transport::tls::{self, TlsError};
 pub struct ClientTls {
     /// The name to verify instead of the host.
     pub server_name: Option<String>,
+    /// The files of the CA, and of the client certificate and its key if there are any.
+    pub(in crate::engine) files: Vec<PathBuf>,
     config: Arc<ClientConfig>,
     certificate: Option<Arc<CertifiedKey>>,
 }
@@ -75,7 +77,8 @@ impl ClientTls {
             .expect("ring supports the default versions")
             .with_root_certificates(tls::read_roots(ca)?)
             .with_no_client_auth();
-        Ok(Self { server_name: None, config: Arc::new(config), certificate })
+        let files = [ca].into_iter().chain(identity.into_iter().flat_map(<[_; 2]>::from)).map(Path::to_owned).collect();
+        Ok(Self { server_name: None, files, config: Arc::new(config), certificate })
     }
 
     /// Makes the handshake. An error is a sentence, with whether it is about TLS at all.

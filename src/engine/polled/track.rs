@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use super::counters::Counters;
 use super::directory::Directory;
 use super::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
+use crate::check::revisions::RevisionSample;
 use crate::engine::kind::EngineOptions;
 use crate::model::exchange::Member;
 use crate::model::{
@@ -26,6 +27,9 @@ const GROWTH_EVERY_US: u64 = 10_000_000;
 
 /// A source with a better position is passed over when its reading is this much older than another's.
 const OUTDATED_US: u64 = 1_200_000;
+
+/// How many revisions are kept. Under writes, few samples of two members are close enough to compare.
+const REVISIONS_MAX: usize = 64;
 
 /// Longest text from a server, in cells.
 const TEXT_CELLS: usize = 300;
@@ -127,6 +131,7 @@ struct History {
     stuck: Option<(u64, u64)>,
     commits: VecDeque<(u64, u64)>,
     sizes: VecDeque<(u64, u64)>,
+    revisions: VecDeque<RevisionSample>,
     counters: Option<Counters>,
     /// The last member list, and the commit index at that time. It outlasts a failure of its source.
     members: Option<(Vec<ListedMember>, u64)>,
@@ -220,6 +225,14 @@ impl Track {
             directory.list(&members);
             let commit = history.position.as_ref().and_then(|(_, position)| position.commit);
             history.members = Some((members, commit.unwrap_or(0)));
+        }
+        // The member may have been restored since the last connection.
+        if reading.is_new_connection && reading.applied.is_some() {
+            history.revisions.clear();
+        }
+        if let Some(sample) = reading.revision.filter(|sample| history.revisions.front() != Some(sample)) {
+            history.revisions.push_front(sample);
+            history.revisions.truncate(REVISIONS_MAX);
         }
         if let Some(sample) = reading.counters {
             match &mut history.counters {
@@ -407,6 +420,7 @@ impl Track {
             alarms: self.alarms(id, directory),
             members,
             labels: known.iter().filter_map(|(native_id, _)| directory.label(native_id)).collect(),
+            revisions: self.history.revisions.iter().copied().collect(),
             dropped_details: 0,
             surroundings: Surroundings {
                 certificate_days: self.first(|reading| reading.certificate_days),

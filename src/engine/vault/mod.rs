@@ -59,16 +59,13 @@ struct List {
 }
 
 pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
-    let unseal = format!(
-        "vault operator unseal -address={}://{{address}}",
-        if options.tls.is_some() { "https" } else { "http" }
-    );
+    let unseal = VARIABLES.command(&options, "{address}", "vault operator unseal");
     let procedures = vec![
         Procedure::new(Repair::Unseal, "unseal {node}", Some(&unseal)),
         Procedure::new(
             Repair::Replace,
             "remove {node}, and join a new member with an empty data directory",
-            Some("vault operator raft remove-peer {node}"),
+            Some(&VARIABLES.command(&options, "{leader_address}", "vault operator raft remove-peer {name}")),
         ),
         Procedure::new(Repair::Recover, "stop {node}, list only it in raft/peers.json, then start and unseal it", None),
     ];

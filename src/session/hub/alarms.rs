@@ -55,14 +55,16 @@ impl AlarmLog {
             let changed =
                 || self.known.iter().position(|(known, seen)| *seen != real_us && is_same_kind(known, &alarm));
             if let Some((known, seen)) = unchanged.or_else(changed).and_then(|place| self.known.get_mut(place)) {
-                (known.text, *seen) = (alarm.text, real_us);
+                (known.kind, known.text, *seen) = (alarm.kind, alarm.text, real_us);
                 continue;
             }
             self.numbered += 1;
             told.push((alarm.node, format!("alarm {} raised: {}", self.numbered, alarm.text)));
             self.known.push((Alarm { number: self.numbered, since_us: now_us, ..alarm }, real_us));
         }
-        for (over, _) in self.known.extract_if(.., |(_, seen)| real_us.saturating_sub(*seen) > OVER_AFTER_US) {
+        // A member must not stay accused once more evidence has arrived.
+        let grace_us = |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { 0 } else { OVER_AFTER_US };
+        for (over, _) in self.known.extract_if(.., |(alarm, seen)| real_us.saturating_sub(*seen) > grace_us(alarm)) {
             let lasted = crate::util::units::age(now_us.saturating_sub(over.since_us));
             told.push((over.node, format!("alarm {} cleared after {lasted}", over.number)));
         }
@@ -72,9 +74,15 @@ impl AlarmLog {
 
 impl Hub {
     /// What nodes and this session find wrong now.
-    pub(super) fn look_for_alarms(&mut self, states: &[Arc<MemberState>], now_us: u64) -> Vec<Alarm> {
+    pub(super) fn look_for_alarms(
+        &mut self,
+        states: &[Arc<MemberState>],
+        voters: &[NodeId],
+        now_us: u64,
+    ) -> Vec<Alarm> {
         let mut found = self.nodes.alarms();
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
+        found.extend(super::divergence::alarms(states, voters));
         let (alarms, changed) = self.alarms.merge(found, self.real_us(), now_us);
         for (node, note) in changed {
             self.tell(ClusterEventKind::Note { node, note });

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Hub, nodes, operations};
+use super::{Hub, nodes, operations, other_clusters};
 use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;
 
@@ -15,13 +15,17 @@ const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// How long the other endpoints get to answer after the first. A frozen node delays each command by this much.
 const OTHERS_WITHIN: Duration = Duration::from_millis(300);
 
+/// The same if the first lists fewer members than there are endpoints, as a node that was restored alone does.
+const UNLISTED_WITHIN: Duration = Duration::from_secs(3);
+
 impl Hub {
     /// Ready when any node answers; fails at once where all refuse this console, after a second where nobody is there,
     /// and when none answers within five seconds.
     pub(crate) async fn reached(&mut self) -> Result<(), ClusterError> {
         loop {
-            self.nodes.look();
+            self.nodes.read_sightings();
             if self.nodes.all().iter().any(nodes::Node::is_live) {
+                self.choose_cluster().await;
                 return Ok(());
             }
             let states: Vec<_> =
@@ -44,12 +48,29 @@ impl Hub {
         }
     }
 
+    /// Waits briefly for most endpoints to agree, so that the fastest one does not decide which cluster is shown.
+    async fn choose_cluster(&mut self) {
+        let (given, began) = (self.launcher.addresses(), self.clock.now());
+        while self.nodes.is_connecting(&given) {
+            let all = self.nodes.all();
+            let (agreeing, listed) =
+                all.iter().map(|node| other_clusters::support(node, all)).max().unwrap_or_default();
+            let limit = if listed < all.len() { UNLISTED_WITHIN } else { OTHERS_WITHIN };
+            if agreeing > all.len() / 2 || self.clock.now() >= began + limit {
+                break;
+            }
+            self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;
+            self.nodes.read_sightings();
+        }
+        self.nodes.look(self.clock.now());
+    }
+
     /// Fails if the given endpoints belong to different clusters: which one a command went to would depend on which answered first.
     pub(crate) async fn check_one_cluster(&mut self) -> Result<(), ClusterError> {
         let (given, until) = (self.launcher.addresses(), self.clock.now() + OTHERS_WITHIN);
         while self.nodes.is_connecting(&given) && self.clock.now() < until {
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;
-            self.nodes.look();
+            self.nodes.look(self.clock.now());
         }
         let foreign = self.nodes.foreign_among(&given);
         if foreign.is_empty() {

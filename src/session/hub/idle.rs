@@ -77,7 +77,7 @@ impl Hub {
 
     /// Asks all nodes for their states, and waits for them.
     async fn refresh(&mut self) {
-        self.nodes.look();
+        self.nodes.look(self.clock.now());
         let nodes = self.nodes.all();
         let round_trip_us = nodes.iter().filter_map(|node| node.sighting.round_trip_us).max().unwrap_or(0);
         let until = self.clock.now() + STATES_WITHIN;

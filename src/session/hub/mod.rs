@@ -27,6 +27,7 @@ pub(crate) mod backups;
 mod before;
 pub(crate) mod clients;
 mod conditions;
+mod divergence;
 mod faults;
 mod first_contact;
 mod idle;
@@ -35,6 +36,7 @@ mod load;
 mod members;
 mod nodes;
 mod operations;
+mod other_clusters;
 mod safety;
 mod sessions;
 mod step;
@@ -404,7 +406,7 @@ impl Hub {
     }
 
     fn look(&mut self) {
-        self.nodes.look();
+        self.nodes.look(self.clock.now());
         safety::look(&self.judge, &self.nodes, self.clock.cluster_now().0);
         self.clients.set_nodes(self.nodes.handles());
     }
@@ -603,7 +605,7 @@ impl Hub {
             self.tell(ClusterEventKind::Faults { what });
         }
         let links = self.links(&states);
-        let alarms = self.look_for_alarms(&states, now_us);
+        let alarms = self.look_for_alarms(&states, members.voters(), now_us);
         mark_halted(&mut nodes, &alarms);
         let identities = || self.nodes.all().iter().filter_map(|node| node.sighting.identity.as_ref());
         let chaos = identities().any(|identity| identity.chaos);
@@ -646,6 +648,7 @@ impl Hub {
             forecast_log: Arc::default(),
         };
         self.add_board(&mut view);
+        divergence::add_to_board(&mut view, &states);
         view
     }
 

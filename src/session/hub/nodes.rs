@@ -10,13 +10,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::other_clusters;
 use crate::model::exchange::{ConnectionState, FollowDetail, Member, NodeEvent, Precondition};
 use crate::model::{
     Alarm, AlarmKind, ClusterEvent, ClusterEventKind, MemberLabel, NodeView, Reach, RunState, observation,
 };
 use crate::raft::{Configuration, Epoch, NodeId, Role};
 use crate::session::member::{Dial, MemberState, NodeHandle, Sighting};
-use crate::transport::cluster_id;
+
+/// How long an address that serves another cluster is left alone.
+const RECHECK_FOREIGN: Duration = Duration::from_secs(15);
 
 /// The way to one node.
 pub(super) struct Node {
@@ -33,7 +36,13 @@ impl Node {
         self.sighting.connection == ConnectionState::Live
     }
 
-    fn id(&self) -> Option<NodeId> {
+    /// The members that it lists.
+    pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
+        let of_identity = self.sighting.identity.as_ref().map(|identity| &identity.members);
+        self.sighting.state.as_ref().map(|state| &state.members).or(of_identity).into_iter().flatten()
+    }
+
+    pub(super) fn id(&self) -> Option<NodeId> {
         self.sighting.identity.as_ref().map(|identity| identity.node)
     }
 
@@ -54,8 +63,8 @@ pub(super) struct Nodes {
     configuration: Option<Configuration>,
     /// Which cluster, once any node has told; and its name.
     pub(super) cluster: Option<(u128, String)>,
-    /// Addresses that are not of this cluster, and what is said of them.
-    foreign: BTreeMap<String, Alarm>,
+    /// Addresses that are not of this cluster, with their alarms and the time of the last check.
+    foreign: BTreeMap<String, (Alarm, Instant)>,
     /// Since when a member has not been reached that has no open way.
     unreached_since: BTreeMap<NodeId, Instant>,
     /// Nodes that confirmed that they crash: the start that ends with it, and when, in microseconds since the start.
@@ -158,15 +167,20 @@ impl Nodes {
         })
     }
 
-    /// Takes in what is known now; opens the ways to members that became known, closes those that are of no use.
-    pub(super) fn look(&mut self) {
+    /// Reads the latest state of each connection.
+    pub(super) fn read_sightings(&mut self) {
         for node in &mut self.open {
             let sighting = node.handle.sighting();
             self.has_changed |=
                 sighting.heard_at != node.sighting.heard_at || sighting.connection != node.sighting.connection;
             node.sighting = sighting;
         }
-        self.refuse_foreign();
+    }
+
+    /// Updates the membership, connects to new members, and closes connections that are no longer needed.
+    pub(super) fn look(&mut self, at: Instant) {
+        self.read_sightings();
+        self.refuse_foreign(at);
         let live = self.open.iter().filter(|node| node.is_live()).filter_map(Node::configuration);
         let known = live.filter(|known| !known.voters().is_empty());
         // That of a leader counts; who was cut off may have a later one that will be undone.
@@ -235,31 +249,23 @@ impl Nodes {
         }
     }
 
-    fn refuse_foreign(&mut self) {
-        let mut foreign = Vec::new();
-        for (place, node) in self.open.iter().enumerate() {
-            let Some(identity) = &node.sighting.identity else { continue };
-            let Some((its_cluster, other)) = &identity.cluster else { continue };
-            let (cluster, name) = self.cluster.get_or_insert_with(|| (*its_cluster, other.clone()));
-            if its_cluster != cluster {
-                let (address, id) = (&node.address, identity.node);
-                let text = if other == name {
-                    format!(
-                        "{address} is {id} of another cluster with the same name ({name}) and is ignored; {}",
-                        cluster_id::difference(*cluster, *its_cluster)
-                    )
-                } else {
-                    format!(
-                        "{address} is {id} of another cluster ({other}), not of {name}, and is ignored; attach to it \
-                         separately"
-                    )
-                };
-                foreign.push((place, Alarm::of_kind(identity.node, AlarmKind::Settings, text)));
+    /// Closes the connections to nodes of other clusters, and tries those addresses again from time to time.
+    fn refuse_foreign(&mut self, now: Instant) {
+        if self.cluster.is_none() {
+            self.cluster = other_clusters::most_common(&self.open);
+        }
+        let Some(cluster) = &self.cluster else { return };
+        let alarms: Vec<_> = self.open.iter().map(|node| other_clusters::alarm(node, &self.open, cluster)).collect();
+        for (place, alarm) in alarms.into_iter().enumerate().rev() {
+            if let Some(alarm) = alarm {
+                self.foreign.insert(self.open.remove(place).address, (alarm, now));
+            } else if self.open[place].sighting.connection != ConnectionState::Connecting {
+                self.foreign.remove(&self.open[place].address);
             }
         }
-        for (place, alarm) in foreign.into_iter().rev() {
-            let node = self.open.remove(place);
-            self.foreign.insert(node.address, alarm);
+        let due = self.foreign.iter().filter(|(_, (_, checked_at))| now - *checked_at > RECHECK_FOREIGN);
+        for address in due.map(|(address, _)| address.clone()).collect::<Vec<_>>() {
+            self.open(&address);
         }
     }
 
@@ -273,7 +279,7 @@ impl Nodes {
         });
     }
 
-    /// Those of `addresses` that belong to another cluster than the first node that answered.
+    /// Those of `addresses` that belong to another cluster.
     pub(super) fn foreign_among(&self, addresses: &[String]) -> Vec<String> {
         addresses.iter().filter(|address| self.foreign.contains_key(*address)).cloned().collect()
     }
@@ -286,7 +292,20 @@ impl Nodes {
 
     /// What the console itself finds wrong.
     pub(super) fn alarms(&self) -> Vec<Alarm> {
-        self.foreign.values().cloned().collect()
+        let attribute = |(address, (alarm, _)): (&String, &(Alarm, Instant))| {
+            // The ids of another engine's members are unique across clusters; ours are not.
+            let is_it = |member: &&Member| {
+                member.control_address.as_ref() == Some(address)
+                    || member.id == alarm.node && self.labels.contains_key(&member.id)
+            };
+            match self.members.values().find(is_it).filter(|member| self.live(member.id).is_none()) {
+                Some(member) => {
+                    Alarm::of_kind(member.id, AlarmKind::OtherCluster { is_member: true }, alarm.text.clone())
+                }
+                None => alarm.clone(),
+            }
+        };
+        self.foreign.iter().map(attribute).collect()
     }
 
     /// What happened since it was asked last, in the order of the session's clock; and how much was missed.
@@ -425,7 +444,8 @@ impl Nodes {
     fn unreached(&mut self, id: NodeId, now: Instant) -> NodeView {
         let address = self.members.get(&id).and_then(|member| member.control_address.clone());
         let tried = address.as_ref().and_then(|address| self.open.iter().find(|node| node.address == *address));
-        let foreign = address.as_ref().and_then(|address| self.foreign.get(address)).map(|alarm| alarm.text.clone());
+        let foreign =
+            address.as_ref().and_then(|address| self.foreign.get(address)).map(|(alarm, _)| alarm.text.clone());
         let failure = tried.and_then(|node| node.sighting.connection.failure());
         let run_state = match (tried.map(|node| &node.sighting.connection), &address) {
             _ if let Some(why) = foreign => {

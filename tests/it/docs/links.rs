@@ -43,6 +43,17 @@ fn every_link_resolves_and_every_page_is_in_the_book() {
 }
 
 #[test]
+fn every_test_of_a_destructive_operation_exists() {
+    let page = read("docs/internals/destructive-operations.md");
+    let tests: Vec<_> = page.split('`').skip(1).step_by(2).filter_map(|code| code.rsplit_once("::")).collect();
+    assert!(!tests.is_empty());
+    for (module, prefix) in tests {
+        let source = read(format!("tests/it/{}.rs", module.replace("::", "/")));
+        assert!(source.contains(&format!("fn {prefix}")), "{module} has no test {prefix}");
+    }
+}
+
+#[test]
 fn every_page_that_the_program_names_exists() {
     for file in files("src", "rs") {
         let text = read(&file);

@@ -124,7 +124,11 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
         .records()
         .expect("it is whole");
     let Record::View(replayed) = &read[0].record else { panic!("a view was recorded") };
-    assert_eq!((&replayed.nodes, insight::sentence(replayed)), (&view.nodes, insight::sentence(view)));
+    let mut recorded = view.nodes.clone();
+    for label in recorded.iter_mut().filter_map(|node| node.label.as_mut()) {
+        label.verbatim = None;
+    }
+    assert_eq!((&replayed.nodes, insight::sentence(replayed)), (&recorded, insight::sentence(view)));
 
     for (keys, (width, height)) in
         PANES.iter().flat_map(|keys| [(80, 24), (200, 60), (30, 10)].map(|size| (keys, size)))

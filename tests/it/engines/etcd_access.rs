@@ -1,45 +1,8 @@
 //! Certificates, passwords and missing sources, on real etcd members.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use serde_json::json;
-
 use crate::support::command::{run, run_with};
 use crate::support::etcd::{ADMIN_PORT, CLIENT_PORT, Etcd, until_ran};
-
-fn write_private(path: &Path, content: &str) -> String {
-    fs::write(path, content)
-        .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(0o600)))
-        .expect("a file of our own");
-    path.display().to_string()
-}
-
-/// Makes a CA, and a certificate for these hosts with the common name `watcher`. Returns the CA, certificate and key files.
-fn certificates(directory: &Path, name: &str, hosts: Vec<String>) -> [String; 3] {
-    let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
-    let mut ca = CertificateParams::default();
-    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    ca.distinguished_name.push(DnType::CommonName, name);
-    let ca_pem = ca.self_signed(&ca_key).expect("a CA").pem();
-    let mut own = CertificateParams::new(hosts).expect("valid hosts");
-    own.distinguished_name.push(DnType::CommonName, "watcher");
-    let own_pem = own.signed_by(&key, &Issuer::new(ca, ca_key)).expect("a certificate").pem();
-    [("ca", ca_pem), ("crt", own_pem), ("key", key.serialize_pem())]
-        .map(|(ending, pem)| write_private(&directory.join(format!("{name}.{ending}")), &pem))
-}
-
-/// Turns authentication on, with the users `root` and `watcher`.
-fn enable_auth(etcd: &Etcd) {
-    for user in ["root", "watcher"] {
-        etcd.post(0, "/v3/auth/user/add", &json!({"name": user, "password": format!("secret-of-{user}")}));
-    }
-    etcd.post(0, "/v3/auth/role/add", &json!({"name": "root"}));
-    etcd.post(0, "/v3/auth/user/grant", &json!({"user": "root", "role": "root"}));
-    etcd.post(0, "/v3/auth/enable", &json!({}));
-}
+use crate::support::secured_etcd::{certificates, enable_auth, write_private};
 
 /// Whether `Status` needs the user root in this version.
 fn guards_status(etcd: &Etcd) -> bool {

@@ -174,7 +174,7 @@ fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
     let Some(etcd) = Etcd::start(&["--quota-backend-bytes", "4000000"]) else { return };
     until("the quota is reached", || (!etcd.put(0, 300_000)).then_some(()));
     let why = etcd.until(0, &["why"], |ran| ran.has(&["alarm NOSPACE", "of a quota of 3.8 MiB"]));
-    assert!(why.has(&["next: reclaim", "alarm disarm"]), "{why:?}");
+    assert!(why.has(&["next: reclaim", "ctl reclaim"]), "{why:?}");
     let check = etcd.until(0, CHECK, |ran| ran.code == 2);
     assert_eq!(check.text.matches("alarm NOSPACE").count(), 1, "{check:?}");
 

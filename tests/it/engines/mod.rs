@@ -4,12 +4,14 @@ mod conformance;
 #[cfg(target_os = "linux")]
 mod etcd_access;
 #[cfg(target_os = "linux")]
+mod etcd_data;
 mod etcd_faults;
 #[cfg(target_os = "linux")]
 mod etcd_local;
 #[cfg(target_os = "linux")]
 mod etcd_operations;
 mod etcd_replies;
+mod etcd_safeguards;
 #[cfg(target_os = "linux")]
 mod hooks;
 mod hostile;

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use super::conformance::servers_conform;
 use crate::support::command::run_with;
-use crate::support::servers::Servers;
+use crate::support::servers::{Servers, program};
+use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
 
 const CHECK: &str = "check --expect 3";
@@ -69,10 +70,8 @@ fn is_watched_safely(servers: &Servers) {
     assert!(!stored.contains(&servers.token) && !stored.contains(&*home.join("0").to_string_lossy()));
 }
 
-#[test]
-#[ignore = "needs `tests/servers.sh vault`"]
-fn a_sealed_vault_member_is_shown_as_sealed() {
-    let Some(mut vault) = Servers::start_isolated(EngineKind::Vault) else { return };
+fn start_vault() -> Option<Servers> {
+    let mut vault = Servers::start_isolated(EngineKind::Vault)?;
     let keys = vault.http(0, "PUT /v1/sys/init", &json!({"secret_shares": 1, "secret_threshold": 1}));
     vault.root_token = text(&keys["root_token"]);
     let key = json!({"key": keys["keys"][0]});
@@ -89,6 +88,27 @@ fn a_sealed_vault_member_is_shown_as_sealed() {
         );
         vault.http(member, "PUT /v1/sys/unseal", &key);
     }
+    Some(vault)
+}
+
+#[test]
+#[ignore = "needs `tests/servers.sh vault`"]
+fn the_suggested_remove_peer_works_as_printed() {
+    let Some(mut vault) = start_vault() else { return };
+    let [leader, dead, _] = vault.by_role();
+    vault.kill(dead);
+    let why = vault.expect("why", 0, &["Only if its data is lost", "remove-peer"]);
+    let command = why.stdout.split('`').find(|part| part.contains("remove-peer")).unwrap();
+    let directory = program(EngineKind::Vault).unwrap().with_file_name("");
+    Shell::new().ok(&format!("PATH={} VAULT_TOKEN={} {command}", directory.display(), vault.root_token));
+    let members = vault.http(leader, "GET /v1/sys/storage/raft/configuration", &Value::Null).to_string();
+    assert_eq!([leader, dead].map(|member| members.contains(&format!("\"s{member}\""))), [true, false]);
+}
+
+#[test]
+#[ignore = "needs `tests/servers.sh vault`"]
+fn a_sealed_vault_member_is_shown_as_sealed() {
+    let Some(mut vault) = start_vault() else { return };
     let [sealed, ..] = vault.by_role();
     is_watched_safely(&vault);
 
@@ -110,6 +130,7 @@ fn a_sealed_vault_member_is_shown_as_sealed() {
     });
     vault.kill((sealed + 1) % 3);
     vault.expect(CHECK, 2, &["sealed"]);
+    assert!(!vault.expect("why", 0, &["next:"]).has(&["peers.json"]));
 }
 
 fn loses_its_followers(mut servers: Servers) {
@@ -133,6 +154,8 @@ fn loses_its_followers(mut servers: Servers) {
         check.code == 1 && check.has(&[&format!("s{one}"), "is unreachable"]) && check.json()["tolerates"] == 0,
         "{check:?}"
     );
+    // Only this console is known to miss it.
+    assert!(!servers.expect("why", 0, &["next: start"]).has(&["remove-peer"]));
     save(&servers, "follower-killed", &[leader, other]);
     servers.kill(other);
     servers.expect("check --expect 3 -o json", 2, &[r#""leader": null"#]);

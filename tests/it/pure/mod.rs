@@ -27,6 +27,7 @@ mod fuzz_faults;
 mod fuzz_fence;
 mod history_lines;
 mod insight;
+mod insight_advice;
 mod insight_causes;
 mod insight_links;
 mod kv_commands;

@@ -21,7 +21,7 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ("insight", "raft model"),
     ("recording", "raft check model"),
     ("session", "raft machine storage transport check node model insight"),
-    ("engine", "raft machine storage transport node model server sim session"),
+    ("engine", "raft machine storage transport check node model server sim session"),
     ("embed", "raft machine storage transport node model server session engine"),
     ("drill", "raft machine transport check model insight recording session"),
     ("tui", "raft model insight recording session drill"),

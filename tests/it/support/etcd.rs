@@ -189,6 +189,7 @@ impl Etcd {
     pub fn join(&mut self, flags: &str) {
         self.flags.extend(flags.split(' ').map(str::to_owned));
         self.add(3, 4, "new");
+        self.flags.truncate(self.flags.len() - flags.split(' ').count());
     }
 
     pub fn add_learner(&mut self) {
@@ -204,6 +205,12 @@ impl Etcd {
     pub fn restart(&mut self, member: usize) {
         self.members[member] = None;
         self.members[member] = Some(self.spawn(member, 3, "new"));
+    }
+
+    pub fn restart_with(&mut self, member: usize, flag: &str) {
+        self.flags.push(flag.to_owned());
+        self.restart(member);
+        self.flags.pop();
     }
 
     fn pid(&self, member: usize) -> u32 {

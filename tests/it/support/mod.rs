@@ -43,6 +43,7 @@ pub mod screen;
 pub mod script;
 pub mod scripted;
 pub mod second_machine;
+pub mod secured_etcd;
 pub mod served;
 #[cfg(target_os = "linux")]
 pub mod servers;

@@ -2,17 +2,14 @@
 
 use std::time::Duration;
 
-use prost::Message;
-use tokio::time::{Instant, sleep};
-
-use super::super::api::Api;
+use super::super::api::{Api, STATUS};
 use super::super::calls;
 use super::super::messages::{
     AlarmRequest, AlarmResponse, CompactionRequest, MemberAddRequest, MemberId, StatusResponse,
 };
-use super::plan::Step;
+use super::plan::{FULL_LEARNER, Step};
 use super::survey::Survey;
-use super::{EtcdError, LOOK_AGAIN, StepResult, snapshot, upgrade};
+use super::{EtcdError, StepResult, snapshot, upgrade};
 use crate::util::durable::{self, NewFile};
 use crate::util::text::shell_word;
 use crate::util::units::size;
@@ -31,7 +28,7 @@ impl Step {
         let name = &receiver.name;
         let api = receiver.api.as_ref().ok_or_else(|| EtcdError::Unreachable(format!("{name} is not responding")))?;
         let about = async |method, id: u64, result| {
-            change(api, method, &MemberId { id }).await?;
+            api.call::<()>(method, &MemberId { id }, CALL_WITHIN).await?;
             survey.member(id).map(|member| format!("{} {result}", member.name))
         };
         let text = match self {
@@ -42,7 +39,7 @@ impl Step {
             Self::Compact { revision } => compact(survey, *revision).await?,
             Self::Defragment(_) => {
                 api.call::<()>("Maintenance/Defragment", &(), REWRITE_WITHIN).await?;
-                let after: StatusResponse = api.call("Maintenance/Status", &(), CALL_WITHIN).await?;
+                let after: StatusResponse = api.call(STATUS, &(), CALL_WITHIN).await?;
                 format!(
                     "{name} went from {} to {}",
                     size(receiver.status.db_size.unsigned_abs()),
@@ -55,8 +52,10 @@ impl Step {
                 NewFile::remove_abandoned(file);
                 let mut new = NewFile::new(file, durable::PRIVATE).map_err(failed)?;
                 let bytes = snapshot::download(api, &mut new).await?;
+                let contents = snapshot::contents(new.as_file()).map_err(failed)?;
                 new.publish(*replaces).map_err(failed)?;
-                format!("saved {} to {}; its SHA-256 matches", size(bytes), file.display())
+                let text = format!("saved {} to {} ({contents}); its SHA-256 matches", size(bytes), file.display());
+                return Ok(StepResult { ok: true, text, backup: Some(contents) });
             }
             Self::CheckStoredMembers(_) => {
                 let failed = |source| EtcdError::File { what: format!("checking the snapshot of {name}"), source };
@@ -65,35 +64,24 @@ impl Step {
                 snapshot::download(api, &mut file).await?;
                 let found = upgrade::differences(&file, survey).map_err(failed)?;
                 if !found.is_empty() {
-                    return Ok(StepResult { ok: false, text: format!("on {name}, {}", found.join("; ")) });
+                    return Ok(StepResult::new(false, format!("on {name}, {}", found.join("; "))));
                 }
                 format!("{name} stores the right members")
             }
         };
-        Ok(StepResult { ok: true, text })
-    }
-}
-
-/// etcd refuses to change members until all have been connected for five seconds. It applies its own checks to each attempt.
-async fn change(api: &Api, method: &str, request: &impl Message) -> Result<(), EtcdError> {
-    let until = Instant::now() + CALL_WITHIN;
-    loop {
-        match api.call(method, request, CALL_WITHIN).await {
-            Err(error)
-                if Instant::now() < until
-                    && ["unhealthy cluster", "in sync"].iter().any(|it| error.why.contains(it)) =>
-            {
-                sleep(LOOK_AGAIN).await;
-            }
-            result => return Ok(result?),
-        }
+        Ok(StepResult::new(true, text))
     }
 }
 
 async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> Result<String, EtcdError> {
-    change(api, "Cluster/MemberAdd", &MemberAddRequest { peer_urls: vec![peer_url.to_owned()], is_learner: true })
-        .await?;
-    let others = survey.members.iter().flat_map(|it| it.peer_urls.iter().map(|url| format!("{}={url}", it.name)));
+    api.call::<()>(
+        "Cluster/MemberAdd",
+        &MemberAddRequest { peer_urls: vec![peer_url.to_owned()], is_learner: true },
+        CALL_WITHIN,
+    )
+    .await?;
+    let others =
+        survey.members.iter().flat_map(|it| it.peer_urls().into_iter().map(|url| format!("{}={url}", it.name)));
     let all: Vec<_> = others.chain([format!("{name}={peer_url}")]).collect();
     let [name, peer_url, all] = [name, peer_url, &all.join(",")].map(shell_word);
     Ok(format!(
@@ -105,7 +93,7 @@ async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> 
 /// `physical` waits only for the member that gets the call. On the others, the repeated call fails, but only after their own
 /// compaction has finished, which is what their defragmentation has to wait for.
 async fn compact(survey: &Survey, revision: i64) -> Result<String, EtcdError> {
-    for api in survey.members.iter().filter(|member| !member.is_learner).filter_map(|member| member.api.as_ref()) {
+    for api in survey.voters().filter_map(|member| member.api.as_ref()) {
         match api.call::<()>("KV/Compact", &CompactionRequest { revision, physical: true }, REWRITE_WITHIN).await {
             Err(error) if !error.why.contains("has been compacted") => return Err(error.into()),
             _ => {}
@@ -116,12 +104,14 @@ async fn compact(survey: &Survey, revision: i64) -> Result<String, EtcdError> {
 
 /// Other alarms, such as CORRUPT, stay.
 async fn clear_alarms(api: &Api, survey: &Survey) -> Result<String, EtcdError> {
-    for (member, api) in survey.members.iter().filter_map(|member| Some((member, member.api.as_ref()?))) {
+    let learners = survey.members.iter().filter(|member| member.is_learner);
+    for (member, api) in survey.voters().chain(learners).filter_map(|member| Some((member, member.api.as_ref()?))) {
         let bytes = member.status.db_size.unsigned_abs();
         if let Some(quota) = calls::quota(&api.member).await.filter(|quota| bytes >= quota / 100 * 95) {
             let (name, bytes, quota) = (&member.name, size(bytes), size(quota));
+            let advice = if member.is_learner { FULL_LEARNER } else { "delete keys or raise --quota-backend-bytes" };
             return Err(EtcdError::Failed(format!(
-                "{name} still uses {bytes} of its quota of {quota}: delete keys and run `reclaim` again, or raise --quota-backend-bytes"
+                "{name} still uses {bytes} of its quota of {quota}: {advice}, then run `reclaim` again"
             )));
         }
     }

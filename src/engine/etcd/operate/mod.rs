@@ -1,8 +1,10 @@
 //! Operations on an etcd cluster: a plan first, then one step at a time.
 //!
-//! etcd has no preconditions on these calls. So the cluster is surveyed again just before each step, and the operation stops if the
-//! leader, the term or the members are not as planned.
+//! etcd has no preconditions on these calls. So the cluster is surveyed again just before each attempt of each step, and the
+//! operation stops if the leader, the term, the members or their health are not as planned.
 
+mod compare;
+mod endpoints;
 mod execute;
 mod plan;
 mod snapshot;
@@ -10,25 +12,30 @@ mod survey;
 mod upgrade;
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
 use super::api::Api;
-use super::calls::Cluster;
+use super::messages::Member;
 use crate::engine::kind::EngineOptions;
 use crate::model::exchange::{NodeReply, Precondition, RequestError};
 use crate::model::{Access, RefusalCode};
 use crate::raft::{Index, MemberChange, NodeId};
 use crate::session::member::{Administer, Asked, MEMBERS_BY_CTL, asked, done, unsupported};
+use endpoints::Endpoints;
+use plan::Step;
 pub use plan::{EtcdPlan, PlannedStep};
+pub use snapshot::BackupContents;
 pub use survey::EtcdMajority;
-use survey::Survey;
+use survey::{Survey, Surveyed};
 
 /// How long members get to catch up after a step.
-const SETTLES_WITHIN: Duration = Duration::from_mins(1);
-const LOOK_AGAIN: Duration = Duration::from_millis(250);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long a step is retried while etcd refuses it temporarily.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Members are given by name or by id.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,11 +76,20 @@ pub struct StepResult {
     /// False if the step failed, or if a check found something.
     pub ok: bool,
     pub text: String,
+    #[serde(flatten)]
+    pub backup: Option<BackupContents>,
+}
+
+impl StepResult {
+    #[must_use]
+    pub const fn new(ok: bool, text: String) -> Self {
+        Self { ok, text, backup: None }
+    }
 }
 
 /// Carries out the steps of one plan.
 pub struct EtcdOperator {
-    cluster: Arc<Cluster>,
+    endpoints: Endpoints,
     /// The cluster as the next step expects it.
     expected: Survey,
 }
@@ -81,45 +97,81 @@ pub struct EtcdOperator {
 impl EtcdOperator {
     /// Makes a plan. This only reads.
     pub async fn plan(options: EngineOptions, operation: &EtcdOperation) -> Result<(Self, EtcdPlan), EtcdError> {
-        Self::plan_on(Arc::new(Cluster::new(options)), operation).await
-    }
-
-    async fn plan_on(cluster: Arc<Cluster>, operation: &EtcdOperation) -> Result<(Self, EtcdPlan), EtcdError> {
-        let expected = Survey::take(&cluster, None).await?;
-        EtcdPlan::new(operation, &expected).map(|plan| (Self { cluster, expected }, plan))
+        let (endpoints, listed) = Endpoints::open(&options).await?;
+        let mut survey = Survey::take(&endpoints, &listed, None).await;
+        survey.compare_hashes().await;
+        let expected = survey.check_data()?;
+        EtcdPlan::new(operation, &expected).map(|plan| (Self { endpoints, expected }, plan))
     }
 
     /// Checks the cluster, carries a step out, and waits until the voters that were healthy are so again.
-    pub async fn run(&mut self, planned: &PlannedStep) -> Result<StepResult, EtcdError> {
-        let before = Survey::take(&self.cluster, Some(&self.expected)).await?;
-        if (before.leadership, before.roles()) != (self.expected.leadership, self.expected.roles()) {
-            return Err(EtcdError::Refused(
-                "the leader, the term or the members have changed since the plan: run the command again".into(),
-            ));
-        }
-        self.expected = planned.step.after(&before)?;
-        let result = planned.step.execute(&before).await?;
-        let until = Instant::now() + SETTLES_WITHIN;
-        while let Err(error) = self.check_settled().await {
-            if Instant::now() >= until {
+    pub async fn run(&mut self, PlannedStep { step, .. }: &PlannedStep) -> Result<StepResult, EtcdError> {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        let result = loop {
+            let before = self.check_unchanged(step).await?;
+            let after = step.after(&before)?;
+            match step.execute(&before).await {
+                Err(EtcdError::Failed(why)) if is_temporary(&why) && Instant::now() < deadline => {
+                    sleep(POLL_INTERVAL).await;
+                }
+                result => break result.inspect(|_| self.expected = after)?,
+            }
+        };
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        while !step.only_reads()
+            && let Err(why) = self.check_recovered().await
+        {
+            if Instant::now() >= deadline {
                 return Err(EtcdError::Failed(format!(
-                    "{}. But the cluster has not recovered since ({error})",
+                    "{}. But the cluster has not recovered since ({why})",
                     result.text
                 )));
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(result)
     }
 
-    async fn check_settled(&self) -> Result<(), EtcdError> {
-        let now = Survey::take(&self.cluster, Some(&self.expected)).await?;
-        self.expected
-            .members
-            .iter()
-            .filter(|it| it.is_healthy_voter())
-            .try_for_each(|it| now.member(it.id)?.require_healthy())
+    async fn survey(&self) -> Survey {
+        let members = self.expected.members.iter().filter(|it| it.id != plan::NEW);
+        let listed: Vec<_> = members.map(|it| Member { is_learner: it.is_learner, ..it.listed.clone() }).collect();
+        Survey::take(&self.endpoints, &listed, Some(&self.expected)).await
     }
+
+    fn was_healthy_voter(&self, id: u64) -> bool {
+        self.expected.member(id).is_ok_and(Surveyed::is_healthy_voter)
+    }
+
+    /// Surveys the cluster, and fails unless it is still the one whose plan the user has accepted.
+    async fn check_unchanged(&self, step: &Step) -> Result<Survey, EtcdError> {
+        let changed = |what| Err(EtcdError::Refused(format!("{what} since the plan: run the command again")));
+        let now = self.survey().await.check_data()?;
+        if now.has_alarm("CORRUPT") && !self.expected.has_alarm("CORRUPT") {
+            return changed("etcd has raised CORRUPT");
+        }
+        now.unhealthy()
+            .filter(|(it, _)| self.was_healthy_voter(it.id) && step.relies_on(it.id))
+            .try_for_each(|(it, _)| it.require_healthy())?;
+        if (now.leadership, now.roles()) != (self.expected.leadership, self.expected.roles()) {
+            now.leader()?;
+            return changed("the leader, the term or the members have changed");
+        }
+        if !step.only_reads() {
+            now.confirm().await?;
+        }
+        Ok(now)
+    }
+
+    async fn check_recovered(&self) -> Result<(), String> {
+        let now = self.survey().await;
+        let has_recovered = now.members.iter().all(|it| it.problem.is_none() || !self.was_healthy_voter(it.id));
+        if has_recovered { Ok(()) } else { Err(now.problems().join("; ")) }
+    }
+}
+
+/// etcd refuses to change members until all have been connected for five seconds, and to promote a learner that lags.
+fn is_temporary(refusal: &str) -> bool {
+    ["unhealthy cluster", "in sync"].iter().any(|part| refusal.contains(part))
 }
 
 /// etcd knows nothing of arming, so only the session enforces it.
@@ -133,10 +185,10 @@ impl Administer for Api {
     }
 
     fn transfer(&self, to: Option<NodeId>, _: Option<Precondition>) -> Box<dyn Asked> {
-        let cluster = Arc::clone(&self.member.cluster);
+        let options = self.member.cluster.options.clone();
         let moved = async move {
             let (mut operator, plan) =
-                EtcdOperator::plan_on(cluster, &EtcdOperation::Transfer(to.map(|to| to.to_string()))).await?;
+                EtcdOperator::plan(options, &EtcdOperation::Transfer(to.map(|to| to.to_string()))).await?;
             operator.run(plan.steps.first().ok_or_else(|| EtcdError::Refused("it is already the leader".into()))?).await
         };
         asked(async {

@@ -4,14 +4,18 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use super::super::commands::{LONG_TIMEOUT, etcdctl};
 use super::super::messages::Member;
 use super::survey::{EtcdMajority, Survey, Surveyed};
 use super::{EtcdError, EtcdOperation};
-use crate::util::text::shell_word;
+use crate::util::text::{shell_path, shell_word};
 use crate::util::units::size;
 
 /// The id of a member that a plan will add. etcd never assigns it.
 pub(super) const NEW: u64 = 0;
+
+pub(super) const FULL_LEARNER: &str =
+    "etcd cannot defragment a running learner, so promote it, remove it, or stop it and run `etcdutl defrag`";
 
 /// Members are given by their ids.
 #[derive(Clone, Debug)]
@@ -53,10 +57,20 @@ fn refuse_if(is_refused: bool, why: impl FnOnce() -> String) -> Result<(), EtcdE
 }
 
 fn healthy_follower(survey: &Survey) -> Result<u64, EtcdError> {
-    let follower = survey.members.iter().find(|member| member.is_healthy_voter() && !survey.is_leader(member));
-    follower
-        .map(|member| member.id)
-        .ok_or_else(|| EtcdError::Refused("no other voter is healthy enough to lead".into()))
+    let follower = survey.members.iter().filter(|member| member.is_healthy_voter() && !survey.is_leader(member));
+    follower.min_by_key(|member| !survey.verified.contains(&member.id)).map(|member| member.id).ok_or_else(|| {
+        let why = [vec!["no other voter is healthy enough to lead".to_owned()], survey.problems()].concat();
+        EtcdError::Refused(why.join("; "))
+    })
+}
+
+fn can_be_saved(member: &Surveyed) -> bool {
+    member.api.is_some() && !member.is_learner && !member.has_suspect_data()
+}
+
+/// The voters that maintenance covers. Under NOSPACE writes have stopped already, so it goes ahead without absent ones.
+fn maintained(survey: &Survey) -> impl Iterator<Item = &Surveyed> {
+    survey.voters().filter(|voter| voter.api.is_some() || !survey.has_alarm("NOSPACE"))
 }
 
 fn removal(survey: &Survey, name: &str) -> Result<Vec<Step>, EtcdError> {
@@ -68,7 +82,7 @@ fn removal(survey: &Survey, name: &str) -> Result<Vec<Step>, EtcdError> {
 /// Followers first, then the leader after it has handed over. Learners refuse the call.
 fn defragmentation(survey: &Survey) -> Result<Vec<Step>, EtcdError> {
     let leader = survey.leader()?.id;
-    let followers = survey.members.iter().filter(|member| !member.is_learner && member.id != leader);
+    let followers = maintained(survey).filter(|member| member.id != leader);
     let handover = healthy_follower(survey).ok().map(Step::MoveLeader);
     Ok(followers.map(|member| Step::Defragment(member.id)).chain(handover).chain([Step::Defragment(leader)]).collect())
 }
@@ -93,9 +107,15 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
         }
         EtcdOperation::SaveSnapshot { file, replaces } => {
             // Without a majority a backup matters most, so the member with the most data will do.
-            let answering = survey.members.iter().filter(|member| member.api.is_some() && !member.is_learner);
-            let best =
-                answering.max_by_key(|it| (it.problem.is_none(), !survey.is_leader(it), it.status.raft_applied_index));
+            let answering = survey.members.iter().filter(|member| can_be_saved(member));
+            let best = answering.max_by_key(|it| {
+                (
+                    it.problem.is_none(),
+                    survey.verified.contains(&it.id),
+                    !survey.is_leader(it),
+                    it.status.raft_applied_index,
+                )
+            });
             vec![Step::SaveSnapshot {
                 from: best.map_or_else(|| survey.leader(), Ok)?.id,
                 file: file.clone(),
@@ -108,6 +128,36 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
     })
 }
 
+fn notes(operation: &EtcdOperation, survey: &Survey) -> Vec<String> {
+    let mut notes = survey.problems();
+    for Surveyed { name, is_learner, api, .. } in &survey.members {
+        notes.push(match operation {
+            EtcdOperation::Reclaim if api.is_none() => {
+                format!("{name} is left out, and may raise NOSPACE again when it returns")
+            }
+            EtcdOperation::Reclaim if *is_learner => format!("NOSPACE stays if {name} is full: {FULL_LEARNER}"),
+            EtcdOperation::Defragment | EtcdOperation::UpgradeCheck if *is_learner => {
+                format!("{name} is left out, because a learner refuses the call")
+            }
+            _ => continue,
+        });
+    }
+    if *operation == EtcdOperation::UpgradeCheck {
+        notes.extend(super::upgrade::notes(survey));
+    }
+    let general = [
+        (
+            *operation == EtcdOperation::Reclaim && !survey.has_alarm("NOSPACE"),
+            "there is no NOSPACE alarm; `defrag` frees unused space and keeps the history",
+        ),
+        (survey.has_alarm("CORRUPT"), "etcd has raised CORRUPT, so only members with the majority's hash are used"),
+        (survey.verified.is_empty(), "the hashes of a majority could not be compared"),
+        (survey.leadership.is_none(), "no healthy leader was found, so this member may lack the latest writes"),
+    ];
+    notes.extend(general.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()));
+    notes
+}
+
 impl EtcdPlan {
     pub(super) fn new(operation: &EtcdOperation, survey: &Survey) -> Result<Self, EtcdError> {
         let (mut then, mut planned) = (survey.clone(), Vec::new());
@@ -116,33 +166,15 @@ impl EtcdPlan {
             planned.push(step.describe(&then)?);
             then = after;
         }
-        let (before, mut notes) = (survey.majority(), Vec::new());
+        let (before, notes) = (survey.majority(), notes(operation, survey));
         let defragments = matches!(operation, EtcdOperation::Defragment | EtcdOperation::Reclaim);
-        if defragments || *operation == EtcdOperation::UpgradeCheck {
-            notes.extend(
-                survey
-                    .members
-                    .iter()
-                    .filter(|it| it.is_learner)
-                    .map(|it| format!("{} is left out, because a learner refuses the call", it.name)),
-            );
-        }
-        if *operation == EtcdOperation::UpgradeCheck {
-            notes.extend(super::upgrade::notes(survey));
-        }
-        notes.extend(survey.members.iter().filter_map(|it| Some(format!("{}: {}", it.name, it.problem.as_ref()?))));
-        if *operation == EtcdOperation::Reclaim
-            && !survey.leader()?.status.errors.iter().any(|it| it.contains("NOSPACE"))
-        {
-            notes.push("there is no NOSPACE alarm; `defrag` frees unused space and keeps the history".into());
-        }
-        if survey.leadership.is_none() {
-            notes.push("no healthy leader was found, so this member may lack the latest writes".into());
-        }
         let risk = match operation {
             EtcdOperation::Remove(_) | EtcdOperation::Replace { .. } => Some("a removed member can never return"),
             _ if defragments && before.healthy == before.needed => {
                 Some("the cluster has no voter to spare, so writes stop during each defragmentation")
+            }
+            _ if defragments && before.healthy < before.voters => {
+                Some("a voter is absent, and keeps its large database")
             }
             _ => None,
         };
@@ -151,6 +183,19 @@ impl EtcdPlan {
 }
 
 impl Step {
+    pub(super) const fn only_reads(&self) -> bool {
+        matches!(self, Self::SaveSnapshot { .. } | Self::CheckStoredMembers(_))
+    }
+
+    /// Whether the step must not run if this voter has failed since the plan.
+    pub(super) const fn relies_on(&self, voter: u64) -> bool {
+        match self {
+            Self::SaveSnapshot { from, .. } => *from == voter,
+            Self::Remove(id) => *id != voter,
+            _ => true,
+        }
+    }
+
     /// The member that gets the call.
     pub(super) fn receiver<'a>(&self, survey: &'a Survey) -> Result<&'a Surveyed, EtcdError> {
         match self {
@@ -164,14 +209,18 @@ impl Step {
     /// The cluster after this step, or why the step is refused.
     pub(super) fn after(&self, survey: &Survey) -> Result<Survey, EtcdError> {
         let mut then = survey.clone();
-        if let Self::SaveSnapshot { file, replaces, .. } = self {
-            return refuse_if(!replaces && file.exists(), || {
+        if let Self::SaveSnapshot { from, file, replaces } = self {
+            let source = survey.member(*from)?;
+            if !can_be_saved(source) {
+                source.require_healthy()?;
+            }
+            refuse_if(!replaces && file.exists(), || {
                 format!("{} exists: choose another name, or add --force", file.display())
-            })
-            .map(|()| then);
+            })?;
+            return Ok(then);
         }
         survey.leader()?;
-        let all_healthy = || survey.members.iter().filter(|it| !it.is_learner).try_for_each(Surveyed::require_healthy);
+        let all_healthy = || survey.voters().try_for_each(Surveyed::require_healthy);
         match self {
             Self::MoveLeader(id) => {
                 // etcd would refuse all writes until it gives up on the target.
@@ -183,23 +232,38 @@ impl Step {
             Self::AddLearner { name, peer_url } => {
                 all_healthy()?;
                 for it in &survey.members {
-                    refuse_if(it.name == *name || it.peer_urls.contains(peer_url), || {
+                    refuse_if(it.name == *name || it.listed.peer_urls.contains(peer_url), || {
                         format!("the member {} already has that name or URL", it.name)
                     })?;
                     refuse_if(it.is_learner, || format!("{} is still a learner: promote or remove it first", it.name))?;
                 }
-                then.members.push(Surveyed::new(&Member { id: NEW, is_learner: true, ..Member::default() }));
+                then.members
+                    .push(Surveyed::absent(&Member { id: NEW, is_learner: true, ..Member::default() }, String::new()));
             }
             Self::Promote(id) => {
                 survey.member(*id)?.require_healthy()?;
                 then.members.iter_mut().for_each(|member| member.is_learner &= member.id != *id);
             }
-            Self::Remove(id) => then.members.retain(|member| member.id != *id),
-            _ => all_healthy()?,
+            Self::Remove(id) => {
+                // No intact copy is discarded while another one is damaged.
+                if survey.member(*id)?.is_healthy_voter() {
+                    survey.voters().filter(|it| it.has_suspect_data()).try_for_each(Surveyed::require_healthy)?;
+                }
+                then.members.retain(|member| member.id != *id);
+            }
+            Self::Compact { .. } | Self::Defragment(_) | Self::ClearAlarms => {
+                maintained(survey).try_for_each(Surveyed::require_healthy)?;
+                refuse_if(survey.has_alarm("CORRUPT"), || {
+                    "etcd has raised CORRUPT: replace the damaged member, then run `etcdctl alarm disarm`".into()
+                })?;
+            }
+            Self::SaveSnapshot { .. } | Self::CheckStoredMembers(_) => all_healthy()?,
         }
         let majority = then.majority();
-        refuse_if(majority.healthy < majority.needed, || format!("this would lose the majority, leaving {majority}"))
-            .map(|()| then)
+        refuse_if(majority.healthy < majority.needed, || {
+            [vec![format!("this would lose the majority, leaving {majority}")], then.problems()].concat().join("; ")
+        })
+        .map(|()| then)
     }
 
     fn describe(self, survey: &Survey) -> Result<PlannedStep, EtcdError> {
@@ -216,25 +280,26 @@ impl Step {
             ),
             Self::Promote(id) => (format!("make {} a voter", name(id)?), format!("member promote {id:x}")),
             Self::Remove(id) => (format!("remove {}", name(id)?), format!("member remove {id:x}")),
-            Self::Compact { revision } => {
-                (format!("delete the history before revision {revision}"), format!("compact --physical {revision}"))
-            }
-            Self::Defragment(_) => {
-                (format!("defragment {receiver} ({total}, {used} in use), which blocks its clients"), "defrag".into())
-            }
+            Self::Compact { revision } => (
+                format!("delete the history before revision {revision}"),
+                format!("compact --physical {revision} {LONG_TIMEOUT}"),
+            ),
+            Self::Defragment(_) => (
+                format!("defragment {receiver} ({total}, {used} in use), which blocks its clients"),
+                format!("defrag {LONG_TIMEOUT}"),
+            ),
             Self::ClearAlarms => ("clear the NOSPACE alarms".into(), "alarm disarm".into()),
             Self::SaveSnapshot { file, .. } => (
                 format!("download {total} from {receiver}, and verify the checksum"),
-                format!("snapshot save {}", shell_word(&file.to_string_lossy())),
+                format!("snapshot save {}", shell_path(file)),
             ),
-            Self::CheckStoredMembers(_) => (
+            Self::CheckStoredMembers(id) => (
                 format!("download {total} from {receiver} to a temporary file, and read its stored members"),
-                "snapshot save FILE".into(),
+                format!("snapshot save member-{id:x}.db"),
             ),
         };
-        let etcdctl = api
-            .as_ref()
-            .map(|api| super::super::etcdctl(api.member.cluster.options.tls.is_some(), &api.member.address, &command));
+        let etcdctl =
+            api.as_ref().map(|api| etcdctl(&api.member.cluster.options, &shell_word(&api.member.address), &command));
         Ok(PlannedStep { text, etcdctl: etcdctl.unwrap_or(command), step: self })
     }
 }

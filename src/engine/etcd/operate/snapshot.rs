@@ -1,14 +1,19 @@
 //! Downloads a member's snapshot. Its last 32 bytes are the SHA-256 of the rest.
 
+use std::collections::HashSet;
+use std::fs::File;
 use std::io::{self, Write};
 use std::time::Duration;
 
 use prost::Message as _;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::super::api::Api;
+use super::super::bolt;
 use super::super::messages::SnapshotResponse;
 use super::EtcdError;
+use crate::util::units::counted;
 
 /// The longest pause in the stream.
 const PIECE_WITHIN: Duration = Duration::from_secs(30);
@@ -50,6 +55,48 @@ pub(super) async fn download(api: &Api, file: &mut impl Write) -> Result<u64, Et
     checksum
         .verify()
         .ok_or_else(|| EtcdError::Failed("the snapshot does not match its checksum, and was discarded".into()))
+}
+
+/// What a restore of a backup would contain.
+#[derive(Clone, Copy, Debug, serde::Serialize)]
+pub struct BackupContents {
+    pub revision: u64,
+    pub keys: usize,
+}
+
+impl std::fmt::Display for BackupContents {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "revision {}, {}", self.revision, counted(self.keys, "key", "keys"))
+    }
+}
+
+/// Replays the history in a snapshot. The bucket `key` maps each revision to a `KeyValue`, whose first field is the key.
+pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
+    /// A revision is two big-endian numbers with a separator. That of a deletion has one more byte.
+    const REVISION_BYTES: usize = 17;
+    let number = |revision: &[u8]| revision.first_chunk().copied().map(u64::from_be_bytes);
+    let (mut revision, mut keys) = (1, HashSet::new());
+    bolt::for_each(file, "key", |at, pair| {
+        revision = revision.max(number(at)?);
+        // A restore with --bump-revision leaves an empty value.
+        let Some(mut field) = pair.get(1..) else { return Some(()) };
+        let length = prost::decode_length_delimiter(&mut field).ok()?;
+        let key = xxh3_128(field.get(..length).unwrap_or(field));
+        if at.len() > REVISION_BYTES {
+            keys.remove(&key)
+        } else {
+            keys.insert(key)
+        };
+        Some(())
+    })?;
+    // A compaction may have removed the newest revision.
+    bolt::for_each(file, "meta", |name, value| {
+        if name.ends_with(b"CompactRev") {
+            revision = revision.max(number(value)?);
+        }
+        Some(())
+    })?;
+    Ok(BackupContents { revision, keys: keys.len() })
 }
 
 #[cfg(test)]

@@ -1,171 +1,231 @@
-//! Asks every member for its state once. Plans are made from a survey, and each step is checked against a new one.
+//! Asks every member for its state. Plans are made from a survey, and each attempt of a step is checked against a new one.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::{join_all, select_ok};
+use futures_util::TryFutureExt as _;
+use futures_util::future::{join_all, try_join_all};
 
-use super::super::api::Api;
-use super::super::calls::Cluster;
+use super::super::api::{Api, STATUS};
 use super::super::messages::{KeyRange, Member, MemberListResponse, StatusResponse};
-use super::EtcdError;
+use super::endpoints::Endpoints;
+use super::{EtcdError, READ_TIMEOUT};
+use crate::check::revisions::RevisionSample;
 use crate::engine::polled::{directory, track};
+use crate::model::exchange::RequestError;
 use crate::model::narrate::safe;
-
-const CALL_WITHIN: Duration = Duration::from_secs(2);
 
 /// A learner that lacks more entries than this has not caught up.
 const LEARNER_LAG_MAX: u64 = 1_000;
+
+/// Why a member cannot be counted on.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Problem {
+    /// It does not respond as a member of this cluster.
+    #[error("{0}")]
+    Absent(String),
+    /// The cause may be that other members are absent.
+    #[error("a read failed: {0}")]
+    ReadFailed(String),
+    #[error("it has not caught up with a leader")]
+    Behind,
+    #[error("its data differs from the majority's")]
+    Diverged,
+    #[error("etcd has raised CORRUPT, and its data could not be verified")]
+    Unverified,
+}
 
 #[derive(Clone)]
 pub(super) struct Surveyed {
     pub(super) id: u64,
     /// Its name, or its id until it has started.
     pub(super) name: String,
-    pub(super) peer_urls: Vec<String>,
     pub(super) is_learner: bool,
+    /// Its entry in the member list.
+    pub(super) listed: Member,
+    /// `None` if it is absent.
     pub(super) api: Option<Api>,
     pub(super) status: StatusResponse,
-    /// Why it cannot be counted on.
-    pub(super) problem: Option<String>,
+    pub(super) revision: Option<RevisionSample>,
+    /// The members that it lists, if it is a healthy voter.
+    own_list: Vec<Member>,
+    pub(super) problem: Option<Problem>,
 }
 
 #[derive(Clone)]
 pub(super) struct Survey {
     pub(super) cluster_name: String,
     pub(super) members: Vec<Surveyed>,
-    /// The leader that serves linearizable reads, and its term.
+    /// The member that serves linearizable reads and that a majority names as leader, and its term.
     pub(super) leadership: Option<(u64, u64)>,
+    /// Pairs of members whose data differs, by this survey or an earlier one.
+    pub(super) differences: BTreeSet<(u64, u64)>,
+    /// The majority whose hashes were equal when the plan was made.
+    pub(super) verified: BTreeSet<u64>,
 }
 
 impl Surveyed {
-    pub(super) fn new(listed: &Member) -> Self {
-        let name = if listed.name.is_empty() { format!("{:x}", listed.id) } else { directory::word(&listed.name) };
-        let problem =
-            if listed.name.is_empty() { "it has not started" } else { "its client address is not among the endpoints" };
-        let peer_urls = listed.peer_urls.iter().map(|url| safe(url)).collect();
+    pub(super) fn absent(listed: &Member, why: String) -> Self {
         Self {
             id: listed.id,
-            name,
-            peer_urls,
+            name: if listed.name.is_empty() { format!("{:x}", listed.id) } else { directory::word(&listed.name) },
             is_learner: listed.is_learner,
+            listed: listed.clone(),
             api: None,
             status: StatusResponse::default(),
-            problem: Some(problem.into()),
+            revision: None,
+            own_list: Vec::new(),
+            problem: Some(Problem::Absent(why)),
         }
     }
 
-    async fn ask(mut self, api: Option<Api>) -> Self {
-        let Some(api) = api else { return self };
-        let asked = async {
-            self.status = api.call("Maintenance/Status", &(), CALL_WITHIN).await.map_err(|error| error.why)?;
-            if self.status.header.unwrap_or_default().member_id != self.id {
-                return Err("a different member responded at its address".to_owned());
+    async fn ask(listed: &Member, candidates: Result<Vec<Api>, String>) -> Self {
+        let mut why = candidates.as_ref().err().cloned();
+        for api in candidates.into_iter().flatten() {
+            match Self::ask_at(listed, api).await {
+                Ok(member) => return member,
+                Err(error) => why = why.or(Some(error.why)),
             }
-            self.api = Some(api.clone());
-            // Success shows that it reaches the leader both ways, and has applied all that was committed.
-            let read = KeyRange {
-                key: "health".into(),
-                count_only: true,
-                serializable: self.is_learner,
-                ..KeyRange::default()
-            };
-            match api.call::<()>("KV/Range", &read, CALL_WITHIN).await {
-                Err(error) if !error.why.contains("permission denied") => Err(format!("a read failed: {}", error.why)),
-                _ => Ok(()),
-            }
-        };
-        self.problem = asked.await.err();
-        self
+        }
+        Self::absent(listed, why.unwrap_or_default())
+    }
+
+    async fn ask_at(listed: &Member, api: Api) -> Result<Self, RequestError> {
+        let status = || api.call::<StatusResponse>(STATUS, &(), READ_TIMEOUT);
+        status().await?;
+        let mut member =
+            Self { problem: read(&api, listed.is_learner).await.err(), ..Self::absent(listed, String::new()) };
+        if member.is_healthy_voter() {
+            member.own_list = api.call::<MemberListResponse>("Cluster/MemberList", &(), READ_TIMEOUT).await?.members;
+        }
+        let applied_before = status().await?.raft_applied_index;
+        member.status = status().await?;
+        Ok(Self { revision: member.status.revision_after(applied_before), api: Some(api), ..member })
     }
 
     pub(super) const fn is_healthy_voter(&self) -> bool {
         !self.is_learner && self.problem.is_none()
     }
 
+    pub(super) fn peer_urls(&self) -> Vec<String> {
+        self.listed.peer_urls.iter().map(|url| safe(url)).collect()
+    }
+
+    fn refusal(&self, problem: &Problem) -> EtcdError {
+        EtcdError::Refused(format!("{} is not healthy ({problem}): `raft-tui why` shows what to do", self.name))
+    }
+
     pub(super) fn require_healthy(&self) -> Result<(), EtcdError> {
-        self.problem.as_ref().map_or(Ok(()), |why| {
-            Err(EtcdError::Refused(format!(
-                "{} is not healthy ({why}): fix that first, or remove the member if it is lost",
-                self.name
-            )))
-        })
+        self.problem.as_ref().map_or(Ok(()), |problem| Err(self.refusal(problem)))
     }
 }
 
-async fn list(api: Api) -> Result<(Api, MemberListResponse), EtcdError> {
-    match api.call("Cluster/MemberList", &(), CALL_WITHIN).await {
-        Ok(list) => Ok((api, list)),
-        Err(error) => {
-            Err(EtcdError::Unreachable(format!("cannot list the members at {}: {}", api.member.address, error.why)))
-        }
+/// On a voter, success shows that it reaches the leader both ways, and has applied all that was committed.
+async fn read(api: &Api, is_learner: bool) -> Result<(), Problem> {
+    let range = KeyRange { key: "health".into(), count_only: true, serializable: is_learner, ..KeyRange::default() };
+    match api.call::<()>("KV/Range", &range, READ_TIMEOUT).await {
+        Err(error) if !error.why.contains("permission denied") => Err(Problem::ReadFailed(error.why)),
+        _ => Ok(()),
     }
 }
 
 impl Survey {
-    /// `earlier` supplies more addresses, in case the member that the user named has been removed since.
-    pub(super) async fn take(cluster: &Arc<Cluster>, earlier: Option<&Self>) -> Result<Self, EtcdError> {
-        let given = cluster.options.addresses.iter().map(|address| Api::new(cluster, address));
-        let mut known: Vec<_> =
-            earlier.iter().flat_map(|it| &it.members).filter_map(|it| Some((it.id, it.api.clone()?))).collect();
-        let (through, listed) = if known.is_empty() {
-            let mut lists = join_all(given.map(list)).await;
-            lists.sort_by_key(Result::is_ok);
-            let headers: Vec<_> =
-                lists.iter().flatten().map(|(api, list)| (list.header.unwrap_or_default(), api)).collect();
-            if headers.iter().any(|(header, _)| header.cluster_id != headers[0].0.cluster_id) {
-                return Err(EtcdError::Refused("the endpoints belong to different clusters".into()));
+    /// Starts from the `listed` members, and switches to the leader's list if that differs.
+    pub(super) async fn take(endpoints: &Endpoints, listed: &[Member], earlier: Option<&Self>) -> Self {
+        let survey = Self::of(endpoints, listed, earlier).await;
+        match survey.leader().map(|leader| &leader.own_list) {
+            Ok(current) if current.len() != listed.len() || current.iter().any(|it| !listed.contains(it)) => {
+                Self::of(endpoints, current, Some(&survey)).await
             }
-            known.extend(headers.into_iter().map(|(header, api)| (header.member_id, api.clone())));
-            lists.pop().expect("there is an endpoint")?
-        } else {
-            select_ok(known.iter().map(|(_, api)| Box::pin(list(api.clone())))).await?.0
-        };
-        let survey = Self::of(&through, &listed, &known).await;
-        // The first list may have come from a member that is behind.
-        let Some(leader) = survey.leader().ok().and_then(|leader| leader.api.clone()) else { return Ok(survey) };
-        let (_, current) = list(leader).await?;
-        Ok(if current.members == listed.members { survey } else { Self::of(&through, &current, &known).await })
+            _ => survey,
+        }
     }
 
-    async fn of(through: &Api, listed: &MemberListResponse, known: &[(u64, Api)]) -> Self {
-        let ask = |member: &Member| {
-            let discover =
-                || Some(Api::new(&through.member.cluster, &through.member.address_among(&member.client_urls)?));
-            Surveyed::new(member)
-                .ask(known.iter().find(|(id, _)| *id == member.id).map(|(_, api)| api.clone()).or_else(discover))
+    async fn of(endpoints: &Endpoints, listed: &[Member], earlier: Option<&Self>) -> Self {
+        let asked = listed.iter().map(|member| {
+            let known = earlier.and_then(|earlier| earlier.member(member.id).ok()?.api.clone());
+            Surveyed::ask(member, known.map_or_else(|| endpoints.candidates(member, listed), |api| Ok(vec![api])))
+        });
+        let mut survey = Self {
+            cluster_name: track::cluster_name("etcd", endpoints.cluster_id.into()),
+            members: join_all(asked).await,
+            leadership: None,
+            differences: earlier.map(|it| it.differences.clone()).unwrap_or_default(),
+            verified: earlier.map(|it| it.verified.clone()).unwrap_or_default(),
         };
-        let mut members = join_all(listed.members.iter().map(ask)).await;
-        members.sort_by_key(|member| member.name.clone());
-        let leader =
-            members.iter().find(|it| it.is_healthy_voter() && it.status.leader == it.id).map(|it| it.status.clone());
-        for learner in members.iter_mut().filter(|it| it.is_learner && it.problem.is_none()) {
+        survey.members.sort_by_key(|member| member.name.clone());
+        survey.find_leader();
+        survey
+    }
+
+    fn find_leader(&mut self) {
+        let (voters, needed) = (self.voters().map(|it| it.id).collect::<Vec<_>>(), self.majority().needed);
+        // A member that was started with --force-new-cluster keeps both of its ids.
+        for member in self.members.iter_mut().filter(|it| it.is_healthy_voter()) {
+            if member.own_list.iter().filter(|it| voters.contains(&it.id)).count() < needed {
+                *member = Surveyed::absent(&member.listed, "it serves another cluster with the same id".into());
+            }
+        }
+        let is_named = |id| self.voters().filter(|voter| voter.status.leader == id).count() >= needed;
+        let leader = self.voters().find(|it| it.is_healthy_voter() && it.status.leader == it.id && is_named(it.id));
+        let leader = leader.map(|it| it.status.clone());
+        for learner in self.members.iter_mut().filter(|it| it.is_learner && it.problem.is_none()) {
             let own = &learner.status;
             if !leader.as_ref().is_some_and(|it| {
                 it.leader == own.leader && it.raft_index.saturating_sub(own.raft_applied_index) <= LEARNER_LAG_MAX
             }) {
-                learner.problem = Some("it has not caught up with a leader".into());
+                learner.problem = Some(Problem::Behind);
             }
         }
-        Self {
-            cluster_name: track::cluster_name("etcd", listed.header.unwrap_or_default().cluster_id.into()),
-            leadership: leader.map(|status| (status.leader, status.header.unwrap_or_default().raft_term)),
-            members,
+        self.leadership = leader.map(|status| (status.leader, status.header.unwrap_or_default().raft_term));
+    }
+
+    /// Reads through the healthy members once more. Their first replies are seconds old if the survey waited for another member.
+    pub(super) async fn confirm(&self) -> Result<(), EtcdError> {
+        let healthy =
+            self.members.iter().filter(|it| it.problem.is_none()).filter_map(|it| Some((it, it.api.as_ref()?)));
+        let reads: Vec<_> =
+            healthy.map(|(it, api)| read(api, it.is_learner).map_err(|problem| it.refusal(&problem))).collect();
+        try_join_all(reads).await.map(drop)
+    }
+
+    pub(super) fn voters(&self) -> impl Iterator<Item = &Surveyed> {
+        self.members.iter().filter(|member| !member.is_learner)
+    }
+
+    pub(super) fn has_alarm(&self, name: &str) -> bool {
+        self.members.iter().flat_map(|member| &member.status.errors).any(|error| error.contains(name))
+    }
+
+    /// The members with a problem. A failed read is left out if absent voters explain it.
+    pub(super) fn unhealthy(&self) -> impl Iterator<Item = (&Surveyed, &Problem)> {
+        let is_explained = self.leadership.is_none() && self.voters().any(|voter| voter.api.is_none());
+        let all = self.members.iter().filter_map(|member| Some((member, member.problem.as_ref()?)));
+        all.filter(move |(_, problem)| !(is_explained && matches!(problem, Problem::ReadFailed(_))))
+    }
+
+    /// Each problem, with the members that have it.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let mut names: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (member, problem) in self.unhealthy() {
+            names.entry(problem.to_string()).or_default().push(member.name.as_str());
         }
+        names.into_iter().map(|(problem, names)| format!("{}: {problem}", names.join(" "))).collect()
     }
 
     pub(super) fn leader(&self) -> Result<&Surveyed, EtcdError> {
-        let problems: Vec<_> =
-            self.members.iter().filter_map(|it| Some(format!("{}: {}", it.name, it.problem.as_ref()?))).collect();
-        self.member(
-            self.leadership
-                .ok_or_else(|| EtcdError::Refused(format!("found no healthy leader ({})", problems.join("; "))))?
-                .0,
-        )
+        let Some((id, _)) = self.leadership else {
+            let why = Some(self.problems().join("; ")).filter(|problems| !problems.is_empty());
+            let why = why.as_deref().unwrap_or("an election may be under way");
+            return Err(EtcdError::Refused(format!("found no healthy leader that a majority confirms ({why})")));
+        };
+        self.member(id)
     }
 
     pub(super) fn member(&self, id: u64) -> Result<&Surveyed, EtcdError> {
-        self.named(&format!("{id:x}"))
+        self.members
+            .iter()
+            .find(|it| it.id == id)
+            .ok_or_else(|| EtcdError::Refused(format!("{id:x} is no longer a member")))
     }
 
     /// The member with this name or id.
@@ -179,7 +239,7 @@ impl Survey {
             .members
             .iter()
             .map(|it| match format!("{:x}", it.id) {
-                id if id == it.name => format!("{id} (not started yet, at {})", it.peer_urls.join(" ")),
+                id if id == it.name => format!("{id} (not started yet, at {})", it.peer_urls().join(" ")),
                 id => format!("{} ({id})", it.name),
             })
             .collect();
@@ -195,12 +255,12 @@ impl Survey {
     }
 
     /// The ids of the members in order, and whether each is a learner.
-    pub(super) fn roles(&self) -> std::collections::BTreeMap<u64, bool> {
+    pub(super) fn roles(&self) -> BTreeMap<u64, bool> {
         self.members.iter().map(|member| (member.id, member.is_learner)).collect()
     }
 
     pub(super) fn majority(&self) -> EtcdMajority {
-        let voters = self.members.iter().filter(|member| !member.is_learner).count();
+        let voters = self.voters().count();
         EtcdMajority {
             voters,
             healthy: self.members.iter().filter(|it| it.is_healthy_voter()).count(),

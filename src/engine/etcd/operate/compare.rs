@@ -1,0 +1,112 @@
+//! Compares the members' data: by revision in every survey, and by hash once for each plan.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::super::messages::{HashKvRequest, HashKvResponse};
+use super::survey::{Problem, Survey, Surveyed};
+use super::{EtcdError, POLL_INTERVAL};
+use crate::check::revisions::outliers;
+
+/// A hash scans the whole database.
+const HASH_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(PartialEq, Eq)]
+struct Hash {
+    /// The revision and the compacted revision. Hashes of different ranges cannot be compared.
+    range: (i64, i64),
+    value: u32,
+}
+
+async fn hash(member: &Surveyed, revision: i64) -> Option<(u64, Hash)> {
+    let api = member.api.as_ref()?;
+    for revision in [revision, 0] {
+        match api.call::<HashKvResponse>("Maintenance/HashKV", &HashKvRequest { revision }, HASH_TIMEOUT).await {
+            Ok(reply) => {
+                let revision = if revision == 0 { reply.header?.revision } else { revision };
+                return Some((member.id, Hash { range: (revision, reply.compact_revision), value: reply.hash }));
+            }
+            // Older releases refuse even the current revision by its number once it is compacted.
+            Err(error) if error.why.contains("compacted") => {}
+            Err(_) => break,
+        }
+    }
+    None
+}
+
+impl Survey {
+    async fn hashes(&self) -> BTreeMap<u64, Hash> {
+        let revisions = self.voters().filter_map(|it| Some((it.problem.is_some(), it.status.header?.revision)));
+        let (_, revision) = revisions.min().unwrap_or_default();
+        join_all(self.voters().map(|voter| hash(voter, revision)).collect::<Vec<_>>())
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Hashes the voters' data at a common revision. Learners refuse the call.
+    pub(super) async fn compare_hashes(&mut self) {
+        let mut hashes = self.hashes().await;
+        // A compaction may have reached only some members.
+        if hashes.values().any(|hash| Some(hash) != hashes.values().next()) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            hashes = self.hashes().await;
+        }
+        let (needed, is_corrupt) = (self.majority().needed, self.has_alarm("CORRUPT"));
+        let hashed = || self.members.iter().filter_map(|member| Some((member, hashes.get(&member.id)?)));
+        for (one, own) in hashed() {
+            if hashes.values().filter(|hash| *hash == own).count() >= needed {
+                self.verified.insert(one.id);
+            }
+            for (other, theirs) in hashed() {
+                // Releases may hash the same data differently.
+                let is_comparable =
+                    own.range == theirs.range && (is_corrupt || one.status.version == other.status.version);
+                self.differences.extend((is_comparable && own.value != theirs.value).then_some((one.id, other.id)));
+            }
+        }
+    }
+
+    /// Marks the members whose data must not be trusted. Fails if nobody can tell which those are.
+    pub(super) fn check_data(mut self) -> Result<Self, EtcdError> {
+        let sampled = || self.members.iter().filter_map(|member| Some((member.id, member.revision?)));
+        for (one, own) in sampled() {
+            self.differences
+                .extend(sampled().filter(|(_, theirs)| own.contradicts(*theirs)).map(|(other, _)| (one, other)));
+        }
+        let roles = self.roles();
+        self.differences.retain(|(one, other)| roles.contains_key(one) && roles.contains_key(other));
+        let is_corrupt = self.has_alarm("CORRUPT");
+        let found = outliers(&self.differences, &self.voters().map(|it| it.id).collect::<Vec<_>>());
+        let Some(found) = found.filter(|_| !is_corrupt || !self.verified.is_empty()) else {
+            let differing: BTreeSet<_> =
+                self.differences.iter().flat_map(|(id, _)| self.member(*id)).map(|it| &*it.name).collect();
+            let finding = if is_corrupt {
+                "etcd has raised CORRUPT".to_owned()
+            } else {
+                format!("the data of {} differs", Vec::from_iter(differing).join(" "))
+            };
+            return Err(EtcdError::Refused(format!(
+                "{finding}, and no majority is known to agree: start any member that is down, or save each member's data \
+                 with `etcdctl snapshot save` and compare it"
+            )));
+        };
+        for member in self.members.iter_mut().filter(|member| member.api.is_some()) {
+            if found.contains(&member.id) {
+                member.problem = Some(Problem::Diverged);
+            } else if is_corrupt && !self.verified.contains(&member.id) {
+                member.problem = Some(Problem::Unverified);
+            }
+        }
+        Ok(self)
+    }
+}
+
+impl Surveyed {
+    pub(super) const fn has_suspect_data(&self) -> bool {
+        matches!(self.problem, Some(Problem::Diverged | Problem::Unverified))
+    }
+}

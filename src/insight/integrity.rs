@@ -1,0 +1,66 @@
+//! Members that hold different data, or that serve a second cluster. These findings come before all other advice.
+
+use super::evidence::Evidence;
+use super::next_step::NextStep;
+use crate::model::{AlarmKind, ClusterView, NodeView, Repair};
+use crate::raft::{NodeId, names};
+
+impl Evidence<'_> {
+    fn has_alarm(&self, node: NodeId, kind: &AlarmKind) -> bool {
+        self.view.alarms.iter().any(|alarm| alarm.about == node && alarm.kind == *kind)
+    }
+
+    pub(super) fn has_diverged(&self, node: NodeId) -> bool {
+        self.has_alarm(node, &AlarmKind::Diverged { is_outlier: true })
+    }
+
+    /// Whether a member serves another cluster. If its leader still hears it, only this console's address for it is wrong.
+    pub(super) fn is_stray(&self, node: NodeId) -> bool {
+        self.has_alarm(node, &AlarmKind::OtherCluster { is_member: true })
+            && self.silence_us(node).is_none_or(|us| us > self.patience_us / 2)
+    }
+
+    pub(super) fn integrity_step(&self) -> Option<NextStep> {
+        let members = || self.view.nodes.iter().map(|node| node.id);
+        if let Some(node) = members().find(|node| self.is_stray(*node)) {
+            return Some(NextStep::say(format!(
+                "stop {node}, because its clients use another database. Keep its data directory, which may hold their \
+                 writes, and then replace the member"
+            )));
+        }
+        self.view.data_alarm()?;
+        // The member in a CORRUPT alarm is no proof: the leader raises it, and may be the damaged one.
+        let diverged: Vec<_> = members().filter(|node| self.has_diverged(*node)).collect();
+        let text = if diverged.is_empty() {
+            "remove no member until you know which data is right. To find out".to_owned()
+        } else {
+            format!(
+                "send no clients to {}, back up its data directory, and replace it with `raft-tui ctl member replace`. To \
+                 confirm the difference first",
+                names(&diverged)
+            )
+        };
+        let compare = self
+            .reporting()
+            .find(|node| !node.is_learner)
+            .and_then(|node| self.procedure(Repair::CompareData, node.id));
+        let compare = compare.unwrap_or_else(|| NextStep::say("compare the data of all members"));
+        Some(NextStep { command: compare.command, ..NextStep::say(format!("{text}, {}", compare.text)) })
+    }
+}
+
+/// A sentence for each member whose clients may have used a second cluster.
+#[must_use]
+pub fn second_clusters(view: &ClusterView) -> Vec<String> {
+    let seen = Evidence::of(view);
+    let finding = |node: &NodeView| {
+        let id = node.id;
+        if seen.is_stray(id) {
+            return Some(format!("another cluster responds at the address of {id}"));
+        }
+        let is_alone = node.is_running() && node.status().is_some_and(|status| status.configuration.voters() == [id]);
+        (seen.has_alarm(id, &AlarmKind::DataDirectory) && (node.is_leader() || is_alone))
+            .then(|| format!("{id} may have acknowledged writes in a second cluster"))
+    };
+    view.nodes.iter().filter_map(finding).collect()
+}

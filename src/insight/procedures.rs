@@ -1,0 +1,67 @@
+//! Fills in an engine's [`Procedure`](crate::model::Procedure) for one member. Names come from servers, so commands quote them.
+
+use super::evidence::Evidence;
+use super::next_step::{NextStep, address};
+use crate::model::Repair;
+use crate::raft::NodeId;
+use crate::util::text::{is_safe, safe, shell_word};
+
+/// Replaces placeholders in one pass, because a value may look like one. Returns `None` if a needed value is missing.
+fn fill(template: &str, values: &[(&str, Option<String>)]) -> Option<String> {
+    let mut filled = String::new();
+    for piece in template.split_inclusive('}') {
+        match values.iter().find_map(|(name, value)| Some((piece.strip_suffix(name)?, value))) {
+            Some((before, value)) => filled.extend([before, value.as_ref()?]),
+            None => filled.push_str(piece),
+        }
+    }
+    Some(safe(&filled))
+}
+
+/// Quotes a value, unless it cannot be shown exactly or a tool would take it for a flag.
+fn argument(value: &str) -> Option<String> {
+    (is_safe(value) && !value.is_empty() && !value.starts_with('-') && !value.contains('`')).then(|| shell_word(value))
+}
+
+impl Evidence<'_> {
+    pub(super) fn procedure(&self, repair: Repair, node: NodeId) -> Option<NextStep> {
+        let (procedure, it) = (self.view.engine.procedure(repair)?, self.view.node(node)?);
+        let (id, name) = match &it.label {
+            Some(label) => label.verbatim.clone().unwrap_or_else(|| (label.native_id.clone(), label.name.clone())),
+            None => (node.to_string(), node.to_string()),
+        };
+        let values = [
+            ("{id}", Some(id)),
+            ("{name}", Some(name)),
+            ("{node}", Some(node.to_string())),
+            ("{new}", Some(self.view.members.next_id().to_string())),
+            ("{address}", Some(address(it).to_owned())),
+            ("{leader_address}", self.leader().map(|leader| address(leader).to_owned())),
+        ];
+        let text = fill(&procedure.steps, &values)?;
+        let arguments = values.map(|(placeholder, value)| (placeholder, value.as_deref().and_then(argument)));
+        Some(NextStep { text, command: procedure.command.as_deref().and_then(|command| fill(command, &arguments)) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn command(name: &str) -> Option<String> {
+        fill("printf %s {name}", &[("{name}", argument(name)), ("{id}", argument("wrong"))])
+    }
+
+    #[test]
+    fn a_shell_receives_a_name_unchanged() {
+        for name in ["v3;id", "a b,c/d>e", "$(id)", "it's", "{id}", r"a\b"] {
+            let output = std::process::Command::new("sh").arg("-c").args(command(name)).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout), name);
+        }
+    }
+
+    #[test]
+    fn a_name_that_cannot_be_shown_exactly_gets_no_command() {
+        assert_eq!(["", "-force", "a\nb", "\x1b[0m", "a`id`"].map(command), [const { None }; 5]);
+    }
+}

@@ -1,0 +1,61 @@
+//! Chooses the session's cluster when its addresses disagree, and recognizes the nodes of other clusters.
+
+use super::nodes::Node;
+use crate::model::{Alarm, AlarmKind};
+use crate::raft::{NodeId, Role};
+use crate::transport::cluster_id;
+
+/// A cluster's id and name.
+type Cluster = (u128, String);
+
+fn cluster_of(node: &Node) -> Option<&Cluster> {
+    node.sighting.identity.as_ref()?.cluster.as_ref()
+}
+
+/// How many of these nodes are in the same cluster as `node`, and how many members it lists.
+pub(super) fn support(node: &Node, all: &[Node]) -> (usize, usize) {
+    let id = |node| cluster_of(node).map(|(id, _)| id);
+    (all.iter().filter(|other| other.is_live() && id(other) == id(node)).count(), node.members().count())
+}
+
+/// The cluster of the most nodes. A tie goes to the larger cluster, and then to the first address.
+pub(super) fn most_common(all: &[Node]) -> Option<Cluster> {
+    let known = all.iter().rev().filter(|node| cluster_of(node).is_some());
+    known.max_by_key(|node| support(node, all)).and_then(cluster_of).cloned()
+}
+
+/// Whether a polled member leads alone, while a majority that still lists it follows another leader. A member that was forced
+/// into a new cluster may keep the old cluster's id.
+fn has_split_off(node: &Node, all: &[Node]) -> bool {
+    let leads = |node: &Node| {
+        let report = node
+            .sighting
+            .report()
+            .filter(|it| node.is_live() && it.role == Some(Role::Leader) && it.vitals.polling.is_some())?;
+        Some((node.id()?, report.configuration.clone()?))
+    };
+    let Some((id, own)) = leads(node) else { return false };
+    all.iter().filter_map(leads).any(|(leader, theirs)| {
+        let follows = |voter: NodeId| {
+            let mut reports =
+                all.iter().filter(|it| it.is_live() && it.id() == Some(voter)).filter_map(|it| it.sighting.report());
+            !own.is_member(voter) && reports.any(|report| report.leader == Some(leader))
+        };
+        leader != id && theirs.is_member(id) && theirs.is_majority(follows)
+    })
+}
+
+/// The alarm for a node that does not belong to this cluster.
+pub(super) fn alarm(node: &Node, all: &[Node], (cluster, name): &Cluster) -> Option<Alarm> {
+    let (id, address, (its_cluster, other)) = (node.id()?, &node.address, cluster_of(node)?);
+    let text = if its_cluster == cluster {
+        has_split_off(node, all)
+            .then(|| format!("{address} is {id}, which leads another cluster with the id of {name}, and is ignored"))?
+    } else if other == name {
+        let difference = cluster_id::difference(*cluster, *its_cluster);
+        format!("{address} is {id} of another cluster with the same name ({name}) and is ignored; {difference}")
+    } else {
+        format!("{address} is {id} of another cluster ({other}), not of {name}, and is ignored")
+    };
+    Some(Alarm::of_kind(id, AlarmKind::OtherCluster { is_member: false }, text))
+}

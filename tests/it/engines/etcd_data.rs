@@ -1,0 +1,109 @@
+//! Members of etcd whose data differs, and busy ones whose data does not.
+
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::support::command::Owned;
+use crate::support::etcd::{CLIENT_PORT, Etcd};
+use crate::support::secured_etcd::{ARMED, SecuredEtcd};
+use crate::support::shell::Shell;
+use crate::support::wait::until;
+
+fn assert_c_is_never_trusted(cluster: &SecuredEtcd) {
+    for operation in ["transfer cp-c", "member remove cp-b", "defrag", "reclaim"] {
+        cluster.expect(&format!("ctl {operation} --dry-run"), 1, &["cp-c is not healthy (its data differs"]);
+    }
+    let saved = cluster.expect(&format!("snapshot save backup --force {ARMED}"), 0, &["cp-c: its data differs"]);
+    assert!(!saved.has(&["from cp-c"]), "{saved:?}");
+}
+
+#[test]
+#[ignore = "needs etcd and etcdctl"]
+fn a_member_restored_from_an_older_snapshot_is_named_only_by_a_majority() {
+    let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
+    for (writes, file, contents) in [
+        (["put a 1", "put b 1"], "old", "revision 3, 2 keys"),
+        (["put a 2", "del b"], "middle", "revision 5, 1 key"),
+        (["del a", "compact --physical 6"], "new", "revision 6, 0 keys"),
+    ] {
+        for write in writes {
+            cluster.etcdctl(0, write);
+        }
+        cluster.expect(&format!("snapshot save {file} {ARMED}"), 0, &[contents]);
+    }
+    cluster.restore(&["middle", "middle", "old"]);
+    cluster.make_leader(0);
+    cluster.expect("check --expect 3", 2, &["the data of cp-c differs"]);
+    assert_c_is_never_trusted(&cluster);
+
+    cluster.make_leader(2);
+    let writes = format!("for _ in {{1..5000}}; do {}; done &>/dev/null", cluster.etcdctl_line(0, "put key value"));
+    let writer = Owned(cluster.shell.command(&writes).spawn().unwrap());
+    let why = cluster.expect("why -o json", 0, &["writes ok", "the data of cp-c differs", "member replace"]).json();
+    drop(writer);
+    cluster.until(why["command"].as_str().unwrap(), 0, &[]);
+    cluster.expect(&format!("ctl member remove cp-c {ARMED} --yes"), 0, &["cp-c is removed"]);
+
+    cluster.restore(&["new", "middle", "old"]);
+    assert!(!cluster.expect("why", 0, &["no majority is known to agree", "remove no member"]).has(&["replace"]));
+    for operation in ["snapshot save other", "ctl step-down", "ctl member remove cp-c"] {
+        cluster.expect(&format!("{operation} --dry-run"), 1, &["no majority is known to agree"]);
+    }
+}
+
+#[test]
+#[ignore = "needs etcd and etcdctl"]
+fn a_damaged_value_is_found_by_its_hash_with_or_without_an_alarm() {
+    let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
+    cluster.etcdctl(2, "put key intact-value");
+    // This writes the value to the database file.
+    cluster.etcdctl(2, "defrag");
+    cluster.etcd.kill(2);
+    let database = cluster.etcd.directory.path().join("cp-c/member/snap/db");
+    cluster.shell.ok(&format!("LC_ALL=C sed -i s/intact-value/broken-value/g {}", database.display()));
+    cluster.etcd.restart(2);
+    assert!(cluster.etcdctl(2, "get key").has(&["broken-value"]));
+    assert_c_is_never_trusted(&cluster);
+
+    cluster.etcd.restart_with(1, "--experimental-corrupt-check-time=1s");
+    cluster.make_leader(1);
+    let why = cluster.expect("why", 0, &["CORRUPT", "remove no member", "endpoint hashkv"]);
+    assert!(!why.has(&["member remove"]), "{why:?}");
+    assert_c_is_never_trusted(&cluster);
+    cluster.shell.ok("grep -q intact-value backup && ! grep -q broken-value backup");
+}
+
+/// `SOAK_SECONDS` makes it repeat its disturbances for that long.
+#[test]
+#[ignore = "needs etcd"]
+fn maintenance_under_writes_raises_no_alarm() {
+    let Some(mut etcd) = Etcd::start(&["--pre-vote", "--snapshot-count=100"]) else { return };
+    let (shell, (leader, slow)) = (Shell::new(), etcd.leader());
+    let watch = format!("exec raft-tui watch --endpoints {} > events", etcd.endpoint(leader));
+    let mut watcher = Owned(shell.command(&watch).spawn().unwrap());
+    let _writers = [0, 1, 2].map(|member| etcd.keep_writing(member));
+    until("the watch to start", || shell.run("grep cp- events").code == 0);
+    etcd.add_learner();
+    let seconds = std::env::var("SOAK_SECONDS").map_or(0, |text| text.parse().unwrap());
+    let end = Instant::now() + Duration::from_secs(seconds);
+    let revision = || {
+        let status = etcd.post(leader, "/v3/maintenance/status", &json!({}));
+        status["header"]["revision"].as_str().unwrap().parse::<u64>().unwrap()
+    };
+    for round in (0..).take_while(|round| *round < 3 || Instant::now() < end) {
+        let start = revision();
+        etcd.signal(slow, Signal::STOP);
+        until("the follower to fall behind", || revision() > start + 50);
+        etcd.signal(slow, Signal::CONT);
+        etcd.post(leader, "/v3/kv/compaction", &json!({"revision": revision()}));
+        let plan = shell
+            .run(&format!("raft-tui ctl step-down --dry-run --endpoints etcd://{}", etcd.address(leader, CLIENT_PORT)));
+        assert!(!plan.has(&["differs"]), "{plan:?}");
+        etcd.post(round % 3, "/v3/maintenance/defragment", &json!({}));
+    }
+    etcd.until(leader, &["status", "-o", "json"], |ran| ran.has(&["revisions are equal"]));
+    let events = shell.read("events");
+    assert!(watcher.0.try_wait().unwrap().is_none() && !events.contains("differ"), "{events}");
+}

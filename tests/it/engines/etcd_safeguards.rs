@@ -1,0 +1,230 @@
+//! Operations on etcd with TLS and passwords, while members fail or addresses mislead.
+
+use raft_tui::engine::etcd::operate::{EtcdError, EtcdOperation, EtcdOperator, EtcdPlan, StepResult};
+use rustix::process::Signal;
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::support::etcd::{CLIENT_PORT, Etcd, METRICS_PORT};
+use crate::support::http;
+use crate::support::secured_etcd::{ARMED, SecuredEtcd};
+use crate::support::wait::{retry_async, until, until_async};
+
+/// An unplanned election would end an operation.
+const CALM: &[&str] = &["--election-timeout=4000"];
+
+/// How many calls that change something a member has answered.
+fn changes(etcd: &Etcd, member: usize) -> u64 {
+    let methods = ["MoveLeader", "MemberAdd", "MemberPromote", "MemberRemove", "Compact", "Defragment", "Alarm"];
+    let (_, page) = http::request(&etcd.address(member, METRICS_PORT), "GET", "/metrics").unwrap_or_default();
+    let counters = page.lines().filter(|line| line.starts_with("grpc_server_handled_total"));
+    let of_changes = counters.filter(|line| methods.iter().any(|method| line.contains(method)));
+    of_changes.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
+}
+
+async fn plan(cluster: &SecuredEtcd, operation: &EtcdOperation) -> (EtcdOperator, EtcdPlan) {
+    retry_async(async || match EtcdOperator::plan(cluster.options(), operation).await {
+        Ok((_, plan)) if plan.before.healthy < plan.before.voters => Err(format!("{plan:?}")),
+        planned => planned.map_err(|error| error.to_string()),
+    })
+    .await
+}
+
+#[track_caller]
+fn assert_blames(result: &Result<StepResult, EtcdError>, member: usize) {
+    assert!(matches!(result, Err(EtcdError::Refused(why)) if why.starts_with(&Etcd::name(member))), "{result:?}");
+}
+
+/// Runs each step twice: while cp-c is frozen, when it must change nothing, and again after cp-c has resumed.
+async fn run_with_failures(cluster: &SecuredEtcd, operation: EtcdOperation) -> String {
+    let (etcd, (mut operator, plan)) = (&cluster.etcd, plan(cluster, &operation).await);
+    let mut texts = Vec::new();
+    for step in &plan.steps {
+        let before = [0, 1, 2].map(|member| changes(etcd, member));
+        etcd.signal(2, Signal::STOP);
+        let result = operator.run(step).await;
+        etcd.signal(2, Signal::CONT);
+        assert_blames(&result, 2);
+        // A removed member may have exited meanwhile.
+        assert!((0..3).all(|member| changes(etcd, member) <= before[member]), "{}", step.text);
+        texts.push(retry_async(async || operator.run(step).await).await.text);
+    }
+    texts.pop().expect("the plan should have steps")
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and etcdctl"]
+async fn maintenance_stops_at_any_step_when_a_member_fails() {
+    let Some(cluster) = SecuredEtcd::start(CALM) else { return };
+    cluster.shell.write("backup", "the previous backup");
+    let save = EtcdOperation::SaveSnapshot { file: cluster.shell.path("backup"), replaces: true };
+    let (mut operator, plan) = plan(&cluster, &save).await;
+    let source = (0..3).find(|member| plan.steps[0].text.contains(&Etcd::name(*member))).unwrap();
+    cluster.etcd.signal(source, Signal::STOP);
+    assert_blames(&operator.run(&plan.steps[0]).await, source);
+    cluster.etcd.signal(source, Signal::CONT);
+    assert_eq!(cluster.shell.read("backup"), "the previous backup");
+    for operation in [EtcdOperation::Transfer(None), EtcdOperation::Defragment, EtcdOperation::Reclaim] {
+        run_with_failures(&cluster, operation).await;
+    }
+    assert!(changes(&cluster.etcd, 2) > 0);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and etcdctl"]
+async fn a_membership_change_stops_at_any_step_when_a_member_fails() {
+    let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
+    let [first, fourth] = [0, 3].map(|member| cluster.etcd.peer_url(member));
+    let replace = EtcdOperation::Replace { old: "cp-a".into(), name: "cp-d".into(), peer_url: fourth };
+    let added = run_with_failures(&cluster, replace).await;
+    cluster.etcd.join(&added.lines().last().unwrap().replace('\'', ""));
+    run_with_failures(&cluster, EtcdOperation::Promote("cp-d".into())).await;
+    run_with_failures(&cluster, EtcdOperation::Add { name: "cp-e".into(), peer_url: first }).await;
+    run_with_failures(&cluster, EtcdOperation::Remove("cp-d".into())).await;
+    assert_eq!(cluster.etcdctl(1, "member list").stdout.lines().count(), 3);
+}
+
+/// Freezes cp-c once the leader has answered the first attempt. Returns false if the step succeeded before that.
+async fn retry_stops(cluster: &SecuredEtcd, (mut operator, plan): (EtcdOperator, EtcdPlan)) -> bool {
+    let before = changes(&cluster.etcd, 0);
+    let freeze = async {
+        until_async("the first attempt", || changes(&cluster.etcd, 0) > before).await;
+        cluster.etcd.signal(2, Signal::STOP);
+        std::future::pending().await
+    };
+    let result = tokio::select! {
+        result = operator.run(&plan.steps[0]) => result,
+        never = freeze => never,
+    };
+    cluster.etcd.signal(2, Signal::CONT);
+    if result.is_err() {
+        assert!(changes(&cluster.etcd, 0) > before, "no attempt was made: {result:?}");
+        assert_blames(&result, 2);
+    }
+    result.is_err()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs etcd and etcdctl"]
+async fn a_retry_of_add_or_remove_stops_when_a_member_fails() {
+    let add = EtcdOperation::Add { name: "cp-d".into(), peer_url: "http://127.0.0.1:1".into() };
+    for operation in [EtcdOperation::Remove("cp-b".into()), add] {
+        // etcd refuses these for five seconds after a restart. A slow machine may miss that period.
+        for attempt in 1.. {
+            let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
+            let planned = plan(&cluster, &operation).await;
+            cluster.etcd.restart(2);
+            cluster.etcdctl(2, "get key");
+            if retry_stops(&cluster, planned).await {
+                assert_eq!(cluster.etcdctl(0, "member list").stdout.lines().count(), 3);
+                break;
+            }
+            assert!(attempt < 10, "the step succeeded every time");
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and etcdctl"]
+async fn a_retry_of_promote_stops_when_a_member_fails() {
+    let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
+    let url = cluster.etcd.peer_url(3);
+    cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {url}"));
+    cluster.etcd.join("--initial-cluster-state existing");
+    let planned = plan(&cluster, &EtcdOperation::Promote("cp-d".into())).await;
+    // It refuses to promote a learner that lacks a tenth of the log.
+    cluster.etcd.cut(&[(0, 3)]);
+    let commit = |member| cluster.etcd.raft_status(member).and_then(|status| status["commit"].as_u64()).unwrap();
+    until("the learner to lag", || {
+        cluster.etcdctl(0, "put key value");
+        commit(0) * 8 > commit(3) * 10
+    });
+    assert!(retry_stops(&cluster, planned).await);
+}
+
+#[test]
+#[ignore = "needs etcd and etcdctl"]
+fn a_member_of_another_cluster_is_named_and_never_used() {
+    for keeps_cluster_id in [false, true] {
+        let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
+        cluster.make_leader(1);
+        if keeps_cluster_id {
+            // The others would exit if it told them that they are removed.
+            cluster.etcd.cut(&[(0, 1), (1, 0), (0, 2), (2, 0)]);
+            cluster.etcd.restart_with(0, "--force-new-cluster");
+        } else {
+            cluster.etcdctl(1, "snapshot save old");
+            cluster.restore(&["old"]);
+            cluster.expect("ctl defrag --dry-run", 1, &["different clusters"]);
+        }
+        cluster.etcdctl(0, "put key stray-value");
+        cluster.etcdctl(1, "put key real-value");
+        cluster.expect("why", 0, &["another cluster responds at the address of cp-a", "next: stop cp-a"]);
+        cluster.expect("check --expect 3", 2, &["another cluster"]);
+        cluster.endpoints.drain(..usize::from(!keeps_cluster_id));
+        cluster.expect(&format!("snapshot save backup {ARMED}"), 0, &["2 of 3 voters", "another cluster", "1 key"]);
+        cluster.shell.ok("grep -q real-value backup && ! grep -q stray-value backup");
+        cluster.expect("ctl transfer cp-a --dry-run", 1, &["cp-a is not healthy"]);
+        cluster.expect(&format!("ctl member remove cp-a {ARMED} --yes"), 0, &["cp-a is removed"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd and etcdctl"]
+async fn a_load_balancer_is_used_only_to_find_the_members() {
+    let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
+    let balancer = cluster.etcd.address(3, CLIENT_PORT);
+    let listener = TcpListener::bind(&balancer).await.unwrap();
+    let members = std::mem::replace(&mut cluster.endpoints, vec![balancer.clone()]);
+    tokio::spawn(async move {
+        for member in members.iter().cycle() {
+            let (mut client, mut server) =
+                (listener.accept().await.unwrap().0, TcpStream::connect(member).await.unwrap());
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    let before = changes(&cluster.etcd, 2);
+    let ran = cluster.shell.expect(&cluster.line(&format!("ctl defrag {ARMED}")), 0, &["cp-a went", "cp-b went"]);
+    assert!(!ran.has(&[&balancer]) && changes(&cluster.etcd, 2) == before + 1, "{ran:?}");
+    cluster.shell.expect(&cluster.line("ctl defrag --dry-run --no-discover"), 1, &["load balancer"]);
+}
+
+#[test]
+#[ignore = "needs etcd and etcdctl"]
+fn printed_commands_work_as_printed() {
+    let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
+    cluster.etcdctl(0, "put key value");
+    let add = format!("ctl member replace cp-c cp-d {}", cluster.etcd.peer_url(3));
+    let conflicting = "export ETCDCTL_ENDPOINTS=127.0.0.1:1 ETCDCTL_CACERT=none ETCDCTL_USER=nobody;";
+    for (environment, operation) in [("", "ctl reclaim"), (conflicting, "snapshot save 'a file'"), ("", &add)] {
+        let plan = cluster.until(&format!("{environment}{} --dry-run -o json", cluster.line(operation)), 0, &[]);
+        assert!(!plan.has(&["secret-of"]));
+        for step in plan.json()["steps"].as_array().unwrap() {
+            cluster.until(&format!("{environment}{}", step["etcdctl"].as_str().unwrap()), 0, &[]);
+        }
+    }
+    assert!(cluster.shell.path("a file").exists());
+    let advice = cluster.expect("why -o json", 0, &["never joined", "member remove"]).json();
+    cluster.until(advice["command"].as_str().unwrap(), 0, &["removed"]);
+    cluster.etcd.kill(1);
+    cluster.endpoints.truncate(2);
+    assert!(!cluster.expect("why", 0, &["no leader"]).has(&["member remove"]));
+}
+
+#[test]
+#[ignore = "needs etcd and etcdctl"]
+fn reclaim_names_a_full_learner_and_works_without_a_stopped_voter() {
+    let Some(mut cluster) = SecuredEtcd::start(&["--quota-backend-bytes=3000000"]) else { return };
+    cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {}", cluster.etcd.peer_url(3)));
+    cluster.etcd.join("--initial-cluster-state existing");
+    cluster.etcd.leader();
+    cluster.shell.write("value", vec![b'x'; 100_000]);
+    cluster.until(&format!("while {}; do :; done", cluster.etcdctl_line(0, "put key < value")), 0, &["space exceeded"]);
+    let name = cluster.expect("ctl reclaim --dry-run -o json", 0, &["running learner"]).json()["cluster"].take();
+    let reclaim = format!("ctl reclaim {ARMED} --confirm {name}");
+    assert!(!cluster.expect(&reclaim, 1, &["cp-d still uses"]).has(&["delete keys"]));
+    cluster.expect(&format!("ctl member remove cp-d {ARMED} --yes"), 0, &[]);
+    cluster.etcd.kill(2);
+    cluster.expect(&reclaim, 77, &["cp-c is left out", "add --yes"]);
+    cluster.expect(&format!("{reclaim} --yes"), 0, &["NOSPACE is cleared"]);
+    cluster.etcdctl(0, "put key value");
+}

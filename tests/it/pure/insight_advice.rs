@@ -1,0 +1,80 @@
+//! Destructive advice is given only with evidence, on every engine.
+
+use std::sync::Arc;
+
+use raft_tui::engine::kind::{EngineKind, EngineOptions};
+use raft_tui::insight::answer;
+use raft_tui::model::{ClusterView, ConnectFailure, DatabaseSize, EngineInfo, Reach, RunState, Topic};
+
+use crate::support::views::{change, healthy};
+
+/// Three nodes, of which n3 leads. Without an engine, they are raft-tui's own.
+fn cluster(engine: Option<EngineKind>) -> ClusterView {
+    let info = engine.map_or_else(EngineInfo::native, |engine| engine.with(EngineOptions::default()).info);
+    ClusterView { engine: Arc::new(info), ..healthy(3) }
+}
+
+fn advice(view: &ClusterView) -> String {
+    answer(view, Topic::parse("").unwrap()).next_step.map(|step| step.to_string()).unwrap_or_default()
+}
+
+fn disconnect(view: &mut ClusterView, place: usize, failure: ConnectFailure) {
+    view.nodes[place].run_state = RunState::Unreachable { since_us: 1, why: "no connection".into() };
+    view.nodes[place].reach = Some(Reach { address: "host:1".into(), failure: Some(failure), ..Reach::default() });
+}
+
+#[test]
+fn removal_needs_a_closed_port_and_a_leader_that_misses_the_member() {
+    for (engine, command) in [
+        (None, "member replace n1"),
+        (Some(EngineKind::Etcd), "member remove n1"),
+        (Some(EngineKind::Vault), "remove-peer n1"),
+        (Some(EngineKind::Nomad), "remove-peer -peer-id n1"),
+        (Some(EngineKind::Consul), "remove-peer -id n1"),
+    ] {
+        for (failure, silent_ticks, is_offered) in [
+            (ConnectFailure::Refused, 500, true),
+            (ConnectFailure::Refused, 0, false),
+            (ConnectFailure::Timeout, 500, false),
+            (ConnectFailure::Tls, 500, false),
+            (ConnectFailure::Denied, 500, false),
+        ] {
+            let mut view = cluster(engine);
+            change(&mut view.nodes[2], |own| own.status.peers[0].silent_ticks = silent_ticks);
+            disconnect(&mut view, 0, failure);
+            assert_eq!(advice(&view).contains(command), is_offered, "{failure:?}: {}", advice(&view));
+        }
+    }
+}
+
+#[test]
+fn recovery_is_not_offered_while_a_majority_is_intact() {
+    for (engine, command) in [
+        (None, "raft-tui recover"),
+        (Some(EngineKind::Etcd), "--bump-revision 1000000000 --mark-compacted"),
+        (Some(EngineKind::Vault), "peers.json"),
+        (Some(EngineKind::Nomad), "peers.json"),
+    ] {
+        let mut view = cluster(engine);
+        change(&mut view.nodes[0], |own| {
+            own.status.leader = None;
+            own.metrics.since_leader_us = 9_000_000;
+        });
+        disconnect(&mut view, 1, ConnectFailure::Refused);
+        disconnect(&mut view, 2, ConnectFailure::Refused);
+        let text = advice(&view);
+        assert!(text.starts_with("start n2 n3. Only if their data is lost") && text.contains(command), "{text}");
+        view.nodes[1].run_state = RunState::Paused;
+        assert!(!advice(&view).contains(command));
+    }
+}
+
+#[test]
+fn defragmentation_is_offered_only_while_all_members_respond() {
+    let mut view = cluster(Some(EngineKind::Etcd));
+    view.nodes[1].vitals.database =
+        Some(DatabaseSize { bytes: 1 << 30, in_use_bytes: Some(1 << 20), quota_bytes: Some(2 << 30), growth: None });
+    assert!(advice(&view).contains("defrag --command-timeout"));
+    disconnect(&mut view, 0, ConnectFailure::Timeout);
+    assert!(!advice(&view).contains("defrag"));
+}

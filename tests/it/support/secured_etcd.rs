@@ -1,0 +1,154 @@
+//! Real etcd with client certificates and passwords.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use raft_tui::engine::kind::{Credentials, EngineOptions};
+use raft_tui::engine::polled::tls::ClientTls;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use serde_json::json;
+
+use super::command::Ran;
+use super::etcd::{CLIENT_PORT, Etcd};
+use super::require::{Need, require};
+use super::shell::Shell;
+use super::wait::retry;
+
+pub const ARMED: &str = "--access operator --arm test";
+
+pub fn write_private(path: &Path, content: &str) -> String {
+    fs::write(path, content)
+        .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(0o600)))
+        .expect("a file of our own");
+    path.display().to_string()
+}
+
+/// Makes a CA, and a certificate for these hosts with the common name `watcher`. Returns the CA, certificate and key files.
+pub fn certificates(directory: &Path, name: &str, hosts: Vec<String>) -> [String; 3] {
+    let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
+    let mut ca = CertificateParams::default();
+    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    ca.distinguished_name.push(DnType::CommonName, name);
+    let ca_pem = ca.self_signed(&ca_key).expect("a CA").pem();
+    let mut own = CertificateParams::new(hosts).expect("valid hosts");
+    own.distinguished_name.push(DnType::CommonName, "watcher");
+    let own_pem = own.signed_by(&key, &Issuer::new(ca, ca_key)).expect("a certificate").pem();
+    [("ca", ca_pem), ("crt", own_pem), ("key", key.serialize_pem())]
+        .map(|(ending, pem)| write_private(&directory.join(format!("{name}.{ending}")), &pem))
+}
+
+/// Turns authentication on, with the users `root` and `watcher`.
+pub fn enable_auth(etcd: &Etcd) {
+    for user in ["root", "watcher"] {
+        etcd.post(0, "/v3/auth/user/add", &json!({"name": user, "password": format!("secret-of-{user}")}));
+    }
+    etcd.post(0, "/v3/auth/role/add", &json!({"name": "root"}));
+    etcd.post(0, "/v3/auth/user/grant", &json!({"user": "root", "role": "root"}));
+    etcd.post(0, "/v3/auth/enable", &json!({}));
+}
+
+pub struct SecuredEtcd {
+    pub etcd: Etcd,
+    /// Commands run here, beside the certificates and the password file.
+    pub shell: Shell,
+    /// What `raft-tui` gets as `--endpoints`. It starts as all three members.
+    pub endpoints: Vec<String>,
+}
+
+impl SecuredEtcd {
+    /// Starts three members that the first one leads, or skips the test.
+    pub fn start(flags: &[&str]) -> Option<Self> {
+        let (etcd, shell) = (require(&[Need::Program("etcdctl")]).then(Etcd::new)??, Shell::new());
+        let [ca, cert, key] = certificates(&shell.path(""), "etcd", (0..4).map(|member| etcd.host(member)).collect());
+        write_private(&shell.path("root's password"), "secret-of-root\n");
+        let (cert, key) = (format!("--cert-file={cert}"), format!("--key-file={key}"));
+        let secure = ["--trusted-ca-file", &ca, &cert, &key, "--client-cert-auth", "--bcrypt-cost=4", "--pre-vote"];
+        let etcd = etcd.with(&[&secure, flags].concat());
+        enable_auth(&etcd);
+        let cluster = Self { endpoints: (0..3).map(|member| etcd.address(member, CLIENT_PORT)).collect(), etcd, shell };
+        cluster.make_leader(0);
+        Some(cluster)
+    }
+
+    pub fn options(&self) -> EngineOptions {
+        let [ca, cert, key] = ["etcd.ca", "etcd.crt", "etcd.key"].map(|name| self.shell.path(name));
+        EngineOptions {
+            addresses: self.endpoints.clone(),
+            tls: Some(ClientTls::load(&ca, Some((&cert, &key))).expect("the certificates should load")),
+            credentials: Some(Credentials {
+                user: "root".into(),
+                password: "secret-of-root".into(),
+                password_file: None,
+            }),
+            ..EngineOptions::default()
+        }
+    }
+
+    pub fn etcdctl_line(&self, member: usize, arguments: &str) -> String {
+        let address = self.etcd.address(member, CLIENT_PORT);
+        format!(
+            "etcdctl --endpoints https://{address} --cacert etcd.ca --cert etcd.crt --key etcd.key --user root:secret-of-root {arguments}"
+        )
+    }
+
+    /// Repeats a script until it has this exit code and output.
+    pub fn until(&self, script: &str, code: i32, parts: &[&str]) -> Ran {
+        retry(|| {
+            let ran = self.shell.run(script);
+            if ran.code == code && ran.has(parts) {
+                Ok(ran)
+            } else {
+                Err(format!("{script}: {} {}", ran.code, ran.text))
+            }
+        })
+    }
+
+    pub fn etcdctl(&self, member: usize, arguments: &str) -> Ran {
+        self.until(&self.etcdctl_line(member, arguments), 0, &[])
+    }
+
+    pub fn line(&self, arguments: &str) -> String {
+        format!(
+            "raft-tui {arguments} --endpoints etcd+tls://{} --tls-ca etcd.ca --tls-cert etcd.crt --tls-key etcd.key \
+             --user root --password-file \"root's password\"",
+            self.endpoints.join(",")
+        )
+    }
+
+    /// Repeats a subcommand of `raft-tui` until it has this exit code and output.
+    pub fn expect(&self, arguments: &str, code: i32, parts: &[&str]) -> Ran {
+        self.until(&self.line(arguments), code, parts)
+    }
+
+    pub fn make_leader(&self, member: usize) {
+        retry(|| {
+            let (leader, _) = self.etcd.leader();
+            let id = self.etcd.raft_status(member).ok_or("no status")?["id"].take();
+            if leader == member {
+                Ok(())
+            } else {
+                Err(self.shell.run(&self.etcdctl_line(leader, &format!("move-leader {id}"))).text)
+            }
+        });
+    }
+
+    /// Restores the first members as a new cluster, each from its own file.
+    pub fn restore(&mut self, files: &[&str]) {
+        let members = 0..files.len();
+        let peers: Vec<_> =
+            members.clone().map(|it| format!("{}={}", Etcd::name(it), self.etcd.peer_url(it))).collect();
+        for (member, file) in files.iter().enumerate() {
+            self.etcd.kill(member);
+            let (name, url, peers) = (Etcd::name(member), self.etcd.peer_url(member), peers.join(","));
+            let directory = self.etcd.directory.path().join(&name);
+            fs::remove_dir_all(&directory).expect("the member should have a data directory");
+            self.shell.ok(&format!(
+                "etcdctl snapshot restore {file} --name {name} --initial-cluster {peers} --initial-advertise-peer-urls {url} --data-dir {}",
+                directory.display()
+            ));
+        }
+        members.clone().for_each(|member| self.etcd.restart(member));
+        members.for_each(|member| drop(self.etcdctl(member, "get key")));
+    }
+}
