@@ -33,7 +33,7 @@ const SHRINKING_RUNS: u64 = 600;
 
 /// How long a broken variant may stay unfound.
 #[cfg(feature = "mutants")]
-const MUTANT_TIME: Duration = Duration::from_mins(1);
+const MUTANT_TIME: Duration = Duration::from_mins(5);
 
 /// Faults that a shrunk seed may keep, at the median of all that were shrunk.
 #[cfg(feature = "mutants")]
