@@ -185,7 +185,9 @@ impl Exit {
             ClusterError::Locked { .. } | ClusterError::Open { .. } | ClusterError::Io { doing: "creating", .. } => {
                 Self::NoDataFolder
             }
-            ClusterError::NotOurs { .. } | ClusterError::SeveralClusters { .. } => Self::WrongIdentity,
+            ClusterError::NotOurs { .. }
+            | ClusterError::SeveralClusters { .. }
+            | ClusterError::UncertainCluster { .. } => Self::WrongIdentity,
             ClusterError::Stores(error) => Self::of_trouble(Trouble::of(error)),
             ClusterError::Unreadable { .. } => Self::CorruptData,
             ClusterError::Io { source, .. } => Self::of_io(source),

@@ -34,9 +34,10 @@ impl From<ClusterError> for NodeError {
             ClusterError::Nodes { .. } | ClusterError::OtherMembers { .. } | ClusterError::MemoryProcesses => {
                 Self::Settings(text)
             }
-            ClusterError::NoAnswer { .. } | ClusterError::NotLetIn { .. } | ClusterError::SeveralClusters { .. } => {
-                Self::Address(text)
-            }
+            ClusterError::NoAnswer { .. }
+            | ClusterError::NotLetIn { .. }
+            | ClusterError::SeveralClusters { .. }
+            | ClusterError::UncertainCluster { .. } => Self::Address(text),
             ClusterError::Locked { .. }
             | ClusterError::NotOurs { .. }
             | ClusterError::Open { .. }

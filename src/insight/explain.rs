@@ -9,6 +9,7 @@ use super::evidence::{Evidence, Presence};
 use super::links::groups;
 use super::next_step::NextStep;
 use super::reason::{Half, Hold, Reason};
+use super::upkeep::is_nearly_full;
 use super::verdict::{Verdict, verdict};
 use crate::model::narrate::safe;
 use crate::model::{
@@ -212,9 +213,16 @@ impl Evidence<'_> {
         }
         let blocking = view.alarms.iter().filter(|alarm| alarm.kind.stops_writes());
         if let Some(alarm) = blocking.min_by_key(|alarm| alarm.kind != AlarmKind::Corrupt) {
-            let database = view.node(alarm.about).and_then(|node| node.vitals.database);
-            let database = database.filter(|_| alarm.kind == AlarmKind::NoSpace);
-            return Reason::Refuses { node: alarm.about, kind: alarm.kind.clone(), text: alarm.text.clone(), database };
+            // The member that raised the alarm may have been defragmented since.
+            let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
+            let fullest = databases.max_by_key(|(_, database)| (is_nearly_full(database), database.bytes));
+            let (node, database) = fullest.filter(|_| alarm.kind == AlarmKind::NoSpace).unzip();
+            return Reason::Refuses {
+                node: node.unwrap_or(alarm.about),
+                kind: alarm.kind.clone(),
+                text: alarm.text.clone(),
+                database,
+            };
         }
         let absent = if self.is_halted_for_good() { Some(self.gone()) } else { self.absent_majority() };
         if absent.is_some() && !view.knows_voters() {

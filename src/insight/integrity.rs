@@ -20,6 +20,13 @@ impl Evidence<'_> {
             && self.silence_us(node).is_none_or(|us| us > self.patience_us / 2)
     }
 
+    /// Whether a node whose directory is refused has been able to commit without its peers.
+    fn has_founded_again(&self, node: &NodeView) -> bool {
+        let is_alone =
+            node.is_running() && node.status().is_some_and(|status| status.configuration.voters() == [node.id]);
+        self.has_alarm(node.id, &AlarmKind::DataDirectory) && (node.is_leader() || is_alone)
+    }
+
     pub(super) fn integrity_step(&self) -> Option<NextStep> {
         let members = || self.view.nodes.iter().map(|node| node.id);
         if let Some(node) = members().find(|node| self.is_stray(*node)) {
@@ -28,10 +35,26 @@ impl Evidence<'_> {
                  writes, and then replace the member"
             )));
         }
+        // With a wiped majority there is no leader to replace it, and the advice is to recover.
+        if let Some(node) = self.view.nodes.iter().find(|node| self.leader().is_some() && self.has_founded_again(node))
+        {
+            return Some(NextStep::say(format!(
+                "stop {} and keep its data directory, which may hold writes that it acknowledged in a second cluster. Then \
+                 use `member replace` (docs/operating/backup.md)",
+                node.id
+            )));
+        }
         self.view.data_alarm()?;
+        let absent: Vec<_> = self.view.nodes.iter().filter(|node| !self.reports(node)).map(|node| node.id).collect();
         // The member in a CORRUPT alarm is no proof: the leader raises it, and may be the damaged one.
         let diverged: Vec<_> = members().filter(|node| self.has_diverged(*node)).collect();
-        let text = if diverged.is_empty() {
+        let text = if diverged.is_empty() && !absent.is_empty() {
+            format!(
+                "if you stopped {} for damaged data, clear any alarm and use `raft-tui ctl member replace`. Otherwise start \
+                 all members, and remove no member until you know which data is right. To find out",
+                names(&absent)
+            )
+        } else if diverged.is_empty() {
             "remove no member until you know which data is right. To find out".to_owned()
         } else {
             format!(
@@ -58,9 +81,7 @@ pub fn second_clusters(view: &ClusterView) -> Vec<String> {
         if seen.is_stray(id) {
             return Some(format!("another cluster responds at the address of {id}"));
         }
-        let is_alone = node.is_running() && node.status().is_some_and(|status| status.configuration.voters() == [id]);
-        (seen.has_alarm(id, &AlarmKind::DataDirectory) && (node.is_leader() || is_alone))
-            .then(|| format!("{id} may have acknowledged writes in a second cluster"))
+        seen.has_founded_again(node).then(|| format!("{id} may have acknowledged writes in a second cluster"))
     };
     view.nodes.iter().filter_map(finding).collect()
 }

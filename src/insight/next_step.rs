@@ -74,6 +74,15 @@ impl Evidence<'_> {
                         .database
                         .is_some_and(|database| database.quota_bytes.is_some() && !is_nearly_full(&database))
                 };
+                let is_full_learner =
+                    |it: &NodeView| it.is_learner && it.vitals.database.as_ref().is_some_and(is_nearly_full);
+                if self.view.node(*node).is_some_and(is_full_learner)
+                    && self.reporting().all(|it| it.is_learner || has_room(it))
+                {
+                    return Some(NextStep::say(format!(
+                        "a running learner cannot be defragmented: remove {node}, then run `raft-tui ctl reclaim`"
+                    )));
+                }
                 let all_have_room = self.view.nodes.iter().all(|it| self.reports(it) && has_room(it));
                 let through = self.leader().map_or(*node, |leader| leader.id);
                 self.procedure(if all_have_room { Repair::ClearAlarm } else { Repair::Reclaim }, through)
@@ -83,7 +92,7 @@ impl Evidence<'_> {
                 self.procedure(Repair::Recover, self.best_survivor()?)
             }
             Reason::Alone { .. } => {
-                Some(NextStep::say("start the other members, and add their addresses to --endpoints"))
+                Some(NextStep::say("start the other members, and check that --endpoints lists them"))
             }
             Reason::Apart { faults, .. } if faults.is_empty() => {
                 Some(NextStep::say("check the network and the firewall between the peer ports of the nodes"))

@@ -30,7 +30,9 @@ impl Evidence<'_> {
             Some(label) => label.verbatim.clone().unwrap_or_else(|| (label.native_id.clone(), label.name.clone())),
             None => (node.to_string(), node.to_string()),
         };
+        let voters: Vec<_> = self.reporting().filter(|node| !node.is_learner).map(address).collect();
         let values = [
+            ("{voter_addresses}", Some(voters.join(","))),
             ("{id}", Some(id)),
             ("{name}", Some(name)),
             ("{node}", Some(node.to_string())),

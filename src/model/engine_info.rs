@@ -30,8 +30,8 @@ pub enum Repair {
 /// How to carry out a [`Repair`] on one engine.
 ///
 /// Both texts may contain placeholders for the member concerned: `{node}` for its name in this console, `{name}` and `{id}`
-/// for those that the engine's tools take, and `{address}`; also `{leader_address}`, and `{new}` for the id of a new member. In the
-/// command, each value is quoted for the shell.
+/// for those that the engine's tools take, and `{address}`; also `{leader_address}`, `{voter_addresses}` for the voters that
+/// respond, and `{new}` for the id of a new member. In the command, each value is quoted for the shell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Procedure {
     pub repair: Repair,

@@ -123,6 +123,8 @@ pub enum ClusterError {
         "the endpoints belong to different clusters ({one} and {other}): name the nodes of one cluster; `status` shows the difference"
     )]
     SeveralClusters { one: String, other: String },
+    #[error("{why}")]
+    UncertainCluster { why: String },
     /// Somebody else has the folder open.
     #[error("{path} is in use by another raft-tui; stop it, or choose another --data-dir")]
     Locked { path: PathBuf },

@@ -7,7 +7,7 @@ use prost::Message;
 
 use super::calls::{Cluster, INVALID_ARGUMENT, Member, PERMISSION_DENIED, UNAUTHENTICATED};
 use super::messages::AnyResponse;
-use crate::engine::polled::http::{Channel, GrpcStatus, Protocol};
+use crate::engine::polled::http::{Channel, GrpcStatus};
 use crate::engine::polled::reading::SourceError;
 use crate::engine::polled::track::cluster_name;
 use crate::model::ConnectFailure;
@@ -57,8 +57,7 @@ impl Api {
     }
 
     async fn channel(&self, method: &str) -> Result<Channel, RequestError> {
-        let open =
-            || Channel::new(self.member.address.clone(), Protocol::Grpc, self.member.cluster.options.tls.clone(), "");
+        let open = || self.member.cluster.channel(&self.member.address);
         let mut channel = lock(&self.idle).pop().unwrap_or_else(open);
         channel.is_pinned = false;
         if self.expected.is_some() && method != STATUS {

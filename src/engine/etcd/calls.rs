@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use hyper::StatusCode;
 use prost::Message as _;
 use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::messages::{AuthenticateRequest, AuthenticateResponse};
 use super::read;
@@ -40,6 +40,9 @@ const HEALTH_WITHIN: Duration = Duration::from_secs(10);
 
 /// Checking a password is expensive for the server, so a rejected one is not tried again sooner.
 const LOGIN_AGAIN_AFTER: Duration = Duration::from_mins(1);
+
+/// How long a poll waits with the shared token before it also tries a login at the member itself.
+const SEPARATE_LOGIN_AFTER: Duration = Duration::from_millis(700);
 
 const UNKNOWN: u32 = 2;
 pub(super) const INVALID_ARGUMENT: u32 = 3;
@@ -88,6 +91,8 @@ enum Kind {
 struct Call {
     kind: Kind,
     member: Arc<Member>,
+    /// The same member with a login that no other member shares.
+    separate: Arc<Member>,
     channel: Channel,
     /// For the probe: whether the member is known to answer it without writing to the log.
     is_harmless: bool,
@@ -104,6 +109,10 @@ impl Cluster {
         Self { login_addresses, ..self }
     }
 
+    pub(super) fn channel(&self, address: &str) -> Channel {
+        Channel::new(address.to_owned(), Protocol::Grpc, self.options.tls.clone(), "")
+    }
+
     async fn authenticate(&self, own: &mut Channel, request: &[u8]) -> Result<Reply, SourceError> {
         // With `hasleader`, a member without a leader refuses at once instead of waiting.
         let metadata = [("hasleader", "true")];
@@ -111,8 +120,7 @@ impl Cluster {
         let mut reply = own.unary(method, request, &metadata, CALL_WITHIN).await?;
         for address in &self.login_addresses {
             if reply.message()?.is_err_and(|status| status.code != INVALID_ARGUMENT) {
-                let mut other = Channel::new(address.clone(), Protocol::Grpc, self.options.tls.clone(), "");
-                reply = other.unary(method, request, &metadata, CALL_WITHIN).await.unwrap_or(reply);
+                reply = self.channel(address).unary(method, request, &metadata, CALL_WITHIN).await.unwrap_or(reply);
             }
         }
         Ok(reply)
@@ -137,6 +145,7 @@ pub(super) async fn quota(member: &Member) -> Option<u64> {
 pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Source>> {
     let options = &cluster.options;
     let member = Member::new(cluster, address);
+    let separate = Member::new(&Arc::new(Cluster::new(options.clone())), address);
     let at = |port: Option<u16>| {
         port.map_or_else(|| address.to_owned(), |port| format!("{}:{port}", address::host(address)))
     };
@@ -155,8 +164,14 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
             _ => "",
         };
         let channel = Channel::new(address, protocol, tls, if_silent);
-        Box::new(Call { kind, member: Arc::clone(&member), channel, is_harmless: false, applied: None })
-            as Box<dyn Source>
+        Box::new(Call {
+            kind,
+            member: Arc::clone(&member),
+            separate: Arc::clone(&separate),
+            channel,
+            is_harmless: false,
+            applied: None,
+        }) as Box<dyn Source>
     };
     [Kind::Vars, Kind::Status, Kind::MemberList, Kind::Metrics, Kind::Health].map(source).into()
 }
@@ -283,7 +298,21 @@ impl Call {
         method: &str,
         parse: impl Fn(&[u8]) -> Result<SourceReading, SourceError>,
     ) -> Result<SourceReading, SourceError> {
-        let reply = self.member.unary(&mut self.channel, method, &[], CALL_WITHIN).await?;
+        // A token names a log index, and a member waits until it has applied that. In another cluster, it may never do so.
+        let with_separate_login = async {
+            self.separate.credentials()?;
+            sleep(SEPARATE_LOGIN_AFTER).await;
+            if !matches!(*self.member.cluster.login.lock().await, Login::Done(Some(_))) {
+                return None;
+            }
+            let mut channel = self.separate.cluster.channel(&self.separate.address);
+            let reply = self.separate.unary(&mut channel, method, &[], CALL_WITHIN).await.ok()?;
+            matches!(reply.message(), Ok(Ok(_))).then_some(reply)
+        };
+        let reply = tokio::select! {
+            reply = self.member.unary(&mut self.channel, method, &[], CALL_WITHIN) => reply?,
+            Some(reply) = with_separate_login => reply,
+        };
         Ok(reply.complete(parse(reply.message()?.map_err(|status| self.member.refusal(&status))?)?))
     }
 
@@ -298,10 +327,12 @@ impl Call {
     }
 
     /// Asks a busy member twice, because only two replies in quick succession tie a revision closely to an index.
+    /// A slow reply is returned at once, since it may be the first to show another cluster.
     async fn status(&mut self) -> Result<SourceReading, SourceError> {
         let before = self.applied;
+        let began = Instant::now();
         let first = self.status_once().await?;
-        if first.applied == before {
+        if first.applied == before || began.elapsed() >= SEPARATE_LOGIN_AFTER {
             return Ok(first);
         }
         let mut second = self.status_once().await?;

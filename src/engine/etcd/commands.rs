@@ -42,6 +42,8 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
 pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
     let on_leader = |arguments: &str| etcdctl(options, "{leader_address}", arguments);
     let on_member = |arguments: &str| etcdctl(options, "{address}", arguments);
+    // `--cluster` lists the members without logging in, which fails with passwords.
+    let on_voters = |arguments: &str| etcdctl(options, "{voter_addresses}", arguments);
     vec![
         Procedure::new(Repair::MoveLeader, "make {node} the leader", Some(&on_leader("move-leader {id}"))),
         Procedure::new(
@@ -62,7 +64,7 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
             Repair::Reclaim,
             "reclaim space with `raft-tui ctl reclaim`, which deletes old revisions, defragments, and clears the alarm. \
              This shows the sizes",
-            Some(&on_member("endpoint status --cluster -w json")),
+            Some(&on_voters("endpoint status -w json")),
         ),
         Procedure::new(
             Repair::ClearAlarm,
@@ -76,8 +78,9 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         ),
         Procedure::new(
             Repair::CompareData,
-            "compare the hashes of all members while no client writes",
-            Some(&on_member(&format!("endpoint hashkv --cluster {LONG_TIMEOUT}"))),
+            "run `raft-tui ctl defrag --dry-run`, which names a member whose hash differs, or compare the hashes while no \
+             client writes",
+            Some(&on_voters(&format!("endpoint hashkv {LONG_TIMEOUT}"))),
         ),
         Procedure::new(
             Repair::EnablePreVote,

@@ -212,7 +212,7 @@ pub enum HostError {
     )]
     DataLost { path: PathBuf, node: NodeId, by: NodeId },
     /// No node of the cluster that it is to join answers.
-    #[error("cannot reach any node to join: {why}; check --join, and that those nodes are running")]
+    #[error("cannot reach any node to join: {why}; check that --join, or else --peers, names a running member")]
     NobodyToJoin {
         /// What became of each attempt.
         why: String,

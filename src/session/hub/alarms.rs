@@ -81,6 +81,7 @@ impl Hub {
         now_us: u64,
     ) -> Vec<Alarm> {
         let mut found = self.nodes.alarms();
+        found.extend(super::other_clusters::too_small(self.nodes.all(), &self.launcher.addresses()));
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
         found.extend(super::divergence::alarms(states, voters));
         let (alarms, changed) = self.alarms.merge(found, self.real_us(), now_us);

@@ -72,6 +72,9 @@ impl Hub {
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;
             self.nodes.look(self.clock.now());
         }
+        if let Some(alarm) = other_clusters::too_small(self.nodes.all(), &given) {
+            return Err(ClusterError::UncertainCluster { why: alarm.text });
+        }
         let foreign = self.nodes.foreign_among(&given);
         if foreign.is_empty() {
             return Ok(());

@@ -45,6 +45,29 @@ fn has_split_off(node: &Node, all: &[Node]) -> bool {
     })
 }
 
+/// The alarm for a cluster that is too small for the `given` addresses, as a member that was restored alone is while the real
+/// members are down.
+///
+/// This applies only to polled engines that report one database. Elsewhere, small groups and recovered clusters of one node are normal.
+pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
+    let live = || all.iter().filter(|node| node.is_live());
+    let leader = live().find(|node| node.sighting.report().is_some_and(|report| report.role == Some(Role::Leader)))?;
+    let report = leader.sighting.report().filter(|it| it.vitals.polling.is_some() && it.vitals.database.is_some())?;
+    let members = report.configuration.as_ref()?.voters().len();
+    let is_lost = |node: &&Node| given.contains(&node.address) && node.id().is_none();
+    let lost: Vec<_> = all.iter().filter(is_lost).map(|node| node.address.as_str()).collect();
+    if members == 0 || 2 * members >= given.len() || 2 * lost.len() <= given.len() {
+        return None;
+    }
+    let text = format!(
+        "most endpoints do not respond ({}), and {} lists so few members that it may be another cluster: list only members of \
+         the one that you mean",
+        lost.join(", "),
+        leader.address
+    );
+    Some(Alarm::of_kind(leader.id()?, AlarmKind::OtherCluster { is_member: false }, text))
+}
+
 /// The alarm for a node that does not belong to this cluster.
 pub(super) fn alarm(node: &Node, all: &[Node], (cluster, name): &Cluster) -> Option<Alarm> {
     let (id, address, (its_cluster, other)) = (node.id()?, &node.address, cluster_of(node)?);

@@ -43,7 +43,7 @@ fn a_member_restored_from_an_older_snapshot_is_named_only_by_a_majority() {
     let writer = Owned(cluster.shell.command(&writes).spawn().unwrap());
     let why = cluster.expect("why -o json", 0, &["writes ok", "the data of cp-c differs", "member replace"]).json();
     drop(writer);
-    cluster.until(why["command"].as_str().unwrap(), 0, &[]);
+    assert_eq!(cluster.until(why["command"].as_str().unwrap(), 0, &[]).stdout.lines().count(), 3);
     cluster.expect(&format!("ctl member remove cp-c {ARMED} --yes"), 0, &["cp-c is removed"]);
 
     cluster.restore(&["new", "middle", "old"]);

@@ -60,7 +60,7 @@ fn members_that_die_are_named_until_the_majority_is_lost() {
     etcd.until(leader, CHECK, |ran| ran.code == 1);
 
     etcd.kill(leader);
-    let survivor = format!("data directory of {}", Etcd::name(last));
+    let survivor = format!("back up {}", Etcd::name(last));
     etcd.until(last, &["why"], |ran| {
         ran.has(&["1 of 3 voters is reachable, 2 needed", &dead, &Etcd::name(leader), &survivor])
     });

@@ -160,12 +160,33 @@ fn a_member_of_another_cluster_is_named_and_never_used() {
         cluster.etcdctl(1, "put key real-value");
         cluster.expect("why", 0, &["another cluster responds at the address of cp-a", "next: stop cp-a"]);
         cluster.expect("check --expect 3", 2, &["another cluster"]);
+        // The console now logs in at cp-b, whose token cp-a cannot check.
+        let only_b = vec![cluster.endpoints[1].clone()];
+        let all = std::mem::replace(&mut cluster.endpoints, only_b);
+        if !keeps_cluster_id {
+            cluster.expect("why", 0, &["next: stop cp-a"]);
+        }
+        cluster.endpoints = all;
         cluster.endpoints.drain(..usize::from(!keeps_cluster_id));
         cluster.expect(&format!("snapshot save backup {ARMED}"), 0, &["2 of 3 voters", "another cluster", "1 key"]);
         cluster.shell.ok("grep -q real-value backup && ! grep -q stray-value backup");
         cluster.expect("ctl transfer cp-a --dry-run", 1, &["cp-a is not healthy"]);
         cluster.expect(&format!("ctl member remove cp-a {ARMED} --yes"), 0, &["cp-a is removed"]);
     }
+}
+
+#[test]
+#[ignore = "needs etcd and etcdctl"]
+fn a_member_of_another_cluster_is_not_used_while_the_real_members_are_down() {
+    let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
+    cluster.etcdctl(1, "snapshot save old");
+    cluster.restore(&["old"]);
+    cluster.etcd.kill(1);
+    cluster.etcd.kill(2);
+    cluster.expect("why", 0, &["may be another cluster"]);
+    cluster.expect(&format!("snapshot save backup {ARMED}"), 1, &["may be another cluster"]);
+    cluster.expect(&format!("submit SET key value {ARMED}"), 76, &["may be another cluster"]);
+    assert_eq!(cluster.etcdctl(0, "get key").stdout, "");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -222,6 +243,7 @@ fn reclaim_names_a_full_learner_and_works_without_a_stopped_voter() {
     let name = cluster.expect("ctl reclaim --dry-run -o json", 0, &["running learner"]).json()["cluster"].take();
     let reclaim = format!("ctl reclaim {ARMED} --confirm {name}");
     assert!(!cluster.expect(&reclaim, 1, &["cp-d still uses"]).has(&["delete keys"]));
+    cluster.expect("why", 0, &["the database of cp-d", "remove cp-d"]);
     cluster.expect(&format!("ctl member remove cp-d {ARMED} --yes"), 0, &[]);
     cluster.etcd.kill(2);
     cluster.expect(&reclaim, 77, &["cp-c is left out", "add --yes"]);

@@ -67,6 +67,7 @@ fn a_wiped_founder_stops_serving_when_a_later_member_dials_it() {
     cluster.start(3);
     cluster.wait_for_refusals(1, "2 3");
     cluster.expect(&[1, 2, 3], "check --expect 3", 2, "n1 may have acknowledged writes in a second cluster");
+    cluster.expect(&[1, 2, 3], "why", 0, "stop n1 and keep its data directory");
     cluster.expect(&[1, 2, 3], "read k", 0, "old");
     for request in ["submit SET k lost", "read k", "read k --level local", "snapshot save backup"] {
         let ran = cluster.shell.run(&format!("raft-tui {request} --timeout 1s --endpoints {}", cluster.address(6)));

@@ -15,12 +15,16 @@ fn cluster(engine: Option<EngineKind>) -> ClusterView {
 }
 
 fn advice(view: &ClusterView) -> String {
-    answer(view, Topic::parse("").unwrap()).next_step.map(|step| step.to_string()).unwrap_or_default()
+    answer(view, Topic::parse("").expect("the empty topic should mean writes"))
+        .next_step
+        .map(|step| step.to_string())
+        .unwrap_or_default()
 }
 
 fn disconnect(view: &mut ClusterView, place: usize, failure: ConnectFailure) {
     view.nodes[place].run_state = RunState::Unreachable { since_us: 1, why: "no connection".into() };
-    view.nodes[place].reach = Some(Reach { address: "host:1".into(), failure: Some(failure), ..Reach::default() });
+    view.nodes[place].reach =
+        Some(Reach { address: "host:1".into(), failure: Some(failure), age_us: Some(9_000_000), ..Reach::default() });
 }
 
 #[test]

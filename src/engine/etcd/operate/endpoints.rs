@@ -57,7 +57,12 @@ impl Endpoints {
         let lists: BTreeMap<_, _> = responding.iter().flat_map(|endpoint| endpoint.lists.clone()).collect();
         let support = |list: &Vec<Member>| (lists.values().filter(|other| *other == list).count(), list.len());
         let Some((&(cluster_id, _), members)) = lists.iter().max_by_key(|(_, list)| support(list)) else {
-            return Err(EtcdError::Unreachable(format!("cannot list the members at {errors}")));
+            let hint = if options.credentials.is_some() && errors.contains("no leader") {
+                ". A login needs a majority; docs/guide/etcd.md shows how to back up a member without one"
+            } else {
+                ""
+            };
+            return Err(EtcdError::Unreachable(format!("cannot list the members at {errors}{hint}")));
         };
         if lists.keys().any(|(cluster, _)| *cluster != cluster_id) {
             let each = responding.iter().flat_map(|Endpoint { api, lists }| {

@@ -111,7 +111,12 @@ impl Surveyed {
     }
 
     fn refusal(&self, problem: &Problem) -> EtcdError {
-        EtcdError::Refused(format!("{} is not healthy ({problem}): `raft-tui why` shows what to do", self.name))
+        // `why` compares no hashes, so it may not see the difference.
+        let advice = match problem {
+            Problem::Diverged => "stop it, copy its data directory, and use `ctl member replace` (docs/guide/etcd.md)",
+            _ => "`raft-tui why` shows what to do",
+        };
+        EtcdError::Refused(format!("{} is not healthy ({problem}): {advice}", self.name))
     }
 
     pub(super) fn require_healthy(&self) -> Result<(), EtcdError> {
