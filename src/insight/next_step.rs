@@ -276,7 +276,11 @@ impl Evidence<'_> {
             .distinct_alarms()
             .into_iter()
             .filter(|alarm| is_urgent(&alarm.kind) || !is_fine && !is_told(&alarm.kind));
-        lines.extend(alarms.map(|alarm| format!("alarm on {}: {}", alarm.node, alarm.text)));
+        lines.extend(alarms.map(|alarm| match alarm.kind {
+            // The console compared the members, and the one on the alarm may be intact.
+            AlarmKind::Diverged { .. } => alarm.text.clone(),
+            _ => format!("alarm on {}: {}", alarm.node, alarm.text),
+        }));
         if matches!(reason, Reason::Good { .. }) {
             lines.extend(self.unreached(reason).map(|(it, why)| format!("this console cannot reach {}: {why}", it.id)));
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
