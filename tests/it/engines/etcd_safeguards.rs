@@ -228,17 +228,18 @@ fn printed_commands_work_as_printed() {
     cluster.until(advice["command"].as_str().unwrap(), 0, &["removed"]);
     cluster.etcd.kill(1);
     cluster.endpoints.truncate(2);
-    assert!(!cluster.expect("why", 0, &["no leader"]).has(&["member remove"]));
+    assert!(!cluster.expect("why", 0, &["next: start"]).has(&["member remove"]));
 }
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
 fn reclaim_names_a_full_learner_and_works_without_a_stopped_voter() {
-    let Some(mut cluster) = SecuredEtcd::start(&["--quota-backend-bytes=3000000"]) else { return };
+    let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {}", cluster.etcd.peer_url(3)));
-    cluster.etcd.join("--initial-cluster-state existing");
+    // The members' files grow differently, so with equal quotas a voter could fill up first.
+    cluster.etcd.join("--initial-cluster-state existing --quota-backend-bytes=500000");
     cluster.etcd.leader();
-    cluster.shell.write("value", vec![b'x'; 100_000]);
+    cluster.shell.write("value", vec![b'x'; 20_000]);
     cluster.until(&format!("while {}; do :; done", cluster.etcdctl_line(0, "put key < value")), 0, &["space exceeded"]);
     let name = cluster.expect("ctl reclaim --dry-run -o json", 0, &["running learner"]).json()["cluster"].take();
     let reclaim = format!("ctl reclaim {ARMED} --confirm {name}");
