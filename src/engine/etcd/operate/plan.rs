@@ -254,7 +254,8 @@ impl Step {
             Self::Compact { .. } | Self::Defragment(_) | Self::ClearAlarms => {
                 maintained(survey).try_for_each(Surveyed::require_healthy)?;
                 refuse_if(survey.has_alarm("CORRUPT"), || {
-                    "etcd has raised CORRUPT: replace the damaged member, then run `etcdctl alarm disarm`".into()
+                    "etcd has raised CORRUPT: stop the damaged member, run `etcdctl alarm disarm`, then replace it"
+                        .into()
                 })?;
             }
             Self::SaveSnapshot { .. } | Self::CheckStoredMembers(_) => all_healthy()?,
