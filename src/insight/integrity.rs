@@ -14,7 +14,7 @@ impl Evidence<'_> {
         self.has_alarm(node, &AlarmKind::Diverged { is_outlier: true })
     }
 
-    /// Whether a member serves another cluster. If its leader still hears it, only this console's address for it is wrong.
+    /// Whether a member serves another cluster. If its leader is in contact with it, this console has a wrong address.
     pub(super) fn is_stray(&self, node: NodeId) -> bool {
         self.has_alarm(node, &AlarmKind::OtherCluster { is_member: true })
             && self.silence_us(node).is_none_or(|us| us > self.patience_us / 2)
@@ -46,7 +46,7 @@ impl Evidence<'_> {
         }
         self.view.data_alarm()?;
         let absent: Vec<_> = self.view.nodes.iter().filter(|node| !self.reports(node)).map(|node| node.id).collect();
-        // The member in a CORRUPT alarm is no proof: the leader raises it, and may be the damaged one.
+        // A CORRUPT alarm may name an intact member, because the leader that raises it may be the damaged one.
         let diverged: Vec<_> = members().filter(|node| self.has_diverged(*node)).collect();
         let text = if diverged.is_empty() && !absent.is_empty() {
             format!(
@@ -72,7 +72,7 @@ impl Evidence<'_> {
     }
 }
 
-/// A sentence for each member whose clients may have used a second cluster.
+/// A message for each member whose clients may have used a second cluster.
 #[must_use]
 pub fn second_clusters(view: &ClusterView) -> Vec<String> {
     let seen = Evidence::of(view);

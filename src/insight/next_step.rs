@@ -135,7 +135,7 @@ impl Evidence<'_> {
         } else {
             format!("start {nodes}")
         };
-        // A recovery discards the others' data, so it is no answer to members that are merely sealed or paused.
+        // A recovery discards the others' data, so it is not suggested for members that are merely sealed or paused.
         let is_alive =
             |voter| missing.iter().all(|(node, hold)| *node != voter || matches!(hold, Hold::Sealed | Hold::Paused));
         match self

@@ -190,7 +190,7 @@ pub struct World<'a> {
     pub(super) operations: Operations,
     pub(super) copies: Option<Copies>,
     pub(super) handshakes: Option<Handshakes>,
-    /// A script of `disasters/` drives this world and checks the results, instead of the judge.
+    /// A script of `disasters/` drives this world and checks the results, instead of the safety checker.
     pub(super) is_disaster: bool,
     pub(super) addresses: Option<Addresses>,
     /// Places in the plan of the faults that wait for their moment.

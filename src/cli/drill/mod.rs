@@ -335,7 +335,7 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
                 let drill = read(path)?;
                 if let Some((why, about)) = drill.impossibility() {
                     let text = text_of_file(path)?;
-                    // The same words may stand in the hypothesis or in a comment.
+                    // The same words may appear in the hypothesis or in a comment.
                     let at = text.find(&format!("\"{about}\"")).or_else(|| text.find(&about)).unwrap_or(0);
                     return Err(with_line(path, &text, DrillFileError::Value { at, why }, &[]).into());
                 }

@@ -43,7 +43,7 @@ pub(super) fn alarms(states: &[Arc<MemberState>], voters: &[NodeId]) -> Vec<Alar
 }
 
 /// Sets the rule "equal states". Unlike other violations, this one ends when the member has been replaced.
-pub(super) fn add_to_board(view: &mut ClusterView, states: &[Arc<MemberState>]) {
+pub(super) fn update_safety(view: &mut ClusterView, states: &[Arc<MemberState>]) {
     let verdict = if let Some(alarm) = view.data_alarm() {
         let node = (alarm.kind == AlarmKind::Diverged { is_outlier: true }).then_some(alarm.about);
         SafetyVerdict::Violated { evidence: alarm.text.clone(), node, at_us: alarm.since_us }

@@ -648,7 +648,7 @@ impl Hub {
             forecast_log: Arc::default(),
         };
         self.add_board(&mut view);
-        divergence::add_to_board(&mut view, &states);
+        divergence::update_safety(&mut view, &states);
         view
     }
 

@@ -1,6 +1,6 @@
 //! Scripts that break Raft's assumptions, to test the defenses that act only then.
 //!
-//! The judge cannot follow a cluster that has lost acknowledged writes, so each script states the result that it expects, such as
+//! The checker cannot follow a cluster that has lost acknowledged writes, so each script states the result that it expects, such as
 //! a halt with the log intact. One runs on a new cluster after the main run of most seeds, with variations drawn from the seed.
 
 mod cluster;

@@ -99,7 +99,7 @@ impl World<'_> {
             if let Err(error) = incarnation.storage.sync() {
                 return broken(Property::Assertion, || format!("{id}: {error}"));
             }
-            if self.is_judged(host) {
+            if self.is_checked(host) {
                 self.judge.synced(id, point.number)?;
             }
         }

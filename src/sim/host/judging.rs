@@ -10,13 +10,13 @@ use crate::sim::workload::Response;
 use crate::sim::world::World;
 
 impl World<'_> {
-    /// Whether the judge models this node. It cannot once an operator has broken Raft's assumptions.
-    pub(super) fn is_judged(&self, host: usize) -> bool {
+    /// Whether the safety checker models this node. It cannot once an operator has broken Raft's assumptions.
+    pub(super) fn is_checked(&self, host: usize) -> bool {
         !self.is_disaster && !self.is_replaced(host)
     }
 
     pub(super) fn judge_turn(&mut self, host: usize, led_before: bool, outputs: &[NodeOutput]) -> CheckResult {
-        let is_modeled = self.is_judged(host) && !self.is_damaged_in_memory();
+        let is_modeled = self.is_checked(host) && !self.is_damaged_in_memory();
         let is_excluded = self.is_excluded(host);
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         let is_idle = outputs.is_empty() && incarnation.conduct.has_only_ticked();

@@ -62,11 +62,11 @@ impl World<'_> {
             return Ok(());
         }
         let Some((storage, recovered)) = self.open_disk(host)? else { return Ok(()) };
-        let is_judged = self.is_judged(host);
+        let is_checked = self.is_checked(host);
         let is_resumed =
             recovered.quarantine.is_some() && !self.judge.is_quarantined(id) && self.judge.has_stored_quarantine(id);
-        self.coverage.hit_if(Situation::QuarantineResumed, is_judged && is_resumed);
-        if is_judged {
+        self.coverage.hit_if(Situation::QuarantineResumed, is_checked && is_resumed);
+        if is_checked {
             self.judge.booted(id, &recovered)?;
         }
         let this = &mut self.hosts[host];
@@ -74,7 +74,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::RestartWithSnapshot, recovered.snapshot.is_some());
         self.coverage.hit_if(Situation::QuarantineEntered, recovered.quarantine.is_some());
         (this.damaged, this.has_rotten_snapshots) = (recovered.quarantine.is_some(), false);
-        if is_judged
+        if is_checked
             && recovered.quarantine.is_some()
             && recovered.configuration(&this.options.configuration).voters() == [id]
         {
@@ -98,7 +98,7 @@ impl World<'_> {
         let tracer = self
             .node_traces
             .as_ref()
-            .filter(|_| is_judged)
+            .filter(|_| is_checked)
             .map(|traces| Tracer::boot(traces.of(id), self.now_us, &this.options.configuration, &recovered));
         let clock_us = this.clock.uptime_us(self.now_us);
         let lease_ticks = this.settings.start(&this.options, clock_us);
@@ -106,7 +106,7 @@ impl World<'_> {
         let remembered = Remembered { committed: storage.committed(), lease_ticks, has_met_peers };
         let raft = Raft::resume(this.options.clone(), recovered, remembered, seed).with_limits(self.plan.limits);
         let node = Node::new(raft, state, self.plan.client_timeout_ticks);
-        let promise = this.promise.take().filter(|_| is_judged);
+        let promise = this.promise.take().filter(|_| is_checked);
         let conduct = Conduct::new((this.options.clone(), self.plan.limits), node.status(), clock_us, promise);
         self.judge.bound(&this.options, self.plan.limits);
         this.running = Some(Incarnation::new(node, storage, tracer, conduct));
@@ -188,7 +188,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::CrashWhileInstalling, incarnation.installing);
         self.coverage.hit_if(Situation::CrashWhileTaking, incarnation.taking_snapshot);
         self.coverage.hit_if(Situation::CrashWhileJoint, incarnation.members.is_joint());
-        if self.is_judged(host) {
+        if self.is_checked(host) {
             self.judge.crashed(id, kept, torn)?;
         }
         let Incarnation { tickets, inbox, tracer, .. } = incarnation;

@@ -47,7 +47,7 @@ impl Incarnation {
 impl World<'_> {
     /// Makes a call to the store other than `persist`. These take no virtual time.
     pub(super) fn store_record(&mut self, host: usize, call: StoreCall<'_>) -> CheckResult {
-        let (id, is_judged) = (Self::id(host), self.is_judged(host));
+        let (id, is_checked) = (Self::id(host), self.is_checked(host));
         let this = &mut self.hosts[host];
         let Some(incarnation) = &mut this.running else { return Ok(()) };
         match call {
@@ -60,7 +60,7 @@ impl World<'_> {
                 self.coverage.hit(Situation::LossReported);
                 self.judge.quarantine_stored(id);
             }
-            StoreCall::EndQuarantine if is_judged => {
+            StoreCall::EndQuarantine if is_checked => {
                 this.damaged = this.has_rotten_snapshots;
                 self.judge.quarantine_cleared(id);
             }

@@ -12,7 +12,7 @@ use super::KnownPeers;
 use super::refusals::Refusals;
 use crate::raft::names;
 
-/// How often an excluded node repeats its handshakes, which tell it about removed members.
+/// How often an excluded node repeats its handshakes to learn which members were removed.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(super) struct Exclusion {

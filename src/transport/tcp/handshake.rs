@@ -371,7 +371,7 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     if let Err(refusal) = checked {
         writer.send(&NonceProof::Refused(refusal)).await?;
         if refusal.is_about_store() {
-            // The acceptor stops serving, so it needs proof that this is no replay. An earlier release may have closed already.
+            // The acceptor stops serving, so it needs proof that this is not a replay. An earlier release may have closed already.
             let _ = writer.send(&NonceProof::Echo(theirs.nonce)).await;
         }
         return Err(HandshakeError::RefusedHere(refusal));

@@ -96,7 +96,7 @@ impl KnownIncarnation {
 pub struct MetStore(KnownIncarnation);
 
 impl MetStore {
-    /// A node connects whose folder has this store and these starts, the present one last.
+    /// Checks a connecting node's store id and incarnations, of which the last is the current one.
     pub fn meet(&mut self, store: u128, starts: &[Incarnation]) -> Result<(), PeerRefusal> {
         let now = starts.last().ok_or(PeerRefusal::NotAPeer)?;
         let hello = PeerHello {

@@ -1,6 +1,6 @@
 //! Decides when a peer's refusal of this node's store begins and ends. The transport and the simulator share these rules.
 //!
-//! One peer that remembers another store, or a later start, proves that this node has lost data. Peers that cannot know this
+//! One peer that remembers another store, or a later incarnation, proves that this node has lost data. Peers that cannot know this
 //! would still accept it: two wiped nodes of three would elect each other and serve an empty state. So a single refusal excludes
 //! the node from the whole cluster.
 

@@ -220,7 +220,7 @@ impl Survey {
     pub(super) fn leader(&self) -> Result<&Surveyed, EtcdError> {
         let Some((id, _)) = self.leadership else {
             let why = Some(self.problems().join("; ")).filter(|problems| !problems.is_empty());
-            let why = why.as_deref().unwrap_or("an election may be under way");
+            let why = why.as_deref().unwrap_or("an election may be in progress");
             return Err(EtcdError::Refused(format!("found no healthy leader that a majority confirms ({why})")));
         };
         self.member(id)
