@@ -158,5 +158,6 @@ fn a_closed_pipe_ends_it_quietly() {
     let mut err = String::new();
     child.stderr.take().expect("piped").read_to_string(&mut err).expect("text");
     assert_eq!(err, "");
-    assert!(matches!(status.code(), Some(0 | 1)), "{status:?}");
+    // The code is 1 if a command was interrupted, and 74 if none was running.
+    assert!(matches!(status.code(), Some(1 | 74)), "{status:?}");
 }
