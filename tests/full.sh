@@ -11,6 +11,7 @@ cd "$(dirname "$0")/.."
 excluded=(
   # .ci/nightly runs these, which take minutes or need large downloads.
   --skip compat::rolling_upgrade
+  --skip engines::deployments::live::all_rows
   --skip engines::etcd_local::a_drill_whose_fault_is_left_out
   --skip engines::hooks::a_hook_that_does_nothing
   --skip engines::hooks::shipped_drills

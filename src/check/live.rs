@@ -218,6 +218,8 @@ pub struct SafetyReport<'a> {
 /// The part of a report that every engine has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PolledPosition {
+    /// Only positions with the same value are compared.
+    pub group: u64,
     pub epoch: Epoch,
     pub role: Option<Role>,
     pub term: Term,
@@ -381,14 +383,20 @@ impl LiveJudge {
 
     /// Checks a member that reports no log: one leader in a term, and a term and a commit index that never fall while it runs.
     pub fn position(&mut self, node: NodeId, now: &PolledPosition) {
-        let before = self.positions.insert(node, *now).filter(|before| before.epoch == now.epoch);
+        let before =
+            self.positions.insert(node, *now).filter(|before| before.epoch == now.epoch && before.group == now.group);
         if before == Some(*now) {
             return;
         }
         if now.role == Some(Role::Leader) {
-            let led = self.elections.leads(&node, now.term);
-            self.note(SafetyRule::ElectionSafety, node, led);
-            self.elections.keep_newest(TERMS_MAX);
+            // Earlier leaders are not remembered: a restored cluster keeps its ids, and counts its terms again.
+            let is_rival = |(other, position): &(&NodeId, &PolledPosition)| {
+                **other != node && position.role == now.role && position.term == now.term && position.group == now.group
+            };
+            let result = self.positions.iter().find(is_rival).map_or(Ok(()), |(other, _)| {
+                broken(Property::ElectionSafety, || format!("{other} and {node} both lead term {}", now.term))
+            });
+            self.note(SafetyRule::ElectionSafety, node, result);
         }
         let fall = before.and_then(|before| match before.commit.zip(now.commit) {
             _ if now.term < before.term => {
@@ -398,6 +406,13 @@ impl LiveJudge {
             Some(_) | None => None,
         });
         self.note(SafetyRule::Monotonic, node, fall.map_or(Ok(()), |fall| broken(Property::Monotonic, || fall)));
+    }
+
+    /// Forgets the roles of polled members that no longer respond.
+    pub fn retain_roles(&mut self, responds: impl Fn(NodeId) -> bool) {
+        for (_, position) in self.positions.iter_mut().filter(|(node, _)| !responds(**node)) {
+            position.role = None;
+        }
     }
 
     /// The cluster was created anew under the same name: nothing that was true of the former one is true of it.

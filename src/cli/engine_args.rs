@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::contexts::{ClusterContext, EtcdPreset, TargetError};
+use crate::engine::etcd::stored_members;
 use crate::engine::kind::{Credentials, EngineKind, EngineOptions, Scheme};
 use crate::engine::polled::tls::ClientTls;
 use crate::model::values;
@@ -79,6 +80,31 @@ fn election_timeout(text: &str) -> Result<Duration, String> {
 impl EtcdPreset {
     /// Both listen for clients on the loopback address.
     pub(super) const ENDPOINT: &str = "etcd+tls://127.0.0.1:2379";
+
+    /// Both serve metrics there, on the loopback address, even while the member waits for a majority.
+    const METRICS_PORT: u16 = 2381;
+
+    /// The preset that produced these settings, which may have been stored in a context since.
+    fn of(cluster: &ClusterContext) -> Option<Self> {
+        let has_ca = |preset: &Self| cluster.tls_ca.as_ref() == preset.settings().0.first();
+        [Self::Kubeadm, Self::K3s].into_iter().find(has_ca).filter(|_| cluster.endpoints == [Self::ENDPOINT])
+    }
+
+    /// The local member's database, and the file with its settings.
+    fn files(self) -> [&'static Path; 2] {
+        match self {
+            Self::Kubeadm => ["/var/lib/etcd/member/snap/db", "/etc/kubernetes/manifests/etcd.yaml"],
+            Self::K3s => {
+                ["/var/lib/rancher/k3s/server/db/etcd/member/snap/db", "/var/lib/rancher/k3s/server/db/etcd/config"]
+            }
+        }
+        .map(Path::new)
+    }
+
+    /// k3s embeds etcd, so no command line shows its timeout.
+    fn election_timeout(self) -> Option<Duration> {
+        (self == Self::K3s).then_some(Duration::from_secs(5))
+    }
 
     /// The CA, the certificate, its key, and the HTTP port if that is not the client port.
     fn settings(self) -> ([PathBuf; 3], Option<u16>) {
@@ -161,7 +187,7 @@ pub(super) fn check_flags(cluster: &ClusterContext, engine: Option<EngineKind>) 
 
 /// Splits a list of endpoints into its scheme and addresses; `None` for raft-tui's own nodes. The first scheme holds for the
 /// whole list, and a missing port is the engine's default.
-pub(super) fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<String>)>, TargetError> {
+pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<String>)>, TargetError> {
     let scheme_of = |endpoint: &String| {
         let (scheme, _) = endpoint.split_once("://")?;
         Some(Scheme::parse(scheme).ok_or_else(|| TargetError::Scheme(endpoint.clone())))
@@ -224,30 +250,23 @@ fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
     Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())
 }
 
-fn token(cluster: &ClusterContext, engine: EngineKind) -> Result<Option<String>, TargetError> {
+/// The token, and the file that it came from.
+fn token(cluster: &ClusterContext, engine: EngineKind) -> Result<(Option<String>, Option<PathBuf>), TargetError> {
     let names = engine.variables();
-    let in_home = || Some(Path::new(&variable("HOME")?).join(names.token_in_home)).filter(|file| file.is_file());
-    let token = match (
-        cluster.token_file.clone().or_else(|| variable(names.token_file).map(PathBuf::from)),
-        variable(names.token),
-    ) {
-        // NATS is watched without a login.
-        _ if names.token.is_empty() || engine == EngineKind::Nats && cluster.access.is_none() => return Ok(None),
-        (None, Some(token)) => token,
-        (file, _) => match file.or_else(in_home) {
-            Some(file) => read_secret("token", &file)?,
-            None => return Ok(None),
-        },
-    };
-    let token = token.trim_start_matches('\u{feff}').trim();
-    // This also keeps a file of raft-tui's own tokens from being sent to another engine.
-    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(TargetError::Password(format!(
-            "the token must be a single word: check --token-file and {}",
-            names.token
-        )));
+    // NATS is watched without a login.
+    if names.token.is_empty() || (engine == EngineKind::Nats && cluster.access.is_none()) {
+        return Ok((None, None));
     }
-    Ok(Some(token.to_owned()))
+    let in_home = || {
+        Some(Path::new(&variable("HOME")?).join(names.token_in_home))
+            .filter(|file| file.is_file() && variable(names.token).is_none())
+    };
+    let file = cluster.token_file.clone().or_else(|| variable(names.token_file).map(PathBuf::from)).or_else(in_home);
+    let text = file.as_ref().map(|file| read_secret("token", file)).transpose()?.or_else(|| variable(names.token));
+    let invalid =
+        || TargetError::Password(format!("the token must be a single word: check --token-file and {}", names.token));
+    let token = text.as_deref().map(|text| EngineOptions::parse_token(text).ok_or_else(invalid)).transpose()?;
+    Ok((token.map(str::to_owned), file))
 }
 
 fn credentials(cluster: &ClusterContext, engine: EngineKind) -> Result<Option<Credentials>, TargetError> {
@@ -307,22 +326,26 @@ fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<Client
 }
 
 /// How to reach a cluster, with its files read.
-pub(super) fn options(
-    cluster: &ClusterContext,
-    scheme: Scheme,
-    addresses: Vec<String>,
-) -> anyhow::Result<EngineOptions> {
+pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>) -> anyhow::Result<EngineOptions> {
     let timeout = cluster.election_timeout.as_deref().map(election_timeout).transpose();
+    let (token, token_file) = token(cluster, scheme.engine)?;
+    let preset = EtcdPreset::of(cluster);
+    let files = preset.filter(|_| !cluster.no_discover).map(EtcdPreset::files);
     Ok(EngineOptions {
+        fallback_addresses: files
+            .map(|[database, settings]| stored_members::client_addresses(database, settings))
+            .unwrap_or_default(),
         addresses,
         tls: tls(cluster, scheme)?,
         credentials: credentials(cluster, scheme.engine)?,
-        token: token(cluster, scheme.engine)?,
+        token,
+        token_file,
         group: cluster.group.clone(),
-        metrics_port: cluster.metrics_port,
+        metrics_port: cluster.metrics_port.or_else(|| preset.map(|_| EtcdPreset::METRICS_PORT)),
         http_port: cluster.http_port,
         election_timeout: timeout
-            .map_err(|why| TargetError::Setting(format!("election_timeout in the context: {why}")))?,
+            .map_err(|why| TargetError::Setting(format!("election_timeout in the context: {why}")))?
+            .or_else(|| preset?.election_timeout()),
         no_discover: cluster.no_discover,
         key_prefix: cluster.key_prefix.clone().unwrap_or_default(),
         ..EngineOptions::default()

@@ -179,7 +179,7 @@ impl Exit {
     fn of_cluster(error: &ClusterError) -> Self {
         match error {
             ClusterError::Nodes { .. } | ClusterError::MemoryProcesses => Self::Usage,
-            ClusterError::NoAnswer { .. } => Self::NotReached,
+            ClusterError::NoAnswer { .. } | ClusterError::NoState { .. } => Self::NotReached,
             ClusterError::NotLetIn { .. } => Self::Refused,
             ClusterError::OtherMembers { .. } | ClusterError::Newer { .. } => Self::Configuration,
             ClusterError::Locked { .. } | ClusterError::Open { .. } | ClusterError::Io { doing: "creating", .. } => {

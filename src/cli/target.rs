@@ -247,15 +247,9 @@ impl ClusterTarget {
         let ClusterContext { endpoints, token_file, tls_ca, access: most, name, .. } = &self.cluster;
         if let Some((scheme, addresses)) = engine_args::parse_endpoints(endpoints)? {
             let access = self.engine_access(choice)?;
-            let options = EngineOptions {
-                access: Some(access),
-                ..engine_args::options(&self.cluster, scheme, addresses.clone())?
-            };
-            return Ok(AttachSpec {
-                engine: Some(scheme.engine.with(options)),
-                access,
-                ..AttachSpec::new(Arc::new(Tcp), addresses)
-            });
+            let options =
+                EngineOptions { access: Some(access), ..engine_args::options(&self.cluster, scheme, addresses)? };
+            return Ok(scheme.engine.attach_spec(options));
         }
         let most = most.map(Access::from);
         let mut spec = AttachSpec::new(Arc::new(Tcp), endpoints.clone());

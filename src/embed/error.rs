@@ -35,6 +35,7 @@ impl From<ClusterError> for NodeError {
                 Self::Settings(text)
             }
             ClusterError::NoAnswer { .. }
+            | ClusterError::NoState { .. }
             | ClusterError::NotLetIn { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::Address(text),

@@ -58,6 +58,8 @@ pub struct AttachSpec {
     pub net: Arc<dyn Net>,
     /// Control addresses of some nodes, `host:port`; one is enough.
     pub addresses: Vec<String>,
+    /// Addresses to try if none of those works.
+    pub fallback_addresses: Vec<String>,
     /// The most that may be armed.
     pub access: Access,
     /// What proves it.
@@ -105,6 +107,7 @@ impl AttachSpec {
             engine: None,
             net,
             addresses,
+            fallback_addresses: Vec::new(),
             access: Access::Operator,
             token: None,
             token_file: None,
@@ -164,6 +167,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     let launcher =
         Elsewhere { engine, dial, addresses: spec.addresses, clock: ClusterClock::new(1, 1), commands: spec.commands };
     let mut hub = Hub::new(hub, Box::new(launcher));
+    hub.fall_back_to(&spec.fallback_addresses).await;
     hub.reached().await.map_err(|error| match error {
         ClusterError::NoAnswer { why } => ClusterError::NoAnswer { why: format!("{why}. {advice}") },
         other => other,

@@ -1,13 +1,16 @@
 //! The engines that an address can name, and the options that they share.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::ForeignEngine;
 use super::nomad::{CONSUL, NOMAD};
+use super::polled::http::Interceptor;
 use super::polled::tls::ClientTls;
+use super::{AttachSpec, ForeignEngine};
 use crate::model::Access;
 use crate::raft::NodeId;
+use crate::transport::net::Tcp;
 use crate::util::text::{absolute_shell_path, shell_word};
 
 /// The engines that an address can name.
@@ -115,6 +118,18 @@ impl EngineKind {
         }
     }
 
+    /// How to attach to the cluster that `options` describe.
+    #[must_use]
+    pub fn attach_spec(self, options: EngineOptions) -> AttachSpec {
+        let defaults = AttachSpec::new(Arc::new(Tcp), options.addresses.clone());
+        AttachSpec {
+            access: options.access.unwrap_or(Access::Viewer),
+            fallback_addresses: options.fallback_addresses.clone(),
+            engine: Some(self.with(options)),
+            ..defaults
+        }
+    }
+
     /// The engine, ready to watch the cluster that `options` describe.
     #[must_use]
     pub fn with(self, options: EngineOptions) -> ForeignEngine {
@@ -158,9 +173,15 @@ pub struct Credentials {
 pub struct EngineOptions {
     /// The addresses that the user gave, as `HOST:PORT`.
     pub addresses: Vec<String>,
+    /// Addresses to try if none of those works.
+    pub fallback_addresses: Vec<String>,
     pub tls: Option<ClientTls>,
     pub credentials: Option<Credentials>,
     pub token: Option<String>,
+    /// Where to look for a new token after a denial.
+    pub token_file: Option<PathBuf>,
+    /// Lets tests record and replay all calls.
+    pub interceptor: Option<Arc<dyn Interceptor>>,
     /// The Raft group to follow, if the cluster has several.
     pub group: Option<String>,
     /// Where members serve metrics and health, if not on the client port.
@@ -180,6 +201,13 @@ pub struct EngineOptions {
 }
 
 impl EngineOptions {
+    /// The first line, if it is a single word. That keeps a file of raft-tui's own tokens from being sent to another engine.
+    #[must_use]
+    pub fn parse_token(text: &str) -> Option<&str> {
+        let token = text.trim_start_matches('\u{feff}').trim().lines().next()?.trim();
+        token.bytes().all(|byte| byte.is_ascii_graphic()).then_some(token)
+    }
+
     /// How often to ask a member for its position.
     pub(super) fn poll_interval(&self) -> Duration {
         Duration::from_millis(if self.access == Some(Access::Chaos) { 200 } else { 1_000 })

@@ -4,9 +4,9 @@
 //! Not here: what is to be done about it (`explain.rs`).
 
 use super::evidence::{Evidence, Presence};
-use super::explain::unreachable;
+use super::indirect::unreachable;
 use super::reason::{Hold, Reason};
-use crate::model::NodeView;
+use crate::model::{Cause, NodeView};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
 
@@ -134,19 +134,26 @@ impl Evidence<'_> {
         let broken: Vec<_> = ways.filter(|(from, to)| self.is_broken(*from, *to)).collect();
         let of_network = match broken[..] {
             [] => None,
+            _ if let Some(cause) = self.disabling_cause(node) => Some(cause),
             [(from, to)] => Some(self.broken_hold(from, to)),
             _ => Some(Hold::Isolated { leader: leader.id }),
         };
         if let Presence::Silent { for_us } = self.presence(it) {
             // One whose disk stalls cannot answer, and says so itself.
             let excluded = || Some(Hold::Excluded { kind: self.exclusion(node)? });
-            let cause = self.disk_hold(it).or(faulty).or_else(excluded).or(of_network);
+            let cause =
+                self.disabling_cause(node).or_else(|| self.disk_hold(it)).or(faulty).or_else(excluded).or(of_network);
             return Some(cause.or_else(|| unreachable(it, Some(for_us))).unwrap_or(Hold::Silent { for_us }));
         }
         // The leader of a polled member still hears its requests for votes.
-        let leaderless = self.is_leaderless(it).then_some(Hold::Leaderless);
+        let leaderless = self.is_leaderless(it).then(|| self.disabling_cause(node).unwrap_or(Hold::Leaderless));
         if let Some(hold) = of_network.filter(|_| it.vitals.polling.is_some()).or(leaderless) {
             return Some(hold);
+        }
+        let is_about_log =
+            |cause: &Cause| matches!(cause, Cause::LogError | Cause::CatchingUp | Cause::Defragmenting | Cause::Stuck);
+        if let Some(cause) = self.causes(it).into_iter().find(is_about_log) {
+            return self.disk_trouble(it).or(Some(Hold::Reported(cause)));
         }
         if self.is_quarantined(leader, node) {
             return Some(Hold::Quarantined);

@@ -8,7 +8,7 @@
 //! Not here: what follows for writes (`verdict.rs`).
 
 use super::reason::Hold;
-use crate::model::{AlarmKind, Backlog, ClusterView, NodeView, ReadProbe, RunState, STALLED_US, impact};
+use crate::model::{AlarmKind, Backlog, Cause, ClusterView, NodeView, ReadProbe, RunState, STALLED_US, impact};
 use crate::raft::{NodeId, Role, TICK_US};
 
 /// A report tells nothing of now when another node's is so much younger, or when it is so old itself: real time in
@@ -187,7 +187,9 @@ impl<'a> Evidence<'a> {
             // Counters are read too rarely to show at once that a member has gone.
             Some(_) if self.leader().is_some_and(|leader| leader.vitals.polling.is_none()) => Presence::Up,
             _ if self.reports(node) || self.is_followed(node.id) => Presence::Up,
-            _ if self.witness().is_some() && self.is_heard_by_peers(node) => Presence::Up,
+            _ if (self.witness().is_some() || node.indirect().is_out_of_reach) && self.is_heard_by_peers(node) => {
+                Presence::Up
+            }
             _ => Presence::Unheard,
         }
     }
@@ -267,7 +269,10 @@ impl<'a> Evidence<'a> {
     /// Whether a voter can acknowledge entries of this leader.
     pub(super) fn is_able(&self, leader: &NodeView, voter: NodeId) -> bool {
         let works = |node: &NodeView| {
-            self.presence(node) == Presence::Up && self.slow_disk_us(node).is_none() && !self.is_leaderless(node)
+            self.presence(node) == Presence::Up
+                && self.slow_disk_us(node).is_none()
+                && !self.is_leaderless(node)
+                && !self.causes(node).iter().any(|cause| matches!(cause, Cause::Stuck | Cause::LogError))
         };
         self.counts(leader, voter) && self.view.node(voter).is_some_and(works)
     }
@@ -287,7 +292,28 @@ impl<'a> Evidence<'a> {
         // What never ends has no length of its own: it waits as long as it has, and longer than matters.
         let length_us = |us| if us == STALLED_US { self.patience_us } else { us };
         let injected_us = of_node.filter_map(|fault| fault.disk_delay_us).map(length_us).max();
-        waits_us.max(injected_us).filter(|us| *us > self.patience_us / 2)
+        waits_us.max(injected_us).max(self.stopped_timers_us(node)).filter(|us| *us > self.patience_us / 2)
+    }
+
+    /// For how long a member has kept a role that its timers should have ended. The loop that runs them also waits for the disk,
+    /// so this shows a hanging disk when no entry can be committed.
+    fn stopped_timers_us(&self, node: &NodeView) -> Option<u64> {
+        let vitals = &node.vitals;
+        // Only these members report both their syncs and their traffic.
+        let is_measured = vitals.polling.is_some() && vitals.database.is_some();
+        if !is_measured || node.is_learner || !self.reports(node) {
+            return None;
+        }
+        // A leader checks its majority only once in each election timeout.
+        let limit_us = self.patience_us * 3 / 2;
+        let is_silent = |peer| node.traffic_with(peer).is_some_and(|link| link.silent_us > limit_us);
+        let leader = self.view.node(node.leader?).filter(|leader| self.reports(leader))?;
+        let is_overdue = if leader.id == node.id {
+            self.view.knows_voters() && !self.view.members.is_majority(|voter| !is_silent(voter))
+        } else {
+            is_silent(leader.id) || (!leader.is_leader() && leader.vitals.in_role_us? > limit_us)
+        };
+        (is_overdue && vitals.in_role_us? > limit_us).then_some(limit_us)
     }
 }
 
@@ -305,18 +331,24 @@ pub fn presence(view: &ClusterView, node: &NodeView) -> Presence {
     Evidence::of(view).presence(node)
 }
 
+/// Whether anything is known about the present state of the cluster.
+#[must_use]
+pub fn is_known(view: &ClusterView) -> bool {
+    Evidence::of(view).is_known()
+}
+
 /// How many nodes are there; `None` while nobody can say.
 #[must_use]
 pub fn up(view: &ClusterView) -> Option<usize> {
     let seen = Evidence::of(view);
     let is_up = |node: &&NodeView| seen.presence(node) == Presence::Up;
-    seen.is_known().then(|| view.nodes.iter().filter(is_up).count())
+    (seen.is_known() && seen.unknown_members().is_empty()).then(|| view.nodes.iter().filter(is_up).count())
 }
 
 /// [`spare`] for output: `None` if the reports do not show it.
 #[must_use]
 pub fn tolerates(view: &ClusterView) -> Option<usize> {
-    (view.knows_voters() && Evidence::of(view).is_known()).then(|| spare(view))
+    (view.knows_voters() && up(view).is_some()).then(|| spare(view))
 }
 
 /// How many more nodes may fail before writes stop, whichever they are; 0 also where no node leads.
@@ -325,7 +357,7 @@ pub fn spare(view: &ClusterView) -> usize {
     let seen = Evidence::of(view);
     let followed = || view.node(view.unreachable_leader()?.0).filter(|leader| seen.is_followed(leader.id));
     let Some(leader) = seen.leader().or_else(followed) else { return 0 };
-    let able = |voter| seen.is_able(leader, voter);
+    let able = |voter| seen.is_able(leader, voter) && !seen.has_diverged(voter);
     let voters = view.members.weakest(able);
     let by_number = voters.iter().filter(|voter| able(**voter)).count().saturating_sub(voters.len() / 2 + 1);
     // Where links between others are cut, it matters who fails.

@@ -6,6 +6,7 @@
 
 use super::entries::applies;
 use super::evidence::{Evidence, Presence};
+use super::indirect::unreachable;
 use super::links::groups;
 use super::next_step::NextStep;
 use super::reason::{Half, Hold, Reason};
@@ -13,18 +14,14 @@ use super::upkeep::is_nearly_full;
 use super::verdict::{Verdict, verdict};
 use crate::model::narrate::safe;
 use crate::model::{
-    ActiveFault, AlarmKind, ClusterView, Hosting, NodeView, Operation, RefusalCode, RunState, Target, Topic, grammar,
+    ActiveFault, AlarmKind, Cause, ClusterView, Hosting, NodeView, Operation, RefusalCode, RunState, Target, Topic,
+    grammar,
 };
 use crate::raft::{Index, NodeId};
 
 /// Whether a broken link is one of a node that is among these already.
 fn names_node_of(missing: &[(NodeId, Hold)], broken: &Hold) -> bool {
     matches!(broken, Hold::Broken { from, to } | Hold::Blocked { from, to } if missing.iter().any(|(node, _)| node == from || node == to))
-}
-
-/// The hold of a node that the console cannot reach, if it is known how the attempts fail.
-pub(super) fn unreachable(node: &NodeView, silent_us: Option<u64>) -> Option<Hold> {
-    Some(Hold::Unreachable { failure: node.reach.as_ref()?.failure?, silent_us })
 }
 
 /// Why something is as it is.
@@ -76,6 +73,11 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
     let seen = Evidence::of(view);
     let (reason, is_stalled) = match verdict(view) {
         Verdict::Idle | Verdict::Ok { .. } => return None,
+        Verdict::Unknown { .. }
+            if !view.nodes.is_empty() && view.nodes.iter().all(|node| node.run_state == RunState::Sealed) =>
+        {
+            (Reason::NodeBehind { missing: view.nodes.iter().map(|node| (node.id, Hold::Sealed)).collect() }, false)
+        }
         Verdict::Unknown { .. } if seen.is_known() => (Reason::NotMeasured, false),
         Verdict::Unknown { .. } => (seen.why_view_lost(), false),
         Verdict::Slow { .. } => (seen.why_writes_wait(), false),
@@ -93,7 +95,14 @@ pub fn concerns(view: &ClusterView) -> Vec<(NodeId, String)> {
     let is_concern = |(_, hold): &(NodeId, Hold)| {
         matches!(
             hold,
-            Hold::DiskStuck { .. } | Hold::NotJoined | Hold::NotServing | Hold::Restarts { .. } | Hold::Excluded { .. }
+            Hold::DiskStuck { .. }
+                | Hold::NotJoined
+                | Hold::NotServing
+                | Hold::Restarts { .. }
+                | Hold::Excluded { .. }
+                | Hold::Reported(_)
+                | Hold::Lost
+                | Hold::Unknown
         )
     };
     seen.troubled().into_iter().filter(is_concern).map(|one| (one.0, super::words::list(&[one]))).collect()
@@ -158,13 +167,20 @@ impl Evidence<'_> {
             let nodes = view.nodes.iter().filter(counts).map(|node| node.id);
             nodes.filter(|node| !self.is_able(leader, *node)).filter_map(|node| Some((node, hold(node)?))).collect()
         };
-        let mut missing: Vec<_> = self.leader().map(unable).unwrap_or_default();
+        let mut missing: Vec<_> = match self.leader() {
+            Some(leader) => unable(leader),
+            None if view.is_polled() && self.witness().is_some() => {
+                view.nodes.iter().filter_map(|node| Some((node.id, self.hold_of_presence(node)?))).collect()
+            }
+            None => Vec::new(),
+        };
         // Those of nodes that are held up are told with them.
         let mut broken = self.broken(None);
         broken.retain(|(_, hold)| !names_node_of(&missing, hold));
         missing.extend(broken);
         missing.retain(|(node, _)| !self.is_stray(*node));
         missing.extend(view.nodes.iter().flat_map(|node| self.symptoms(node)));
+        self.add_causes(&mut missing);
         missing
     }
 
@@ -181,6 +197,11 @@ impl Evidence<'_> {
     /// Whether a node is in step; `None` where that is a matter of the whole cluster.
     fn why_behind(&self, node: NodeId) -> Option<Reason> {
         let Some(it) = self.view.node(node) else { return Some(Reason::NoSuchNode { node }) };
+        let mut missing = self.troubled();
+        missing.retain(|(troubled, _)| *troubled == node);
+        if missing.iter().any(|(_, hold)| matches!(hold, Hold::Reported(_))) {
+            return Some(Reason::NodeBehind { missing });
+        }
         let hold = match self.leader() {
             _ if self.is_stray(node) => return Some(Reason::NodeBehind { missing: self.symptoms(it) }),
             Some(leader) if leader.id == node => {
@@ -236,6 +257,13 @@ impl Evidence<'_> {
             let half = self.half(voters);
             return Reason::TooFewRun { half, run: of - missing.len(), of, needed: of / 2 + 1, missing };
         }
+        let disabled = self.reported(Cause::can_disable);
+        let is_intact = |voter| {
+            view.node(voter).is_some_and(|node| self.reports(node)) && disabled.iter().all(|(node, _)| *node != voter)
+        };
+        if self.witness().is_none() && !disabled.is_empty() && !view.members.is_majority(is_intact) {
+            return Reason::NobodyCanWin { missing: disabled };
+        }
         match self.leader() {
             Some(leader)
                 if (self.fails_reads(leader) || self.lacks_disks())
@@ -288,6 +316,7 @@ impl Evidence<'_> {
             Presence::Sealed => Some(Hold::Sealed),
             Presence::Paused => Some(Hold::Paused),
             Presence::Starting => Some(Hold::Starting),
+            Presence::Unheard if self.is_state_unknown(node) => Some(Hold::Unknown),
             Presence::Unheard => Some(unreachable(node, None).unwrap_or(Hold::Unheard)),
             Presence::Up | Presence::Silent { .. } => None,
         }
@@ -337,6 +366,9 @@ impl Evidence<'_> {
             Hold::Starting
             | Hold::Sealed
             | Hold::NotJoined
+            | Hold::Unknown
+            | Hold::Lost
+            | Hold::Reported(_)
             | Hold::Unheard
             | Hold::Silent { .. }
             | Hold::Broken { .. }

@@ -50,7 +50,11 @@ impl Findings {
         let (voters, learners) = (view.members.voters().iter(), view.members.learners().iter());
         let now = voters.map(|id| (*id, true)).chain(learners.map(|id| (*id, false))).collect();
         let before = std::mem::replace(&mut self.members, now);
-        let changed = self.members.iter().filter(|_| !before.is_empty()).filter_map(|(id, votes)| {
+        // This is the first list, or it replaces one that was only assumed from addresses.
+        if before.keys().all(|id| !self.members.contains_key(id)) {
+            return Vec::new();
+        }
+        let changed = self.members.iter().filter_map(|(id, votes)| {
             let change = match (before.get(id), votes) {
                 (None, true) => "was added as a voter",
                 (None, false) => "was added as a learner",

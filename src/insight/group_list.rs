@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{Presence, Reachability, Verdict, link, presence, up, verdict};
-use crate::model::{ClusterView, ConnectFailure, NodeView, RunState};
+use super::evidence::Evidence;
+use super::indirect::{is_lost_by_peers, is_up_by_peers};
+use super::{Hold, NextStep, Presence, Reachability, Verdict, answer, link, presence, up, verdict};
+use crate::model::{ClusterView, ConnectFailure, NodeView, RunState, Topic};
 use crate::util::text::safe;
 use crate::util::units::counted;
 
@@ -36,11 +38,25 @@ pub struct GroupHealth {
     pub lag: Option<u64>,
     /// These contain no times or counts, so that groups with the same cause have the same text.
     pub causes: Vec<String>,
+    /// It has no leader, but enough members to elect one.
+    #[serde(skip)]
+    pub can_elect: bool,
+    #[serde(skip)]
+    pub next_step: Option<NextStep>,
 }
 
 /// What is wrong with one member.
 fn cause(view: &ClusterView, node: &NodeView) -> Option<String> {
     let (id, leader) = (node.id, view.leader().map(|leader| leader.id).filter(|leader| *leader != node.id));
+    if let Some(cause) = Evidence::of(view).causes(node).first() {
+        return Some(super::causes::phrase(*cause, &id.to_string(), true));
+    }
+    if is_up_by_peers(view, node) {
+        return None;
+    }
+    if node.failure().is_none() && is_lost_by_peers(node) {
+        return Some(super::words::list(&[(id, Hold::Lost)]));
+    }
     if let RunState::Unreachable { why, .. } = &node.run_state {
         let failure =
             node.reach.as_ref().and_then(|reach| reach.failure).filter(|failure| *failure != ConnectFailure::Other);
@@ -85,9 +101,12 @@ impl GroupHealth {
             term: leader.and_then(|(_, term)| term).map(|term| term.0),
             commit: view.nodes.iter().filter_map(|node| node.commit).max().map(|index| index.0),
             members: view.nodes.len(),
-            up: Some(view.running()).min(up(view)),
+            up: Some(view.nodes.iter().filter(|node| node.is_running() || is_up_by_peers(view, node)).count())
+                .min(up(view)),
             lag: view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| view.lag(node)).max(),
             causes,
+            can_elect: leader.is_none() && !matches!(writes, Verdict::Stalled { .. }),
+            next_step: (state != GroupState::Ok).then(|| answer(view, Topic::Writes).next_step).flatten(),
         }
     }
 
@@ -149,6 +168,13 @@ impl GroupList {
         let [critical, warning, ok] =
             [GroupState::Critical, GroupState::Warning, GroupState::Ok].map(|state| self.with_state(state).len());
         format!("{}: {critical} critical, {warning} warning, {ok} ok", counted(self.0.len(), "group", "groups"))
+    }
+
+    /// Names the critical groups, if there are any.
+    #[must_use]
+    pub fn stalled(&self) -> Option<String> {
+        let stalled = self.with_state(GroupState::Critical);
+        (!stalled.is_empty()).then(|| format!("writes are stalled in {}", Self::names(stalled.iter())))
     }
 
     /// Each cause once, with the groups that it affects; the most widespread first.

@@ -56,11 +56,25 @@ impl Evidence<'_> {
             return self.why_not_elected(candidate, needed);
         }
         let unheard = |voter: &&NodeId| self.view.node(**voter).is_some_and(|node| !self.reports(node));
-        Reason::NoLeader { unheard: self.view.members.voters().iter().filter(unheard).copied().collect() }
+        let unheard: Vec<_> = self.view.members.voters().iter().filter(unheard).copied().collect();
+        if self.view.is_polled() && self.is_overdue() {
+            let mut missing = self.broken(None);
+            if !missing.is_empty() {
+                missing.splice(
+                    ..0,
+                    unheard.iter().filter_map(|id| Some((*id, self.hold_of_presence(self.view.node(*id)?)?))),
+                );
+                return Reason::NobodyCanWin { missing };
+            }
+            if unheard.is_empty() {
+                return Reason::NoLeaderUnexplained;
+            }
+        }
+        Reason::NoLeader { unheard }
     }
 
     /// Whether an election should have had a winner long ago.
-    fn is_overdue(&self) -> bool {
+    pub(super) fn is_overdue(&self) -> bool {
         self.since_leader_us().is_some_and(|since_us| since_us > 2 * self.patience_us)
     }
 
@@ -100,7 +114,7 @@ impl Evidence<'_> {
     fn disabled(&self, node: NodeId, but: But) -> Option<Hold> {
         let it = self.view.node(node)?;
         self.hold_of_presence(it)
-            .filter(|hold| !matches!(hold, Hold::Unheard | Hold::Unreachable { .. }))
+            .filter(|hold| !matches!(hold, Hold::Unheard | Hold::Unknown | Hold::Lost | Hold::Unreachable { .. }))
             .or_else(|| Some(Hold::Excluded { kind: self.exclusion(node)? }))
             .or_else(|| self.disk_hold(it).filter(|_| but != But::Disks))
     }

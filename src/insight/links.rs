@@ -5,6 +5,7 @@
 //! Not here: faults (`model/impact.rs`), what follows for writes (`verdict.rs`).
 
 use super::evidence::{Evidence, age_us};
+use super::indirect::is_confirmed_by_peers;
 use super::reason::{Hold, Reason};
 use super::words::list;
 use crate::model::{AlarmKind, ClusterView, NodeView, ProbeLoss, Probed, RunState};
@@ -104,6 +105,9 @@ impl Evidence<'_> {
             RunState::Unreachable { since_us, .. } => self.view.real_us.saturating_sub(since_us),
             _ => u64::MAX,
         };
+        if is_confirmed_by_peers(node, lost_us) {
+            return true;
+        }
         self.reporting().filter(|other| other.id != node.id).any(|other| {
             let probed =
                 self.probed(other, node.id).and_then(|(it, now_us)| Some(now_us.saturating_sub(it.heard_at_us?)));
@@ -230,7 +234,8 @@ impl Evidence<'_> {
         let concerned = |from, to| from != to && node.is_none_or(|node| node == from || node == to);
         let broken = pairs.filter(|(from, to)| concerned(*from, *to) && self.is_broken(*from, *to));
         // An alarm explains the silence of a node that its peers refuse.
-        let unexplained = broken.filter(|(from, to)| self.exclusion(*from).is_none() && self.exclusion(*to).is_none());
+        let is_explained = |node| self.exclusion(node).is_some() || self.disabling_cause(node).is_some();
+        let unexplained = broken.filter(|(from, to)| !is_explained(*from) && !is_explained(*to));
         unexplained.map(|(from, to)| (to, self.broken_hold(from, to))).collect()
     }
 

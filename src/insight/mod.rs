@@ -7,6 +7,9 @@
 //! | `explain.rs` | why, and the operation that fixes it |
 //! | `integrity.rs` | different data, and second clusters |
 //! | `next_step.rs`, `procedures.rs` | the evidence for a reason, and what to do about it |
+//! | `causes.rs` | problems that another engine's replies show |
+//! | `indirect.rs` | members that this console cannot ask |
+//! | `undecided.rs` | how long a one-shot command must watch |
 //! | `elections.rs` | past elections and restarts |
 //! | `leaderless.rs`, `entries.rs` | why no node leads; why an entry is not committed, or gone |
 //! | `links.rs` | what probes and byte counters found of the links between nodes |
@@ -26,6 +29,7 @@
 //! Not here: how reports are had (`session/`), how they are drawn (`tui/`, `report/`).
 
 mod before;
+mod causes;
 mod elections;
 mod entries;
 mod evidence;
@@ -35,6 +39,7 @@ mod forecast;
 mod forecast_words;
 pub mod group_list;
 mod history;
+mod indirect;
 mod integrity;
 mod leaderless;
 mod links;
@@ -47,12 +52,13 @@ mod questions;
 mod reason;
 pub mod report;
 mod score;
+mod undecided;
 mod upkeep;
 mod verdict;
 mod words;
 
 pub use elections::flapping;
-pub use evidence::{Presence, presence, spare, tolerates, up};
+pub use evidence::{Presence, is_known, presence, spare, tolerates, up};
 pub use explain::{Explanation, answer, concerns, explain};
 pub use findings::Findings;
 pub use forecast::forecast;
@@ -61,18 +67,22 @@ pub use forecast_words::{
     sentence as forecast_sentence,
 };
 pub use history::History;
+pub use indirect::is_up_by_peers;
 pub use integrity::second_clusters;
 pub use links::{MeasuredLink, Reachability, broken_links, groups, link};
 pub use moments::{Lately, lately};
 pub use next_step::NextStep;
 pub use reason::{Half, Hold, Reason};
 pub use score::{Scorekeeper, judge};
-pub use upkeep::{Upkeep, UpkeepLimits, database_words, engine_warnings, missing_sources, mixed_versions, upkeep};
+pub use undecided::{time_to_count_members, time_to_diagnose};
+pub use upkeep::{
+    Upkeep, UpkeepLimits, database_words, engine_warnings, missing_sources, mixed_versions, too_few_voters, upkeep,
+};
 pub use verdict::{Verdict, as_running, is_electing, verdict, waiting_us};
 pub use words::stepped_down;
 
 use crate::model::narrate::who_leads;
-use crate::model::{ClusterView, Pace};
+use crate::model::{ClusterView, Pace, SafetyVerdict};
 use crate::util::units::{counted, known};
 
 /// `3 voters`, or `2 voters and 1 learner`.
@@ -88,13 +98,25 @@ pub fn membership_words(view: &ClusterView) -> String {
 /// One sentence: who leads, how many nodes are up, whether writes go through.
 #[must_use]
 pub fn summary(view: &ClusterView) -> String {
-    match up(view) {
-        Some(up) if view.is_polled() && !view.knows_voters() => {
-            format!("{}, {up} up of an unknown number of nodes, {}", who_leads(view), sentence(view))
-        }
-        Some(up) => format!("{}, {up} of {} nodes up, {}", who_leads(view), view.nodes.len(), sentence(view)),
-        None => sentence(view),
-    }
+    let seen = evidence::Evidence::of(view);
+    let count = match up(view) {
+        Some(up) if view.is_polled() && !view.knows_voters() => format!("{up} up of an unknown number of nodes"),
+        Some(up) => format!("{up} of {} nodes up", view.nodes.len()),
+        None if seen.is_known() => format!("the state of {} is unknown", crate::raft::names(&seen.unknown_members())),
+        None => return sentence(view),
+    };
+    let leads = match seen.leader() {
+        Some(leader) if view.running() == 0 => format!("{} led at its last report", leader.id),
+        Some(_) | None => who_leads(view),
+    };
+    format!("{leads}, {count}, {}", sentence(view))
+}
+
+/// What `safety ok` covers on a polled cluster, in parentheses. It is empty for raft-tui's own nodes, where all rules are checked.
+#[must_use]
+pub fn safety_scope(view: &ClusterView) -> String {
+    let is_partial = view.is_polled() && view.safety.verdict() == SafetyVerdict::Ok;
+    if is_partial { " (terms and indices, not data)".to_owned() } else { String::new() }
 }
 
 /// The summary without what changes all the time: ages, rates, and whether anybody writes just now.

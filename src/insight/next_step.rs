@@ -3,10 +3,11 @@
 //! Commands come from the engine's [`Procedure`](crate::model::Procedure)s. They are shown, and never run.
 
 use super::evidence::Evidence;
+use super::indirect::{is_lost_by_peers, is_up_by_peers};
 use super::reason::{Hold, Reason};
-use super::upkeep::{database_words, is_fragmented, is_nearly_full, missing_sources};
+use super::upkeep::{database_words, is_fragmented, is_nearly_full, missing_sources, too_few_voters};
 use crate::model::narrate::safe;
-use crate::model::{AlarmKind, ConnectFailure, NodeView, ReadProbe, Repair, RunState};
+use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, NodeView, ReadProbe, Repair, RunState};
 use crate::raft::{NodeId, names};
 use crate::util::units::{age, duration};
 
@@ -91,9 +92,17 @@ impl Evidence<'_> {
             Reason::NobodyCanWin { missing } if self.has_lost_majority(missing) => {
                 self.procedure(Repair::Recover, self.best_survivor()?)
             }
-            Reason::Alone { .. } => {
-                Some(NextStep::say("start the other members, and check that --endpoints lists them"))
-            }
+            Reason::NoLeader { unheard } if self.is_overdue() && !unheard.is_empty() => Some(NextStep::say(format!(
+                "check on their hosts that {} are running and can reach the other members; this console cannot see that",
+                names(unheard)
+            ))),
+            Reason::NoLeaderUnexplained => Some(NextStep::say(
+                "read the members' logs for errors about votes, TLS or disks, and check that they can reach each other's peer ports",
+            )),
+            Reason::Alone { .. } if let Some(step) = self.endpoint_step() => Some(step),
+            Reason::Alone { .. } => Some(NextStep::say(
+                "check that the other members are running and can reach this one, and list them in --endpoints",
+            )),
             Reason::Apart { faults, .. } if faults.is_empty() => {
                 Some(NextStep::say("check the network and the firewall between the peer ports of the nodes"))
             }
@@ -111,9 +120,11 @@ impl Evidence<'_> {
                     Some(NextStep::say(format!("{causes}; if there are none, raise the election timeout")))
                 })
             }
-            Reason::Good { .. } => of_nodes()
+            Reason::Good { .. } => self
+                .endpoint_step()
+                .or_else(of_nodes)
                 .or_else(|| self.upkeep_step())
-                .or_else(|| Some(reach_from_here(self.unreached(reason).next()?.0))),
+                .or_else(|| Some(self.reach_again(self.unreached(reason).next()?.0))),
             _ => of_nodes(),
         }
     }
@@ -124,8 +135,28 @@ impl Evidence<'_> {
     }
 
     fn restore_majority(&self, missing: &[(NodeId, Hold)]) -> NextStep {
-        let nodes = names(missing.iter().map(|(node, _)| node));
-        let times_out = |(_, hold): &(NodeId, Hold)| matches!(hold, Hold::Unreachable { failure, .. } if *failure != ConnectFailure::Refused);
+        let responds = |hold: &Hold| matches!(hold, Hold::Sealed | Hold::Reported(_));
+        // Members that are only waiting for a majority need no repair.
+        let repairable: Vec<_> =
+            missing.iter().filter(|(_, hold)| responds(hold) && *hold != Hold::Reported(Cause::NotReady)).collect();
+        let absent: Vec<_> = missing.iter().filter(|(_, hold)| !responds(hold)).map(|(node, _)| *node).collect();
+        let first = repairable.first().copied().or_else(|| missing.first().filter(|_| absent.is_empty()));
+        if let Some((node, hold)) = first
+            && let Some(step) = self.step_for(*node, hold)
+        {
+            let others =
+                names(missing.iter().filter(|(other, its)| other != node && its == hold).map(|(other, _)| other));
+            return if others.is_empty() {
+                step
+            } else {
+                NextStep { text: format!("{} (and likewise {others})", step.text), ..step }
+            };
+        }
+        let nodes = names(&absent);
+        let times_out = |(_, hold): &(NodeId, Hold)| match hold {
+            Hold::Unreachable { failure, .. } => *failure != ConnectFailure::Refused,
+            _ => *hold == Hold::Lost,
+        };
         let first = if missing.iter().any(|(_, hold)| *hold == Hold::Halted) {
             format!("fix the cause of each halt, and start {nodes}")
         } else if missing.iter().any(times_out) {
@@ -137,7 +168,7 @@ impl Evidence<'_> {
         };
         // A recovery discards the others' data, so it is not suggested for members that are merely sealed or paused.
         let is_alive =
-            |voter| missing.iter().all(|(node, hold)| *node != voter || matches!(hold, Hold::Sealed | Hold::Paused));
+            |voter| missing.iter().all(|(node, hold)| *node != voter || responds(hold) || *hold == Hold::Paused);
         match self
             .best_survivor()
             .filter(|_| !self.view.members.is_majority(is_alive))
@@ -153,7 +184,38 @@ impl Evidence<'_> {
         self.procedure(Repair::EnablePreVote, node.id)
     }
 
+    fn reach_again(&self, it: &NodeView) -> NextStep {
+        let is_closed = matches!(it.failure(), None | Some(ConnectFailure::Refused));
+        self.procedure(Repair::Expose, it.id).filter(|_| is_closed).unwrap_or_else(|| reach_from_here(it))
+    }
+
+    /// What to do about a member that seems to have exited. Removal is mentioned only if its peers miss it too.
+    fn bring_back(&self, it: &NodeView, is_missed: bool) -> NextStep {
+        let node = it.id;
+        let start = self.procedure(Repair::Start, node).map_or_else(|| format!("start {node}"), |step| step.text);
+        let start = match it.failure() {
+            None => format!("if {node} is running, check the network between it and the others. Otherwise {start}"),
+            Some(_) => start,
+        };
+        let removal = |repair| self.procedure(repair, node).filter(|_| is_missed && self.witness().is_some());
+        NextStep::say(match (removal(Repair::Retire), removal(Repair::Replace).and_then(|step| step.command)) {
+            (Some(retire), _) => format!("{start}. Only if it will never return, {retire}"),
+            (None, Some(command)) => {
+                format!("{start}. Only if its data is lost, replace it with a new member, starting with `{command}`")
+            }
+            (None, None) => start,
+        })
+    }
+
     fn upkeep_step(&self) -> Option<NextStep> {
+        let expiring = self.view.alarms.iter().find(|alarm| alarm.kind == AlarmKind::CertificateExpiry);
+        if let Some(step) = expiring.and_then(|alarm| self.procedure(Repair::Renew, alarm.about)) {
+            return Some(step);
+        }
+        let learner = too_few_voters(self.view).and_then(|_| self.view.members.learners().first());
+        if let Some(step) = learner.and_then(|learner| self.procedure(Repair::Promote, *learner)) {
+            return Some(step);
+        }
         let with = |test: fn(&_) -> bool| {
             let voters =
                 self.reporting().filter(|node| !node.is_learner && node.vitals.database.as_ref().is_some_and(test));
@@ -168,6 +230,7 @@ impl Evidence<'_> {
     }
 
     fn step_for(&self, node: NodeId, hold: &Hold) -> Option<NextStep> {
+        let it = self.view.node(node)?;
         Some(NextStep::say(match hold {
             Hold::Down => format!("start {node}"),
             Hold::NotJoined => {
@@ -178,19 +241,11 @@ impl Evidence<'_> {
             Hold::Paused => format!("resume the process of {node}"),
             Hold::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
             Hold::Unreachable { failure: ConnectFailure::Refused, silent_us } => {
-                // A closed API port does not show that the member is gone; the leader must miss it too.
-                return Some(
-                    match silent_us
-                        .and_then(|_| self.procedure(Repair::Replace, node))
-                        .and_then(|replace| replace.command)
-                    {
-                        Some(command) => NextStep::say(format!(
-                            "start {node}. Only if its data is lost, replace it with a new member, starting with `{command}`"
-                        )),
-                        None => NextStep::say(format!("start {node}")),
-                    },
-                );
+                return Some(self.bring_back(it, silent_us.is_some() || is_lost_by_peers(it)));
             }
+            Hold::Lost => return Some(self.bring_back(it, true)),
+            Hold::Unknown => return Some(self.reach_again(it)),
+            Hold::Reported(cause) => return Some(self.step_against(*cause, node)),
             Hold::Unreachable { failure: ConnectFailure::NoAnswer, .. } => {
                 format!("the process of {node} may be frozen or overloaded: inspect it on its host, and restart it")
             }
@@ -252,7 +307,7 @@ impl Evidence<'_> {
     /// The nodes that this console cannot reach and that `reason` does not name, with the error.
     fn unreached<'b>(&'b self, reason: &'b Reason) -> impl Iterator<Item = (&'b NodeView, &'b str)> {
         let others = self.view.nodes.iter().filter(|it| reason.missing().iter().all(|(node, _)| *node != it.id));
-        others.filter_map(|it| match &it.run_state {
+        others.filter(|it| !is_up_by_peers(self.view, it)).filter_map(|it| match &it.run_state {
             RunState::Unreachable { why, .. } => Some((it, why.as_str())),
             _ => None,
         })
@@ -270,19 +325,40 @@ impl Evidence<'_> {
         let is_fine = reason.is_good() && reason.missing().is_empty();
         // Nodes know causes that do not show in their Raft state, such as a refused data directory.
         let is_told = |kind: &AlarmKind| matches!(kind, AlarmKind::Halted { .. }) || kind.stops_writes();
-        let is_urgent = |kind: &AlarmKind| matches!(kind, AlarmKind::Diverged { .. } | AlarmKind::OtherCluster { .. });
+        let is_urgent = |kind: &AlarmKind| {
+            matches!(
+                kind,
+                AlarmKind::Diverged { .. }
+                    | AlarmKind::OtherCluster { .. }
+                    | AlarmKind::Endpoint { .. }
+                    | AlarmKind::CertificateExpiry
+            )
+        };
         let alarms = self
             .view
             .distinct_alarms()
             .into_iter()
             .filter(|alarm| is_urgent(&alarm.kind) || !is_fine && !is_told(&alarm.kind));
-        lines.extend(alarms.map(|alarm| match alarm.kind {
-            // The console compared the members, and the one on the alarm may be intact.
-            AlarmKind::Diverged { .. } => alarm.text.clone(),
-            _ => format!("alarm on {}: {}", alarm.node, alarm.text),
-        }));
-        if matches!(reason, Reason::Good { .. }) {
+        let is_relevant = |alarm: &&Alarm| match alarm.kind {
+            AlarmKind::Reported(cause) if cause.is_secondary() => {
+                reason.missing().iter().any(|(node, _)| *node == alarm.about)
+            }
+            _ => true,
+        };
+        lines.extend(alarms.filter(is_relevant).map(|alarm| alarm.prefix() + &alarm.text));
+        let is_unexplained =
+            self.is_overdue() && matches!(reason, Reason::NoLeader { .. } | Reason::NoLeaderUnexplained);
+        if is_unexplained {
+            lines.extend(
+                self.reporting()
+                    .filter_map(|it| Some(format!("{} is a {} in term {}", it.id, it.role_name()?, it.term?))),
+            );
+        }
+        if is_unexplained || matches!(reason, Reason::Good { .. }) {
             lines.extend(self.unreached(reason).map(|(it, why)| format!("this console cannot reach {}: {why}", it.id)));
+        }
+        if matches!(reason, Reason::Good { .. }) {
+            lines.extend(too_few_voters(self.view).filter(|_| self.view.is_polled()));
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
             let notable = databases.filter(|(_, database)| is_nearly_full(database) || is_fragmented(database));
             lines.extend(
@@ -319,13 +395,16 @@ impl Evidence<'_> {
         };
         let lines = match (hold, &it.run_state) {
             (Hold::Halted, RunState::Halted { why }) => [Some(format!("{node} halted: {why}")), None],
-            (Hold::NotJoined, RunState::Unreachable { why, .. }) => [Some(format!("{node}: {why}")), None],
+            (Hold::NotJoined | Hold::Unknown | Hold::Lost | Hold::Reported(_), RunState::Unreachable { why, .. }) => {
+                [Some(format!("{node}: {why}")), None]
+            }
             (Hold::Unreachable { silent_us, .. }, RunState::Unreachable { why, .. }) => {
                 let leader = self.leader().zip(*silent_us);
                 let unheard = leader.map(|(leader, us)| {
                     format!("{} has received nothing from {node} for at least {}", leader.id, age(us))
                 });
-                [Some(format!("{node} at {}: {why}", address(it))), unheard]
+                let lost = is_lost_by_peers(it).then(|| format!("the other members have lost contact with {node}"));
+                [Some(format!("{node} at {}: {why}", address(it))), unheard.or(lost)]
             }
             (Hold::Broken { from, to } | Hold::Blocked { from, to }, _) => [silence(*from, *to), None],
             (Hold::Isolated { leader }, _) => {
@@ -334,10 +413,16 @@ impl Evidence<'_> {
                 return links.filter_map(|(from, to)| silence(from, to)).collect();
             }
             (Hold::DiskStuck { .. }, _) => {
-                let lag = it.commit.zip(it.applied).map(|(commit, applied)| {
-                    format!("{node} knows that entry {commit} is committed, but has stayed at entry {applied}")
-                });
-                [lag, None]
+                let lag =
+                    it.commit.zip(it.applied).filter(|(commit, applied)| commit > applied).map(|(commit, applied)| {
+                        format!("{node} knows that entry {commit} is committed, but has stayed at entry {applied}")
+                    });
+                [
+                    lag.or_else(|| {
+                        Some(format!("{node} responds, but its election timer has stopped, as it does during a sync"))
+                    }),
+                    None,
+                ]
             }
             (Hold::SlowSync { .. }, _) => {
                 [it.vitals.sync.p99_us.map(|us| format!("the sync p99 of {node} is {}", duration(us))), None]

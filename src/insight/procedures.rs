@@ -25,7 +25,7 @@ fn argument(value: &str) -> Option<String> {
 
 impl Evidence<'_> {
     pub(super) fn procedure(&self, repair: Repair, node: NodeId) -> Option<NextStep> {
-        let (procedure, it) = (self.view.engine.procedure(repair)?, self.view.node(node)?);
+        let it = self.view.node(node)?;
         let (id, name) = match &it.label {
             Some(label) => label.verbatim.clone().unwrap_or_else(|| (label.native_id.clone(), label.name.clone())),
             None => (node.to_string(), node.to_string()),
@@ -38,10 +38,26 @@ impl Evidence<'_> {
             ("{node}", Some(node.to_string())),
             ("{new}", Some(self.view.members.next_id().to_string())),
             ("{address}", Some(address(it).to_owned())),
-            ("{leader_address}", self.leader().map(|leader| address(leader).to_owned())),
         ];
+        self.fill_procedure(repair, values.into())
+    }
+
+    /// The same for an address whose member is unknown.
+    pub(super) fn procedure_at(&self, repair: Repair, address: &str) -> Option<NextStep> {
+        let address = Some(address.to_owned());
+        self.fill_procedure(
+            repair,
+            vec![("{node}", address.clone()), ("{address}", address), ("{id}", None), ("{name}", None)],
+        )
+    }
+
+    fn fill_procedure(&self, repair: Repair, mut values: Vec<(&str, Option<String>)>) -> Option<NextStep> {
+        let procedure = self.view.engine.procedure(repair)?;
+        // A follower forwards the request if this console cannot reach the leader.
+        values.push(("{leader_address}", self.witness().map(|leader| address(leader).to_owned())));
         let text = fill(&procedure.steps, &values)?;
-        let arguments = values.map(|(placeholder, value)| (placeholder, value.as_deref().and_then(argument)));
+        let arguments: Vec<_> =
+            values.iter().map(|(placeholder, value)| (*placeholder, value.as_deref().and_then(argument))).collect();
         Some(NextStep { text, command: procedure.command.as_deref().and_then(|command| fill(command, &arguments)) })
     }
 }

@@ -4,7 +4,7 @@
 //! Not here: which reason it is (`explain.rs`), its sentence (`words.rs`).
 
 use super::verdict::Verdict;
-use crate::model::{AlarmKind, ConnectFailure, DatabaseSize, LinkRule, OutageParts};
+use crate::model::{AlarmKind, Cause, ConnectFailure, DatabaseSize, LinkRule, OutageParts};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Index, NodeId, Term};
 use crate::util::units::percent;
@@ -30,6 +30,12 @@ pub enum Hold {
         /// For how long its leader has not heard it, if a leader says so.
         silent_us: Option<u64>,
     },
+    /// This console cannot ask it, and no other member reports on it.
+    Unknown,
+    /// This console cannot ask it, and the other members have lost contact with it.
+    Lost,
+    /// The engine's replies show this problem.
+    Reported(Cause),
     /// An alarm explains why it cannot talk to its peers.
     Excluded {
         kind: AlarmKind,
@@ -273,6 +279,8 @@ pub enum Reason {
         /// Voters that did not report.
         unheard: Vec<NodeId>,
     },
+    /// All voters respond, an election is overdue, and no rule explains that.
+    NoLeaderUnexplained,
     /// An entry lacks copies.
     NotReplicated {
         half: Half,
@@ -425,7 +433,8 @@ impl Hold {
             Self::Sealed => "sealed",
             Self::Halted => "halted",
             Self::Starting => "starting",
-            Self::Unheard | Self::Unreachable { silent_us: None, .. } => "unheard",
+            Self::Reported(cause) => cause.name(),
+            Self::Unknown | Self::Unheard | Self::Unreachable { silent_us: None, .. } => "unheard",
             Self::Excluded { .. } => "excluded",
             Self::Diverged => "diverged",
             Self::OtherCluster => "other-cluster",
@@ -435,7 +444,7 @@ impl Hold {
             Self::Late { .. } => "late",
             Self::Cut { .. } => "cut",
             Self::Broken { .. } | Self::Blocked { .. } | Self::Isolated { .. } => "broken",
-            Self::Silent { .. } | Self::Unreachable { .. } => "silent",
+            Self::Lost | Self::Silent { .. } | Self::Unreachable { .. } => "silent",
             Self::Quarantined => "quarantined",
             Self::Disk { .. } | Self::DiskStuck { .. } | Self::SlowSync { .. } => "disk",
             Self::Snapshot { .. } => "snapshot",
@@ -491,7 +500,7 @@ impl Reason {
             Self::NobodyCanWin { .. } => "nobody-can-win",
             Self::LeadersStepDown { .. } => "leaders-step-down",
             Self::VotesWait { .. } => "votes-wait",
-            Self::NoLeader { .. } => "no-leader",
+            Self::NoLeader { .. } | Self::NoLeaderUnexplained => "no-leader",
             Self::NotReplicated { .. } => "not-replicated",
             Self::EarlierTerm { .. } => "earlier-term",
             Self::Committing { .. } => "committing",

@@ -155,6 +155,13 @@ fn time_left(us: u64) -> String {
     }
 }
 
+/// A sentence if a cluster has enough members to tolerate a failure, but too few of them vote.
+#[must_use]
+pub fn too_few_voters(view: &ClusterView) -> Option<String> {
+    let is_fragile = !view.members.learners().is_empty() && view.members.voters().len() < 3 && view.nodes.len() >= 3;
+    is_fragile.then(|| format!("{}: cannot tolerate a voter failure", super::membership_words(view)))
+}
+
 /// A sentence if polled members run different versions. Streaming nodes raise an alarm about that themselves.
 #[must_use]
 pub fn mixed_versions(view: &ClusterView) -> Option<String> {
@@ -184,7 +191,7 @@ pub fn missing_sources(view: &ClusterView) -> Vec<String> {
         let why = missing.as_deref().unwrap_or_default();
         safe(&format!("{name} is missing on {} ({why}); it shows {provides}", names(&nodes)))
     };
-    found.into_iter().map(sentence).chain(engine_warnings(view)).collect()
+    found.into_iter().map(sentence).chain(super::indirect::note(view)).chain(engine_warnings(view)).collect()
 }
 
 /// What the engine warns of on members that respond, each once.

@@ -21,13 +21,14 @@ use std::fmt;
 
 use super::entries::first_of_own_term;
 use super::evidence::Evidence;
+use super::indirect::is_lost_by_peers;
 use super::reason::Hold;
 use crate::model::{Backlog, ClusterView, ConnectFailure, Hosting, Latency, NodeView, ReadProbe, VerdictWord};
 use crate::raft::NodeId;
 use crate::util::units::{age, rate};
 
 /// How many election timeouts an entry may wait before writes are called stalled.
-const ENTRY_WAITS: u64 = 5;
+pub(super) const ENTRY_WAITS: u64 = 5;
 /// How many election timeouts a cluster may be without a leader before writes are called stalled.
 const LEADERLESS: u64 = 2;
 
@@ -140,6 +141,10 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     {
         return Verdict::Stalled { for_us: Some(waits_us.max(leaderless_us)) };
     }
+    if view.is_polled() && !has_leader && since_us.is_none() {
+        // No member says whether it has a leader.
+        return Verdict::Unknown { for_us: None };
+    }
     // Its first entry shows whether it can commit.
     let is_new = waits_us > 0 && seen.leader().is_some_and(|leader| first_of_own_term(leader) > leader.commit);
     if !has_leader || is_new || leaderless_us > patience_us || waits_us > patience_us {
@@ -195,11 +200,17 @@ pub fn is_electing(view: &ClusterView) -> bool {
 impl Evidence<'_> {
     /// Whether stalled disks leave the leader without a majority.
     pub(super) fn lacks_disks(&self) -> bool {
+        let hangs = |id| {
+            let is_stuck =
+                |node: &NodeView| node.vitals.polling.is_some() && self.slow_disk_us(node) > Some(self.patience_us);
+            self.is_disk_stalled(id) || self.view.node(id).is_some_and(is_stuck)
+        };
         let can_write = |leader: &NodeView| {
             let counts = |voter| voter == leader.id || self.counts(leader, voter);
-            self.view.members.is_majority(|voter| counts(voter) && !self.is_disk_stalled(voter))
+            self.view.members.is_majority(|voter| counts(voter) && !hangs(voter))
         };
-        self.view.nodes.iter().any(|node| self.is_disk_stalled(node.id))
+        self.view.nodes.iter().any(|node| hangs(node.id))
+            && self.view.knows_voters()
             && self.leader().is_some_and(|leader| !can_write(leader))
     }
 
@@ -221,12 +232,14 @@ impl Evidence<'_> {
             return is_overdue.then(Vec::new);
         }
         let is_absent = |node: &&NodeView| {
-            let failure = node.reach.as_ref().and_then(|reach| reach.failure);
             // Only these failures suggest that a process is not at work.
-            let is_lost = match failure {
+            let is_lost = match node.failure() {
+                _ if self.is_state_unknown(node) => false,
+                None => is_lost_by_peers(node) && is_overdue,
+                Some(ConnectFailure::Reported(cause)) => cause.can_disable() || is_overdue,
                 Some(ConnectFailure::Refused) => true,
                 Some(ConnectFailure::Timeout | ConnectFailure::NoAnswer | ConnectFailure::Other) => is_overdue,
-                Some(ConnectFailure::Tls | ConnectFailure::Denied) | None => false,
+                Some(ConnectFailure::Tls | ConnectFailure::Denied) => false,
             };
             self.presence(node).is_gone() || is_lost && !self.reports(node) && !self.is_heard_by_peers(node)
         };

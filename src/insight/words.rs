@@ -45,6 +45,9 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
         Some(Hold::Halted) => format!("{names} halted"),
         Some(Hold::Starting) => format!("{names} {are} starting"),
         Some(Hold::Unheard) => format!("no data from {names}"),
+        Some(Hold::Unknown) => format!("the state of {names} is unknown"),
+        Some(Hold::Lost) => format!("the other members have lost contact with {names}"),
+        Some(Hold::Reported(cause)) => super::causes::phrase(*cause, &names, is_one),
         Some(Hold::Cut { .. }) => links("cut"),
         Some(Hold::Link { rule, .. }) => links(&effect(*rule, is_one)),
         Some(Hold::Broken { from, to }) if is_one => format!("{from} cannot reach {to} (no fault injected)"),
@@ -108,7 +111,7 @@ fn symptom(hold: &Hold, names: &str, is_one: bool, us: u64) -> String {
                 ConnectFailure::NoAnswer => "connected, but timed out",
                 ConnectFailure::Tls => "TLS error",
                 ConnectFailure::Denied => "access denied",
-                ConnectFailure::Other => "connection failed",
+                ConnectFailure::Other | ConnectFailure::Reported(_) => "connection failed",
             };
             format!("{names} {does} not respond ({how})")
         }
@@ -158,7 +161,7 @@ fn is_alike(one: &Hold, other: &Hold) -> bool {
         (Hold::Unreachable { failure: one, .. }, Hold::Unreachable { failure: other, .. }) => one == other,
         (Hold::Disk { is_stalled: one, .. }, Hold::Disk { is_stalled: other, .. }) => one == other,
         (Hold::Link { rule: one, .. }, Hold::Link { rule: other, .. }) => one == other,
-        (Hold::Excluded { .. } | Hold::Restarts { .. } | Hold::Late { .. }, _) => one == other,
+        (Hold::Reported(_) | Hold::Excluded { .. } | Hold::Restarts { .. } | Hold::Late { .. }, _) => one == other,
         _ => std::mem::discriminant(one) == std::mem::discriminant(other),
     }
 }
@@ -230,9 +233,14 @@ impl Reason {
             Self::NotMeasured => "too little data from the members".into(),
             Self::Alone { .. } => "no leader and no majority".into(),
             Self::TooFewRun { half: Half::Whole, run, of, needed, missing }
-                if missing.iter().any(|(_, hold)| matches!(hold, Hold::Unreachable { .. })) =>
+                if missing.iter().any(|(_, hold)| matches!(hold, Hold::Unreachable { .. } | Hold::Lost)) =>
             {
                 format!("{run} of {of} voters {} reachable, {needed} needed", if *run == 1 { "is" } else { "are" })
+            }
+            Self::TooFewRun { run, of, needed, missing, .. }
+                if missing.iter().any(|(_, hold)| matches!(hold, Hold::Sealed | Hold::Reported(_))) =>
+            {
+                format!("{run} of {of} voters can vote, {needed} needed")
             }
             Self::TooFewRun { half, run, of, needed, .. } => {
                 let who = match half {
@@ -299,6 +307,7 @@ impl Reason {
                 if missing.is_empty() { Ok(()) } else { write!(f, "; {}", list(missing)) }
             }
             Self::VotesWait { missing } => write!(f, "no leader, votes are delayed: {}", list(missing)),
+            Self::NoLeaderUnexplained => f.write_str("no leader although all voters respond; the cause is unknown"),
             Self::NoLeader { unheard } if unheard.is_empty() => f.write_str("no leader, an election is due"),
             Self::NoLeader { unheard } => write!(f, "no leader, and no data from {}", names(unheard)),
             _ => self.fmt_entry(f),

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::transport::alarm::Cause;
+
 /// Something that an operator can do about a problem, for which an engine may have a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Repair {
@@ -25,6 +27,18 @@ pub enum Repair {
     Unseal,
     /// Find out which members hold different data.
     CompareData,
+    /// Start a member whose process has exited.
+    Start,
+    /// Remove a member that will not return, where no replacement is needed.
+    Retire,
+    /// Let this console reach the API of a member.
+    Expose,
+    /// Renew a certificate before it expires.
+    Renew,
+    /// Make a learner a voter.
+    Promote,
+    /// Fix a problem that the engine's replies show.
+    Fix(Cause),
 }
 
 /// How to carry out a [`Repair`] on one engine.
@@ -50,6 +64,12 @@ pub struct EngineInfo {
 }
 
 impl Procedure {
+    /// The steps against a cause that no single command fixes.
+    #[must_use]
+    pub fn fix(cause: Cause, steps: &str) -> Self {
+        Self::new(Repair::Fix(cause), steps, None)
+    }
+
     #[must_use]
     pub fn new(repair: Repair, steps: &str, command: Option<&str>) -> Self {
         Self { repair, steps: steps.to_owned(), command: command.map(str::to_owned) }

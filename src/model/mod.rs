@@ -37,7 +37,7 @@ pub use crate::node::TAIL_ENTRIES;
 pub use crate::node::meters::{Latency, LogFacts, Metrics};
 pub use crate::node::recent::{LedTerm, Recent, RefusedVote, ReplacedRun};
 pub use crate::transport::Dropped;
-pub use crate::transport::alarm::AlarmKind;
+pub use crate::transport::alarm::{AlarmKind, Cause};
 pub use crate::transport::probes::{ClockOffset, ProbeCounts, ProbeLoss, Probed};
 pub use crate::transport::sent::SentMessage;
 pub use answer::{Answer, Observation};
@@ -50,8 +50,8 @@ pub use forecast::{
 pub use log_entry::{EntryContent, LogEntry};
 pub use member_plan::MemberPlan;
 pub use node_view::{
-    Backlog, ConnectFailure, DatabaseSize, FollowerProgress, LinkTraffic, MemberLabel, NodeReport, NodeView, Polling,
-    Reach, ReadProbe, STALE_US, SourceStatus, Vitals,
+    Backlog, ConnectFailure, DatabaseSize, FollowerProgress, IndirectEvidence, LinkTraffic, MemberLabel, NodeReport,
+    NodeView, PeerContact, Polling, Reach, ReadProbe, STALE_US, SourceStatus, Vitals,
 };
 pub use observation::{
     ActiveFault, Alarm, ClientsView, ClusterView, Hosting, Interruption, LinkState, LoadView, Past, SessionMode,

@@ -13,6 +13,7 @@ use crate::node::meters::Latency;
 use crate::raft::event::ProgressMode;
 use crate::raft::status::{PeerStatus, Status};
 use crate::raft::{Configuration, Epoch, Index, LogPosition, NodeId, Role, TICK_US, Term};
+use crate::transport::alarm::Cause;
 use crate::transport::sent::SentMessage;
 
 /// From this age on a node's state is called stale: real time in microseconds.
@@ -199,6 +200,8 @@ pub enum ConnectFailure {
     /// It rejects the console's credentials.
     Denied,
     Other,
+    /// It responds, and its reply shows why it reports no Raft state.
+    Reported(Cause),
 }
 
 impl ConnectFailure {
@@ -211,7 +214,7 @@ impl ConnectFailure {
             Self::NoAnswer => "no-answer",
             Self::Tls => "tls",
             Self::Denied => "denied",
-            Self::Other => "other",
+            Self::Other | Self::Reported(_) => "other",
         }
     }
 }
@@ -234,6 +237,38 @@ pub struct Reach {
     pub chaos: Option<bool>,
     /// Why the last attempt to reach it failed, while it is unreachable.
     pub failure: Option<ConnectFailure>,
+    /// Recordings keep this in a record of its own.
+    #[serde(skip)]
+    pub indirect: IndirectEvidence,
+}
+
+/// What is known about a polled member that does not respond to this console.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndirectEvidence {
+    /// The user did not list its address, and no discovered address has worked. Failing to reach it is therefore no finding.
+    pub is_out_of_reach: bool,
+    /// The most favorable report of any other member.
+    pub peers: Option<PeerContact>,
+}
+
+/// What one member reports about its contact with another. The most favorable value sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum PeerContact {
+    /// The last contact was at most this many microseconds ago.
+    Within(u64),
+    /// A connection is open, which it would also be to a frozen process.
+    Connected,
+    /// A few more readings will decide.
+    Pending,
+    Lost,
+}
+
+impl PeerContact {
+    /// The same report after some time has passed.
+    #[must_use]
+    pub const fn aged(self, by_us: u64) -> Self {
+        if let Self::Within(us) = self { Self::Within(us.saturating_add(by_us)) } else { self }
+    }
 }
 
 /// A node as far as it is known. One that does not run keeps the values of its last report.
@@ -366,6 +401,17 @@ impl NodeView {
     #[must_use]
     pub fn is_stale(&self) -> bool {
         self.is_running() && self.reach.as_ref().and_then(|reach| reach.age_us).is_some_and(|age| age >= STALE_US)
+    }
+
+    /// Why this console cannot reach it.
+    #[must_use]
+    pub fn failure(&self) -> Option<ConnectFailure> {
+        self.reach.as_ref()?.failure
+    }
+
+    #[must_use]
+    pub fn indirect(&self) -> IndirectEvidence {
+        self.reach.as_ref().map(|reach| reach.indirect).unwrap_or_default()
     }
 
     /// Whether it runs and takes part.

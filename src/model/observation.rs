@@ -127,6 +127,16 @@ pub struct Alarm {
 }
 
 impl Alarm {
+    /// What goes before its text. The console's own comparisons get no prefix, because their node may be intact.
+    #[must_use]
+    pub fn prefix(&self) -> String {
+        match self.kind {
+            AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } => String::new(),
+            AlarmKind::Reported(_) => format!("{}: ", self.node),
+            _ => format!("alarm on {}: ", self.node),
+        }
+    }
+
     /// An alarm of no particular kind, about the node that reports it.
     #[must_use]
     pub const fn new(node: NodeId, text: String) -> Self {

@@ -76,6 +76,7 @@ struct OldReach {
 impl From<OldNode> for NodeView {
     fn from(old: OldNode) -> Self {
         let reach = old.reach.map(|OldReach { address, age_us, round_trip_us, version, chaos }| Reach {
+            indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address,
             age_us,

@@ -14,13 +14,13 @@ pub mod file;
 mod format1;
 pub mod traces;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{ClusterEvent, ClusterView, LogEntry};
+use crate::model::{ClusterEvent, ClusterView, IndirectEvidence, LogEntry};
 use crate::raft::NodeId;
 use crate::util::text::sanitize_str;
 use crate::util::{codec, units};
@@ -58,6 +58,8 @@ pub enum Record {
     },
     /// The user changed the layout of the dashboard.
     Layout(RecordedLayout),
+    /// A part of the following view that its stored form lacks. [`Block::records`] merges the two.
+    Indirect(Vec<(NodeId, IndirectEvidence)>),
 }
 
 /// What the dashboard showed, so that an export can show the same.
@@ -103,15 +105,23 @@ impl Block {
     /// All its records.
     pub fn records(&self) -> Result<Vec<Recorded>, BlockError> {
         let mut records: Vec<Recorded> = self.decode()?;
+        let mut indirect = BTreeMap::new();
         for recorded in &mut records {
+            if let Record::Indirect(evidence) = &recorded.record {
+                indirect = evidence.iter().copied().collect();
+            }
             let Record::View(view) = &mut recorded.record else { continue };
             for node in &mut view.nodes {
                 LogEntry::sanitize_all(&mut node.tail);
+                if let Some((reach, evidence)) = node.reach.as_mut().zip(indirect.remove(&node.id)) {
+                    reach.indirect = evidence;
+                }
             }
             for (id, label) in view.nodes.iter().filter_map(|node| Some((node.id, node.label.as_ref()?))) {
                 crate::util::labels::set(id.0, &sanitize_str(&label.name));
             }
         }
+        records.retain(|recorded| !matches!(recorded.record, Record::Indirect(_)));
         Ok(records)
     }
 
@@ -170,6 +180,13 @@ impl SessionRecorder {
         let now_us = if let Record::View(view) = &record { Some(view.now_us) } else { None };
         if let Some(skipped) = self.skipped.take().filter(|_| now_us.is_none()) {
             self.record(skipped.at_ms, skipped.record);
+        }
+        if let Record::View(view) = &record {
+            let all = view.nodes.iter().map(|node| (node.id, node.indirect()));
+            let evidence: Vec<_> = all.filter(|(_, evidence)| *evidence != IndirectEvidence::default()).collect();
+            if !evidence.is_empty() {
+                self.record(at_ms, Record::Indirect(evidence));
+            }
         }
         let at_ms = at_ms.max(self.last_ms);
         // What is too long to be stored is not worth a console's end.

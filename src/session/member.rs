@@ -20,7 +20,7 @@ use crate::model::exchange::{
 };
 use crate::model::{
     Access, Alarm, Can, Capabilities, Level, LinkState, Links, LogEntry, MemberLabel, NodeReport, OwnReport,
-    RefusalCode, RunState, SentMessage, Surroundings,
+    PeerContact, RefusalCode, RunState, SentMessage, Surroundings,
 };
 use crate::raft::{Epoch, Index, MemberChange, NodeId, Role, Term};
 use crate::transport::net::BoxFuture;
@@ -73,11 +73,33 @@ pub struct MemberState {
     pub labels: Vec<(NodeId, MemberLabel)>,
     /// Recent revisions of its data, newest first, if the engine has any.
     pub revisions: Vec<RevisionSample>,
+    /// `None` for raft-tui's own nodes.
+    pub polled: Option<PolledState>,
     /// Events that its observers were too slow for.
     pub dropped_details: u64,
     pub surroundings: Surroundings,
     pub sent: Vec<SentMessage>,
     pub tail: Arc<[LogEntry]>,
+}
+
+/// The part of a member's state that only other engines have.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PolledState {
+    /// Equal values prove that two states come from one Raft group.
+    pub group: u64,
+    /// The address may also lead to other members, as that of a load balancer does.
+    pub is_shared_address: bool,
+    /// The members whose address is a guess.
+    pub guessed: Vec<NodeId>,
+    pub peers: Vec<(NodeId, PeerContact)>,
+}
+
+impl MemberState {
+    /// What this member reports about its contact with another.
+    #[must_use]
+    pub fn contact_with(&self, peer: NodeId) -> Option<PeerContact> {
+        self.polled.as_ref()?.peers.iter().find(|(id, _)| *id == peer).map(|(_, contact)| *contact)
+    }
 }
 
 /// All that is known about a member at one moment.

@@ -151,6 +151,12 @@ pub enum ClusterError {
     /// Processes cannot share memory.
     #[error("node processes must keep their logs on disk: omit --memory")]
     MemoryProcesses,
+    /// Servers of another engine respond, but none reports a Raft state.
+    #[error("no Raft state can be read at {why}")]
+    NoState {
+        /// What each address replied.
+        why: String,
+    },
     /// Nobody to attach to.
     #[error("no node is reachable at {why}")]
     NoAnswer {

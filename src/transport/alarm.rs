@@ -42,6 +42,106 @@ pub enum AlarmKind {
     Diverged { is_outlier: bool },
     /// An address serves another cluster. If `is_member`, it is the address of the member that the alarm is about.
     OtherCluster { is_member: bool },
+    /// The replies of another engine show this problem on the member.
+    Reported(Cause),
+    /// A listed address has this problem, and belongs to no known member. The alarm's node is arbitrary.
+    Endpoint { address: String, cause: Cause },
+}
+
+/// A problem that the replies of another engine show. The variants are part of recordings: only append to them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    /// The certificate on its peer port has expired, or does not list its address.
+    PeerCertificate,
+    /// It runs at another address than the one in the member list.
+    PeerAddress,
+    /// It has turned replicated storage off.
+    StorageOff,
+    /// It responds, but does not run its replica of the group.
+    ReplicaStopped,
+    /// It is near its configured storage limit.
+    StorageLimit,
+    /// It cannot write its Raft log.
+    LogError,
+    Sealed,
+    /// It has no data, and has not joined a cluster.
+    Uninitialized,
+    /// It responds, but the cluster does not list it.
+    NotMember,
+    /// It neither responds nor is listed by the cluster.
+    Dropped,
+    /// Its process runs, but it does not serve clients.
+    NotReady,
+    Defragmenting,
+    /// It aborts TLS handshakes with an internal error.
+    HandshakeError,
+    FileDescriptors,
+    SlowCommits,
+    SlowRequests,
+    SlowNetwork,
+    SendFailures,
+    FailedProposals,
+    CatchingUp,
+    /// It is behind the leader and does not advance.
+    Stuck,
+    /// Its own health check fails.
+    Unhealthy,
+    /// The address is a proxy that hides the members.
+    Proxy,
+}
+
+impl Cause {
+    /// Its name in JSON output.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::PeerCertificate => "peer-certificate",
+            Self::PeerAddress => "peer-address",
+            Self::StorageOff => "storage-off",
+            Self::ReplicaStopped => "replica-stopped",
+            Self::StorageLimit => "storage-limit",
+            Self::LogError => "log-error",
+            Self::Sealed => "sealed",
+            Self::Uninitialized => "uninitialized",
+            Self::NotMember => "not-member",
+            Self::Dropped => "dropped",
+            Self::NotReady => "not-ready",
+            Self::Defragmenting => "defragmenting",
+            Self::HandshakeError => "handshake-error",
+            Self::FileDescriptors => "file-descriptors",
+            Self::SlowCommits => "slow-commits",
+            Self::SlowRequests => "slow-requests",
+            Self::SlowNetwork => "slow-network",
+            Self::SendFailures => "send-failures",
+            Self::FailedProposals => "failed-proposals",
+            Self::CatchingUp => "catching-up",
+            Self::Proxy => "proxy",
+            Self::Stuck => "stuck",
+            Self::Unhealthy => "unhealthy",
+        }
+    }
+
+    /// Whether it can keep a member out of Raft, and so explains silent links or a missing leader.
+    #[must_use]
+    pub const fn can_disable(self) -> bool {
+        matches!(
+            self,
+            Self::PeerCertificate
+                | Self::PeerAddress
+                | Self::StorageOff
+                | Self::ReplicaStopped
+                | Self::StorageLimit
+                | Self::LogError
+                | Self::Uninitialized
+                | Self::NotMember
+        )
+    }
+
+    /// Whether it is usually the consequence of another problem, which is then more useful to name.
+    #[must_use]
+    pub const fn is_secondary(self) -> bool {
+        matches!(self, Self::SlowRequests | Self::SendFailures | Self::FailedProposals | Self::Stuck | Self::Unhealthy)
+    }
 }
 
 impl AlarmKind {
@@ -57,6 +157,7 @@ impl AlarmKind {
             Self::Address => "address",
             Self::Settings | Self::OtherCluster { .. } => "settings",
             Self::Diverged { .. } => "diverged",
+            Self::Reported(cause) | Self::Endpoint { cause, .. } => cause.name(),
             Self::Halted { .. } => "halted",
             Self::Violation { .. } => "violation",
             Self::Disk => "disk",

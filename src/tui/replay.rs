@@ -131,7 +131,7 @@ impl Replay {
             insight::verdict(view).is_good()
                 && view.leader().is_some_and(|leader| view.believers(leader) == view.nodes.len())
         });
-        if let Some(at_ms) = settled.or_else(|| first(|view| insight::up(view).is_some())) {
+        if let Some(at_ms) = settled.or_else(|| first(insight::is_known)) {
             self.go(at_ms);
         }
     }
@@ -244,7 +244,7 @@ impl Replay {
             match recorded.record {
                 Record::Event(_) | Record::Answer { .. } => is_told = true,
                 Record::View(_) if std::mem::take(&mut is_told) => stops.push(place + 1),
-                Record::View(_) | Record::Layout(_) => {}
+                Record::View(_) | Record::Layout(_) | Record::Indirect(_) => {}
             }
         }
         stops
@@ -351,7 +351,7 @@ fn hear(state: &mut State, history: &mut History, record: Record) {
             history.event(&event);
             update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
         }
-        Record::Layout(_) => {}
+        Record::Layout(_) | Record::Indirect(_) => {}
         Record::Answer { at_us, line, is_good, is_milestone } => {
             let tone = if is_good { Tone::Info } else { Tone::Bad };
             state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), line, tone, is_milestone));

@@ -20,14 +20,15 @@ use tokio::time::Instant;
 
 use super::super::Exit;
 use super::super::lines::Form;
+use super::observe::{self, Groups};
 use super::{Endpoints, Output, OutputArguments, time};
 use crate::check::live::RuleView;
 use crate::check::revisions::NOT_COMPARED;
-use crate::insight::group_list::{GroupList, GroupState};
+use crate::insight::group_list::GroupList;
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Presence, Reason, Upkeep, UpkeepLimits, Verdict};
 use crate::model::narrate::{safe, who_leads};
-use crate::model::{Alarm, AlarmKind, ClusterView, NodeView, RunState, SafetyVerdict, values};
+use crate::model::{Alarm, AlarmKind, ClusterView, ConnectFailure, NodeView, RunState, SafetyVerdict, values};
 use crate::session::Session;
 use crate::session::handle::{SessionHandle, is_reached};
 use crate::util::units::{age, counted, known};
@@ -168,18 +169,20 @@ pub struct CheckDocument {
 }
 
 /// Looks, and says what was found.
-pub async fn run(session: Session, arguments: &CheckArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub async fn run(
+    session: Session,
+    mut groups: Groups,
+    arguments: &CheckArguments,
+    out: &mut dyn Write,
+) -> anyhow::Result<Exit> {
     let hand = SessionHandle::take(session);
     let mut first_verdict = None;
     let verdict = loop {
-        let view = hand.status(arguments.endpoints.patience()).await;
-        let wants_all =
-            arguments.endpoints.find().is_ok_and(|found| found.is_foreign() && found.cluster.group.is_none());
-        let verdict =
-            match if wants_all { super::groups::survey(&arguments.endpoints).await? } else { None }.transpose() {
-                Ok(groups) => judge_with_groups(&view, groups.as_deref(), arguments),
-                Err(why) => CheckVerdict::unknown(&format!("cannot read the groups: {why}"), arguments),
-            };
+        let (view, list) = observe::diagnosis(&hand, &mut groups, arguments.endpoints.patience()).await;
+        let verdict = match list.transpose() {
+            Ok(groups) => judge_with_groups(&view, groups.as_deref(), arguments),
+            Err(why) => CheckVerdict::unknown(&format!("cannot read the groups: {why}"), arguments),
+        };
         let longest = view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us).max().unwrap_or(0);
         let began = *first_verdict.get_or_insert_with(Instant::now);
         if !verdict.may_pass || began.elapsed() >= ELECTION.max(Duration::from_micros(longest) * 2) {
@@ -343,7 +346,7 @@ impl Findings {
             found.critical.push(format!("safety {}", safe(&violated.to_string())));
         }
         found.critical.extend(insight::second_clusters(view));
-        found.passing += usize::from(awaits_leader(view));
+        found.passing += usize::from(awaits_leader(view) && !view.is_polled());
         if view.is_polled() && !view.knows_voters() {
             found.warnings.push("the membership is unknown".to_owned());
         } else if view.nodes.len() as u64 != arguments.expect {
@@ -362,9 +365,7 @@ impl Findings {
             insight::flapping(view).map(|times| format!("the leader changed {times} times in the last minute")),
         );
         found.warnings.extend(insight::mixed_versions(view));
-        if !view.members.learners().is_empty() && view.members.voters().len() < 3 && view.nodes.len() >= 3 {
-            found.warnings.push(format!("{}: cannot tolerate a voter failure", insight::membership_words(view)));
-        }
+        found.warnings.extend(insight::too_few_voters(view));
         for stale in view.self_declared_leaders().iter().skip(1) {
             found.passing += usize::from(stale.vitals.polling.is_some());
             found.warnings.push(format!("{} is a stale leader of term {}", stale.id, known(stale.term)));
@@ -378,13 +379,12 @@ impl Findings {
         let is_new = |alarm: &&Alarm| {
             view.data_alarm() != Some(alarm)
                 && !alarm.kind.stops_writes()
-                && !matches!(alarm.kind, AlarmKind::Halted { .. } | AlarmKind::CertificateExpiry)
+                && !matches!(
+                    alarm.kind,
+                    AlarmKind::Halted { .. } | AlarmKind::CertificateExpiry | AlarmKind::Reported(_)
+                )
         };
-        let alarms = view
-            .distinct_alarms()
-            .into_iter()
-            .filter(is_new)
-            .map(|alarm| format!("alarm on {}: {}", alarm.node, safe(&alarm.text)));
+        let alarms = view.distinct_alarms().into_iter().filter(is_new).map(|alarm| alarm.prefix() + &safe(&alarm.text));
         found.warnings.extend(alarms);
         found.warnings.retain(|warning| !found.critical.iter().any(|critical| critical.contains(warning)));
         found
@@ -399,6 +399,14 @@ impl Findings {
                 limits,
                 format!("{} was last seen {} ago", node.id, age(silent)),
             );
+        }
+        if insight::is_up_by_peers(view, node) {
+            self.lag = None;
+            return;
+        }
+        let is_reported = matches!(node.failure(), Some(ConnectFailure::Reported(_)));
+        if is_explained && (is_reported || node.indirect().is_out_of_reach) {
+            return;
         }
         if !node.is_running() {
             let how = match (&node.run_state, node.reach.as_ref().and_then(|reach| reach.failure)) {
@@ -431,11 +439,18 @@ impl Findings {
     }
 
     /// Adds each cause once, in place of the same finding about the followed group.
-    fn with_groups(mut self, groups: Option<&GroupList>) -> Self {
+    fn with_groups(mut self, groups: Option<&GroupList>, arguments: &CheckArguments) -> Self {
         let Some(groups) = groups else { return self };
-        let stalled = groups.with_state(GroupState::Critical);
-        if !stalled.is_empty() {
-            self.critical.push(format!("writes are stalled in {}", GroupList::names(stalled.iter())));
+        self.critical.extend(groups.stalled());
+        if let Some((lag, group)) = groups.groups().iter().filter_map(|group| Some((group.lag?, &group.name))).max()
+            && Some(lag) > self.lag
+        {
+            self.lag = self.lag.and(Some(lag));
+            self.add_excess(
+                lag,
+                [arguments.lag_warning, arguments.lag_critical],
+                format!("a replica of {} lags {lag} entries", safe(group)),
+            );
         }
         for (cause, affected) in groups.causes() {
             self.warnings.retain(|warning| !warning.starts_with(cause) && !cause.starts_with(warning));
@@ -466,7 +481,7 @@ impl Findings {
             let follows = node.leader.filter(|_| node.term == leader.term);
             let follows = follows.map_or_else(|| "no leader".to_owned(), |leader| leader.to_string());
             self.warnings.push(format!("{} follows {follows}", node.id));
-            self.passing += 1;
+            self.passing += usize::from(!view.is_polled() || node.leader.is_some());
         }
     }
 
@@ -508,7 +523,7 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
         let why: Vec<_> = std::iter::once(insight::sentence(view)).chain(insight::engine_warnings(view)).collect();
         return CheckVerdict::unknown(&why.join(", "), arguments);
     }
-    let found = Findings::of(view, arguments).with_groups(groups);
+    let found = Findings::of(view, arguments).with_groups(groups, arguments);
     let state = match (found.critical.is_empty(), found.warnings.is_empty()) {
         (false, _) => "critical",
         (true, false) => "warning",
@@ -522,7 +537,8 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
     let facts =
         [format!("{}/{} nodes", known(insight::up(view)), arguments.expect), format!("lag {}", known(found.lag))];
     let safety = view.safety.verdict();
-    let safe = (!matches!(safety, SafetyVerdict::Violated { .. })).then(|| format!("safety {}", safety.name()));
+    let safe = (!matches!(safety, SafetyVerdict::Violated { .. }))
+        .then(|| format!("safety {}{}", safety.name(), insight::safety_scope(view)));
     let mut reporting = view.nodes.iter().filter(|node| node.own.is_some()).peekable();
     let lease_reads = reporting.peek().is_some().then(|| reporting.any(|node| node.surroundings.lease_reads));
     let leases = lease_reads.filter(|on| *on).map(|_| LEASE_READS.to_owned());

@@ -14,7 +14,7 @@ use crate::session::groups::{self, SurveyResult};
 use crate::util::text::columns;
 
 /// Reads all groups; `None` if the engine has only one.
-pub(super) async fn survey(endpoints: &Endpoints) -> anyhow::Result<Option<SurveyResult>> {
+async fn survey(endpoints: &Endpoints) -> anyhow::Result<Option<SurveyResult>> {
     let spec = endpoints.find()?.spec(TokenChoice::For(Access::Viewer))?;
     let Some(mut source) = spec.groups() else { return Ok(None) };
     spec.look_up().await;

@@ -17,6 +17,7 @@ mod groups;
 pub mod load;
 pub mod manual;
 pub mod member;
+pub mod observe;
 pub mod outcome;
 mod ownership;
 pub mod recover;
@@ -38,6 +39,7 @@ use super::Exit;
 use super::contexts::Settings;
 use super::errors::{NotAllowed, NotReached};
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
+use crate::engine::kind::EngineKind;
 use crate::engine::native::Spec;
 use crate::engine::{AttachSpec, attach, native};
 use crate::model::{Access, ClusterView, Condition, Operation, RefusalCode, Refused, values};
@@ -122,6 +124,14 @@ impl Endpoints {
     /// The cluster that flags, environment and contexts name.
     pub(super) fn find(&self) -> anyhow::Result<ClusterTarget> {
         self.connect.find(&self.endpoints, &Environment::here())
+    }
+
+    fn groups(&self) -> anyhow::Result<observe::Groups> {
+        let found = self.find()?;
+        if found.engine() != Some(EngineKind::Nats) || found.cluster.group.is_some() {
+            return Ok(None);
+        }
+        Ok(found.spec(TokenChoice::For(Access::Viewer))?.groups())
     }
 
     /// How long anything may take.
@@ -264,13 +274,17 @@ pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) 
     let attached = tokio::time::timeout(patience, async {
         loop {
             match attach(spec.clone()).await {
-                Err(error @ ClusterError::NoAnswer { .. }) if !news.at_once => why = error.to_string(),
+                Err(error @ (ClusterError::NoAnswer { .. } | ClusterError::NoState { .. })) if !news.at_once => {
+                    why = error.to_string();
+                }
                 attached => return attached,
             }
         }
     });
     match attached.await {
-        Ok(Err(error @ ClusterError::NoAnswer { .. })) => Err(NotReached(error.to_string()).into()),
+        Ok(Err(error @ (ClusterError::NoAnswer { .. } | ClusterError::NoState { .. }))) => {
+            Err(NotReached(error.to_string()).into())
+        }
         Ok(attached) => Ok(attached?),
         Err(_) => Err(NotReached(why).into()),
     }
@@ -363,10 +377,10 @@ impl Headless {
             let went = match self {
                 Self::Status(arguments) => status::run(session, arguments, out).await,
                 Self::Member(arguments) => member::run(session, arguments.list(), out).await,
-                Self::Why(arguments) => why::run(session, arguments, out, err).await,
+                Self::Why(arguments) => why::run(session, endpoints.groups()?, arguments, out, err).await,
                 Self::Forecast(arguments) => forecast::run(session, arguments, out, err).await,
                 Self::Watch(arguments) => while_read(watch::run(session, arguments, out, &end), Exit::Fine).await,
-                Self::Check(arguments) => check::run(session, arguments, out).await,
+                Self::Check(arguments) => check::run(session, endpoints.groups()?, arguments, out).await,
                 Self::Submit(arguments) => submit::submit(session, arguments, out, err).await,
                 Self::Read(arguments) => submit::read(session, arguments, out, err).await,
                 Self::Ctl(arguments) => ctl::run(session, arguments, &script.unwrap_or_default(), out, err, &end).await,

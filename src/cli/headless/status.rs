@@ -35,7 +35,7 @@ pub struct StatusArguments {
 /// Writes the state of the cluster.
 pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let hand = SessionHandle::take(session);
-    let view = hand.status(arguments.endpoints.patience()).await;
+    let view = super::observe::view(&hand, arguments.endpoints.patience(), crate::insight::time_to_count_members).await;
     write_status(&view, arguments.output.output, out)?;
     if !is_reached(&view) {
         return Err(NotReached::in_time().into());

@@ -8,16 +8,20 @@ use clap::Args;
 
 use super::super::Exit;
 use super::super::lines::Form;
+use super::observe::{self, Groups};
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::errors::NotReached;
-use crate::insight;
+use crate::insight::group_list::GroupState;
 use crate::insight::report::why::WhyDocument;
+use crate::insight::{self, Explanation, Hold, NextStep};
 use crate::model::grammar::{self, GrammarError};
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, Operation, Topic};
 use crate::raft::names;
 use crate::session::Session;
+use crate::session::groups::SurveyResult;
 use crate::session::handle::{SessionHandle, is_reached};
+use crate::util::text::shell_word;
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
@@ -53,15 +57,42 @@ impl WhyArguments {
     }
 }
 
+/// Adds the problems of all groups to the explanation of the followed one. Returns the words that go before its sentence.
+fn add_groups(why: &mut Explanation, view: &ClusterView, list: &SurveyResult) -> String {
+    let followed = format!("in {}, ", safe(&view.name));
+    let list = match list {
+        Ok(list) => list,
+        Err(error) => {
+            why.evidence.push(format!("cannot read the other groups: {error}"));
+            return followed;
+        }
+    };
+    let causes: Vec<_> = list.causes().iter().map(|(cause, groups)| format!("{cause} in {groups}")).collect();
+    let is_specific = |(_, hold): &(_, Hold)| !matches!(hold, Hold::Reported(cause) if cause.is_secondary());
+    let is_explained =
+        why.next_step.is_some() && (!why.reason.is_good() || why.reason.missing().iter().any(is_specific));
+    if let Some(worst) = list.groups().first().filter(|group| group.state != GroupState::Ok)
+        && (!is_explained || (worst.state == GroupState::Critical && why.reason.is_good() && worst.next_step.is_some()))
+    {
+        let text = format!("ask about the worst group with --group {}", shell_word(&safe(&worst.name)));
+        why.next_step = worst.next_step.clone().or(Some(NextStep { text, command: None }));
+    }
+    let headline = list.stalled().or_else(|| causes.first().filter(|_| !is_explained).cloned());
+    why.evidence.splice(..0, causes.into_iter().filter(|cause| Some(cause) != headline.as_ref()));
+    headline.map(|headline| format!("{headline}; {followed}")).unwrap_or(followed)
+}
+
 /// Writes the answer.
 pub async fn run(
     session: Session,
+    groups: Groups,
     arguments: &WhyArguments,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let hand = SessionHandle::take(session);
-    let view = hand.status(arguments.endpoints.patience()).await;
+    let mut groups = groups.filter(|_| arguments.about.is_empty());
+    let (view, list) = observe::diagnosis(&hand, &mut groups, arguments.endpoints.patience()).await;
     let topic = match (arguments.topic(&view), &arguments.about[..]) {
         (Ok(topic), _) => topic,
         (Err(_), [word]) if view.nodes.iter().any(|node| node.label.is_some()) => {
@@ -71,11 +102,13 @@ pub async fn run(
         }
         (Err(error), _) => return Err(error.into()),
     };
-    let why = insight::answer(&view, topic);
+    let mut why = insight::answer(&view, topic);
+    let prefix = list.map(|list| add_groups(&mut why, &view, &list)).unwrap_or_default();
+    let document = || WhyDocument::new(&view, topic, &why, &prefix);
     let is_there = why.refusal().is_none();
     match arguments.output.output {
         Output::Table => {
-            let (form, sentence) = (Form::for_people(), why.sentence());
+            let (form, sentence) = (Form::for_people(), format!("{prefix}{}", why.sentence()));
             let to: &mut dyn Write = if is_there { &mut *out } else { &mut *err };
             writeln!(to, "{}", form.spell(&sentence))?;
             for line in why.evidence.iter().filter(|_| is_there) {
@@ -85,8 +118,8 @@ pub async fn run(
                 writeln!(to, "next: {}", form.spell(&next.to_string()))?;
             }
         }
-        Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&WhyDocument::of(&view, topic))?)?,
-        Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&WhyDocument::of(&view, topic))?)?,
+        Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document())?)?,
+        Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document())?)?,
     }
     if !is_reached(&view) {
         return Err(NotReached::in_time().into());

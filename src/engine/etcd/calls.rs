@@ -1,7 +1,7 @@
 //! The calls by which an etcd member is polled. None adds an entry to the log, except a login with a password.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hyper::StatusCode;
@@ -10,13 +10,15 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::messages::{AuthenticateRequest, AuthenticateResponse};
+use super::peer_port::PeerPort;
 use super::read;
+use super::symptoms::Symptoms;
 use crate::engine::kind::{Credentials, EngineOptions};
 use crate::engine::polled::Source;
 use crate::engine::polled::http::{Channel, GrpcStatus, Protocol, Reply};
-use crate::engine::polled::reading::{SourceError, SourceReading};
-use crate::engine::polled::track::{SourceRole, SourceSpec};
-use crate::model::{Access, ConnectFailure};
+use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
+use crate::engine::polled::track::{SourceRole, SourceSpec, is_older};
+use crate::model::{Access, Cause, ConnectFailure, PeerContact};
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::BoxFuture;
 
@@ -44,14 +46,16 @@ const LOGIN_AGAIN_AFTER: Duration = Duration::from_mins(1);
 /// How long a poll waits with the shared token before it also tries a login at the member itself.
 const SEPARATE_LOGIN_AFTER: Duration = Duration::from_millis(700);
 
+/// How many connections are made to find the same member again behind a load balancer.
+const RECONNECTS: usize = 12;
+
 const UNKNOWN: u32 = 2;
 pub(super) const INVALID_ARGUMENT: u32 = 3;
 pub(super) const PERMISSION_DENIED: u32 = 7;
 const FAILED_PRECONDITION: u32 = 9;
 pub(super) const UNAUTHENTICATED: u32 = 16;
 
-const IF_SILENT: &str = ": it is frozen or, if there is no leader, waiting for a majority after a restart \
-     (--metrics-port shows which)";
+const IF_SILENT: &str = ": it is frozen, overloaded, or waiting for a majority after a restart";
 
 /// What the calls to all members share.
 pub(super) struct Cluster {
@@ -60,6 +64,8 @@ pub(super) struct Cluster {
     login: Mutex<Login>,
     /// Where to log in if the member itself refuses, as a learner does.
     login_addresses: Vec<String>,
+    /// The newest member list.
+    pub(super) members: watch::Sender<Vec<ListedMember>>,
 }
 
 enum Login {
@@ -77,6 +83,11 @@ pub(super) struct Member {
     id: watch::Sender<Option<String>>,
     version: watch::Sender<Option<String>>,
     has_probe: AtomicBool,
+    /// Whether several members have responded at its address.
+    is_shared: AtomicBool,
+    election_timeout_us: AtomicU64,
+    /// When its client port last responded.
+    responded_at: watch::Sender<Option<Instant>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,6 +105,9 @@ struct Call {
     /// The same member with a login that no other member shares.
     separate: Arc<Member>,
     channel: Channel,
+    /// Another port that serves the same page, to try if `channel` does not connect.
+    alternative: Option<Channel>,
+    symptoms: Symptoms,
     /// For the probe: whether the member is known to answer it without writing to the log.
     is_harmless: bool,
     /// For `Status`: the applied index in the previous reply.
@@ -102,7 +116,12 @@ struct Call {
 
 impl Cluster {
     pub(super) fn new(options: EngineOptions) -> Self {
-        Self { options, login: Mutex::new(Login::Needed), login_addresses: Vec::new() }
+        Self {
+            options,
+            login: Mutex::new(Login::Needed),
+            login_addresses: Vec::new(),
+            members: watch::Sender::default(),
+        }
     }
 
     pub(super) fn logging_in_at(self, login_addresses: Vec<String>) -> Self {
@@ -110,7 +129,7 @@ impl Cluster {
     }
 
     pub(super) fn channel(&self, address: &str) -> Channel {
-        Channel::new(address.to_owned(), Protocol::Grpc, self.options.tls.clone(), "")
+        Channel::new(&self.options, address, Protocol::Grpc, "")
     }
 
     async fn authenticate(&self, own: &mut Channel, request: &[u8]) -> Result<Reply, SourceError> {
@@ -150,30 +169,38 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
         port.map_or_else(|| address.to_owned(), |port| format!("{}:{port}", address::host(address)))
     };
     let source = |kind| {
-        let (address, protocol, tls) = match kind {
-            Kind::Status | Kind::MemberList => (address.to_owned(), Protocol::Grpc, options.tls.clone()),
-            // kubeadm and k3s serve this port without TLS.
+        let http = |port| Channel::new(options, &at(port), Protocol::Http1, "");
+        let (channel, alternative) = match kind {
+            Kind::Status | Kind::MemberList => (Channel::new(options, address, Protocol::Grpc, IF_SILENT), None),
             Kind::Metrics | Kind::Health if options.metrics_port.is_some() => {
-                (at(options.metrics_port), Protocol::Http1, None)
+                // kubeadm and k3s serve this port without TLS, and only to their own machine.
+                let metrics = http(options.metrics_port).without_tls();
+                let is_elsewhere =
+                    options.addresses.iter().all(|it| address::is_loopback(it)) && !address::is_loopback(address);
+                if is_elsewhere {
+                    (http(options.http_port), Some(metrics))
+                } else {
+                    (metrics, Some(http(options.http_port)))
+                }
             }
-            Kind::Vars | Kind::Metrics | Kind::Health => (at(options.http_port), Protocol::Http1, options.tls.clone()),
+            Kind::Vars | Kind::Metrics | Kind::Health => (http(options.http_port), None),
         };
-        let if_silent = match (kind, options.metrics_port) {
-            (Kind::Status, None) => IF_SILENT,
-            (Kind::Status, Some(_)) => ": it may be frozen or overloaded",
-            _ => "",
-        };
-        let channel = Channel::new(address, protocol, tls, if_silent);
         Box::new(Call {
             kind,
             member: Arc::clone(&member),
             separate: Arc::clone(&separate),
             channel,
+            alternative,
+            symptoms: Symptoms::default(),
             is_harmless: false,
             applied: None,
         }) as Box<dyn Source>
     };
-    [Kind::Vars, Kind::Status, Kind::MemberList, Kind::Metrics, Kind::Health].map(source).into()
+    let mut sources = Vec::from([Kind::Vars, Kind::Status, Kind::MemberList, Kind::Metrics, Kind::Health].map(source));
+    if !options.no_discover && options.own_members.is_empty() {
+        sources.push(Box::new(PeerPort::new(member)));
+    }
+    sources
 }
 
 impl Member {
@@ -184,7 +211,18 @@ impl Member {
             id: watch::Sender::new(None),
             version: watch::Sender::new(None),
             has_probe: AtomicBool::new(true),
+            is_shared: AtomicBool::new(false),
+            election_timeout_us: AtomicU64::new(super::ELECTION_TIMEOUT_US),
+            responded_at: watch::Sender::new(None),
         })
+    }
+
+    pub(super) fn id(&self) -> Option<String> {
+        self.id.borrow().clone()
+    }
+
+    pub(super) fn is_silent(&self) -> bool {
+        self.responded_at.borrow().is_none_or(|at| at.elapsed() > CALL_WITHIN * 3 / 4)
     }
 
     /// The token for this member, after logging in if there is none or the server has rejected `expired`.
@@ -205,7 +243,8 @@ impl Member {
         let reply = self.cluster.authenticate(channel, &request).await?;
         let token = match reply.message()? {
             Ok(message) => Some(AuthenticateResponse::decode(message).map_err(SourceError::malformed)?.token),
-            Err(status) if status.code == FAILED_PRECONDITION => None,
+            // Since 3.6, a learner refuses the login with the same code.
+            Err(status) if status.code == FAILED_PRECONDITION && status.message.contains("not enabled") => None,
             Err(status) => {
                 let error = self.refusal(&status);
                 if status.code == INVALID_ARGUMENT {
@@ -236,12 +275,16 @@ impl Member {
             let status = reply.message()?.err();
             let wants_login =
                 token.is_ok() && status.as_ref().is_some_and(|it| it.message.contains("user name is empty"));
+            // A JWT also becomes invalid when a role changes.
+            let is_outdated = status
+                .as_ref()
+                .is_some_and(|it| it.code == UNAUTHENTICATED || it.message.contains("revision of auth store is old"));
             match (status.map(|status| status.code), present.map(str::to_owned)) {
                 // The login may have reached a member of another cluster, which has authentication turned off.
                 (_, None) if wants_login && !is_renewed && self.credentials().is_some() => {
                     (token, is_renewed) = (self.token(channel, Some("")).await, true);
                 }
-                (Some(UNAUTHENTICATED), Some(expired)) if !is_renewed => {
+                (_, Some(expired)) if is_outdated && !is_renewed => {
                     (token, is_renewed) = (self.token(channel, Some(&expired)).await, true);
                 }
                 (Some(UNAUTHENTICATED | PERMISSION_DENIED | INVALID_ARGUMENT | UNKNOWN), _) => {
@@ -275,7 +318,7 @@ impl Member {
     pub(super) fn refusal(&self, status: &GrpcStatus) -> SourceError {
         let message = &status.message;
         let advice = match (&self.cluster.options.credentials, self.credentials()) {
-            _ if status.code == PERMISSION_DENIED => "before 3.5.32, only the user root may call it",
+            _ if status.code == PERMISSION_DENIED => "this call needs a user with the role root",
             (Some(_), None) => "without TLS, the password goes only to addresses in --endpoints",
             (Some(_), Some(_)) => "check --user and its password",
             (None, _) => "pass --user and --password-file",
@@ -313,7 +356,14 @@ impl Call {
             reply = self.member.unary(&mut self.channel, method, &[], CALL_WITHIN) => reply?,
             Some(reply) = with_separate_login => reply,
         };
-        Ok(reply.complete(parse(reply.message()?.map_err(|status| self.member.refusal(&status))?)?))
+        match reply.message()? {
+            Ok(message) => Ok(reply.complete(parse(message)?)),
+            // That is normal, and the voters list the members.
+            Err(status) if self.kind == Kind::MemberList && status.message.contains("learner") => {
+                Ok(SourceReading::default())
+            }
+            Err(status) => Err(self.member.refusal(&status)),
+        }
     }
 
     async fn status_once(&mut self) -> Result<SourceReading, SourceError> {
@@ -346,7 +396,25 @@ impl Call {
     async fn metrics(&mut self) -> Result<SourceReading, SourceError> {
         let reply = self.channel.get("/metrics", METRICS_WITHIN).await?;
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-        Ok(reply.complete(read::metrics(reply.content()?, now_ms)?))
+        let mut reading = read::metrics(reply.content()?, now_ms)?;
+        if reply.is_new_connection {
+            self.symptoms = Symptoms::default();
+        }
+        let Member { cluster, election_timeout_us, .. } = &*self.member;
+        let reported = Duration::from_micros(election_timeout_us.load(Ordering::Relaxed));
+        reading.problems = self
+            .symptoms
+            .add(&String::from_utf8_lossy(&reply.body), cluster.options.election_timeout.unwrap_or(reported));
+        reading.if_silent = reading
+            .problems
+            .iter()
+            .find(|(cause, _)| matches!(cause, Cause::Defragmenting | Cause::FileDescriptors))
+            .cloned();
+        // The metrics list a peer only after its first connection.
+        for peer in cluster.members.borrow().iter() {
+            reading.peers.entry(peer.id.clone()).or_insert(PeerContact::Lost);
+        }
+        Ok(reply.complete(reading))
     }
 
     /// Fails if `/health` would write to the log, as it does before 3.5 and with the v2 API turned on.
@@ -356,11 +424,10 @@ impl Call {
         let version = known.ok().and_then(|version| version.ok()?.clone());
         let version = version
             .ok_or_else(|| SourceError::new(ConnectFailure::Other, "not called, because the version is unknown"))?;
-        let numbers: Vec<u32> = version.split('.').take(2).filter_map(|number| number.parse().ok()).collect();
         let writes = |when: &str| {
             SourceError::new(ConnectFailure::Other, format!("not called, because it adds a log entry {when}")).lasting()
         };
-        if numbers[..] < [3, 5][..] {
+        if is_older(&version, "3.5") {
             return Err(writes("before etcd 3.5"));
         }
         if !self.is_harmless && self.channel.get("/v2/stats/self", CALL_WITHIN).await?.status != StatusCode::NOT_FOUND {
@@ -389,21 +456,64 @@ impl Call {
         }
     }
 
-    async fn call(&mut self) -> Result<SourceReading, SourceError> {
-        let member = Arc::clone(&self.member);
-        let mut reading = match self.kind {
+    async fn call_once(&mut self) -> Result<SourceReading, SourceError> {
+        match self.kind {
             Kind::Vars => {
                 let reply = self.channel.get("/debug/vars", CALL_WITHIN).await?;
-                reply.complete(read::vars(reply.content()?)?)
+                Ok(reply.complete(read::vars(reply.content()?)?))
             }
-            Kind::Status => self.status().await?,
+            Kind::Status => self.status().await,
             Kind::MemberList => {
+                let member = Arc::clone(&self.member);
                 let parse = |message: &[u8]| read::member_list(message, |urls| member.address_among(urls));
-                self.rpc("/etcdserverpb.Cluster/MemberList", parse).await?
+                self.rpc("/etcdserverpb.Cluster/MemberList", parse).await
             }
-            Kind::Metrics => self.metrics().await?,
-            Kind::Health => self.health().await?,
-        };
+            Kind::Metrics => self.metrics().await,
+            Kind::Health => self.health().await,
+        }
+    }
+
+    async fn call_either_port(&mut self) -> Result<SourceReading, SourceError> {
+        match (self.call_once().await, &mut self.alternative) {
+            (Err(error), Some(alternative))
+                if matches!(
+                    error.failure,
+                    ConnectFailure::Refused | ConnectFailure::Timeout | ConnectFailure::NoAnswer
+                ) =>
+            {
+                std::mem::swap(&mut self.channel, alternative);
+                self.call_once().await
+            }
+            (result, _) => result,
+        }
+    }
+
+    /// Reconnects until the member that the other calls reach responds. If it never does, it has been replaced.
+    async fn call_same_member(&mut self) -> Result<SourceReading, SourceError> {
+        let mut reading = self.call_either_port().await?;
+        for _ in 0..RECONNECTS {
+            if reading.member.is_none() || self.member.id().is_none_or(|id| reading.member == Some(id)) {
+                break;
+            }
+            self.channel.disconnect();
+            let former = std::mem::replace(&mut reading, self.call_once().await?);
+            self.member.is_shared.fetch_or(former.member != reading.member, Ordering::Relaxed);
+        }
+        reading.is_shared_address = self.member.is_shared.load(Ordering::Relaxed);
+        // The probe's reply has no id, so its failure may be that of another member.
+        reading.probe.take_if(|probe| probe.is_err() && reading.is_shared_address);
+        Ok(reading)
+    }
+
+    async fn call(&mut self) -> Result<SourceReading, SourceError> {
+        let member = Arc::clone(&self.member);
+        let mut reading = self.call_same_member().await?;
+        if let Some(members) = &reading.members {
+            member.cluster.members.send_replace(members.clone());
+        }
+        if let Some(us) = reading.election_timeout_us {
+            member.election_timeout_us.store(us, Ordering::Relaxed);
+        }
         let options = &member.cluster.options;
         let is_other_port = match self.kind {
             Kind::Status | Kind::MemberList => false,
@@ -412,6 +522,7 @@ impl Call {
         };
         if reading.member.is_some() && !is_other_port {
             member.id.send_replace(reading.member.clone());
+            member.responded_at.send_replace(Some(Instant::now()));
         }
         // Members that share a host cannot share the other port.
         if member.id.borrow().as_ref().zip(reading.member.as_ref()).is_some_and(|(known, id)| known != id) {

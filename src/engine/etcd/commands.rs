@@ -4,11 +4,46 @@ use std::path::Path;
 
 use super::VARIABLES;
 use crate::engine::kind::EngineOptions;
-use crate::model::{Procedure, Repair};
+use crate::model::{Cause, Procedure, Repair};
 use crate::util::text::{absolute_shell_path, shell_word};
 
 /// For commands whose time grows with the database. `etcdctl` gives up after five seconds by default.
 pub(super) const LONG_TIMEOUT: &str = "--command-timeout 15m";
+
+const RENEW: &str = "renew the certificate of {node}; etcd reads the new files without a restart";
+
+const FIXES: [(Cause, &str); 9] = [
+    (
+        Cause::PeerCertificate,
+        "issue a new peer certificate for {node}, valid for its peer URL; etcd reads the new files without a restart",
+    ),
+    (
+        Cause::NotReady,
+        "read the log of {node} for the reason that it cannot reach its peers, such as a firewall, a rejected certificate or a cluster ID mismatch",
+    ),
+    (
+        Cause::Defragmenting,
+        "wait for the defragmentation of {node} to end, and send clients to the other members meanwhile",
+    ),
+    (
+        Cause::HandshakeError,
+        "read the log of {node}. etcd opens its certificate and key for each connection, so check its limit of open files, and that both files are readable and match",
+    ),
+    (Cause::FileDescriptors, "raise the limit of open files of {node}, and look for a client that leaks connections"),
+    (Cause::SlowCommits, "find out why the disk of {node} is slow, or use a faster disk"),
+    (
+        Cause::SlowRequests,
+        "search the log of {node} for \"took too long\", and limit the clients that read large ranges. If small requests are slow too, check its CPU and disk",
+    ),
+    (
+        Cause::SlowNetwork,
+        "check the network of {node}. If that latency is normal, raise --heartbeat-interval and --election-timeout on all members",
+    ),
+    (
+        Cause::FailedProposals,
+        "the cause is unknown: read the log of {node}, and look for clients with very short timeouts",
+    ),
+];
 
 /// A command with this console's certificates and user. `address` and `arguments` must already be quoted.
 pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -> String {
@@ -44,7 +79,7 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
     let on_member = |arguments: &str| etcdctl(options, "{address}", arguments);
     // `--cluster` lists the members without logging in, which fails with passwords.
     let on_voters = |arguments: &str| etcdctl(options, "{voter_addresses}", arguments);
-    vec![
+    [
         Procedure::new(Repair::MoveLeader, "make {node} the leader", Some(&on_leader("move-leader {id}"))),
         Procedure::new(
             Repair::Replace,
@@ -87,5 +122,10 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
             "start all members with --pre-vote: without it, a member that returns after a partition deposes the leader",
             None,
         ),
-    ]
+        Procedure::new(Repair::Start, "start {node}. If it exits again, read its log: \"no space left\" means a full disk, and \"tocommit is out of range\" or \"already been bootstrapped\" means lost data", None),
+        Procedure::new(Repair::Fix(Cause::PeerAddress), "correct the peer URL of {node} with `etcdctl member update {id} --peer-urls URL`, before any member restarts. This shows the present URLs", Some(&on_member("member list"))),
+        Procedure::new(Repair::Promote, "make {node} a voter", Some(&on_leader("member promote {id}"))),
+        Procedure::new(Repair::Renew, RENEW, None),
+        Procedure::new(Repair::Fix(Cause::SendFailures), "check that every member listens at its peer URL in this list, and correct a wrong one with `etcdctl member update`. Otherwise look for packet loss", Some(&on_member("member list"))),
+    ].into_iter().chain(FIXES.map(|(cause, steps)| Procedure::fix(cause, steps))).collect()
 }

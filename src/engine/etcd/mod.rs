@@ -8,7 +8,10 @@ mod commands;
 pub mod local;
 mod messages;
 pub mod operate;
+mod peer_port;
 pub mod read;
+pub mod stored_members;
+mod symptoms;
 
 use std::sync::Arc;
 
@@ -33,15 +36,18 @@ pub(super) const VARIABLES: ClientVariables = ClientVariables {
 /// etcd's default for `--election-timeout`, in microseconds.
 const ELECTION_TIMEOUT_US: u64 = 1_000_000;
 
+/// Earlier releases report no applied index.
+const OLDEST_VERSION: &str = "3.4";
+
 pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
     let info = EngineInfo { name: "etcd".to_owned(), procedures: commands::procedures(&options) };
     let spec = TrackSpec {
         every_us: calls::position_every(&options).as_micros() as u64,
-        ..TrackSpec::new(&info.name, &options, ELECTION_TIMEOUT_US)
+        ..TrackSpec::new(&info.name, &options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
     };
     let connect = move || {
         let cluster = Arc::new(calls::Cluster::new(options.clone()));
-        let (directory, polls) = (Directory::with_numbers(&options.own_members), Arc::clone(&cluster));
+        let (directory, polls) = (Directory::new(&options), Arc::clone(&cluster));
         let dial = polled::dial(spec.clone(), directory, move |address| calls::sources(&polls, address));
         operable(dial, options.access, move |address| Api::new(&cluster, address))
     };

@@ -2,7 +2,7 @@
 //!
 //! Ids are hexadecimal in `raft.status` and in metrics, and decimal elsewhere. Readings have them as `etcdctl` prints them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
 use serde::Deserialize;
@@ -13,8 +13,8 @@ use crate::engine::polled::prometheus;
 use crate::engine::polled::reading::{
     ClusterAlarm, CounterSample, ListedFollower, ListedMember, RaftPosition, SourceError, SourceReading, SyncHistogram,
 };
-use crate::model::AlarmKind;
 use crate::model::observation::MEMBERS_MAX;
+use crate::model::{AlarmKind, Cause, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
 
@@ -23,6 +23,9 @@ const ELECTION_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 5..=50_000;
 
 /// More peers than a process has had, removed ones included.
 const PEERS_MAX: usize = 4_096;
+
+/// A member closes a peer's stream after this much silence.
+const STREAM_TIMEOUT_US: u64 = 5_000_000;
 
 /// More buckets than any histogram has.
 const BUCKETS_MAX: usize = 64;
@@ -178,6 +181,7 @@ pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
             leader,
             reports_leader: true,
             commit: Some(status.raft_index),
+            has_lease: role == Role::Leader,
             ..RaftPosition::of(role)
         }),
         // Before 3.4 the field does not exist.
@@ -201,11 +205,23 @@ pub fn member_list(
 ) -> Result<SourceReading, SourceError> {
     let list = MemberListResponse::decode(message).map_err(SourceError::malformed)?;
     at_most(list.members.len())?;
-    let members = list.members.into_iter().filter_map(|member| {
+    if list.members.iter().any(|member| member.id == 0) {
+        return Err(SourceError::reported(
+            Cause::Proxy,
+            "this is a gRPC proxy, which hides the members: pass their own addresses",
+        )
+        .lasting());
+    }
+    let advertised: Vec<_> =
+        list.members.iter().flat_map(|member| BTreeSet::from_iter(member.client_urls.clone())).collect();
+    let members = list.members.into_iter().filter_map(|mut member| {
+        // A URL that several members advertise belongs to a load balancer.
+        member.client_urls.retain(|url| advertised.iter().filter(|other| *other == url).count() == 1);
         let address = address(&member.client_urls);
         let peer_address = member.peer_urls.into_iter().next().unwrap_or_default();
         Some(ListedMember {
             id: id(member.id)?,
+            has_never_started: member.name.is_empty(),
             name: member.name,
             address,
             peer_address,
@@ -231,6 +247,12 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
             "etcd_network_peer_sent_bytes_total" if let Some((to, bytes)) = peer("To") => {
                 traffic.entry(to).or_default().1 = bytes;
             }
+            "etcd_network_active_peers" if let Some((remote, active)) = peer("Remote") => {
+                reading.peers.insert(
+                    remote,
+                    if active > 0 { PeerContact::Within(STREAM_TIMEOUT_US) } else { PeerContact::Lost },
+                );
+            }
             "etcd_disk_wal_fsync_duration_seconds_bucket" if syncs.buckets.len() < BUCKETS_MAX => {
                 syncs.buckets.extend(sample.label("le").and_then(|bound| bound.parse().ok()).zip(sample.whole()));
             }
@@ -251,7 +273,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     if has_leader.is_none() || !page.ends_with('\n') {
         return Err(SourceError::malformed("it is truncated, or has none of etcd's metrics"));
     }
-    if traffic.len() > PEERS_MAX {
+    if traffic.len().max(reading.peers.len()) > PEERS_MAX {
         return Err(SourceError::malformed(format!("it lists {} peers", traffic.len())));
     }
     counters.uptime_us = counters.started_unix_ms.and_then(|ms| now_unix_ms.checked_sub(ms)?.checked_mul(1_000));

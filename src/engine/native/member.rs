@@ -107,6 +107,7 @@ fn member_state(state: &NodeState) -> MemberState {
         Alarm { about, ..Alarm::of_kind(alarm.node, kind, alarm.text.clone()) }
     });
     MemberState {
+        polled: None,
         revisions: Vec::new(),
         id: state.id,
         run_state: state.run_state.clone(),

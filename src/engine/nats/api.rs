@@ -16,6 +16,7 @@ use super::local::{STREAM, SUBJECTS};
 use super::monitor::Monitor;
 use super::read::peer_id;
 use super::source::{Cluster, Server};
+use crate::engine::polled::track::is_older;
 use crate::machine::Translation;
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::machine::sessions::SessionRequest;
@@ -143,6 +144,9 @@ impl Api {
             .settings()
             .await
             .map_err(|error| failed(false, error.why))?;
+        if to.is_some() && is_older(&settings.version, "2.11") {
+            return Err(failed(false, "choosing the new leader needs NATS 2.11; use `step-down` instead"));
+        }
         let (subject, account) = match &group.consumer {
             _ if group.stream.is_empty() => ("$JS.API.META.LEADER.STEPDOWN".to_owned(), &*settings.system_account),
             Some(consumer) => {
@@ -159,14 +163,15 @@ impl Api {
             return Err(advised(failed(false, "the user belongs to another account")));
         }
         let mut server = Server::new(&self.cluster, &self.address);
-        let before = server.state().await.map_err(|error| failed(false, error.why))?.and_then(|state| state.leader);
+        let before =
+            server.state().await.map_err(|error| failed(false, error.why))?.and_then(|(_, state)| state.leader);
         let body = to.as_ref().map(|to| json!({"placement": {"preferred": to}}).to_string()).unwrap_or_default();
         if let Some((_, why)) = error_of(&self.request(&subject, "", body.as_bytes()).await.map_err(advised)?) {
             return Err(failed(false, why));
         }
         let deadline = Instant::now() + TRANSFER_TIMEOUT;
         while Instant::now() < deadline {
-            match (server.state().await.ok().flatten().and_then(|state| state.leader), &to) {
+            match (server.state().await.ok().flatten().and_then(|(_, state)| state.leader), &to) {
                 (now, _) if now.is_none() || now == before => sleep(Duration::from_millis(100)).await,
                 (now, Some(to)) if now != Some(peer_id(to)) => {
                     return Err(failed(true, format!("another server than {to} was elected")));

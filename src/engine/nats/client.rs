@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use crate::engine::kind::EngineOptions;
+use crate::engine::polled::reading::SourceError;
 use crate::transport::address;
 use crate::transport::net::{Net as _, Tcp, Wire};
 use crate::util::random;
@@ -30,7 +31,7 @@ impl Connection {
         let info: Value = serde_json::from_str(this.line().await?.strip_prefix("INFO ").unwrap_or_default())?;
         if let Some(tls) = &options.tls {
             let secured = tls.connect(this.wire.into_inner(), address::host(address), b"nats").await;
-            this.wire = BufReader::new(secured.map_err(|(why, _)| io::Error::other(why))?.wire);
+            this.wire = BufReader::new(secured.map_err(|SourceError { why, .. }| io::Error::other(why))?.wire);
         } else if info["tls_required"] == true {
             return Err(io::Error::other("the client port requires TLS: use nats+tls:// with the server's https_port"));
         }

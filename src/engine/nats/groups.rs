@@ -1,18 +1,21 @@
 //! Reads all Raft groups from all servers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
+use tokio::time::{Instant, sleep_until};
 
 use super::META;
 use super::monitor::{Group, Monitor};
 use super::read::{RaftzGroup, peer_id};
 use crate::engine::kind::EngineOptions;
 use crate::engine::polled::directory::Directory;
-use crate::engine::polled::reading::{ListedMember, SourceError};
+use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::snapshot;
-use crate::engine::polled::track::TrackSpec;
-use crate::model::{ClusterView, ConnectFailure};
+use crate::engine::polled::track::{STUCK_AFTER_US, TrackSpec};
+use crate::model::{Cause, ClusterView, EngineInfo};
 use crate::session::groups::SurveyGroups;
 use crate::transport::net::BoxFuture;
 use crate::util::text::safe;
@@ -31,22 +34,27 @@ struct Report {
     name: String,
     routes: Option<BTreeSet<String>>,
     groups: BTreeMap<String, RaftzGroup>,
+    problems: Vec<(Cause, String)>,
 }
 
 impl Server {
     async fn read(&mut self) -> Result<Report, SourceError> {
         let (routez, _) = self.monitor.routes().await?;
         self.id = Some(peer_id(&routez.server_name));
-        let routes = self.monitor.settings().await?.has_only_routes.then(|| routez.connected());
+        let settings = self.monitor.settings().await?;
+        let routes = settings.has_only_routes.then(|| routez.connected());
         let mut groups = BTreeMap::new();
         for account in self.monitor.accounts().await? {
             groups.extend(self.monitor.raft(&account, None).await?.into_values().flatten());
+        }
+        if !groups.contains_key(META) {
+            self.monitor.check_enabled().await?;
         }
         if groups.keys().any(|group| group != META && !self.names.contains_key(group)) {
             let named = |group: Group| (group.raft_name.clone(), group.name());
             self.names = self.monitor.groups().await?.into_iter().map(named).collect();
         }
-        Ok(Report { name: routez.server_name, routes, groups })
+        Ok(Report { name: routez.server_name, routes, groups, problems: settings.problems })
     }
 }
 
@@ -54,7 +62,15 @@ pub(super) struct Survey {
     spec: TrackSpec,
     directory: Directory,
     servers: Vec<Server>,
+    engine: Arc<EngineInfo>,
+    /// Since when each replica has been behind at one index; `None` before the first survey.
+    behind: Option<BTreeMap<Lagging, Instant>>,
 }
+
+/// The internal name of a group, the id of a server, and its commit index.
+type Lagging = (String, String, u64);
+
+const STUCK_AFTER: Duration = Duration::from_micros(STUCK_AFTER_US);
 
 impl Survey {
     pub(super) fn new(options: &EngineOptions) -> Self {
@@ -68,14 +84,58 @@ impl Survey {
             spec: super::track_spec(options),
             directory: Directory::default(),
             servers: options.addresses.iter().map(server).collect(),
+            engine: Arc::new(super::info()),
+            behind: None,
         }
+    }
+
+    /// Reads all servers, and notes which replicas are behind their leader.
+    async fn read(&mut self) -> Vec<Result<Report, SourceError>> {
+        let results = join_all(self.servers.iter_mut().map(Server::read)).await;
+        let replicas = || results.iter().flatten().flat_map(|report| &report.groups);
+        let leaders: BTreeMap<_, _> = replicas().filter(|(_, it)| it.leader.as_ref() == Some(&it.id)).collect();
+        let before = self.behind.take().unwrap_or_default();
+        let behind =
+            replicas().filter(|(group, it)| leaders.get(group).is_some_and(|leader| leader.committed > it.committed));
+        let with_time = behind.map(|(group, it)| {
+            let key = (group.clone(), it.id.clone(), it.committed);
+            let since = before.get(&key).copied().unwrap_or_else(Instant::now);
+            (key, since)
+        });
+        self.behind = Some(with_time.collect());
+        results
+    }
+
+    /// A single reading cannot show whether a replica advances, so the first survey may take up to three.
+    async fn read_until_decided(&mut self) -> Vec<Result<Report, SourceError>> {
+        let is_first = self.behind.is_none();
+        let mut results = self.read().await;
+        let first_read = Instant::now();
+        for pause in [STUCK_AFTER / 3, STUCK_AFTER] {
+            if is_first && self.behind.iter().flatten().any(|(_, since)| *since <= first_read) {
+                sleep_until(first_read + pause).await;
+                results = self.read().await;
+            }
+        }
+        results
+    }
+
+    fn reading(&self, report: &Report, group: &str) -> Option<SourceReading> {
+        let replica = report.groups.get(group)?;
+        let mut reading = replica.reading(&report.name, report.routes.as_ref());
+        reading.problems.extend(report.problems.iter().cloned());
+        let since = self.behind.as_ref()?.get(&(group.to_owned(), replica.id.clone(), replica.committed));
+        if since.is_some_and(|since| since.elapsed() >= STUCK_AFTER) {
+            reading.problems.push((Cause::Stuck, format!("it stays at entry {}", replica.committed)));
+        }
+        Some(reading)
     }
 }
 
 impl SurveyGroups for Survey {
     fn survey<'a>(&'a mut self, each: &'a mut (dyn FnMut(ClusterView) + Send)) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            let results = join_all(self.servers.iter_mut().map(Server::read)).await;
+            let results = self.read_until_decided().await;
             let servers = || self.servers.iter().zip(&results);
             // Two addresses may lead to the same server.
             let reports: BTreeMap<_, _> = results.iter().flatten().map(|report| (&report.name, report)).collect();
@@ -92,25 +152,16 @@ impl SurveyGroups for Survey {
             }
             let absence = |member: &ListedMember| {
                 let own = servers().find(|(server, _)| server.id.as_ref() == Some(&member.id));
-                match own.or_else(|| servers().find(|(server, _)| server.id.is_none())) {
-                    Some((_, Err(error))) => error.clone(),
-                    Some((_, Ok(_))) => SourceError::new(ConnectFailure::Other, "it does not run this group"),
-                    None => {
-                        SourceError::new(ConnectFailure::Other, "its monitoring address is not among the endpoints")
-                    }
-                }
+                let (_, result) = own.or_else(|| servers().find(|(server, _)| server.id.is_none()))?;
+                Some(result.as_ref().map_or_else(Clone::clone, |_| {
+                    SourceError::reported(Cause::ReplicaStopped, "it does not run this group")
+                }))
             };
             for group in groups {
-                let reading =
-                    |report: &&Report| Some(report.groups.get(group)?.reading(&report.name, report.routes.as_ref()));
-                let view = snapshot::view(
-                    &self.spec,
-                    &mut self.directory,
-                    reports.values().filter_map(reading).collect(),
-                    absence,
-                );
+                let readings = reports.values().filter_map(|report| self.reading(report, group)).collect();
+                let view = snapshot::view(&self.spec, &mut self.directory, readings, absence);
                 let name = self.servers.iter().find_map(|server| server.names.get(group)).unwrap_or(group);
-                each(ClusterView { name: name.clone(), ..view });
+                each(ClusterView { name: name.clone(), engine: Arc::clone(&self.engine), ..view });
                 tokio::task::coop::consume_budget().await;
             }
             Ok(())

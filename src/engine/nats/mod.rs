@@ -6,6 +6,7 @@
 mod api;
 mod client;
 pub mod groups;
+mod health;
 pub mod local;
 mod monitor;
 pub mod read;
@@ -19,7 +20,7 @@ use super::polled::directory::Directory;
 use super::polled::operable::operable;
 use super::polled::track::TrackSpec;
 use super::polled::{self};
-use crate::model::{EngineInfo, Procedure, Repair};
+use crate::model::{Cause, EngineInfo, Procedure, Repair};
 
 /// `NATS_URL` names client ports, so it cannot supply the addresses.
 pub(super) const VARIABLES: ClientVariables = ClientVariables {
@@ -35,27 +36,63 @@ pub(super) const VARIABLES: ClientVariables = ClientVariables {
 /// The minimum election timeout, which cannot be configured. The maximum is 9 s.
 const ELECTION_TIMEOUT_US: u64 = 4_000_000;
 
+/// The first release with `/raftz`.
+const OLDEST_VERSION: &str = "2.10.17";
+
 /// The group that holds the definitions of all streams and consumers.
 const META: &str = "_meta_";
 
 fn track_spec(options: &EngineOptions) -> TrackSpec {
-    TrackSpec::new("NATS", options, ELECTION_TIMEOUT_US)
+    TrackSpec::new("NATS", options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
+}
+
+fn info() -> EngineInfo {
+    let procedures = vec![
+        Procedure::new(Repair::MoveLeader, "make {node} the leader", Some("raft-tui ctl transfer {node}")),
+        Procedure::new(
+            Repair::Retire,
+            "as after a rename, remove it with a user of the system account; streams that had no other replica are lost",
+            Some("nats server cluster peer-remove {id}"),
+        ),
+        Procedure::new(
+            Repair::Expose,
+            "check that --endpoints lists the monitoring port of {node}, and that it is reachable from here",
+            None,
+        ),
+        Procedure::new(Repair::Renew, "renew the certificate of {node}, and reload the server", None),
+        Procedure::fix(
+            Cause::StorageOff,
+            "read the log of {node}. NATS turns JetStream off when its disk is full or fails: free space or repair the disk, then restart {node}",
+        ),
+        Procedure::fix(
+            Cause::ReplicaStopped,
+            "read the log of {node}. NATS stops a replica that it cannot write or recover, as on a full disk: fix that, then restart {node}",
+        ),
+        Procedure::fix(Cause::LogError, "free space on the disk of {node} or repair it, then restart {node}"),
+        Procedure::fix(
+            Cause::StorageLimit,
+            "raise max_file_store or max_memory_store on {node} and restart it, one server at a time. Then set limits on the streams",
+        ),
+        Procedure::fix(
+            Cause::CatchingUp,
+            "wait for {node} to catch up, and restart no other replica meanwhile. If that takes too long, check its bandwidth and disk",
+        ),
+    ];
+    EngineInfo { name: "NATS".to_owned(), procedures }
 }
 
 pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
-    let procedures =
-        vec![Procedure::new(Repair::MoveLeader, "make {node} the leader", Some("raft-tui ctl transfer {node}"))];
     let surveyed = options.clone();
     let connect = move || {
         let cluster = Arc::new(source::Cluster::new(options.clone()));
-        let (directory, polls) = (Directory::with_numbers(&options.own_members), Arc::clone(&cluster));
+        let (directory, polls) = (Directory::new(&options), Arc::clone(&cluster));
         let dial = polled::dial(track_spec(&options), directory, move |address| {
-            vec![Box::new(source::Server::new(&polls, address))]
+            vec![Box::new(source::Server::new(&polls, address)), Box::new(health::Health::new(&polls.options, address))]
         });
         operable(dial, options.access, move |address| api::Api::new(&cluster, address))
     };
     ForeignEngine {
-        info: EngineInfo { name: "NATS".to_owned(), procedures },
+        info: info(),
         connect: Arc::new(connect),
         groups: Some(Arc::new(move || Box::new(groups::Survey::new(&surveyed)))),
     }

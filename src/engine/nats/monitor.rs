@@ -14,8 +14,8 @@ use crate::engine::kind::EngineOptions;
 use crate::engine::polled::http::{Channel, Reply};
 use crate::engine::polled::json::{self, TIMEOUT};
 use crate::engine::polled::reading::SourceError;
-use crate::model::ConnectFailure;
-use crate::util::units::exact_duration;
+use crate::model::{Cause, ConnectFailure};
+use crate::util::units::{exact_duration, percent, size};
 
 /// The bounds of a call that lists all groups of an account, at about 1.3 kB each.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -24,9 +24,14 @@ const LIST_BYTES_MAX: usize = 64 << 20;
 /// The account of a server that has none configured.
 const GLOBAL_ACCOUNT: &str = "$G";
 
-/// What does not change while a server runs.
+/// Storage is nearly full from this percentage of its limit.
+const FULL_PERCENT: u64 = 90;
+
+/// The reply of `/varz`.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
+    pub(super) name: String,
+    pub(super) problems: Vec<(Cause, String)>,
     pub(super) cluster: String,
     pub(super) version: String,
     pub(super) system_account: String,
@@ -103,6 +108,10 @@ impl Monitor {
     /// The first call of every poll.
     pub(super) async fn routes(&mut self) -> Result<(Routez, Reply), SourceError> {
         let called = self.0.get("/routez", TIMEOUT).await.and_then(|reply| Ok((reply.json()?, reply)));
+        if called.as_ref().is_ok_and(|(routez, _): &(Routez, _)| routez.server_name.is_empty()) {
+            // Only unsupported releases name no server here. This reports their version.
+            self.settings().await?;
+        }
         called.map_err(|error| match error.failure {
             ConnectFailure::Other => SourceError {
                 why: format!(
@@ -121,9 +130,24 @@ impl Monitor {
         let [start, now] = ["start", "now"].map(|name| OffsetDateTime::parse(varz[name].as_str()?, &Rfc3339).ok());
         let config = &varz["jetstream"]["config"];
         let interval_ns = config["sync_interval"].as_u64().filter(|_| config["sync_always"] != true);
+        if let Some(why) = super::track_spec(&EngineOptions::default()).too_old(&text(&varz["version"])) {
+            return Err(SourceError::new(ConnectFailure::Other, why).lasting());
+        }
+        let nearly_full = |(kind, setting): (&str, &str)| {
+            let stats = &varz["jetstream"]["stats"];
+            let used = stats[kind].as_u64()?;
+            let limit = config[format!("max_{kind}")].as_u64().filter(|limit| *limit > 0)?;
+            // Streams that stay within their own `max_bytes` may fill the limit by design.
+            let is_reserved = Some(used) <= stats[format!("reserved_{kind}")].as_u64();
+            (percent(used, limit) >= FULL_PERCENT && !is_reserved)
+                .then(|| (Cause::StorageLimit, format!("it uses {} of its {setting} of {}", size(used), size(limit))))
+        };
         Ok(Settings {
+            name: text(&varz["server_name"]),
+            problems: [("storage", "max_file_store"), ("memory", "max_memory_store")].into_iter().filter_map(nearly_full).collect(),
             cluster: text(&varz["cluster"]["name"]),
-            version: text(&varz["version"]), system_account: text(&varz["system_account"]),
+            version: text(&varz["version"]),
+            system_account: text(&varz["system_account"]),
             client_port: varz["port"].as_u64().unwrap_or_default() as u16,
             has_only_routes: [&varz["gateway"]["name"], &varz["leaf"]["port"], &varz["leaf"]["remotes"]].iter().all(|it| it.is_null()),
             started_unix_ms: start.and_then(|start| (start.unix_timestamp_nanos() / 1_000_000).try_into().ok()),
@@ -133,6 +157,21 @@ impl Monitor {
                 format!("acknowledged messages are synced to disk only every {every}, so a power failure can lose them (`sync_interval: always` prevents that)")
             }),
         })
+    }
+
+    /// The error of the server's own health check, if it fails.
+    pub(super) async fn health(&mut self) -> Result<Option<String>, SourceError> {
+        let reply: Value = json::parse(&self.0.get("/healthz", LIST_TIMEOUT).await?.body)?;
+        Ok(reply["error"].as_str().map(str::to_owned))
+    }
+
+    /// Fails if `JetStream` is configured, but the server has turned it off.
+    pub(super) async fn check_enabled(&mut self) -> Result<(), SourceError> {
+        let reply: Value = json::parse(&self.0.get("/healthz?js-enabled-only=true", TIMEOUT).await?.body)?;
+        match reply["error"].as_str().filter(|error| error.contains("not enabled")) {
+            Some(error) => Err(SourceError::reported(Cause::StorageOff, format!("/healthz: {error}"))),
+            None => Ok(()),
+        }
     }
 
     pub(super) async fn accounts(&mut self) -> Result<Vec<String>, SourceError> {
@@ -147,11 +186,9 @@ impl Monitor {
     pub(super) async fn raft(&mut self, account: &str, group: Option<&str>) -> Result<Raftz, SourceError> {
         let path = format!("/raftz?acc={}&group={}", escaped(account), escaped(group.unwrap_or_default()));
         let reply = self.0.get(&path, if group.is_some() { TIMEOUT } else { LIST_TIMEOUT }).await?;
+        // Before 2.10.26, that is the reply for an account without groups.
         if reply.status.as_u16() == 404 {
-            return Err(SourceError::new(
-                ConnectFailure::Other,
-                "it does not serve /raftz: enable JetStream clustering, or upgrade the server",
-            ));
+            return Ok(Raftz::new());
         }
         reply.json()
     }

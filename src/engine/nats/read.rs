@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::ELECTION_TIMEOUT_US;
 use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{ClusterAlarm, ListedFollower, ListedMember, RaftPosition, SourceReading};
-use crate::model::AlarmKind;
+use crate::model::{AlarmKind, Cause, PeerContact};
 use crate::raft::Role;
 
 /// The reply of `/raftz`: groups by account and by their internal name.
@@ -17,16 +17,22 @@ pub type Raftz = BTreeMap<String, BTreeMap<String, RaftzGroup>>;
 /// One server's view of one group.
 #[derive(Clone, Debug, Deserialize)]
 pub struct RaftzGroup {
-    id: String,
+    pub(super) id: String,
     state: String,
     quorum_needed: usize,
-    committed: u64,
+    pub(super) committed: u64,
     applied: u64,
     pub(super) leader: Option<String>,
-    term: u64,
+    pub(super) term: u64,
     voted_for: Option<String>,
     pterm: u64,
     pindex: u64,
+    #[serde(default)]
+    catching_up: bool,
+    /// It applies nothing while it copies a stream's messages from the leader.
+    #[serde(default)]
+    paused: bool,
+    wal_error: Option<serde_json::Value>,
     #[serde(default)]
     peers: BTreeMap<String, Peer>,
 }
@@ -42,6 +48,7 @@ struct Peer {
 /// The reply of `/routez`. Two servers are joined by several routes.
 #[derive(Debug, Deserialize)]
 pub struct Routez {
+    #[serde(default)]
     pub server_name: String,
     pub(super) routes: Vec<Route>,
 }
@@ -74,6 +81,14 @@ pub fn peer_id(name: &str) -> String {
 }
 
 impl RaftzGroup {
+    fn problems(&self) -> Vec<(Cause, String)> {
+        let log_error =
+            self.wal_error.as_ref().map(|error| (Cause::LogError, format!("its log has the error {error}")));
+        let catching_up = (self.catching_up || self.paused)
+            .then(|| (Cause::CatchingUp, "it is copying missed messages from the leader".to_owned()));
+        log_error.into_iter().chain(catching_up).collect()
+    }
+
     /// The reading of the server `name`. `routes` is `None` if peers may also be behind gateways or leaf nodes.
     ///
     /// A leader that has lost its majority keeps reporting `LEADER` for up to 20 s. It is read as
@@ -105,6 +120,8 @@ impl RaftzGroup {
         };
         // Two followers exchange nothing, so their ages mean nothing.
         let talks_to = |id: &&String| is_connected(id) && (self.state == "LEADER" || leader.as_ref() == Some(id));
+        // A follower's latest contact was with its leader.
+        let last_contact_us = if self.state == "LEADER" { majority_us } else { ages.get(1).copied() };
         let position = RaftPosition {
             term: Some(self.term),
             vote: self.voted_for.clone().filter(|id| !id.is_empty()),
@@ -112,7 +129,7 @@ impl RaftzGroup {
             commit: Some(self.committed),
             last: Some((self.pindex, self.pterm)),
             followers: (role == Role::Leader).then(|| peers().map(follower).collect()),
-            leader_silent_us: leader.as_deref().and_then(age_us).or(majority_us).or(Some(0)),
+            leader_silent_us: leader.as_deref().and_then(age_us).or(last_contact_us).or(Some(0)),
             heard: peers()
                 .map(|(id, _)| id)
                 .filter(talks_to)
@@ -121,20 +138,20 @@ impl RaftzGroup {
             leader,
             ..RaftPosition::of(role)
         };
-        let member = |id: &str, name: &str| ListedMember {
-            id: id.into(),
-            name: name.into(),
-            address: None,
-            peer_address: String::new(),
-            is_learner: false,
-        };
+        let member =
+            |id: &str, name: &str| ListedMember { id: id.into(), name: name.into(), ..ListedMember::default() };
         let alarm = |text: &str| ClusterAlarm { kind: AlarmKind::Other, member: None, text: text.to_owned() };
         let alarms = match self.state.as_str() {
             "LEADER" if is_cut_off => vec![alarm("it still reports LEADER, but cannot reach a majority")],
             "CLOSED" => vec![alarm("it has shut down this Raft group; check its log")],
             _ => Vec::new(),
         };
+        let contact = |id: &String| {
+            Some((id.clone(), if routes?.contains(id) { PeerContact::Connected } else { PeerContact::Lost }))
+        };
         SourceReading {
+            peers: peers().filter_map(|(id, _)| contact(id)).collect(),
+            problems: self.problems(),
             member: Some(self.id.clone()),
             position: Some(position),
             applied: Some(self.applied),

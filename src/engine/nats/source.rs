@@ -1,9 +1,10 @@
 //! Polls one group on one server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::META;
@@ -11,28 +12,76 @@ use super::monitor::{Group, Monitor, Settings};
 use super::read::{RaftzGroup, Routez, peer_id};
 use crate::engine::kind::EngineOptions;
 use crate::engine::polled::Source;
-use crate::engine::polled::addresses::MemberAddresses;
 use crate::engine::polled::reading::{CounterSample, SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec};
-use crate::model::ConnectFailure;
+use crate::model::{Cause, ConnectFailure};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// Listing all streams is expensive, so a server that lacks the group is asked again only this often.
+/// Listing all streams is expensive, so the name is resolved again only this often.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
+const MISSING_LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What the servers of one session share.
 pub(super) struct Cluster {
     pub(super) options: EngineOptions,
-    addresses: Mutex<MemberAddresses>,
-    /// The group that is followed, once a server has resolved its name.
+    /// The time and the result of the last lookup.
+    lookup: tokio::sync::Mutex<Option<(Instant, Result<(), String>)>>,
+    /// The group that is followed, once its name is resolved.
     pub(super) group: Mutex<Option<Group>>,
 }
 
 impl Cluster {
     pub(super) fn new(options: EngineOptions) -> Self {
         let group = options.group.as_ref().is_none_or(|name| name == META).then(Group::meta);
-        Self { addresses: Mutex::new(MemberAddresses::new(&options.addresses)), group: Mutex::new(group), options }
+        Self { lookup: tokio::sync::Mutex::default(), group: Mutex::new(group), options }
+    }
+
+    /// Resolves the name over all servers, because each knows only its own streams. The account never changes afterwards.
+    async fn resolve(&self, wanted: &str) -> Result<(), String> {
+        let list = |address| async move {
+            let mut monitor = Monitor::new(&self.options, address);
+            // A frozen server fails this call much sooner than the next one.
+            monitor.routes().await?;
+            monitor.groups().await
+        };
+        let lists = join_all(self.options.addresses.iter().map(|address| list(address))).await;
+        let mut followed = lock(&self.group);
+        let matches = |group: &&Group| match &*followed {
+            Some(followed) => group.name() == followed.name(),
+            None => [&group.name(), &group.short_name(), &group.raft_name].iter().any(|name| *name == wanted),
+        };
+        let mut found: Vec<_> = lists.iter().flatten().flatten().filter(matches).collect();
+        if found.iter().any(|group| group.name() == wanted) {
+            found.retain(|group| group.name() == wanted);
+        }
+        let names: BTreeSet<_> = found.iter().map(|group| group.name()).collect();
+        if names.len() > 1 {
+            return Err(format!(
+                "`{wanted}` exists in several accounts: write `{}`",
+                Vec::from_iter(names).join("` or `")
+            ));
+        }
+        // A server that was cut off may still have a former group of that name.
+        let usual = found.iter().max_by_key(|group| found.iter().filter(|other| other == group).count());
+        *followed = Some(
+            (*usual.ok_or_else(|| format!("it has no Raft group `{wanted}`; `raft-tui groups` lists them"))?).clone(),
+        );
+        Ok(())
+    }
+
+    /// Resolves the name unless that was just done. A stream that is created again or scaled gets another group.
+    async fn look_up(&self, wanted: &str, has_vanished: bool) -> Result<(), String> {
+        let mut last = self.lookup.lock().await;
+        if let Some((at, result)) = &*last {
+            let interval = if result.is_ok() { LOOKUP_INTERVAL } else { MISSING_LOOKUP_INTERVAL };
+            if at.elapsed() < interval && !has_vanished && !self.is_own() {
+                return result.clone();
+            }
+        }
+        let result = self.resolve(wanted).await;
+        *last = Some((Instant::now(), result.clone()));
+        result
     }
 
     /// Whether the console has started this cluster.
@@ -66,78 +115,66 @@ impl Traffic {
 
 pub(super) struct Server {
     cluster: Arc<Cluster>,
-    address: String,
     monitor: Monitor,
     /// Read once for each connection.
     settings: Option<(Settings, Instant)>,
-    looked_up: Option<(Instant, SourceError)>,
+    /// The term and the commit index of the last poll, if the server ran the group then.
+    previous: Option<(u64, u64)>,
     traffic: Traffic,
 }
 
 impl Server {
     pub(super) fn new(cluster: &Arc<Cluster>, address: &str) -> Self {
         let monitor = Monitor::new(&cluster.options, address);
-        Self {
-            cluster: Arc::clone(cluster),
-            address: address.to_owned(),
-            monitor,
-            settings: None,
-            looked_up: None,
-            traffic: Traffic::default(),
-        }
+        Self { cluster: Arc::clone(cluster), monitor, settings: None, previous: None, traffic: Traffic::default() }
     }
 
-    /// The state of the followed group, if this server runs it.
-    pub(super) async fn state(&mut self) -> Result<Option<RaftzGroup>, SourceError> {
+    /// The internal name and the state of the followed group, if this server runs it.
+    pub(super) async fn state(&mut self) -> Result<Option<(String, RaftzGroup)>, SourceError> {
         let Some(group) = lock(&self.cluster.group).clone() else { return Ok(None) };
         let raftz = self.monitor.raft(&group.account, Some(&group.raft_name)).await?;
-        Ok(raftz.into_values().find_map(|mut groups| groups.remove(&group.raft_name)))
+        Ok(raftz.into_values().find_map(|mut groups| groups.remove_entry(&group.raft_name)))
     }
 
-    /// Resolves the name again, because a stream that is created anew or scaled gets another group.
-    async fn look_up(&mut self, wanted: &str) -> Result<RaftzGroup, SourceError> {
-        if let Some((_, error)) =
-            self.looked_up.as_ref().filter(|(at, _)| at.elapsed() < LOOKUP_INTERVAL && !self.cluster.is_own())
-        {
-            return Err(error.clone());
+    /// Finds the group after the server has not listed it, or the reason for that.
+    async fn look_up(&mut self, wanted: &str) -> Result<(String, RaftzGroup), SourceError> {
+        let error = |why: String| SourceError::reported(Cause::ReplicaStopped, why);
+        self.monitor.check_enabled().await?;
+        if wanted == META {
+            return Err(SourceError::new(ConnectFailure::Other, "it is not part of a JetStream cluster"));
         }
-        let all = if wanted == META { Vec::new() } else { self.monitor.groups().await? };
-        let exact = all.iter().find(|group| group.name() == wanted || group.raft_name == wanted);
-        let found = exact
-            .map_or_else(|| all.iter().filter(|group| group.short_name() == wanted).collect(), |group| vec![group]);
-        let why = match found[..] {
-            [] if wanted == META => "it is not part of a JetStream cluster".to_owned(),
-            [] => format!("it has no Raft group `{wanted}`; `raft-tui groups` lists them"),
-            [group] => {
-                *lock(&self.cluster.group) = Some(group.clone());
-                if let Some(state) = self.state().await? {
-                    return Ok(state);
-                }
-                format!("`{wanted}` is not replicated, so it has no Raft group")
-            }
-            [one, other, ..] => {
-                format!("`{wanted}` exists in several accounts: write `{}` or `{}`", one.name(), other.name())
-            }
-        };
-        Err(self.looked_up.insert((Instant::now(), SourceError::new(ConnectFailure::Other, why))).1.clone())
+        self.cluster.look_up(wanted, self.previous.take().is_some()).await.map_err(error)?;
+        self.state().await?.ok_or_else(|| error(format!("it has no replica of `{wanted}`, or that is not replicated")))
     }
 
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
-        let (routez, reply) = self.monitor.routes().await?;
-        lock(&self.cluster.addresses).identify(&self.address, &peer_id(&routez.server_name));
+        let (routez, mut reply) = self.monitor.routes().await?;
+        let member = Some(peer_id(&routez.server_name));
         let (settings, read_at) = match self.settings.take().filter(|_| !reply.is_new_connection) {
             Some(known) => known,
             None => (self.monitor.settings().await?, Instant::now()),
         };
         self.settings = Some((settings.clone(), read_at));
         let wanted = self.cluster.options.group.clone().unwrap_or_else(|| META.to_owned());
-        let state = match self.state().await? {
-            Some(state) => state,
-            None => self.look_up(&wanted).await?,
+        let (group, state) = match self.state().await? {
+            Some(found) => found,
+            None => self.look_up(&wanted).await.map_err(|error| SourceError { member: member.clone(), ..error })?,
         };
+        if member.as_ref() != Some(&state.id) {
+            return Err(SourceError::new(
+                ConnectFailure::Other,
+                "several servers respond here: list each server's own address",
+            ));
+        }
+        // A server resets a damaged replica without restarting, so lower values start a new history.
+        let was_reset = self
+            .previous
+            .replace((state.term, state.committed))
+            .is_some_and(|(term, commit)| state.term < term || state.committed < commit);
+        reply.is_new_connection |= was_reset;
         let mut reading =
             state.reading(&routez.server_name, settings.has_only_routes.then(|| routez.connected()).as_ref());
-        lock(&self.cluster.addresses).complete(reading.members.as_deref_mut().unwrap_or_default(), false);
+        reading.group = Some(group);
         reading.counters = Some(CounterSample {
             started_unix_ms: settings.started_unix_ms,
             uptime_us: settings.uptime.map(|uptime| (uptime + read_at.elapsed()).as_micros() as u64),

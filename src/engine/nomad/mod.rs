@@ -1,37 +1,30 @@
 //! Nomad and Consul, read-only. Their agents report the same Raft library in nearly the same form.
 //!
-//! Every server is asked for its own state. Autopilot supplies only the names of servers that do
-//! not respond, because it keeps calling them healthy for a while.
+//! Every server is asked for its own state. Autopilot is used only for servers that do not respond.
 
-pub mod read;
+mod agent;
+mod autopilot;
+mod read;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
-
-use serde_json::Value;
-use tokio::time::Instant;
+use std::sync::Arc;
 
 use super::ForeignEngine;
 use super::kind::{ClientVariables, EngineOptions};
-use super::polled::addresses::MemberAddresses;
+use super::polled;
 use super::polled::directory::Directory;
-use super::polled::http::Channel;
-use super::polled::json::{self, TIMEOUT};
-use super::polled::reading::{SourceError, SourceReading};
-use super::polled::track::{SourceRole, SourceSpec, TrackSpec};
-use super::polled::{self, Source};
-use crate::model::{ConnectFailure, EngineInfo, Procedure, Repair};
-use crate::raft::Role;
-use crate::transport::net::BoxFuture;
-use crate::util::sync::lock;
-
-const NAMES_INTERVAL: Duration = Duration::from_secs(30);
+use super::polled::track::TrackSpec;
+use crate::model::{Cause, EngineInfo, Procedure, Repair};
+use agent::{Agent, Cluster};
 
 /// What differs between the two.
 pub(super) struct Product {
     name: &'static str,
     election_timeout_us: u64,
+    oldest_version: &'static str,
+    /// The setting that decides where the HTTP API listens.
+    api_setting: &'static str,
+    /// How to get full replies from a server that cannot check tokens.
+    recovery_hint: &'static str,
     remove_peer: &'static str,
     pub(super) variables: ClientVariables,
 }
@@ -39,6 +32,9 @@ pub(super) struct Product {
 pub(super) const NOMAD: Product = Product {
     name: "Nomad",
     election_timeout_us: 1_000_000,
+    oldest_version: "1.7",
+    api_setting: "addresses.http",
+    recovery_hint: "",
     remove_peer: "nomad operator raft remove-peer -peer-id {id}",
     variables: ClientVariables {
         endpoints: "NOMAD_ADDR",
@@ -54,6 +50,9 @@ pub(super) const NOMAD: Product = Product {
 pub(super) const CONSUL: Product = Product {
     name: "Consul",
     election_timeout_us: 5_000_000,
+    oldest_version: "1.7",
+    api_setting: "client_addr",
+    recovery_hint: "; the agent recovery token still works",
     remove_peer: "consul operator raft remove-peer -id {id}",
     variables: ClientVariables {
         endpoints: "CONSUL_HTTP_ADDR",
@@ -68,20 +67,6 @@ pub(super) const CONSUL: Product = Product {
     },
 };
 
-struct Cluster {
-    product: &'static Product,
-    options: EngineOptions,
-    addresses: Mutex<MemberAddresses>,
-    names: Mutex<BTreeMap<String, String>>,
-}
-
-struct Agent {
-    cluster: Arc<Cluster>,
-    address: String,
-    channel: Channel,
-    names_read_at: Option<Instant>,
-}
-
 pub(super) fn engine(product: &'static Product, options: EngineOptions) -> ForeignEngine {
     let procedures = vec![
         Procedure::new(
@@ -94,88 +79,41 @@ pub(super) fn engine(product: &'static Product, options: EngineOptions) -> Forei
             "stop the remaining servers, list them in raft/peers.json, and start them again; {node} has the newest log",
             None,
         ),
+        Procedure::new(
+            Repair::Expose,
+            &format!(
+                "make the API of {{node}} reachable from here (see {}), or leave it out of --endpoints and rely on autopilot, which needs operator read access",
+                product.api_setting
+            ),
+            None,
+        ),
+        Procedure::new(
+            Repair::Promote,
+            "wait for autopilot to promote {node}, and stop no voter meanwhile. If it does not, check its server stabilization time",
+            None,
+        ),
+        Procedure::new(Repair::Renew, "renew the certificate of {node}, and reload the agent", None),
+        Procedure::fix(
+            Cause::PeerAddress,
+            "give {node} and any other moved server its former address. If that is impossible and no server leads, stop all of them, list all with their ids and new addresses in raft/peers.json on each, and start them",
+        ),
+        Procedure::fix(
+            Cause::NotMember,
+            "restart {node}, so that it joins again; check its retry_join addresses and its log",
+        ),
+        Procedure::fix(
+            Cause::Dropped,
+            "start the server at {node}, which joins again by itself; autopilot removes dead servers. If it was retired, take it out of --endpoints",
+        ),
     ];
     let connect = move || {
-        let addresses = Mutex::new(MemberAddresses::new(&options.addresses));
-        let cluster = Arc::new(Cluster { product, options: options.clone(), addresses, names: Mutex::default() });
-        polled::dial(
-            TrackSpec::new(product.name, &options, product.election_timeout_us),
-            Directory::default(),
-            move |address| {
-                let channel = json::channel(&cluster.options, address);
-                vec![Box::new(Agent {
-                    cluster: Arc::clone(&cluster),
-                    address: address.to_owned(),
-                    channel,
-                    names_read_at: None,
-                })]
-            },
-        )
+        let cluster = Arc::new(Cluster::new(product, options.clone()));
+        let spec = TrackSpec::new(product.name, &options, product.election_timeout_us, product.oldest_version);
+        polled::dial(spec, Directory::new(&options), move |address| vec![Box::new(Agent::new(&cluster, address))])
     };
     ForeignEngine {
         info: EngineInfo { name: product.name.to_owned(), procedures },
         connect: Arc::new(connect),
         groups: None,
-    }
-}
-
-impl Agent {
-    /// Only the leader is asked: other servers forward this call, and hang when they are cut off.
-    async fn learn_names(&mut self) -> Option<()> {
-        self.names_read_at = Some(Instant::now());
-        let token = self.cluster.options.token.as_deref();
-        // An unhealthy cluster replies with the status 429.
-        let health: Value =
-            json::parse(&self.channel.get_as("/v1/operator/autopilot/health", token, TIMEOUT).await.ok()?.body).ok()?;
-        let named = |server: &Value| {
-            Some((server["ID"].as_str()?.to_owned(), server["Name"].as_str().filter(|it| !it.is_empty())?.to_owned()))
-        };
-        lock(&self.cluster.names).extend(health["Servers"].as_array()?.iter().filter_map(named));
-        Some(())
-    }
-
-    async fn read(&mut self) -> Result<SourceReading, SourceError> {
-        let cluster = Arc::clone(&self.cluster);
-        let reply = self.channel.get_as("/v1/agent/self", cluster.options.token.as_deref(), TIMEOUT).await?;
-        let mut reading = read::agent(&reply.json().map_err(|error| match error.failure {
-            ConnectFailure::Denied => {
-                let variable = cluster.product.variables.token;
-                SourceError {
-                    why: format!(
-                        "permission denied: pass a token with agent read access in {variable} or --token-file"
-                    ),
-                    ..error
-                }
-            }
-            _ => error,
-        })?)?;
-        let (id, mut members) =
-            (reading.member.clone().unwrap_or_default(), reading.members.take().unwrap_or_default());
-        lock(&cluster.addresses).identify(&self.address, &id);
-        lock(&cluster.names).extend(reading.name.clone().map(|name| (id, name)));
-        let leads = reading.position.as_ref().is_some_and(|position| position.role == Role::Leader);
-        let lacks_names = members.iter().any(|member| !lock(&cluster.names).contains_key(&member.id));
-        if leads && lacks_names && self.names_read_at.is_none_or(|at| at.elapsed() > NAMES_INTERVAL) {
-            self.learn_names().await;
-        }
-        for member in &mut members {
-            member.name.clone_from(lock(&cluster.names).get(&member.id).unwrap_or(&member.peer_address));
-        }
-        lock(&cluster.addresses).complete(&mut members, !cluster.options.no_discover);
-        Ok(reply.complete(SourceReading { members: Some(members), ..reading }))
-    }
-}
-
-impl Source for Agent {
-    fn spec(&self) -> SourceSpec {
-        SourceSpec { name: "/v1/agent/self", provides: "roles, terms and indices", role: SourceRole::Position }
-    }
-
-    fn every(&self) -> Duration {
-        self.cluster.options.poll_interval()
-    }
-
-    fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {
-        Box::pin(self.read())
     }
 }

@@ -1,10 +1,12 @@
 //! Translates `/v1/agent/self`. Only the fields named here leave this file; the rest is the agent's configuration.
 
+use std::net::SocketAddr;
+
 use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
-use crate::model::ConnectFailure;
+use crate::model::{Cause, ConnectFailure};
 use crate::raft::Role;
 
 /// Parses `[{Suffrage:Voter ID:… Address:…} …]`.
@@ -15,16 +17,27 @@ fn members(configuration: &str) -> Vec<ListedMember> {
         Some(ListedMember {
             id,
             name: peer_address.clone(),
-            address: None,
             peer_address,
             is_learner: field("Suffrage:")? != "Voter",
+            ..ListedMember::default()
         })
     };
     configuration.split('{').filter_map(member).collect()
 }
 
+/// Compares the address that a server gossips with its own entry in the Raft configuration.
+fn wrong_address(server: &Value, members: &[ListedMember]) -> Option<(Cause, String)> {
+    let tags = &server["Tags"];
+    let listed: SocketAddr = members.iter().find(|member| tags["id"] == *member.id)?.peer_address.parse().ok()?;
+    let port: u16 = tags["port"].as_str()?.parse().ok()?;
+    let hosts = [&server["Addr"], &tags["rpc_addr"]].into_iter().filter_map(|host| host.as_str()?.parse().ok());
+    let own: Vec<_> = hosts.map(|host| SocketAddr::new(host, port)).collect();
+    let first = own.first().filter(|_| !own.contains(&listed))?;
+    Some((Cause::PeerAddress, format!("it runs at {first}, but the Raft configuration lists {listed}")))
+}
+
 /// Reads the reply of a Nomad or Consul server.
-pub fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
+pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
     let (product, stats, member, place) = if reply.get("Stats").is_some() {
         ("consul", &reply["Stats"], &reply["Member"], "dc")
     } else {
@@ -40,22 +53,33 @@ pub fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         None => return Err(SourceError::new(ConnectFailure::Other, "it is a client agent: name a server").lasting()),
     };
     let members = members(raft["latest_configuration"].as_str().unwrap_or_default());
-    let leader = members.iter().find(|member| stats[product]["leader_addr"] == *member.peer_address);
+    // A leader that has moved is followed at an address that the configuration does not list.
+    let leader_address = stats[product]["leader_addr"].as_str();
+    let has_no_leader = leader_address == Some("");
+    let is_leader = |member: &&ListedMember| {
+        if role == Role::Leader { tags["id"] == *member.id } else { leader_address == Some(&member.peer_address) }
+    };
+    let leader = members.iter().find(is_leader);
     let multiplied = reply["config"]["Server"]["RaftMultiplier"].as_u64().map(|times| times.clamp(1, 10) * 1_000_000);
     let reading = SourceReading {
+        // A leader corrects the address by itself.
+        problems: Vec::from_iter(wrong_address(member, &members).filter(|_| has_no_leader)),
         member: Some(tags["id"].as_str().ok_or_else(|| SourceError::malformed("the server has no id"))?.to_owned()),
         name: member["Name"].as_str().map(str::to_owned),
         version: tags["build"].as_str().and_then(|build| build.split(':').next()).map(str::to_owned),
         position: Some(RaftPosition {
             term: number("term"),
             leader: leader.map(|leader| leader.id.clone()),
-            reports_leader: true,
+            reports_leader: has_no_leader || leader.is_some(),
             commit: number("commit_index"),
             // After a snapshot was installed, the log may be empty.
             last: number("last_log_index")
                 .zip(number("last_log_term"))
                 .max(number("last_snapshot_index").zip(number("last_snapshot_term"))),
-            leader_silent_us: raft["last_contact"].as_str().and_then(go_duration),
+            leader_silent_us: raft["last_contact"]
+                .as_str()
+                .and_then(go_duration)
+                .filter(|_| has_no_leader || leader.is_some()),
             ..RaftPosition::of(role)
         }),
         applied: number("applied_index"),

@@ -1,53 +1,110 @@
-//! Finds the address to poll for each member, for engines whose member lists do not have it.
+//! Finds the address to poll for each member. An address never identifies a member; only the id in a reply does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::reading::ListedMember;
+use super::reading::{ListedMember, SourceError, SourceReading};
+use crate::engine::kind::EngineOptions;
+use crate::model::ConnectFailure;
 use crate::transport::address;
 
-#[derive(Debug)]
-pub struct MemberAddresses {
+#[derive(Debug, Default)]
+pub(super) struct MemberAddresses {
     given: Vec<String>,
+    /// The port to try on the Raft host of a member that advertises no address of its own.
+    guessed_port: Option<String>,
     /// The member that last responded at each address.
     identified: BTreeMap<String, String>,
+    /// Addresses that cannot be tied to one member, and so serve only for discovery.
+    shared: BTreeSet<String>,
+}
+
+/// Where to poll a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Location {
+    pub(super) address: String,
+    pub(super) is_guess: bool,
+}
+
+impl Location {
+    fn known(address: &str) -> Self {
+        Self { address: address.to_owned(), is_guess: false }
+    }
 }
 
 impl MemberAddresses {
-    #[must_use]
-    pub fn new(given: &[String]) -> Self {
-        Self { given: given.to_vec(), identified: BTreeMap::new() }
+    pub(super) fn new(options: &EngineOptions) -> Self {
+        let port =
+            options.addresses.first().and_then(|first| first.rsplit(':').next()).filter(|_| !options.no_discover);
+        Self { given: options.addresses.clone(), guessed_port: port.map(str::to_owned), ..Self::default() }
     }
 
-    pub fn identify(&mut self, address: &str, member: &str) {
-        self.identified.insert(address.to_owned(), member.to_owned());
-    }
-
-    /// Gives members without an address the one at which they responded. Failing that, and with
-    /// `guess`, it is their Raft host with the port of the given addresses. If as many members as
-    /// given addresses remain, they are paired in order.
-    pub fn complete(&self, members: &mut [ListedMember], guess: bool) {
-        let hosts: Vec<_> = members.iter().map(|member| address::host(&member.peer_address).to_owned()).collect();
-        let port = self.given.first().and_then(|first| first.rsplit(':').next()).filter(|_| guess);
-        for (member, host) in members.iter_mut().zip(&hosts).filter(|(member, _)| member.address.is_none()) {
-            let known = self.identified.iter().find(|(_, id)| **id == member.id).map(|(address, _)| address.clone());
-            let is_alone = !host.is_empty() && hosts.iter().filter(|other| *other == host).count() == 1;
-            let given = || self.given.iter().find(|given| address::host(given) == host).cloned();
-            let guessed = || {
-                port.map(|port| format!("{host}:{port}"))
-                    .filter(|it| address::check(it, address::Purpose::Connect).is_ok())
-            };
-            member.address = known.or_else(|| given().or_else(guessed).filter(|_| is_alone));
+    /// Notes which member responded at an address, and marks the reading if others have responded there too.
+    pub(super) fn observe(&mut self, address: &str, result: &mut Result<SourceReading, SourceError>) {
+        match result {
+            Ok(SourceReading { member: Some(id), members, is_shared_address, .. }) => {
+                let listed = |id: &str| members.iter().flatten().find(|member| member.id == id);
+                let former = self.identified.insert(address.to_owned(), id.clone());
+                let has_switched = former.is_some_and(|former| former != *id && listed(&former).is_some());
+                // Members may also have swapped their addresses, as pods do.
+                let is_own =
+                    listed(id).is_some_and(|member| address::host(&member.peer_address) == address::host(address));
+                if *is_shared_address || has_switched {
+                    self.shared.insert(address.to_owned());
+                } else if is_own {
+                    self.shared.remove(address);
+                }
+                *is_shared_address = self.shared.contains(address);
+            }
+            Err(SourceError { member: Some(id), .. }) => {
+                self.identified.insert(address.to_owned(), id.clone());
+            }
+            // It responds without an id, so it must not be paired with an arbitrary member.
+            Err(SourceError { failure: ConnectFailure::Reported(_), .. }) => {
+                self.identified.entry(address.to_owned()).or_default();
+            }
+            Ok(_) | Err(_) => {}
         }
+    }
+
+    fn locate_one(&self, member: &ListedMember, all: &[ListedMember]) -> Option<Location> {
+        let responded =
+            self.identified.iter().find(|(address, id)| **id == member.id && !self.shared.contains(*address));
+        if let Some(address) = member.address.as_ref().or_else(|| Some(responded?.0)) {
+            return Some(Location::known(address));
+        }
+        let host = address::host(&member.peer_address);
+        if member.has_never_started || all.iter().filter(|other| address::host(&other.peer_address) == host).count() > 1
+        {
+            return None;
+        }
+        let is_free = |address: &String| self.identified.get(address).is_none_or(String::is_empty);
+        if let Some(given) = self.given.iter().find(|given| address::host(given) == host && is_free(given)) {
+            return Some(Location::known(given));
+        }
+        let guess = format!("{host}:{}", self.guessed_port.as_ref()?);
+        (is_free(&guess) && address::check(&guess, address::Purpose::Connect).is_ok())
+            .then_some(Location { address: guess, is_guess: true })
+    }
+
+    /// Locates each member. If as many remain as there are silent given addresses, as with dead tunnels, they are paired in order.
+    pub(super) fn locate(&self, members: &[ListedMember]) -> Vec<Option<Location>> {
+        let mut locations: Vec<_> = members.iter().map(|member| self.locate_one(member, members)).collect();
         let is_spare = |given: &&String| {
-            !self.identified.contains_key(*given) && members.iter().all(|it| it.address.as_ref() != Some(given))
+            !self.identified.contains_key(*given)
+                && locations.iter().flatten().all(|location| location.address != **given)
         };
         let spare: Vec<_> = self.given.iter().filter(is_spare).collect();
-        let mut lacking: Vec<_> = members.iter_mut().filter(|member| member.address.is_none()).collect();
+        let mut lacking: Vec<_> = members
+            .iter()
+            .zip(&mut locations)
+            .filter(|(member, location)| location.is_none() && !member.has_never_started)
+            .collect();
         if spare.len() == lacking.len() {
-            lacking.sort_by(|one, other| one.name.cmp(&other.name));
-            for (member, address) in lacking.into_iter().zip(spare) {
-                member.address = Some(address.clone());
+            lacking.sort_by_key(|(member, _)| &member.name);
+            for ((_, location), address) in lacking.into_iter().zip(spare) {
+                *location = Some(Location::known(address));
             }
         }
+        locations
     }
 }

@@ -1,10 +1,12 @@
-//! Gives the members of one cluster their `NodeId`s and names.
+//! Gives the members of one cluster their `NodeId`s, names and addresses.
 
 use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::addresses::MemberAddresses;
 use super::reading::ListedMember;
+use crate::engine::kind::EngineOptions;
 use crate::model::MemberLabel;
 use crate::raft::NodeId;
 use crate::util::labels::{self, LABELED};
@@ -25,6 +27,16 @@ pub struct Directory {
     members: BTreeMap<String, (NodeId, MemberLabel)>,
     /// The highest id that was in any member list. Lower ids that are not in the present list were removed.
     last_listed: Option<NodeId>,
+    pub(super) addresses: MemberAddresses,
+    /// The newest commit index that a leader has reported.
+    pub(super) leader_commit: Option<LeaderCommit>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LeaderCommit {
+    pub(super) group: u64,
+    pub(super) index: u64,
+    pub(super) read_us: u64,
 }
 
 /// A name as one word that is safe to show.
@@ -36,7 +48,7 @@ pub(in crate::engine) fn word(name: &str) -> String {
 impl Directory {
     /// Members that the console has started keep their numbers, so that keys and commands address them like its own nodes.
     #[must_use]
-    pub fn with_numbers(members: &[(String, NodeId)]) -> Self {
+    pub fn new(options: &EngineOptions) -> Self {
         let entry = |(native_id, id): &(String, NodeId)| {
             (
                 native_id.clone(),
@@ -51,7 +63,11 @@ impl Directory {
                 ),
             )
         };
-        Self { members: members.iter().map(entry).collect(), last_listed: None }
+        Self {
+            members: options.own_members.iter().map(entry).collect(),
+            addresses: MemberAddresses::new(options),
+            ..Self::default()
+        }
     }
 
     /// The id of a member; `None` if there are too many.
@@ -100,7 +116,7 @@ impl Directory {
         for member in sorted {
             let is_shared = !member.name.is_empty() && members.iter().filter(|it| it.name == member.name).count() > 1;
             self.name(&member.id, &member.name, is_shared);
-            let is_new = member.name.is_empty() && !self.is_named(&member.id);
+            let is_new = member.has_never_started && !self.is_named(&member.id);
             if let Some((_, label)) = self.members.get_mut(&member.id).filter(|_| is_new) {
                 label.awaited_at = Some(clip(&sanitize_str(&member.peer_address), 2 * NAME_CELLS));
             }

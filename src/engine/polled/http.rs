@@ -2,7 +2,8 @@
 
 use std::error::Error;
 use std::io;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -13,12 +14,13 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::certificate::{CertificateStatus, ServerCertificate};
 use super::reading::{SourceError, SourceReading};
-use super::tls::ClientTls;
+use super::tls::{self, ClientTls};
+use crate::engine::kind::EngineOptions;
 use crate::model::ConnectFailure;
 use crate::transport::address;
-use crate::transport::expiry::Ends;
-use crate::transport::net::{Net as _, Tcp};
+use crate::transport::net::{BoxFuture, Net as _, Tcp, Wire};
 use crate::util::units::size;
 
 /// The largest reply. A page of metrics has a few hundred kilobytes.
@@ -40,7 +42,7 @@ enum Sender {
 
 struct Open {
     sender: Sender,
-    certificate_ends: Option<Ends>,
+    certificate: Option<ServerCertificate>,
     /// What a failure means as long as the server has not answered on this connection.
     if_closed: Option<&'static str>,
     has_answered: bool,
@@ -57,18 +59,28 @@ pub(in crate::engine) struct Channel {
     if_silent: &'static str,
     open: Option<Open>,
     limit: usize,
+    interceptor: Option<Arc<dyn Interceptor>>,
     /// Fail instead of reconnecting, because a new connection may reach another server.
     pub(in crate::engine) is_pinned: bool,
 }
 
 /// A complete reply.
-pub(in crate::engine) struct Reply {
-    pub(in crate::engine) status: StatusCode,
+#[derive(Clone, Default)]
+pub struct Reply {
+    pub status: StatusCode,
     /// Headers and trailers.
-    headers: HeaderMap,
-    pub(in crate::engine) body: Bytes,
-    pub(in crate::engine) is_new_connection: bool,
-    certificate_ends: Option<Ends>,
+    pub headers: HeaderMap,
+    pub body: Bytes,
+    pub is_new_connection: bool,
+    pub certificate: Option<CertificateStatus>,
+}
+
+/// A call that is made only when it is awaited.
+pub type PendingCall<'a> = BoxFuture<'a, Result<Reply, SourceError>>;
+
+/// Wraps or replaces every call, so that tests can record replies and serve them again.
+pub trait Interceptor: Send + Sync {
+    fn intercept<'a>(&'a self, address: &'a str, path: &'a str, call: PendingCall<'a>) -> PendingCall<'a>;
 }
 
 /// The error status of a gRPC call.
@@ -80,13 +92,9 @@ pub(in crate::engine) struct GrpcStatus {
 impl Reply {
     /// Adds what the connection has shown to the reading of this reply.
     pub(in crate::engine) fn complete(&self, reading: SourceReading) -> SourceReading {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         SourceReading {
-            certificate_days: self.certificate_ends.map(|ends| ends.days_left(now)),
-            certificate_warning: self
-                .certificate_ends
-                .filter(|ends| now > ends.renew_at())
-                .map(|ends| format!("its server certificate expires on {ends}; renew it")),
+            certificate_days: self.certificate.as_ref().map(|certificate| certificate.days_left),
+            certificate_warning: self.certificate.as_ref().and_then(|certificate| certificate.warning("server")),
             is_new_connection: self.is_new_connection,
             bytes: self.body.len() as u64,
             ..reading
@@ -130,13 +138,31 @@ fn grpc_status(headers: &HeaderMap) -> Result<Result<(), GrpcStatus>, SourceErro
 }
 
 impl Channel {
-    pub(in crate::engine) const fn new(
-        address: String,
+    pub(in crate::engine) fn new(
+        options: &EngineOptions,
+        address: &str,
         protocol: Protocol,
-        tls: Option<ClientTls>,
         if_silent: &'static str,
     ) -> Self {
-        Self { address, protocol, tls, if_silent, open: None, limit: REPLY_BYTES_MAX, is_pinned: false }
+        Self {
+            address: address.to_owned(),
+            protocol,
+            tls: options.tls.clone(),
+            if_silent,
+            open: None,
+            limit: REPLY_BYTES_MAX,
+            interceptor: options.interceptor.clone(),
+            is_pinned: false,
+        }
+    }
+
+    pub(in crate::engine) fn without_tls(self) -> Self {
+        Self { tls: None, ..self }
+    }
+
+    /// Makes the next call use a new connection, which a load balancer may pass to another member.
+    pub(in crate::engine) fn disconnect(&mut self) {
+        self.open = None;
     }
 
     /// Accepts replies of up to `limit` bytes.
@@ -222,7 +248,33 @@ impl Channel {
         request.body(Full::from(body)).map_err(|error| invalid(&error))
     }
 
+    /// Reads the server's certificate without trusting it, and sends no request.
+    pub(in crate::engine) async fn inspect_certificate(&self, within: Duration) -> Result<Reply, SourceError> {
+        let call = Box::pin(async move {
+            let deadline = Instant::now() + within;
+            let wire = self.dial(deadline, within).await?;
+            let handshake = timeout_at(deadline, tls::inspect(wire, address::host(&self.address), self.tls.as_ref()));
+            let certificate = handshake
+                .await
+                .ok()
+                .flatten()
+                .ok_or_else(|| SourceError::new(ConnectFailure::NoAnswer, "it sent no certificate"))?;
+            Ok(Reply { certificate: Some(certificate.status()), ..Reply::default() })
+        });
+        match &self.interceptor {
+            Some(interceptor) => interceptor.intercept(&self.address, "certificate", call).await,
+            None => call.await,
+        }
+    }
+
     async fn call(&mut self, request: Request<Full<Bytes>>, within: Duration) -> Result<Reply, SourceError> {
+        let Some(interceptor) = self.interceptor.clone() else { return self.exchange(request, within).await };
+        let address = self.address.clone();
+        let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
+        interceptor.intercept(&address, &path, Box::pin(self.exchange(request, within))).await
+    }
+
+    async fn exchange(&mut self, request: Request<Full<Bytes>>, within: Duration) -> Result<Reply, SourceError> {
         let deadline = Instant::now() + within;
         let silent = SourceError::new(
             ConnectFailure::NoAnswer,
@@ -242,8 +294,15 @@ impl Channel {
             Err(error) => return Err(self.explain(&*error, &open)),
         };
         let is_new_connection = !std::mem::replace(&mut open.has_answered, true);
-        let reply = Reply { status, headers, body, is_new_connection, certificate_ends: open.certificate_ends };
+        let reply = Reply {
+            status,
+            headers,
+            body,
+            is_new_connection,
+            certificate: open.certificate.map(ServerCertificate::status),
+        };
         self.open = Some(open);
+        self.tls.iter().for_each(ClientTls::note_accepted);
         Ok(reply)
     }
 
@@ -260,28 +319,23 @@ impl Channel {
         }
     }
 
+    async fn dial(&self, deadline: Instant, within: Duration) -> Result<Wire, SourceError> {
+        let late =
+            |_| SourceError::new(ConnectFailure::Timeout, format!("no connection within {} s", within.as_secs()));
+        timeout_at(deadline, Tcp.dial(&self.address)).await.map_err(late)?.map_err(|error| match error.kind() {
+            io::ErrorKind::ConnectionRefused => SourceError::new(ConnectFailure::Refused, "connection refused"),
+            _ => SourceError::new(ConnectFailure::Other, error.to_string()),
+        })
+    }
+
     async fn connect(&self, deadline: Instant, within: Duration, silent: &SourceError) -> Result<Open, SourceError> {
-        let mut wire = match timeout_at(deadline, Tcp.dial(&self.address)).await {
-            Ok(Ok(wire)) => wire,
-            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                return Err(SourceError::new(ConnectFailure::Refused, "connection refused"));
-            }
-            Ok(Err(error)) => return Err(SourceError::new(ConnectFailure::Other, error.to_string())),
-            Err(_) => {
-                return Err(SourceError::new(
-                    ConnectFailure::Timeout,
-                    format!("no connection within {} s", within.as_secs()),
-                ));
-            }
-        };
-        let (mut certificate_ends, mut if_closed) = (None, None);
+        let mut wire = self.dial(deadline, within).await?;
+        let (mut certificate, mut if_closed) = (None, None);
         if let Some(tls) = &self.tls {
             let protocol: &[u8] = if self.protocol == Protocol::Grpc { b"h2" } else { b"http/1.1" };
             let handshake = timeout_at(deadline, tls.connect(wire, address::host(&self.address), protocol));
-            let secured = handshake.await.map_err(|_| silent.clone())?.map_err(|(why, is_tls)| {
-                SourceError::new(if is_tls { ConnectFailure::Tls } else { ConnectFailure::Other }, why)
-            })?;
-            (wire, certificate_ends, if_closed) = (secured.wire, secured.ends, secured.if_closed);
+            let secured = handshake.await.map_err(|_| silent.clone())??;
+            (wire, certificate, if_closed) = (secured.wire, secured.certificate, secured.if_closed);
         }
         let (io, mut task) = (TokioIo::new(wire), JoinSet::new());
         // The error of a connection also fails the call that is under way, and is reported there.
@@ -298,7 +352,7 @@ impl Channel {
         };
         let sender = timeout_at(deadline, sender).await.map_err(|_| silent.clone())?;
         let sender = sender.map_err(|error| SourceError::new(ConnectFailure::Other, innermost(&error)))?;
-        Ok(Open { sender, certificate_ends, if_closed, has_answered: false, _task: task })
+        Ok(Open { sender, certificate, if_closed, has_answered: false, _task: task })
     }
 
     fn explain(&self, error: &(dyn Error + 'static), open: &Open) -> SourceError {
@@ -307,11 +361,18 @@ impl Channel {
         }
         match open.if_closed {
             _ if open.has_answered => SourceError::new(ConnectFailure::Other, innermost(error)),
-            Some(why) => SourceError::new(ConnectFailure::Tls, why),
-            None if self.tls.is_some() => SourceError::new(ConnectFailure::Other, innermost(error)),
-            None => {
+            // A server that exits also closes its connections. Blame a certificate that has worked only if the server does.
+            Some(why)
+                if innermost(error).contains("alert") || !self.tls.as_ref().is_some_and(ClientTls::was_accepted) =>
+            {
+                SourceError::new(ConnectFailure::Tls, why)
+            }
+            _ if self.tls.is_some() => SourceError::new(ConnectFailure::Other, innermost(error)),
+            _ => {
                 let hint = match self.protocol {
-                    Protocol::Grpc => "check that this is the client port; if it uses TLS, add `+tls` to the scheme",
+                    Protocol::Grpc => {
+                        "check that this is the client port of a running member; if it uses TLS, add `+tls` to the scheme"
+                    }
                     Protocol::Http1 => "check that this port serves HTTP (for etcd, see --http-port or --metrics-port)",
                 };
                 SourceError::new(ConnectFailure::Other, format!("{}; {hint}", innermost(error)))

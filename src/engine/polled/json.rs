@@ -15,7 +15,7 @@ use crate::engine::kind::EngineOptions;
 pub(in crate::engine) const TIMEOUT: Duration = Duration::from_millis(1_500);
 
 pub(in crate::engine) fn channel(options: &EngineOptions, address: &str) -> Channel {
-    Channel::new(address.to_owned(), Protocol::Http1, options.tls.clone(), "; it may be frozen or overloaded")
+    Channel::new(options, address, Protocol::Http1, "; it may be frozen or overloaded")
 }
 
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SourceError> {
@@ -47,4 +47,13 @@ pub fn go_duration(mut text: &str) -> Option<u64> {
     }
     // An age beyond a year is a zero timestamp, and would overflow later sums.
     Some(us.min(3.2e13) as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn durations_are_read_as_go_prints_them() {
+        let read = ["0", "552µs", "1m2.5s", "never", "", "5"].map(super::go_duration);
+        assert_eq!(read, [Some(0), Some(552), Some(62_500_000), None, None, None]);
+    }
 }

@@ -1,18 +1,20 @@
 //! A member that is polled from outside. Each source has a task of its own, so that a call that hangs delays no other.
 //!
-//! An engine only translates: it lists its [`Source`]s and parses their replies. `track.rs` derives ages, rates and events in the same
+//! An engine only translates: it lists its [`Source`]s and parses their replies. `track/` derives ages, rates and events in the same
 //! way for all engines, and `insight` draws the conclusions.
 
-pub mod addresses;
+mod addresses;
+pub mod certificate;
 mod counters;
 pub mod directory;
-pub(super) mod http;
+pub mod http;
 pub mod json;
 pub(super) mod operable;
 pub(super) mod prometheus;
 pub mod reading;
 pub mod snapshot;
 pub mod tls;
+pub(super) mod token;
 pub mod track;
 
 use std::collections::BTreeSet;
@@ -74,6 +76,7 @@ struct Cluster {
 
 struct Member {
     number: u64,
+    address: String,
     cluster: Arc<Cluster>,
     inner: Mutex<Inner>,
 }
@@ -115,7 +118,7 @@ pub fn dial(
         let track = Track::new(spec.clone(), sources.iter().map(|source| source.spec()));
         let inner = Mutex::new(Inner { track, condition: (false, None), sighting, sighted_at: None });
         let number = cluster.members.fetch_add(1, Ordering::Relaxed);
-        let member = Arc::new(Member { number, cluster: Arc::clone(&cluster), inner });
+        let member = Arc::new(Member { number, address: address.to_owned(), cluster: Arc::clone(&cluster), inner });
         let mut tasks = JoinSet::new();
         for (place, source) in sources.into_iter().enumerate() {
             tasks.spawn(Arc::clone(&member).keep_polling(place, source));
@@ -175,14 +178,15 @@ impl Member {
             SourceRole::Counters if !alert.troubled.is_empty() => {
                 began + every.min(FASTEST.max(election_timeout * 5 / 2))
             }
-            SourceRole::Counters | SourceRole::Members | SourceRole::Probe => began + every,
+            SourceRole::Counters | SourceRole::Members | SourceRole::Probe | SourceRole::Details => began + every,
         }
     }
 
-    fn record(&self, place: usize, result: Result<SourceReading, SourceError>) {
+    fn record(&self, place: usize, mut result: Result<SourceReading, SourceError>) {
         let now = Instant::now();
         let mut inner = lock(&self.inner);
         inner.sighting.bytes += result.as_ref().map_or(0, |reading| reading.bytes);
+        lock(&self.cluster.directory).addresses.observe(&self.address, &mut result);
         inner.track.end(place, self.cluster.us(now), result, &mut lock(&self.cluster.directory));
         inner.sighted_at = None;
         let condition = inner.track.condition(self.cluster.us(now));

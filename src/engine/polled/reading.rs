@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::check::revisions::RevisionSample;
-use crate::model::{AlarmKind, ConnectFailure};
+use crate::model::{AlarmKind, Cause, ConnectFailure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
 
@@ -16,6 +16,18 @@ pub struct SourceReading {
     pub name: Option<String>,
     pub cluster: Option<u128>,
     pub cluster_name: Option<String>,
+    /// The engine's id of the Raft group, if a cluster has several.
+    pub group: Option<String>,
+    /// The address may also lead to other members.
+    pub is_shared_address: bool,
+    /// What the member reports about its contact with others.
+    pub peers: BTreeMap<String, PeerContact>,
+    /// Problems of this member, each with its evidence.
+    pub problems: Vec<(Cause, String)>,
+    /// Ignore `problems` unless the other calls reach this member. Behind a load balancer they may not.
+    pub only_for: Option<String>,
+    /// The likely cause if the member's other calls time out. Otherwise it is not a problem.
+    pub if_silent: Option<(Cause, String)>,
     /// The process responds, but its Raft does not run until it is unsealed.
     pub is_sealed: bool,
     /// A risk in its settings, or a limit on what can be seen.
@@ -103,16 +115,17 @@ pub struct ListedFollower {
     pub silent_us: Option<u64>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListedMember {
     pub id: String,
-    /// Empty if the member has never started.
+    /// Empty if it is unknown.
     pub name: String,
-    /// Where the console may poll it.
+    /// The API address that only this member advertises.
     pub address: Option<String>,
-    /// Where its peers expect it.
+    /// Where its peers expect it, as `HOST:PORT` or a URL.
     pub peer_address: String,
     pub is_learner: bool,
+    pub has_never_started: bool,
 }
 
 /// An alarm that the cluster itself has raised.
@@ -146,8 +159,10 @@ pub struct SyncHistogram {
 }
 
 /// Why a call gave no reading.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SourceError {
+    /// The id of the member, if it responded far enough to show that.
+    pub member: Option<String>,
     pub failure: ConnectFailure,
     /// What went wrong, and what to try.
     pub why: String,
@@ -158,7 +173,13 @@ pub struct SourceError {
 impl SourceError {
     #[must_use]
     pub fn new(failure: ConnectFailure, why: impl Into<String>) -> Self {
-        Self { failure, why: why.into(), is_lasting: false }
+        Self { member: None, failure, why: why.into(), is_lasting: false }
+    }
+
+    /// The member responds, and shows why it has no Raft state.
+    #[must_use]
+    pub fn reported(cause: Cause, why: impl Into<String>) -> Self {
+        Self::new(ConnectFailure::Reported(cause), why)
     }
 
     /// The reply cannot be parsed, or is not what the call should give.

@@ -1,25 +1,28 @@
 //! A view of one Raft group from a single reading of each member, without a session.
 
+use std::collections::BTreeMap;
+
 use super::directory::Directory;
 use super::reading::{ListedMember, SourceError, SourceReading};
 use super::track::{SourceRole, SourceSpec, Track, TrackSpec};
-use crate::model::{ClusterView, NodeView, Pace, Reach, RunState};
+use crate::model::{ClusterView, IndirectEvidence, NodeView, Pace, Reach, RunState};
 use crate::raft::Role;
 
 const SOURCE: SourceSpec = SourceSpec { name: "snapshot", provides: "the position", role: SourceRole::Position };
 
-/// Builds the view. `absence` explains a listed member that has no reading.
+/// Builds the view. `absence` explains a listed member that has no reading, or returns `None` if no endpoint may be that member.
 pub fn view(
     spec: &TrackSpec,
     directory: &mut Directory,
     mut readings: Vec<SourceReading>,
-    absence: impl Fn(&ListedMember) -> SourceError,
+    absence: impl Fn(&ListedMember) -> Option<SourceError>,
 ) -> ClusterView {
     // The member list of the newest leader counts.
     readings.sort_by_key(|reading| reading.position.as_ref().map(|it| (it.role == Role::Leader, it.term)));
     let members = readings.iter().rev().find_map(|reading| reading.members.clone()).unwrap_or_default();
     let mut view = ClusterView { pace: Pace::REAL, ..ClusterView::default() };
     let is_member = |reading: &SourceReading| members.iter().any(|member| reading.member.as_ref() == Some(&member.id));
+    let contacts: Vec<_> = readings.iter().map(|reading| reading.peers.clone()).collect();
     for reading in readings.into_iter().filter(is_member) {
         let mut track = Track::new(spec.clone(), [SOURCE]);
         track.end(0, 0, Ok(reading), directory);
@@ -34,11 +37,16 @@ pub fn view(
         let Some(id) = directory.id(&member.id).filter(|id| view.nodes.iter().all(|node| node.id != *id)) else {
             continue;
         };
-        let SourceError { failure, why, .. } = absence(member);
-        let reach = Some(Reach { failure: Some(failure), ..Reach::default() });
+        let (failure, why) = absence(member).map(|error| (error.failure, error.why)).unzip();
+        let why = why.unwrap_or_else(|| "no endpoint is known to lead to it".to_owned());
+        let peers = contacts.iter().filter_map(|peers| peers.get(&member.id).copied()).min();
+        let indirect = IndirectEvidence { is_out_of_reach: failure.is_none(), peers };
+        let reach = Some(Reach { failure, indirect, ..Reach::default() });
         view.nodes.push(NodeView { reach, ..NodeView::new(id, RunState::Unreachable { since_us: 0, why }, None) });
     }
+    let mut labels: BTreeMap<_, _> = members.iter().filter_map(|member| directory.label(&member.id)).collect();
     for node in &mut view.nodes {
+        node.label = labels.remove(&node.id);
         node.is_learner = view.members.learners().contains(&node.id);
     }
     view.nodes.sort_by_key(|node| node.id);

@@ -11,6 +11,9 @@ use rustls::sign::CertifiedKey;
 use rustls::{AlertDescription, CertificateError, ClientConfig, InconsistentKeys, SignatureScheme};
 use tokio_rustls::TlsConnector;
 
+use super::certificate::{Inspector, ServerCertificate};
+use super::reading::SourceError;
+use crate::model::{Cause, ConnectFailure};
 use crate::transport::expiry::Ends;
 use crate::transport::net::Wire;
 use crate::transport::tls::{self, TlsError};
@@ -23,6 +26,8 @@ pub struct ClientTls {
     /// The files of the CA, and of the client certificate and its key if there are any.
     pub(in crate::engine) files: Vec<PathBuf>,
     config: Arc<ClientConfig>,
+    /// Whether any server has replied to a request with these settings.
+    was_accepted: Arc<AtomicBool>,
     certificate: Option<Arc<CertifiedKey>>,
 }
 
@@ -47,8 +52,7 @@ impl ResolvesClientCert for Offer {
 /// A connection whose handshake is complete on our side.
 pub(in crate::engine) struct Secured {
     pub(in crate::engine) wire: Wire,
-    /// When the server's certificate expires.
-    pub(super) ends: Option<Ends>,
+    pub(super) certificate: Option<ServerCertificate>,
     /// What to say if the server closes the connection at once: with TLS 1.3, it rejects a client only after the handshake.
     pub(super) if_closed: Option<&'static str>,
 }
@@ -78,18 +82,27 @@ impl ClientTls {
             .with_root_certificates(tls::read_roots(ca)?)
             .with_no_client_auth();
         let files = [ca].into_iter().chain(identity.into_iter().flat_map(<[_; 2]>::from)).map(Path::to_owned).collect();
-        Ok(Self { server_name: None, files, config: Arc::new(config), certificate })
+        Ok(Self { server_name: None, files, config: Arc::new(config), was_accepted: Arc::default(), certificate })
     }
 
-    /// Makes the handshake. An error is a sentence, with whether it is about TLS at all.
+    pub(super) fn note_accepted(&self) {
+        self.was_accepted.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn was_accepted(&self) -> bool {
+        self.was_accepted.load(Ordering::Relaxed)
+    }
+
+    /// Makes the handshake.
     pub(in crate::engine) async fn connect(
         &self,
         wire: Wire,
         host: &str,
         protocol: &[u8],
-    ) -> Result<Secured, (String, bool)> {
+    ) -> Result<Secured, SourceError> {
         let host = self.server_name.as_deref().unwrap_or(host).trim_start_matches('[').trim_end_matches(']');
-        let name = ServerName::try_from(host.to_owned()).map_err(|error| (format!("{host}: {error}"), true))?;
+        let name = ServerName::try_from(host.to_owned())
+            .map_err(|error| SourceError::new(ConnectFailure::Tls, format!("{host}: {error}")))?;
         let offer = Arc::new(Offer { certificate: self.certificate.clone(), was_asked: AtomicBool::new(false) });
         let mut config = (*self.config).clone();
         config.alpn_protocols = vec![protocol.to_vec()];
@@ -100,13 +113,35 @@ impl ClientTls {
         let if_closed = offer.was_asked.load(Ordering::Relaxed).then_some(rejection);
         let stream = connected.map_err(|error| explain(&error, host, if_closed))?;
         let ends = stream.get_ref().1.peer_certificates().and_then(|chain| Ends::of(chain.first()?));
-        Ok(Secured { wire: Box::new(stream), ends, if_closed })
+        Ok(Secured {
+            wire: Box::new(stream),
+            certificate: ends.map(|ends| ServerCertificate { ends, lists_host: true }),
+            if_closed,
+        })
     }
 }
 
-fn explain(error: &io::Error, host: &str, if_closed: Option<&str>) -> (String, bool) {
+/// Makes a handshake only to read the certificate. The client certificate is offered, so that the server logs no rejection.
+pub(super) async fn inspect(wire: Wire, host: &str, own: Option<&ClientTls>) -> Option<ServerCertificate> {
+    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?;
+    let inspector = Arc::new(Inspector::default());
+    let offer = Offer { certificate: own.and_then(|tls| tls.certificate.clone()), was_asked: AtomicBool::new(false) };
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .ok()?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::clone(&inspector) as _)
+        .with_client_cert_resolver(Arc::new(offer));
+    drop(TlsConnector::from(Arc::new(config)).connect(name, wire).await);
+    inspector.seen.get().copied()
+}
+
+fn explain(error: &io::Error, host: &str, if_closed: Option<&str>) -> SourceError {
     let Some(error) = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>()) else {
-        return (format!("the TLS handshake failed ({error}); if it does not use TLS, leave out `+tls`"), false);
+        return SourceError::new(
+            ConnectFailure::Other,
+            format!("the TLS handshake failed ({error}); if it does not use TLS, leave out `+tls`"),
+        );
     };
     let why = match error {
         rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
@@ -122,11 +157,14 @@ fn explain(error: &io::Error, host: &str, if_closed: Option<&str>) -> (String, b
         rustls::Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "its certificate has expired: renew it on the server".to_owned()
         }
+        rustls::Error::AlertReceived(AlertDescription::InternalError) => {
+            return SourceError::reported(Cause::HandshakeError, "it aborts the TLS handshake with an internal error");
+        }
         rustls::Error::InvalidMessage(_) => "it does not use TLS: leave out `+tls`".to_owned(),
         rustls::Error::AlertReceived(alert) if *alert != AlertDescription::ProtocolVersion && if_closed.is_some() => {
             if_closed.unwrap_or_default().to_owned()
         }
         error => format!("the TLS handshake failed: {error}"),
     };
-    (why, true)
+    SourceError::new(ConnectFailure::Tls, why)
 }

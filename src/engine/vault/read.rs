@@ -1,23 +1,34 @@
-//! Translates Vault's replies. A member is identified by its API address, because a standby does not report its id.
+//! Translates Vault's replies. A listener may redact addresses, names and versions, so an absent field proves nothing.
 
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
-use crate::model::ConnectFailure;
+use crate::model::{Cause, ConnectFailure};
 use crate::raft::Role;
 use crate::transport::address::{self, Purpose};
 
 /// The reply of `/v1/sys/health`, whatever its status code.
 #[derive(Debug, Deserialize)]
-pub struct VaultHealth {
-    pub sealed: bool,
+pub(super) struct VaultHealth {
+    pub(super) sealed: bool,
     initialized: bool,
+    standby: bool,
+    #[serde(default)]
+    removed_from_cluster: bool,
     version: Option<String>,
+    pub(super) cluster_id: Option<String>,
     cluster_name: Option<String>,
     ha_connection_healthy: Option<bool>,
     last_request_forwarding_heartbeat_ms: Option<u64>,
+}
+
+/// What one member says about itself.
+pub(super) struct OwnState {
+    pub(super) health: VaultHealth,
+    /// The reply of `/v1/sys/leader`. It is null for a sealed member, and under a rate limit.
+    pub(super) leader: Value,
 }
 
 /// `HOST:PORT` of a URL.
@@ -28,47 +39,81 @@ fn authority(url: &Value) -> Option<String> {
     candidates.into_iter().find(|address| address::check(address, Purpose::Connect).is_ok())
 }
 
-/// The API address of the active member in a reply of `/v1/sys/leader`.
-#[must_use]
-pub fn active(leader: &Value) -> Option<String> {
-    authority(&leader["leader_address"])
+impl OwnState {
+    pub(super) const fn is_active(&self) -> bool {
+        !self.health.sealed && !self.health.standby
+    }
+
+    pub(super) fn leader_api_address(&self) -> Option<String> {
+        authority(&self.leader["leader_address"])
+    }
+
+    pub(super) fn leader_cluster_address(&self) -> Option<String> {
+        authority(&self.leader["leader_cluster_address"])
+    }
+
+    /// Fails if the server has no Raft state.
+    pub(super) fn check(&self) -> Result<(), SourceError> {
+        if self.health.removed_from_cluster {
+            return Err(SourceError::reported(Cause::NotMember, "it was removed from the cluster"));
+        }
+        if !self.health.initialized {
+            return Err(SourceError::reported(
+                Cause::Uninitialized,
+                "it is not initialized, or has not joined its cluster",
+            ));
+        }
+        let leader = &self.leader;
+        if leader["ha_enabled"] == false || (leader["is_self"] == true && leader["raft_committed_index"].is_null()) {
+            return Err(SourceError::new(ConnectFailure::Other, "it does not use integrated storage (Raft)").lasting());
+        }
+        Ok(())
+    }
+
+    /// A reading with only the member's id and its cluster.
+    pub(super) fn identity(&self, id: &str) -> SourceReading {
+        let cluster = self.health.cluster_id.as_ref().map(|id| xxhash_rust::xxh3::xxh3_128(id.as_bytes()));
+        let cluster_name = self.health.cluster_name.clone().filter(|name| !name.is_empty());
+        SourceReading { member: Some(id.to_owned()), cluster, cluster_name, ..SourceReading::default() }
+    }
+
+    /// The reading of the member `id`. `named` is the member that it calls active, and `confirmed` one that has just said so itself.
+    pub(super) fn reading(&self, id: &str, named: Option<String>, confirmed: Option<String>) -> SourceReading {
+        let health = &self.health;
+        // A standby that is cut off keeps naming the last active member, so the name alone is not evidence.
+        let leader = match health.ha_connection_healthy {
+            _ if self.is_active() => Some(id.to_owned()),
+            _ if health.sealed => None,
+            Some(true) => named.or(confirmed),
+            Some(false) => None,
+            None => confirmed,
+        };
+        let reports_leader = leader.is_some() || health.ha_connection_healthy == Some(false);
+        // `raft_committed_index` is the last index in the log, which may not be committed.
+        let applied = self.leader["raft_applied_index"].as_u64();
+        SourceReading {
+            version: health.version.clone().filter(|version| !version.is_empty()),
+            is_sealed: health.sealed,
+            applied,
+            position: Some(RaftPosition {
+                leader_silent_us: health
+                    .last_request_forwarding_heartbeat_ms
+                    .filter(|_| reports_leader)
+                    .map(|ms| ms.min(1 << 32) * 1_000),
+                leader,
+                reports_leader,
+                commit: applied,
+                has_lease: self.is_active(),
+                ..RaftPosition::of(if self.is_active() { Role::Leader } else { Role::Follower })
+            }),
+            ..self.identity(id)
+        }
+    }
 }
 
-/// The reading of the member `id`. `leader` is null for a sealed one.
-pub fn member(id: &str, health: &VaultHealth, leader: &Value) -> Result<SourceReading, SourceError> {
-    let commit = leader["raft_committed_index"].as_u64();
-    if !health.initialized {
-        return Err(SourceError::new(ConnectFailure::Other, "it is not initialized, or has not joined its cluster"));
-    }
-    if leader["ha_enabled"] == false || leader["is_self"] == true && commit.is_none() {
-        return Err(SourceError::new(ConnectFailure::Other, "it does not use integrated storage (Raft)").lasting());
-    }
-    let is_active = leader["is_self"] == true;
-    // A standby that is cut off keeps naming the last active member.
-    let follows = active(leader).filter(|_| health.ha_connection_healthy != Some(false));
-    let heartbeat_us = health.last_request_forwarding_heartbeat_ms.map(|ms| ms.min(1 << 32) * 1_000);
-    let reading = SourceReading {
-        member: Some(id.to_owned()),
-        version: health.version.clone(),
-        is_sealed: health.sealed,
-        applied: leader["raft_applied_index"].as_u64(),
-        position: Some(RaftPosition {
-            leader_silent_us: heartbeat_us.or_else(|| follows.as_ref().map(|_| 0)),
-            leader: if is_active { Some(id.to_owned()) } else { follows },
-            reports_leader: true,
-            commit,
-            has_lease: is_active,
-            ..RaftPosition::of(if is_active { Role::Leader } else { Role::Follower })
-        }),
-        ..SourceReading::default()
-    };
-    Ok(health.cluster_name.clone().into_iter().fold(reading, SourceReading::of_cluster))
-}
-
-/// The members in autopilot's state, each with the time since the active member heard from it.
+/// The members in autopilot's state, each with the time since the active member last had contact with it.
 /// `/v1/sys/ha-status` has the API addresses of those that are unsealed.
-#[must_use]
-pub fn members(autopilot: &Value, ha_status: &Value) -> Vec<(ListedMember, Option<u64>)> {
+pub(super) fn members(autopilot: &Value, ha_status: &Value) -> Vec<(ListedMember, Option<u64>)> {
     let nodes = || ha_status["data"]["nodes"].as_array().into_iter().flatten();
     let member = |(name, server): (&String, &Value)| {
         let peer_address = server["address"].as_str().unwrap_or_default().to_owned();
@@ -77,7 +122,14 @@ pub fn members(autopilot: &Value, ha_status: &Value) -> Vec<(ListedMember, Optio
         // `node_type` says `voter` for a non-voter too.
         let is_learner = !matches!(server["status"].as_str(), Some("leader" | "voter"));
         (
-            ListedMember { id: name.clone(), name: name.clone(), address, peer_address, is_learner },
+            ListedMember {
+                id: name.clone(),
+                name: name.clone(),
+                address,
+                peer_address,
+                is_learner,
+                has_never_started: false,
+            },
             server["last_contact"].as_str().and_then(go_duration),
         )
     };

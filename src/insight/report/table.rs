@@ -46,7 +46,7 @@ pub fn table(view: &ClusterView) -> Vec<String> {
     notes.extend(view.faults.iter().map(fault));
     notes.extend(view.distinct_alarms().into_iter().map(|alarm| {
         let text = mutant!("M65", safe(&alarm.text), alarm.text.clone());
-        format!("alarm on {}: {text}", alarm.node)
+        format!("{}{text}", alarm.prefix())
     }));
     notes.extend(view.load.map(|load| format!("load: {} commands per second", load.per_second)));
     notes.extend(missing_sources(view));
@@ -98,6 +98,7 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
     let role = match (node.role_name(), presence(view, node)) {
         (_, silent @ Presence::Silent { .. }) if node.is_running() => silent.name(),
         (Some(role), _) if node.is_running() => role,
+        (_, up @ Presence::Up) if node.indirect().is_out_of_reach => up.name(),
         _ => node.run_state.name(),
     };
     [
@@ -132,7 +133,8 @@ fn session(view: &ClusterView) -> Option<String> {
 fn safety(view: &ClusterView) -> Option<String> {
     let safety = &view.safety;
     let checks = format!(", {}", checks(safety.checks()));
-    let checks = if safety.verdict() == SafetyVerdict::Ok { checks } else { String::new() };
+    let checks =
+        if safety.verdict() == SafetyVerdict::Ok { insight::safety_scope(view) + &checks } else { String::new() };
     (!safety.rules.is_empty()).then(|| format!("safety {}{checks}", safe(&safety.verdict().to_string())))
 }
 

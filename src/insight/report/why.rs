@@ -39,7 +39,12 @@ impl WhyDocument {
     /// What is to be said of this topic.
     #[must_use]
     pub fn of(view: &ClusterView, topic: Topic) -> Self {
-        let why: Explanation = insight::answer(view, topic);
+        Self::new(view, topic, &insight::answer(view, topic), "")
+    }
+
+    /// The document for an explanation, with `prefix` before its text.
+    #[must_use]
+    pub fn new(view: &ClusterView, topic: Topic, why: &Explanation, prefix: &str) -> Self {
         let missing = why.reason.missing().iter();
         let command = why.next_step.as_ref().and_then(|next| next.command.clone());
         Self {
@@ -47,7 +52,7 @@ impl WhyDocument {
             about: topic.to_string(),
             verdict: insight::verdict(view).name(),
             reason: why.reason.name(),
-            text: safe(&why.reason.to_string()),
+            text: safe(&format!("{prefix}{}", why.reason)),
             remedy: why.remedy_line().or_else(|| command.clone().filter(|line| grammar::parse(line).is_ok())),
             next_step: why.next_step.as_ref().map(|next| next.text.clone()),
             command: why.remedy_line().or(command),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Hub, nodes, operations, other_clusters};
+use crate::model::ConnectFailure;
 use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;
 
@@ -19,6 +20,20 @@ const OTHERS_WITHIN: Duration = Duration::from_millis(300);
 const UNLISTED_WITHIN: Duration = Duration::from_secs(3);
 
 impl Hub {
+    /// Also tries `fallback`, unless a listed address names the members promptly.
+    pub(crate) async fn fall_back_to(&mut self, fallback: &[String]) {
+        while !fallback.is_empty() && self.clock.now() < self.started + OTHERS_WITHIN {
+            self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
+            self.nodes.read_sightings();
+            if self.nodes.all().iter().any(|node| node.configuration().is_some()) {
+                return;
+            }
+        }
+        for address in fallback {
+            self.nodes.open(address);
+        }
+    }
+
     /// Ready when any node answers; fails at once where all refuse this console, after a second where nobody is there,
     /// and when none answers within five seconds.
     pub(crate) async fn reached(&mut self) -> Result<(), ClusterError> {
@@ -41,6 +56,9 @@ impl Hub {
                 }));
                 if refused {
                     return Err(ClusterError::NotLetIn { why });
+                }
+                if states.iter().any(|(_, state)| matches!(state.failure(), Some(ConnectFailure::Reported(_)))) {
+                    return Err(ClusterError::NoState { why });
                 }
                 return Err(ClusterError::NoAnswer { why });
             }

@@ -28,6 +28,7 @@ mod before;
 pub(crate) mod clients;
 mod conditions;
 mod divergence;
+mod endpoints;
 mod faults;
 mod first_contact;
 mod idle;

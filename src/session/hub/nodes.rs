@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::other_clusters;
+use super::{endpoints, other_clusters};
 use crate::model::exchange::{ConnectionState, FollowDetail, Member, NodeEvent, Precondition};
 use crate::model::{
-    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, MemberLabel, NodeView, Reach, RunState, observation,
+    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, EngineInfo, MemberLabel, NodeView, Reach, RunState, observation,
 };
 use crate::raft::{Configuration, Epoch, NodeId, Role};
-use crate::session::member::{Dial, MemberState, NodeHandle, Sighting};
+use crate::session::member::{Dial, MemberState, NodeHandle, PolledState, Sighting};
 
 /// How long an address that serves another cluster is left alone.
 const RECHECK_FOREIGN: Duration = Duration::from_secs(15);
@@ -36,6 +36,19 @@ impl Node {
         self.sighting.connection == ConnectionState::Live
     }
 
+    pub(super) fn polled(&self) -> Option<&PolledState> {
+        self.sighting.state.as_ref()?.polled.as_ref()
+    }
+
+    /// Whether its address may lead to several members. Such a connection is used only if a member has no other.
+    pub(super) fn is_shared(&self) -> bool {
+        self.polled().is_some_and(|polled| polled.is_shared_address)
+    }
+
+    pub(super) fn is_direct(&self) -> bool {
+        self.is_live() && !self.is_shared()
+    }
+
     /// The members that it lists.
     pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
         let of_identity = self.sighting.identity.as_ref().map(|identity| &identity.members);
@@ -43,10 +56,11 @@ impl Node {
     }
 
     pub(super) fn id(&self) -> Option<NodeId> {
-        self.sighting.identity.as_ref().map(|identity| identity.node)
+        // A failure at a shared address says nothing about the member that last responded there.
+        self.sighting.identity.as_ref().map(|identity| identity.node).filter(|_| self.is_live() || !self.is_shared())
     }
 
-    fn configuration(&self) -> Option<&Configuration> {
+    pub(super) fn configuration(&self) -> Option<&Configuration> {
         self.sighting.report()?.configuration.as_ref()
     }
 }
@@ -56,6 +70,8 @@ pub(super) struct Nodes {
     dial: Dial,
     detail: FollowDetail,
     started: Instant,
+    /// The addresses that the user listed.
+    listed: Vec<String>,
     open: Vec<Node>,
     members: BTreeMap<NodeId, Member>,
     labels: BTreeMap<NodeId, MemberLabel>,
@@ -81,6 +97,7 @@ impl Nodes {
             dial,
             detail,
             started,
+            listed: addresses.to_vec(),
             open: Vec::new(),
             members: BTreeMap::new(),
             labels: BTreeMap::new(),
@@ -98,7 +115,7 @@ impl Nodes {
         nodes
     }
 
-    fn open(&mut self, address: &str) {
+    pub(super) fn open(&mut self, address: &str) {
         if self.open.iter().any(|node| node.address == address) || self.open.len() >= observation::MEMBERS_MAX {
             return;
         }
@@ -112,11 +129,13 @@ impl Nodes {
         &self.open
     }
 
-    /// The way to a node: one that is live, if there is one.
+    /// The best connection to a node.
     pub(super) fn get(&self, id: NodeId) -> Option<&Node> {
-        let mut of_node = self.open.iter().filter(|node| node.id() == Some(id));
-        let first = of_node.next()?;
-        if first.is_live() { Some(first) } else { of_node.find(|node| node.is_live()).or(Some(first)) }
+        self.open.iter().filter(|node| node.id() == Some(id)).min_by_key(|node| (!node.is_live(), node.is_shared()))
+    }
+
+    pub(super) fn direct(&self, id: NodeId) -> Option<&Node> {
+        self.get(id).filter(|node| node.is_direct())
     }
 
     pub(super) fn live(&self, id: NodeId) -> Option<&Node> {
@@ -200,7 +219,12 @@ impl Nodes {
                 }
                 if self.members.len() < observation::MEMBERS_MAX || self.members.contains_key(&member.id) {
                     let known = self.members.entry(member.id).or_insert_with(|| member.clone());
-                    if member.control_address.is_some() && known != member {
+                    let is_news = if node.polled().is_some() {
+                        node.is_live() && node.configuration().is_some()
+                    } else {
+                        member.control_address.is_some()
+                    };
+                    if is_news && known != member {
                         *known = member.clone();
                     }
                 }
@@ -211,7 +235,7 @@ impl Nodes {
         }
         self.labels.retain(|id, _| self.members.contains_key(id));
         for (id, address) in wanted {
-            if self.live(id).is_none() && !self.foreign.contains_key(&address) {
+            if self.direct(id).is_none() && !self.foreign.contains_key(&address) {
                 self.open(&address);
             }
         }
@@ -220,7 +244,9 @@ impl Nodes {
             let is_place_of = |(_, member): &(NodeId, Member)| member.control_address.as_ref() == Some(&node.address);
             node.id().is_some_and(|id| now.has_removed(id)) || gone.iter().any(is_place_of)
         };
-        self.open.retain(|node| node.is_live() || !is_gone(node));
+        self.open.retain(|node| {
+            node.is_live() || !is_gone(node) || (!self.labels.is_empty() && self.listed.contains(&node.address))
+        });
         self.drop_doubles();
         self.choose_reporter();
     }
@@ -272,9 +298,9 @@ impl Nodes {
     /// Of several live ways to one node the first stays; where one is live, dead ones to it go.
     fn drop_doubles(&mut self) {
         let mut served = BTreeSet::new();
-        let live: BTreeSet<_> = self.open.iter().filter(|node| node.is_live()).filter_map(Node::id).collect();
+        let live: BTreeSet<_> = self.open.iter().filter(|node| node.is_direct()).filter_map(Node::id).collect();
         self.open.retain(|node| match node.id() {
-            Some(id) if live.contains(&id) => node.is_live() && served.insert(id),
+            Some(id) if live.contains(&id) && !node.is_shared() => node.is_live() && served.insert(id),
             Some(_) | None => true,
         });
     }
@@ -291,7 +317,7 @@ impl Nodes {
     }
 
     /// What the console itself finds wrong.
-    pub(super) fn alarms(&self) -> Vec<Alarm> {
+    pub(super) fn alarms(&self, engine: &EngineInfo) -> Vec<Alarm> {
         let attribute = |(address, (alarm, _)): (&String, &(Alarm, Instant))| {
             // The ids of another engine's members are unique across clusters; ours are not.
             let is_it = |member: &&Member| {
@@ -305,13 +331,19 @@ impl Nodes {
                 None => alarm.clone(),
             }
         };
-        self.foreign.iter().map(attribute).collect()
+        let leader = self.leader().and_then(|id| self.live(id));
+        self.foreign.iter().map(attribute).chain(endpoints::alarms(&self.open, &self.listed, leader, engine)).collect()
     }
 
     /// What happened since it was asked last, in the order of the session's clock; and how much was missed.
     pub(super) fn take_events(&mut self, now_us: u64) -> (Vec<ClusterEvent>, u64) {
         let (mut events, mut missed) = (Vec::new(), 0_u64);
+        let direct: Vec<_> = self.open.iter().filter(|node| node.is_direct()).map(Node::id).collect();
         for node in &mut self.open {
+            if node.is_shared() && direct.contains(&node.id()) {
+                node.handle.take_events();
+                continue;
+            }
             // Each node counts from its own start; the state that was fastest on its way tells best how far its clock is
             // from this one. Clocks that run apart are followed slowly.
             if let Some(state) = &node.sighting.state {
@@ -358,7 +390,9 @@ impl Nodes {
 
     /// Newest states of the nodes that are there.
     pub(super) fn states(&self) -> Vec<Arc<MemberState>> {
-        let live = self.open.iter().filter(|node| node.is_live());
+        let is_preferred =
+            |node: &Node| node.id().and_then(|id| self.live(id)).is_some_and(|best| best.address == node.address);
+        let live = self.open.iter().filter(|node| node.is_direct() || is_preferred(node));
         live.filter_map(|node| node.sighting.state.clone()).collect()
     }
 
@@ -392,7 +426,11 @@ impl Nodes {
     pub(super) fn views(&mut self, now: Instant) -> Vec<NodeView> {
         let ids = self.ids();
         let labeled = |id| NodeView { label: self.labels.get(&id).cloned(), ..self.view_of(id, now) };
-        ids.into_iter().map(labeled).collect()
+        let mut views: Vec<_> = ids.into_iter().map(labeled).collect();
+        for view in &mut views {
+            endpoints::add_indirect_evidence(view, &self.open, &self.listed);
+        }
+        views
     }
 
     fn since_us(&self, moment: Instant) -> u64 {
@@ -436,6 +474,7 @@ impl Nodes {
             version: identity.map(|identity| identity.version.clone()).unwrap_or_default(),
             chaos: identity.map(|identity| identity.chaos),
             failure,
+            ..Reach::default()
         });
         view
     }
@@ -455,11 +494,22 @@ impl Nodes {
             (Some(ConnectionState::Lost { why, since, .. }), _) => {
                 RunState::Unreachable { since_us: self.since_us(*since), why: why.clone() }
             }
+            _ if let Some(other) =
+                tried.filter(|node| node.polled().is_some() && !node.is_shared()).and_then(Node::id) =>
+            {
+                let since = *self.unreached_since.entry(id).or_insert(now);
+                RunState::Unreachable {
+                    since_us: self.since_us(since),
+                    why: format!("{other} responds at its address"),
+                }
+            }
             (Some(ConnectionState::Connecting | ConnectionState::Live), _) | (None, Some(_)) => RunState::Connecting,
+            (None, None) if self.labels.contains_key(&id) && self.is_connecting(&self.listed) => RunState::Connecting,
             (None, None) => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 let why = match self.labels.get(&id).and_then(|label| label.awaited_at.as_ref()) {
                     Some(address) => format!("it was added with the peer address {address}, and has not joined"),
+                    None if self.labels.contains_key(&id) => "no endpoint is known to lead to it".to_owned(),
                     None => "its address is unknown: add it to --endpoints".to_owned(),
                 };
                 RunState::Unreachable { since_us: self.since_us(since), why }

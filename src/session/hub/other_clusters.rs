@@ -45,6 +45,19 @@ fn has_split_off(node: &Node, all: &[Node]) -> bool {
     })
 }
 
+/// Whether a polled member shares no voter with the configuration that most endpoints report. Some engines have no cluster id.
+fn is_outsider(node: &Node, all: &[Node]) -> bool {
+    fn voters(node: &Node) -> Option<&[NodeId]> {
+        // Without a leader, the member list may be only an assumption.
+        let has_leader = node.sighting.report()?.leader.is_some() && node.sighting.report()?.term.is_some();
+        (node.is_live() && node.polled().is_some() && has_leader).then_some(node.configuration()?.voters())
+    }
+    let Some(own) = voters(node) else { return false };
+    let lists = || all.iter().rev().filter_map(voters);
+    let usual = lists().max_by_key(|list| (lists().filter(|other| other == list).count(), list.len()));
+    usual.is_some_and(|usual| own.iter().all(|voter| !usual.contains(voter)))
+}
+
 /// The alarm for a cluster that is too small for the `given` addresses, as a member that was restored alone is while the real
 /// members are down.
 ///
@@ -71,7 +84,11 @@ pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
 /// The alarm for a node that does not belong to this cluster.
 pub(super) fn alarm(node: &Node, all: &[Node], (cluster, name): &Cluster) -> Option<Alarm> {
     let (id, address, (its_cluster, other)) = (node.id()?, &node.address, cluster_of(node)?);
-    let text = if its_cluster == cluster {
+    let text = if its_cluster == cluster && is_outsider(node, all) {
+        format!(
+            "{address} is {id} of another cluster with the same name ({name}) and is ignored; the two have no member in common"
+        )
+    } else if its_cluster == cluster {
         has_split_off(node, all)
             .then(|| format!("{address} is {id}, which leads another cluster with the id of {name}, and is ignored"))?
     } else if other == name {

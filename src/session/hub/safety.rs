@@ -25,16 +25,25 @@ pub(super) type SharedJudge = Arc<Mutex<LiveJudge>>;
 pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
     let mut judge = lock(judge);
     judge.set_now(now_us);
+    judge.retain_roles(|node| nodes.direct(node).is_some());
+    for state in nodes.all().iter().filter(|node| node.is_direct()).filter_map(|node| node.sighting.state.as_deref()) {
+        if let (Some(polled), Some(report)) = (&state.polled, &state.report)
+            && let Some(term) = report.term
+        {
+            let position = PolledPosition {
+                group: polled.group,
+                epoch: report.epoch,
+                role: report.role,
+                term,
+                commit: report.commit,
+            };
+            judge.position(state.id, &position);
+        }
+    }
     for state in nodes.all().iter().filter_map(|node| node.sighting.state.as_deref()) {
         for alarm in &state.alarms {
             if let AlarmKind::Violation { evidence } = &alarm.kind {
                 judge.stopped_itself(alarm.about, evidence);
-            }
-        }
-        if let (None, Some(report)) = (&state.own, &state.report) {
-            let (role, commit) = (report.role, report.commit);
-            if let Some(term) = report.term {
-                judge.position(state.id, &PolledPosition { epoch: report.epoch, role, term, commit });
             }
         }
         if let Some(own) = &state.own {

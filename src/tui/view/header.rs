@@ -89,12 +89,12 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> Statement {
             (format!("{leader} leads"), format!(" term {}, per its followers", known(term)), Slot::Warn)
         }
         [] if health::is_starting(view) => ("starting".into(), String::new(), Slot::Muted),
-        [] if insight::up(view).is_none() && view.session.hosting == Hosting::Attached => {
+        [] if !insight::is_known(view) && view.session.hosting == Hosting::Attached => {
             ("leader unknown".into(), String::new(), Slot::Warn)
         }
         [] if insight::is_electing(view) => ("electing a leader".into(), String::new(), Slot::Candidate),
         [] => ("no leader".into(), String::new(), Slot::Bad),
-        [leader] if insight::up(view).is_none() => {
+        [leader] if !insight::is_known(view) => {
             (format!("{} led", leader.id), format!(" term {}", known(leader.term)), Slot::Muted)
         }
         [leader] => {

@@ -63,6 +63,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
             every_us: 500_000,
             election_timeout_us: None,
             default_election_timeout_us: 1_000_000,
+            oldest_version: "1",
         };
         let step = Arc::clone(&step);
         polled::dial(spec, polled::directory::Directory::default(), move |address| {

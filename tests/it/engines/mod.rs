@@ -1,6 +1,7 @@
 //! Other Raft implementations: parsers on recorded replies, the interface that all engines share, and real servers.
 
 mod conformance;
+mod deployments;
 #[cfg(target_os = "linux")]
 mod etcd_access;
 #[cfg(target_os = "linux")]

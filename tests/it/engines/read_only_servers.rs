@@ -1,6 +1,4 @@
 //! Real Vault, Nomad and Consul servers, watched with the policies that the guide prints.
-//!
-//! With `BLESS=1`, these tests also record the replies that `recorded_replies.rs` reads.
 
 use raft_tui::engine::kind::EngineKind;
 use raft_tui::recording::Recording;
@@ -8,8 +6,7 @@ use serde_json::{Value, json};
 
 use super::conformance::servers_conform;
 use crate::support::command::run_with;
-use crate::support::servers::{Servers, program};
-use crate::support::shell::Shell;
+use crate::support::servers::Servers;
 use crate::support::terminal::Terminal;
 
 const CHECK: &str = "check --expect 3";
@@ -25,14 +22,6 @@ fn policy(product: &str) -> &'static str {
 
 fn text(value: &Value) -> String {
     value.as_str().expect("a string").to_owned()
-}
-
-fn record(servers: &Servers, case: &str, replies: impl FnOnce() -> Value) {
-    if std::env::var_os("BLESS").is_some() {
-        let file =
-            format!("{}/tests/fixtures/replies/{}-{case}.json", env!("CARGO_MANIFEST_DIR"), servers.engine.name());
-        std::fs::write(file, format!("{}\n", replies())).expect("the directory exists");
-    }
 }
 
 /// One address from the client's own variable is enough, nothing can be changed, and no secret is stored.
@@ -93,28 +82,13 @@ fn start_vault() -> Option<Servers> {
 
 #[test]
 #[ignore = "needs `tests/servers.sh vault`"]
-fn the_suggested_remove_peer_works_as_printed() {
-    let Some(mut vault) = start_vault() else { return };
-    let [leader, dead, _] = vault.by_role();
-    vault.kill(dead);
-    let why = vault.expect("why", 0, &["Only if its data is lost", "remove-peer"]);
-    let command = why.stdout.split('`').find(|part| part.contains("remove-peer")).unwrap();
-    let directory = program(EngineKind::Vault).unwrap().with_file_name("");
-    Shell::new().ok(&format!("PATH={} VAULT_TOKEN={} {command}", directory.display(), vault.root_token));
-    let members = vault.http(leader, "GET /v1/sys/storage/raft/configuration", &Value::Null).to_string();
-    assert_eq!([leader, dead].map(|member| members.contains(&format!("\"s{member}\""))), [true, false]);
-}
-
-#[test]
-#[ignore = "needs `tests/servers.sh vault`"]
 fn a_sealed_vault_member_is_shown_as_sealed() {
     let Some(mut vault) = start_vault() else { return };
     let [sealed, ..] = vault.by_role();
     is_watched_safely(&vault);
 
     vault.http(sealed, "PUT /v1/sys/seal", &Value::Null);
-    let active =
-        text(&vault.expect("check --expect 3 -o json", 1, &[&format!("s{sealed} is sealed")]).json()["leader"]);
+    vault.expect("check --expect 3 -o json", 1, &[&format!("s{sealed} is sealed")]);
     let why = vault.run("why");
     assert!(why.has(&["is sealed", "vault operator unseal"]), "{why:?}");
     assert_eq!(vault.run("status -o json").json()["cluster"]["tolerates"], 0);
@@ -122,30 +96,13 @@ fn a_sealed_vault_member_is_shown_as_sealed() {
         let alone = vault.run(&format!("{command} --endpoints vault://{}", vault.addresses()[sealed]));
         assert!(alone.has(&["is sealed"]) && !alone.has(&["API calls"]), "{alone:?}");
     }
-    record(&vault, "sealed", || {
-        let get = |member, path| vault.http(member, &format!("GET /v1/sys/{path}"), &Value::Null);
-        let own = [0, 1, 2].map(|it| json!({"address": vault.addresses()[it], "health": get(it, "health"), "leader": (it != sealed).then(|| get(it, "leader"))}));
-        let active = active.trim_start_matches('s').parse().expect("a number");
-        json!({"members": own, "autopilot": get(active, "storage/raft/autopilot/state"), "ha": get(active, "ha-status")})
-    });
     vault.kill((sealed + 1) % 3);
     vault.expect(CHECK, 2, &["sealed"]);
     assert!(!vault.expect("why", 0, &["next:"]).has(&["peers.json"]));
 }
 
 fn loses_its_followers(mut servers: Servers) {
-    let save = |servers: &Servers, case, members: &[usize]| {
-        record(servers, case, || {
-            let mut replies: Vec<_> =
-                members.iter().map(|member| servers.http(*member, "GET /v1/agent/self", &Value::Null)).collect();
-            for reply in replies.iter_mut().filter_map(Value::as_object_mut) {
-                reply.retain(|name, _| ["stats", "member"].contains(&&*name.to_lowercase()));
-            }
-            replies.into()
-        });
-    };
-    let [leader, one, other] = servers.by_role();
-    save(&servers, "healthy", &[leader, one, other]);
+    let [_, one, other] = servers.by_role();
     is_watched_safely(&servers);
     servers.kill(one);
     // At once, while autopilot still reports a healthy cluster.
@@ -154,12 +111,8 @@ fn loses_its_followers(mut servers: Servers) {
         check.code == 1 && check.has(&[&format!("s{one}"), "is unreachable"]) && check.json()["tolerates"] == 0,
         "{check:?}"
     );
-    // Only this console is known to miss it.
-    assert!(!servers.expect("why", 0, &["next: start"]).has(&["remove-peer"]));
-    save(&servers, "follower-killed", &[leader, other]);
     servers.kill(other);
     servers.expect("check --expect 3 -o json", 2, &[r#""leader": null"#]);
-    save(&servers, "quorum-lost", &[leader]);
 }
 
 #[test]

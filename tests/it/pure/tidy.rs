@@ -73,7 +73,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("tempfile", &["util/durable.rs", "engine/", "cli/headless/spool.rs"]),
     ("tokio_serde", &["transport/frame.rs"]),
     ("tokio_util", &["transport/"]),
-    ("rustls", &["transport/tls.rs", "engine/polled/tls.rs"]),
+    ("rustls", &["transport/tls.rs", "engine/polled/certificate.rs", "engine/polled/tls.rs"]),
     ("x509_parser", &["transport/expiry.rs", "transport/certificate.rs"]),
     ("toml_edit", &["cli/toml_file.rs"]),
     ("tokio_rustls", &["transport/tls.rs", "engine/polled/tls.rs"]),

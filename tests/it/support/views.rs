@@ -428,6 +428,7 @@ pub fn stopped() -> ClusterView {
 
 fn reach(number: u64, age_us: u64) -> Reach {
     Reach {
+        indirect: raft_tui::model::IndirectEvidence::default(),
         peer_address: String::new(),
         failure: None,
         address: format!("10.0.0.{number}:7300"),

@@ -28,6 +28,7 @@ pub(super) fn troubled() -> ClusterView {
     (view.session.hosting, view.session.mode) = (Hosting::Attached, SessionMode::Observe);
     for node in &mut view.nodes {
         node.reach = Some(Reach {
+            indirect: raft_tui::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address: format!("10.0.0.{}:7101", node.id.0),
             age_us: Some(120_000),

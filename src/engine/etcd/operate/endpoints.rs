@@ -49,9 +49,11 @@ impl Endpoint {
 impl Endpoints {
     /// Also returns the member list that most of them report.
     pub(super) async fn open(options: &EngineOptions) -> Result<(Self, Vec<Member>), EtcdError> {
-        let results =
-            join_all(options.addresses.iter().map(|address| Endpoint::sample(connect(options, address, Vec::new()))))
-                .await;
+        let sample = |address: &String| Endpoint::sample(connect(options, address, Vec::new()));
+        let mut results = join_all(options.addresses.iter().map(sample)).await;
+        if results.iter().all(Result::is_err) {
+            results.extend(join_all(options.fallback_addresses.iter().map(sample)).await);
+        }
         let errors = results.iter().filter_map(|result| result.as_ref().err().cloned()).collect::<Vec<_>>().join("; ");
         let responding: Vec<_> = results.into_iter().flatten().collect();
         let lists: BTreeMap<_, _> = responding.iter().flat_map(|endpoint| endpoint.lists.clone()).collect();

@@ -142,6 +142,15 @@ fn notes(operation: &EtcdOperation, survey: &Survey) -> Vec<String> {
             _ => continue,
         });
     }
+    if let EtcdOperation::Add { peer_url, .. } | EtcdOperation::Replace { peer_url, .. } = operation
+        && survey
+            .members
+            .iter()
+            .flat_map(Surveyed::peer_urls)
+            .all(|url| url.split(':').next() != peer_url.split(':').next())
+    {
+        notes.push("the new peer URL has another scheme than those of all members; check http and https".to_owned());
+    }
     if *operation == EtcdOperation::UpgradeCheck {
         notes.extend(super::upgrade::notes(survey));
     }

@@ -1,0 +1,59 @@
+//! Watches a cluster until a one-shot command can describe it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::insight;
+use crate::model::ClusterView;
+use crate::session::groups::{self, SurveyGroups, SurveyResult};
+use crate::session::handle::{SessionHandle, is_settled};
+
+const VIEW_INTERVAL: Duration = Duration::from_millis(200);
+const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A group gets this many of the shortest election timeouts to elect a leader.
+const ELECTION_TIMEOUTS: u32 = 4;
+
+/// A reader of all groups, if the cluster has many and the user has not chosen one.
+pub type Groups = Option<Box<dyn SurveyGroups>>;
+
+/// Returns the first view for which `needed` asks for no more time than has passed.
+pub(super) async fn view(
+    session: &SessionHandle,
+    timeout: Duration,
+    needed: fn(&ClusterView) -> Duration,
+) -> Arc<ClusterView> {
+    let mut view = session.status(timeout).await;
+    // A load balancer may just have switched to another member.
+    if view.is_polled() && !is_settled(&view) {
+        view = session.settled(timeout).await;
+    }
+    let began = Instant::now();
+    while began.elapsed() < needed(&view) {
+        sleep(VIEW_INTERVAL).await;
+        view = session.settled(timeout).await;
+    }
+    view
+}
+
+/// Waits for a diagnosis of the followed group, and for elections in the other groups to end.
+pub(super) async fn diagnosis(
+    session: &SessionHandle,
+    groups: &mut Groups,
+    timeout: Duration,
+) -> (Arc<ClusterView>, Option<SurveyResult>) {
+    let began = Instant::now();
+    loop {
+        let view = view(session, timeout, insight::time_to_diagnose).await;
+        let Some(source) = groups else { return (view, None) };
+        let list = groups::list(&mut **source).await;
+        let election_us = view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us).max().unwrap_or(0);
+        let is_electing = list.as_ref().is_ok_and(|list| list.groups().iter().any(|group| group.can_elect));
+        if !is_electing || began.elapsed() >= Duration::from_micros(election_us) * ELECTION_TIMEOUTS {
+            return (view, Some(list));
+        }
+        sleep(SURVEY_INTERVAL).await;
+    }
+}

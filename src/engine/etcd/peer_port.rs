@@ -1,0 +1,151 @@
+//! Probes a member's peer port. It shows the peer certificate, and it responds while the client port waits for a majority.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use super::calls::Member;
+use crate::engine::polled::Source;
+use crate::engine::polled::certificate::CertificateStatus;
+use crate::engine::polled::http::{Channel, Protocol};
+use crate::engine::polled::reading::{SourceError, SourceReading};
+use crate::engine::polled::track::{SourceRole, SourceSpec};
+use crate::model::{Cause, ConnectFailure};
+use crate::transport::address::{self, Purpose};
+use crate::transport::net::BoxFuture;
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// etcd logs a warning for each handshake with a client certificate of another CA, so probes are rare.
+const INTERVAL: Duration = Duration::from_mins(10);
+const TROUBLED_INTERVAL: Duration = Duration::from_secs(10);
+
+const NOT_READY: &str =
+    "its peer port responds but its client port does not, as when it has not reached a majority since it started";
+
+pub(super) struct PeerPort {
+    member: Arc<Member>,
+    last: Option<Probe>,
+}
+
+struct Probe {
+    url: String,
+    at: Instant,
+    was_silent: bool,
+    result: Result<SourceReading, SourceError>,
+}
+
+fn authority(url: &str) -> &str {
+    url.trim_end_matches('/').split_once("://").unwrap_or_default().1
+}
+
+impl PeerPort {
+    pub(super) const fn new(member: Arc<Member>) -> Self {
+        Self { member, last: None }
+    }
+
+    /// The member's peer URL. If no member can list it, this is the default port beside a default client port.
+    async fn url(&self) -> Option<String> {
+        let Member { cluster, address, .. } = &*self.member;
+        let mut lists = cluster.members.subscribe();
+        let _ = timeout(TIMEOUT, lists.wait_for(|members| !members.is_empty())).await;
+        let id = self.member.id();
+        let members = lists.borrow();
+        let listed = members
+            .iter()
+            .find(|member| id.as_ref().map_or_else(|| member.address.as_ref() == Some(address), |id| *id == member.id));
+        let scheme = if cluster.options.tls.is_some() { "https" } else { "http" };
+        let default =
+            address.strip_suffix(":2379").filter(|_| members.is_empty()).map(|host| format!("{scheme}://{host}:2380"));
+        listed.map(|member| member.peer_address.clone()).or(default)
+    }
+
+    /// Connects to a peer URL, and returns its certificate if it uses TLS.
+    async fn contact(&self, url: &str) -> Result<Option<CertificateStatus>, SourceError> {
+        let peer = authority(url);
+        // Another machine's loopback address would lead to this one.
+        let is_elsewhere = address::is_loopback(peer) && !address::is_loopback(&self.member.address);
+        if is_elsewhere || address::check(peer, Purpose::Connect).is_err() {
+            return Err(SourceError::new(ConnectFailure::Other, "its address cannot be used from here"));
+        }
+        let channel = Channel::new(&self.member.cluster.options, peer, Protocol::Http1, "");
+        if url.starts_with("https:") {
+            return Ok(channel.inspect_certificate(TIMEOUT).await?.certificate);
+        }
+        channel.without_tls().get("/version", TIMEOUT).await.map(|_| None)
+    }
+
+    /// Finds the member's real peer URL after the listed one has failed. Another member's URL must work, or else the failure
+    /// may be due to this machine's network.
+    async fn find_elsewhere(&self, listed: &str) -> Option<String> {
+        let members = self.member.cluster.members.borrow().clone();
+        let id = self.member.id()?;
+        let host = address::host(members.iter().find(|member| member.id == id)?.address.as_ref()?);
+        let others = || members.iter().filter(|member| member.id != id);
+        let has_own_host =
+            others().filter_map(|member| member.address.as_ref()).all(|other| address::host(other) != host);
+        let other = &others().next().filter(|_| has_own_host)?.peer_address;
+        let expected = format!("{}://{host}:{}", other.split_once("://")?.0, authority(other).rsplit_once(':')?.1);
+        (expected != listed && self.contact(other).await.is_ok() && self.contact(&expected).await.is_ok())
+            .then_some(expected)
+    }
+
+    async fn probe(&self, url: &str, is_silent: bool) -> Result<SourceReading, SourceError> {
+        let mut reading = SourceReading::default();
+        let peer = authority(url);
+        let not_ready = (Cause::NotReady, NOT_READY.to_owned());
+        let certificate = match self.contact(url).await {
+            Ok(Some(certificate)) => certificate,
+            Ok(None) => return Ok(SourceReading { if_silent: is_silent.then_some(not_ready), ..reading }),
+            Err(error) => {
+                let real =
+                    if error.failure == ConnectFailure::NoAnswer { None } else { self.find_elsewhere(url).await };
+                let problem = real.map(|real| {
+                    (Cause::PeerAddress, format!("it listens at {real}, but its peer URL is {url} ({})", error.why))
+                });
+                reading.problems.extend(problem);
+                return if reading.problems.is_empty() && url.starts_with("https:") { Err(error) } else { Ok(reading) };
+            }
+        };
+        reading.certificate_days = Some(certificate.days_left);
+        match certificate.warning("peer") {
+            Some(expired) if certificate.days_left < 0 => reading.problems.push((Cause::PeerCertificate, expired)),
+            warning => reading.certificate_warning = warning,
+        }
+        // With --peer-auto-tls the host is not verified, so a mismatch alone is not a problem.
+        let mismatch = (!certificate.lists_host)
+            .then(|| (Cause::PeerCertificate, format!("its peer certificate does not list {}", address::host(peer))));
+        reading.if_silent = is_silent.then(|| reading.problems.first().cloned().or(mismatch).unwrap_or(not_ready));
+        Ok(reading)
+    }
+
+    async fn read(&mut self) -> Result<SourceReading, SourceError> {
+        let Some(url) = self.url().await else { return Ok(SourceReading::default()) };
+        let is_silent = self.member.is_silent();
+        if let Some(last) = &self.last {
+            let has_problem = last.result.as_ref().is_ok_and(|reading| !reading.problems.is_empty());
+            let interval = if is_silent || has_problem { TROUBLED_INTERVAL } else { INTERVAL };
+            if last.url == url && last.was_silent == is_silent && last.at.elapsed() < interval {
+                return last.result.clone();
+            }
+        }
+        let result = self.probe(&url, is_silent).await;
+        self.last = Some(Probe { url, at: Instant::now(), was_silent: is_silent, result: result.clone() });
+        result
+    }
+}
+
+impl Source for PeerPort {
+    fn spec(&self) -> SourceSpec {
+        SourceSpec { name: "the peer port", provides: "the peer certificate", role: SourceRole::Details }
+    }
+
+    fn every(&self) -> Duration {
+        Duration::from_secs(1)
+    }
+
+    fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {
+        Box::pin(self.read())
+    }
+}

@@ -1,0 +1,65 @@
+//! Finds the other members in the files of a local member, for the case that it is down.
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use serde::Deserialize;
+
+use super::bolt;
+use crate::engine::kind::EngineKind;
+use crate::model::observation::MEMBERS_MAX;
+use crate::transport::address::{self, Purpose};
+
+#[derive(Deserialize)]
+struct StoredMember {
+    #[serde(rename = "peerURLs")]
+    peer_urls: Vec<String>,
+}
+
+fn from_database(database: &Path) -> Vec<String> {
+    let stored = File::open(database).and_then(|file| bolt::values(&file, "members")).unwrap_or_default();
+    stored
+        .iter()
+        .filter_map(|json| serde_json::from_slice::<StoredMember>(json).ok())
+        .flat_map(|member| member.peer_urls)
+        .collect()
+}
+
+/// Reads `--initial-cluster=NAME=URL,…` in a pod's manifest, or `initial-cluster: NAME=URL,…` in etcd's own file.
+fn from_settings(settings: &str) -> Vec<String> {
+    let list = settings.lines().find_map(|line| {
+        line.trim_start_matches([' ', '\t', '-', '"', '\'']).strip_prefix("initial-cluster")?.strip_prefix(['=', ':'])
+    });
+    list.unwrap_or_default().split(',').filter_map(|member| Some(member.split_once('=')?.1.to_owned())).collect()
+}
+
+/// The default client port on each member's host. The settings list only the members that existed when this one joined, so
+/// they are used only if the database is lost.
+#[must_use]
+pub fn client_addresses(database: &Path, settings: &Path) -> Vec<String> {
+    let mut peer_urls = from_database(database);
+    if peer_urls.is_empty() {
+        peer_urls = from_settings(&fs::read_to_string(settings).unwrap_or_default());
+    }
+    let hosts = peer_urls.iter().filter_map(|url| Some(url.split_once("://")?.1.rsplit_once(':')?.0));
+    let addresses = hosts.map(|host| format!("{host}:{}", EngineKind::Etcd.default_port()));
+    addresses.filter(|address| address::check(address, Purpose::Connect).is_ok()).take(MEMBERS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_settings_replace_a_lost_database() {
+        let members = "a=https://10.0.0.1:2380,b=https://[fd00::2]:2380";
+        for text in [
+            format!("    - --initial-cluster-state=existing\r\n    - \"--initial-cluster={members}\"\r\n"),
+            format!("initial-cluster: {members}\n"),
+        ] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            fs::write(&file, text).unwrap();
+            assert_eq!(client_addresses(file.path(), file.path()), ["10.0.0.1:2379", "[fd00::2]:2379"]);
+        }
+    }
+}

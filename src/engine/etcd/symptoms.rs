@@ -1,0 +1,192 @@
+//! Finds the problems that etcd's own alert rules watch for, in successive pages of one member's metrics.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use crate::engine::polled::prometheus;
+use crate::model::Cause;
+use crate::util::units::{duration, size};
+
+/// A counter must rise between each two of this many pages, so that a single burst is not a finding.
+const PAGES: usize = 3;
+
+const DESCRIPTORS_FRACTION: f64 = 0.8;
+const SLOW_COMMIT_SECONDS: f64 = 0.25;
+/// A round trip is slow from this fraction of the election timeout, which is 150 ms by default.
+const ROUND_TRIP_FRACTION: f64 = 0.15;
+
+/// The sum in seconds and the count of a histogram.
+#[derive(Clone, Copy, Debug, Default)]
+struct Total {
+    seconds: f64,
+    count: f64,
+}
+
+impl Total {
+    fn mean_since(self, before: Self) -> Option<f64> {
+        (self.count > before.count).then(|| (self.seconds - before.seconds) / (self.count - before.count))
+    }
+}
+
+#[derive(Debug, Default)]
+struct Page {
+    open_descriptors: f64,
+    descriptor_limit: Option<f64>,
+    resident_bytes: Option<u64>,
+    is_defragmenting: bool,
+    failed_proposals: f64,
+    slow_requests: f64,
+    send_failures: BTreeMap<String, f64>,
+    commits: Total,
+    round_trips: BTreeMap<String, Total>,
+    /// The peers to which a stream is open.
+    active: Vec<String>,
+}
+
+impl Page {
+    fn parse(text: &str) -> Self {
+        let mut page = Self::default();
+        for sample in prometheus::samples(text) {
+            let peer = |label| sample.label(label).unwrap_or_default().to_owned();
+            let value = sample.value;
+            match sample.name {
+                "process_open_fds" => page.open_descriptors = value,
+                "process_max_fds" => page.descriptor_limit = Some(value),
+                "process_resident_memory_bytes" => page.resident_bytes = sample.whole(),
+                "etcd_disk_defrag_inflight" => page.is_defragmenting = value > 0.0,
+                "etcd_server_proposals_failed_total" => page.failed_proposals = value,
+                "etcd_server_slow_apply_total" => page.slow_requests = value,
+                "etcd_disk_backend_commit_duration_seconds_sum" => page.commits.seconds = value,
+                "etcd_disk_backend_commit_duration_seconds_count" => page.commits.count = value,
+                "etcd_network_peer_sent_failures_total" => *page.send_failures.entry(peer("To")).or_default() = value,
+                "etcd_network_peer_round_trip_time_seconds_sum" => {
+                    page.round_trips.entry(peer("To")).or_default().seconds = value;
+                }
+                "etcd_network_peer_round_trip_time_seconds_count" => {
+                    page.round_trips.entry(peer("To")).or_default().count = value;
+                }
+                "etcd_network_active_peers" if value > 0.0 => page.active.push(peer("Remote")),
+                _ => {}
+            }
+        }
+        page
+    }
+}
+
+/// The recent metrics of one member.
+#[derive(Debug, Default)]
+pub(super) struct Symptoms {
+    /// The oldest comes first.
+    pages: VecDeque<Page>,
+    /// The latest round trip to each peer, in seconds. etcd measures it only every 30 s, so at first this is the mean since its start.
+    round_trips: BTreeMap<String, f64>,
+}
+
+impl Symptoms {
+    /// Adds a page of metrics, and returns the present problems with their evidence.
+    pub(super) fn add(&mut self, text: &str, election_timeout: Duration) -> Vec<(Cause, String)> {
+        let page = Page::parse(text);
+        self.round_trips.retain(|peer, _| page.round_trips.contains_key(peer));
+        for (peer, total) in &page.round_trips {
+            let before = self.pages.back().and_then(|before| before.round_trips.get(peer).copied()).unwrap_or_default();
+            self.round_trips.extend(total.mean_since(before).map(|seconds| (peer.clone(), seconds)));
+        }
+        self.pages.drain(..self.pages.len().saturating_sub(PAGES - 1));
+        self.pages.push_back(page);
+        self.problems(election_timeout)
+    }
+
+    /// By how much a counter has risen, if it rose with every page.
+    fn steady_rise(&self, counter: impl Fn(&Page) -> f64) -> Option<f64> {
+        let values: Vec<_> = self.pages.iter().map(counter).collect();
+        (values.len() == PAGES && values.is_sorted_by(|earlier, later| earlier < later))
+            .then(|| values[PAGES - 1] - values[0])
+    }
+
+    fn problems(&self, election_timeout: Duration) -> Vec<(Cause, String)> {
+        let mut found = Vec::new();
+        let Some((oldest, page)) = self.pages.front().zip(self.pages.back()) else { return found };
+        let time = |seconds: f64| duration((seconds * 1e6) as u64);
+        if page.is_defragmenting {
+            found.push((Cause::Defragmenting, "a defragmentation is in progress".to_owned()));
+        }
+        if let Some(limit) =
+            page.descriptor_limit.filter(|limit| *limit > 0.0 && page.open_descriptors > limit * DESCRIPTORS_FRACTION)
+        {
+            found.push((
+                Cause::FileDescriptors,
+                format!("it uses {} of {limit} file descriptors", page.open_descriptors),
+            ));
+        }
+        // A slow link shows at both ends. The member at fault is the one whose links are all slow.
+        let fastest = page.active.iter().filter_map(|peer| self.round_trips.get(peer).copied()).reduce(f64::min);
+        if let Some(seconds) = fastest.filter(|seconds| *seconds > election_timeout.as_secs_f64() * ROUND_TRIP_FRACTION)
+        {
+            found.push((Cause::SlowNetwork, format!("a round trip to its nearest peer takes {}", time(seconds))));
+        }
+        let commit =
+            page.commits.mean_since(oldest.commits).filter(|_| page.commits.count > oldest.commits.count + 1.0);
+        if let Some(seconds) = commit.filter(|seconds| *seconds > SLOW_COMMIT_SECONDS) {
+            found.push((Cause::SlowCommits, format!("a backend commit takes {}", time(seconds))));
+        }
+        if let Some(count) = self.steady_rise(|page| page.slow_requests) {
+            let memory =
+                page.resident_bytes.map(|bytes| format!(", and it uses {} of memory", size(bytes))).unwrap_or_default();
+            found.push((Cause::SlowRequests, format!("{count} recent requests took too long{memory}")));
+        }
+        if let Some(count) = self.steady_rise(|page| page.failed_proposals) {
+            found.push((Cause::FailedProposals, format!("{count} recent proposals have failed")));
+        }
+        // Failures to a peer that is down add nothing.
+        for peer in &page.active {
+            if let Some(count) = self.steady_rise(|page| page.send_failures.get(peer).copied().unwrap_or(0.0)) {
+                found.push((
+                    Cause::SendFailures,
+                    format!("{count} recent messages to the connected member {peer} have failed"),
+                ));
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Adds a page for each value, which replaces `$` in `lines`. The peers `a` and `b` are connected.
+    fn causes(lines: &str, values: &[u32]) -> Vec<Cause> {
+        let peers = "etcd_network_active_peers{Remote=\"a\"} 1\netcd_network_active_peers{Remote=\"b\"} 1\n";
+        let mut symptoms = Symptoms::default();
+        let mut found = Vec::new();
+        for value in values {
+            found = symptoms.add(&format!("{peers}{}", lines.replace('$', &value.to_string())), Duration::from_secs(1));
+        }
+        found.into_iter().map(|(cause, _)| cause).collect()
+    }
+
+    #[test]
+    fn a_counter_must_keep_rising() {
+        for (line, cause) in [
+            ("etcd_server_proposals_failed_total $", Cause::FailedProposals),
+            ("etcd_server_slow_apply_total $", Cause::SlowRequests),
+            ("etcd_network_peer_sent_failures_total{To=\"a\"} $", Cause::SendFailures),
+        ] {
+            assert_eq!(causes(line, &[1, 5, 9]), [cause]);
+            for values in [[90, 90, 90], [1, 90, 90], [90, 1, 2]] {
+                assert_eq!(causes(line, &values), []);
+            }
+        }
+        assert_eq!(causes("etcd_network_peer_sent_failures_total{To=\"down\"} $", &[1, 5, 9]), []);
+    }
+
+    #[test]
+    fn a_network_is_slow_only_if_all_its_links_are() {
+        let name = "etcd_network_peer_round_trip_time_seconds";
+        let link = |peer, sum| format!("{name}_sum{{To=\"{peer}\"}} {sum}\n{name}_count{{To=\"{peer}\"}} $\n");
+        let both = link("a", 0.4) + &link("b", 0.4);
+        assert_eq!(causes(&both, &[1, 1]), [Cause::SlowNetwork]);
+        assert_eq!(causes(&both, &[1, 2]), [], "the latest round trips were fast");
+        assert_eq!(causes(&(link("a", 0.4) + &link("b", 0.001)), &[1]), []);
+    }
+}

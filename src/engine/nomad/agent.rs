@@ -1,0 +1,211 @@
+//! Polls one Nomad or Consul server.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::autopilot::Autopilot;
+use super::{Product, read};
+use crate::engine::kind::EngineOptions;
+use crate::engine::polled::Source;
+use crate::engine::polled::http::Channel;
+use crate::engine::polled::json::{self, TIMEOUT};
+use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
+use crate::engine::polled::token::BearerToken;
+use crate::engine::polled::track::{SourceRole, SourceSpec};
+use crate::model::{ConnectFailure, PeerContact};
+use crate::raft::Role;
+use crate::transport::address;
+use crate::transport::net::BoxFuture;
+use crate::util::sync::lock;
+
+/// A follower forwards the call to autopilot, and hangs if it is cut off. That must not delay its own reading for long.
+const AUTOPILOT_TIMEOUT: Duration = Duration::from_millis(800);
+const AUTOPILOT_DENIED_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A server that has not responded for this long is looked up in autopilot's report.
+const SILENT_AFTER: Duration = Duration::from_millis(1_500);
+
+/// A new token takes a moment to reach the followers, so the first denials are retried at the usual pace.
+const QUICK_RETRIES: u32 = 5;
+
+pub(super) struct Cluster {
+    product: &'static Product,
+    options: EngineOptions,
+    token: BearerToken,
+    known: Mutex<Known>,
+}
+
+/// What any server has reported, by server id.
+#[derive(Default)]
+struct Known {
+    members: Vec<ListedMember>,
+    names: BTreeMap<String, String>,
+    responded_at: BTreeMap<String, Instant>,
+}
+
+impl Known {
+    fn is_silent(&self, id: &str) -> bool {
+        self.responded_at.get(id).is_none_or(|at| at.elapsed() > SILENT_AFTER)
+    }
+}
+
+impl Cluster {
+    pub(super) fn new(product: &'static Product, options: EngineOptions) -> Self {
+        Self { product, token: BearerToken::new(&options), options, known: Mutex::default() }
+    }
+}
+
+pub(super) struct Agent {
+    cluster: Arc<Cluster>,
+    address: String,
+    channel: Channel,
+    /// The server that last responded here.
+    id: Option<String>,
+    denials: u32,
+    autopilot: Autopilot,
+    autopilot_denied_at: Option<Instant>,
+}
+
+impl Agent {
+    pub(super) fn new(cluster: &Arc<Cluster>, address: &str) -> Self {
+        Self {
+            cluster: Arc::clone(cluster),
+            address: address.to_owned(),
+            channel: json::channel(&cluster.options, address),
+            id: None,
+            denials: 0,
+            autopilot: Autopilot::default(),
+            autopilot_denied_at: None,
+        }
+    }
+
+    /// Asks autopilot if some server is silent. A follower does so only if that server is the leader.
+    async fn ask_autopilot(&mut self, reading: &SourceReading) -> Option<BTreeMap<String, PeerContact>> {
+        let mut autopilot = std::mem::take(&mut self.autopilot);
+        let position = reading.position.as_ref()?;
+        let is_silent = |id: &str| lock(&self.cluster.known).is_silent(id);
+        let is_needed = match position.role {
+            Role::Leader => reading.members.iter().flatten().any(|member| is_silent(&member.id)),
+            _ => is_silent(position.leader.as_ref()?),
+        };
+        if !is_needed || self.autopilot_denied_at.is_some_and(|at| at.elapsed() < AUTOPILOT_DENIED_INTERVAL) {
+            return None;
+        }
+        let token = self.cluster.token.get();
+        let reply = self
+            .channel
+            .get_as("/v1/operator/autopilot/health", token.as_deref(), AUTOPILOT_TIMEOUT)
+            .await
+            .unwrap_or_default();
+        self.autopilot_denied_at = reply.content().is_err_and(|error| error.is_lasting).then(Instant::now);
+        // An unhealthy cluster replies with the status 429.
+        let health: Value = json::parse(&reply.body).unwrap_or_default();
+        let servers = health["Servers"].as_array().map_or(&[][..], Vec::as_slice);
+        let named = |server: &Value| {
+            Some((server["ID"].as_str()?.to_owned(), server["Name"].as_str().filter(|it| !it.is_empty())?.to_owned()))
+        };
+        lock(&self.cluster.known).names.extend(servers.iter().filter_map(named));
+        let mut contacts = autopilot.update(servers);
+        // A new leader needs a moment for its first report.
+        for member in reading.members.iter().flatten().filter(|_| self.autopilot_denied_at.is_none()) {
+            contacts.entry(member.id.clone()).or_insert(PeerContact::Pending);
+        }
+        self.autopilot = autopilot;
+        Some(contacts)
+    }
+
+    /// A server without a leader may be unable to check any token. These calls need none; `None` means that it has a leader.
+    async fn read_without_token(&mut self) -> Option<SourceReading> {
+        let leader: String = self.channel.get("/v1/status/leader?stale", TIMEOUT).await.ok()?.json().ok()?;
+        if !leader.is_empty() {
+            return None;
+        }
+        let peers: Vec<String> = self.channel.get("/v1/status/peers?stale", TIMEOUT).await.ok()?.json().ok()?;
+        let mut members = lock(&self.cluster.known).members.clone();
+        if members.is_empty() {
+            // Until a server reports the ids, the Raft addresses replace them.
+            let by_address = |peer: String| ListedMember {
+                id: peer.clone(),
+                name: peer.clone(),
+                peer_address: peer,
+                ..ListedMember::default()
+            };
+            members = peers.into_iter().map(by_address).collect();
+        }
+        let on_host: Vec<_> = members
+            .iter()
+            .filter(|member| address::host(&member.peer_address) == address::host(&self.address))
+            .collect();
+        let id = self.id.clone().or_else(|| if let [only] = on_host[..] { Some(only.id.clone()) } else { None });
+        Some(SourceReading {
+            members: id.is_some().then_some(members),
+            member: id.or_else(|| Some(self.address.clone())),
+            position: Some(RaftPosition { reports_leader: true, ..RaftPosition::of(Role::Follower) }),
+            warning: Some(format!(
+                "a server without a leader may reject valid tokens, so only /v1/status was read{}",
+                self.cluster.product.recovery_hint
+            )),
+            ..SourceReading::default()
+        })
+    }
+
+    async fn read_self(&mut self) -> Result<SourceReading, SourceError> {
+        let reply = self.channel.get_as("/v1/agent/self", self.cluster.token.get().as_deref(), TIMEOUT).await?;
+        Ok(reply.complete(read::agent(&reply.json()?)?))
+    }
+
+    async fn explain(&mut self, error: SourceError) -> Result<SourceReading, SourceError> {
+        let may_lack_leader = match error.failure {
+            ConnectFailure::Denied => true,
+            ConnectFailure::NoAnswer | ConnectFailure::Other => !error.is_lasting && self.cluster.token.get().is_some(),
+            _ => false,
+        };
+        if may_lack_leader && let Some(reading) = self.read_without_token().await {
+            return Ok(reading);
+        }
+        if error.failure != ConnectFailure::Denied {
+            return Err(error);
+        }
+        self.denials = if self.cluster.token.reload() { 0 } else { self.denials.saturating_add(1) };
+        let variable = self.cluster.product.variables.token;
+        let why = format!("permission denied: pass a token with agent read access in {variable} or --token-file");
+        Err(SourceError { why, is_lasting: self.denials > QUICK_RETRIES, ..error })
+    }
+
+    async fn read(&mut self) -> Result<SourceReading, SourceError> {
+        let mut reading = match self.read_self().await {
+            Ok(reading) => reading,
+            Err(error) => return self.explain(error).await,
+        };
+        self.denials = 0;
+        self.id.clone_from(&reading.member);
+        lock(&self.cluster.known).responded_at.extend(self.id.clone().map(|id| (id, Instant::now())));
+        reading.peers = self.ask_autopilot(&reading).await.unwrap_or_default();
+
+        let mut known = lock(&self.cluster.known);
+        known.names.extend(self.id.clone().zip(reading.name.clone()));
+        for member in reading.members.iter_mut().flatten() {
+            member.name.clone_from(known.names.get(&member.id).unwrap_or(&member.peer_address));
+        }
+        known.members = reading.members.clone().unwrap_or_default();
+        Ok(reading)
+    }
+}
+
+impl Source for Agent {
+    fn spec(&self) -> SourceSpec {
+        SourceSpec { name: "/v1/agent/self", provides: "roles, terms and indices", role: SourceRole::Position }
+    }
+
+    fn every(&self) -> Duration {
+        self.cluster.options.poll_interval()
+    }
+
+    fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {
+        Box::pin(self.read())
+    }
+}

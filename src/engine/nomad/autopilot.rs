@@ -1,0 +1,62 @@
+//! Reads the leader's contact with each server from `/v1/operator/autopilot/health`.
+//!
+//! Autopilot keeps the last values of a dead server, and calls it healthy until gossip fails. `LastContact` has nanoseconds, so
+//! only a value that changes shows a server that responds.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::time::Instant;
+
+use crate::engine::polled::json::go_duration;
+use crate::model::PeerContact;
+
+/// The age that a changed value may already have: autopilot asks every 2 s, and the console reads its report every second.
+const REPORT_AGE: Duration = Duration::from_secs(3);
+const LOST_AFTER: Duration = Duration::from_secs(7);
+
+struct Sample {
+    last_contact: String,
+    since: Instant,
+    has_changed: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Autopilot(BTreeMap<String, Sample>);
+
+impl Autopilot {
+    /// Takes in the servers of one report.
+    pub(super) fn update(&mut self, servers: &[Value]) -> BTreeMap<String, PeerContact> {
+        if servers.is_empty() {
+            return BTreeMap::new();
+        }
+        let mut before = std::mem::take(&mut self.0);
+        let mut contacts = BTreeMap::new();
+        for server in servers {
+            let Some((id, last_contact)) = server["ID"].as_str().zip(server["LastContact"].as_str()) else { continue };
+            let sample = match before.remove(id) {
+                Some(sample) if sample.last_contact == last_contact => sample,
+                former => Sample {
+                    last_contact: last_contact.to_owned(),
+                    since: Instant::now(),
+                    has_changed: former.is_some(),
+                },
+            };
+            let reported = go_duration(last_contact).map(Duration::from_micros);
+            let age = sample.since.elapsed() + reported.unwrap_or_default();
+            let contact = if server["Leader"] == true {
+                PeerContact::Within(0)
+            } else if age > LOST_AFTER || matches!(server["SerfStatus"].as_str(), Some("failed" | "left")) {
+                PeerContact::Lost
+            } else if sample.has_changed && reported.is_some() {
+                PeerContact::Within((age + REPORT_AGE).as_micros() as u64)
+            } else {
+                PeerContact::Pending
+            };
+            contacts.insert(id.to_owned(), contact);
+            self.0.insert(id.to_owned(), sample);
+        }
+        contacts
+    }
+}

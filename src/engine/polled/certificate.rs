@@ -1,0 +1,100 @@
+//! Reports on the certificates that servers present.
+
+use std::sync::OnceLock;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{DigitallySignedStruct, Error, SignatureScheme};
+use serde::{Deserialize, Serialize};
+
+use crate::transport::expiry::Ends;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ServerCertificate {
+    pub(super) ends: Ends,
+    pub(super) lists_host: bool,
+}
+
+/// The state of a certificate at the time of a reply.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CertificateStatus {
+    /// Negative once it has expired.
+    pub days_left: i64,
+    pub expiry_date: String,
+    pub is_renewal_due: bool,
+    /// Whether it is valid for the host that was dialed.
+    pub lists_host: bool,
+}
+
+impl ServerCertificate {
+    pub(super) fn status(self) -> CertificateStatus {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        CertificateStatus {
+            days_left: self.ends.days_left(now),
+            expiry_date: self.ends.to_string(),
+            is_renewal_due: now > self.ends.renew_at(),
+            lists_host: self.lists_host,
+        }
+    }
+}
+
+impl CertificateStatus {
+    /// A warning if it should be renewed. `purpose` is a word such as `server`.
+    pub(in crate::engine) fn warning(&self, purpose: &str) -> Option<String> {
+        let verb = if self.days_left < 0 { "expired" } else { "expires" };
+        self.is_renewal_due.then(|| format!("its {purpose} certificate {verb} on {}", self.expiry_date))
+    }
+}
+
+/// Notes the certificate and verifies nothing, so no data may be exchanged on its connection.
+#[derive(Debug, Default)]
+pub(super) struct Inspector {
+    pub(super) seen: OnceLock<ServerCertificate>,
+}
+
+impl ServerCertVerifier for Inspector {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let lists_host =
+            !ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, name).is_err());
+        if let Some(ends) = Ends::of(certificate) {
+            self.seen.get_or_init(|| ServerCertificate { ends, lists_host });
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        let mut schemes =
+            rustls::crypto::ring::default_provider().signature_verification_algorithms.supported_schemes();
+        // etcd's --peer-auto-tls generates such keys.
+        schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
+        schemes
+    }
+}

@@ -1,0 +1,35 @@
+//! A bearer token that another program may replace in its file, as an agent does before the token expires.
+
+use std::path::PathBuf;
+use std::sync::Mutex;
+
+use crate::engine::kind::EngineOptions;
+use crate::util::secrets;
+use crate::util::sync::lock;
+
+pub(in crate::engine) struct BearerToken {
+    current: Mutex<Option<String>>,
+    file: Option<PathBuf>,
+}
+
+impl BearerToken {
+    pub(in crate::engine) fn new(options: &EngineOptions) -> Self {
+        // A pipe can be read only once.
+        Self {
+            current: Mutex::new(options.token.clone()),
+            file: options.token_file.clone().filter(|file| file.is_file()),
+        }
+    }
+
+    pub(in crate::engine) fn get(&self) -> Option<String> {
+        lock(&self.current).clone()
+    }
+
+    /// Reads the file again, and returns whether it holds a new token.
+    pub(in crate::engine) fn reload(&self) -> bool {
+        let Some(bytes) = self.file.as_ref().and_then(|file| secrets::read(file).ok()) else { return false };
+        let text = String::from_utf8_lossy(&bytes);
+        EngineOptions::parse_token(&text)
+            .is_some_and(|token| lock(&self.current).replace(token.to_owned()).as_deref() != Some(token))
+    }
+}

@@ -1,0 +1,475 @@
+//! Turns the readings of one member into a report, for any engine. Pure: callers pass the time, in microseconds.
+//!
+//! Ages are lower bounds, because they start when a state was first seen. A source whose last call failed contributes nothing.
+
+mod report;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use super::counters::Counters;
+use super::directory::{Directory, LeaderCommit};
+use super::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
+use crate::check::revisions::RevisionSample;
+use crate::engine::kind::EngineOptions;
+use crate::model::{Cause, ConnectFailure};
+use crate::raft::{Epoch, NodeId, Role};
+use crate::util::text::{clip, safe};
+
+/// The rate of commits covers this time.
+const RATE_WINDOW_US: u64 = 2_000_000;
+
+/// The growth of the database covers this time at most, in samples that are this far apart.
+const GROWTH_WINDOW_US: u64 = 3_600_000_000;
+const GROWTH_EVERY_US: u64 = 10_000_000;
+
+/// A source with a better position is passed over when its reading is this much older than another's.
+const OUTDATED_US: u64 = 1_200_000;
+
+/// How many revisions are kept. Under writes, few samples of two members are close enough to compare.
+const REVISIONS_MAX: usize = 64;
+
+/// A member that is behind and has not advanced for this long is stuck.
+pub(in crate::engine) const STUCK_AFTER_US: u64 = 4_000_000;
+
+/// Longest text from a server, in cells.
+const TEXT_CELLS: usize = 300;
+
+/// What a call is for, which decides when it is made and what its failure means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SourceRole {
+    /// Gives the role and the indices. A member on which all of these fail is unreachable.
+    Position,
+    /// Lists the members.
+    Members,
+    /// Gives counters. It is called more often while something is wrong.
+    Counters,
+    /// Makes a linearizable read, which may wait for a long time.
+    Probe,
+    /// Gives further problems and warnings.
+    Details,
+}
+
+/// One of the calls by which members are polled. Where several give the same value, the first one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SourceSpec {
+    pub name: &'static str,
+    /// What cannot be seen without it.
+    pub provides: &'static str,
+    pub role: SourceRole,
+}
+
+#[derive(Debug)]
+struct Slot {
+    spec: SourceSpec,
+    last: Option<Result<SourceReading, SourceError>>,
+    /// When the call that gave `last` began and ended.
+    began_us: u64,
+    ended_us: u64,
+    /// When the call that is under way began.
+    pending_us: Option<u64>,
+    /// When the first of the calls that failed in a row began.
+    failing_us: Option<u64>,
+}
+
+impl Slot {
+    fn reading(&self) -> Option<&SourceReading> {
+        self.last.as_ref()?.as_ref().ok()
+    }
+
+    fn error(&self) -> Option<&SourceError> {
+        self.last.as_ref()?.as_ref().err()
+    }
+}
+
+/// Whether a member answers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Contact {
+    /// The first calls are under way.
+    Connecting,
+    /// Its position is from a call that began and ended at these times.
+    Live {
+        began_us: u64,
+        ended_us: u64,
+    },
+    Lost(SourceError),
+}
+
+/// The settings of a [`Track`].
+#[derive(Clone, Debug)]
+pub struct TrackSpec {
+    /// The name of the engine.
+    pub engine: String,
+    /// The interval of the position sources.
+    pub every_us: u64,
+    /// The election timeout that the user gave.
+    pub election_timeout_us: Option<u64>,
+    /// The engine's default, for members that do not report theirs.
+    pub default_election_timeout_us: u64,
+    /// The oldest release of the engine that is supported.
+    pub oldest_version: &'static str,
+}
+
+impl TrackSpec {
+    #[must_use]
+    pub fn new(
+        engine: &str,
+        options: &EngineOptions,
+        default_election_timeout_us: u64,
+        oldest_version: &'static str,
+    ) -> Self {
+        Self {
+            engine: engine.to_owned(),
+            every_us: options.poll_interval().as_micros() as u64,
+            election_timeout_us: options.election_timeout.map(|timeout| timeout.as_micros() as u64),
+            default_election_timeout_us,
+            oldest_version,
+        }
+    }
+
+    /// A message if a server's version is not supported.
+    #[must_use]
+    pub fn too_old(&self, version: &str) -> Option<String> {
+        let Self { engine, oldest_version, .. } = self;
+        is_older(version, oldest_version)
+            .then(|| format!("{engine} {version} is older than {oldest_version}, the oldest supported version"))
+    }
+}
+
+/// Compares versions such as `2.10.17-rc.1`. A version that is empty or redacted is not older.
+pub(in crate::engine) fn is_older(version: &str, than: &str) -> bool {
+    let numbers =
+        |text: &str| -> Vec<u64> { text.split(['.', '-', '+']).map_while(|part| part.parse().ok()).collect() };
+    !numbers(version).is_empty() && numbers(version) < numbers(than)
+}
+
+/// What has been derived from the readings of one process.
+#[derive(Debug, Default)]
+struct History {
+    member: Option<String>,
+    position: Option<(usize, RaftPosition)>,
+    first_us: Option<u64>,
+    role_since_us: u64,
+    leaderless_since_us: Option<u64>,
+    /// An index that waits to be committed, and since when.
+    backlog: Option<(u64, u64)>,
+    /// An applied index that stays behind the commit index, and since when.
+    stuck: Option<(u64, u64)>,
+    /// A commit index that stays behind the leader's, and since when.
+    behind: Option<(u64, u64)>,
+    group: Option<String>,
+    commits: VecDeque<(u64, u64)>,
+    sizes: VecDeque<(u64, u64)>,
+    revisions: VecDeque<RevisionSample>,
+    counters: Option<Counters>,
+    /// The last member list, and the commit index at that time. It outlasts a failure of its source.
+    members: Option<(Vec<ListedMember>, u64)>,
+    cluster: Option<(u128, String)>,
+}
+
+/// All that is known about the member at one address.
+#[derive(Debug)]
+pub struct Track {
+    spec: TrackSpec,
+    slots: Vec<Slot>,
+    history: History,
+    epoch: Epoch,
+    changes: Vec<(u64, String)>,
+}
+
+impl Track {
+    #[must_use]
+    pub fn new(spec: TrackSpec, sources: impl IntoIterator<Item = SourceSpec>) -> Self {
+        let slot = |spec| Slot { spec, last: None, began_us: 0, ended_us: 0, pending_us: None, failing_us: None };
+        let slots = sources.into_iter().map(slot).collect();
+        Self { spec, slots, history: History::default(), epoch: Epoch(1), changes: Vec::new() }
+    }
+
+    /// The first value that any source has.
+    fn first<'a, T>(&'a self, of: impl Fn(&'a SourceReading) -> Option<T>) -> Option<T> {
+        self.slots.iter().filter_map(Slot::reading).find_map(of)
+    }
+
+    fn with_role(&self, role: SourceRole) -> impl Iterator<Item = &Slot> {
+        self.slots.iter().filter(move |slot| slot.spec.role == role)
+    }
+
+    #[must_use]
+    pub fn election_timeout_us(&self) -> u64 {
+        let reported = || self.first(|reading| reading.election_timeout_us);
+        let us = self.spec.election_timeout_us.or_else(reported).unwrap_or(self.spec.default_election_timeout_us);
+        // Shorter times cannot be observed by polling.
+        us.max(self.spec.every_us / 2)
+    }
+
+    /// A call to a source begins.
+    pub fn begin(&mut self, source: usize, now_us: u64) {
+        self.slots[source].pending_us = Some(now_us);
+    }
+
+    /// The call has ended.
+    pub fn end(
+        &mut self,
+        source: usize,
+        now_us: u64,
+        result: Result<SourceReading, SourceError>,
+        directory: &mut Directory,
+    ) {
+        if let Some(member) = result.as_ref().ok().and_then(|reading| reading.member.clone()) {
+            self.identify(member);
+        }
+        if let Some(group) = result.as_ref().ok().and_then(|reading| reading.group.clone())
+            && self.history.group.replace(group.clone()).is_some_and(|former| former != group)
+        {
+            self.changes
+                .push((now_us, "is in a new Raft group with the same name; terms and indices start again".to_owned()));
+            self.history = History { member: self.history.member.take(), group: Some(group), ..History::default() };
+        }
+        let slot = &mut self.slots[source];
+        (slot.began_us, slot.ended_us) = (slot.pending_us.take().unwrap_or(now_us), now_us);
+        let has_failed = result.as_ref().map_or(true, |reading| matches!(reading.probe, Some(Err(_))));
+        slot.failing_us = has_failed.then(|| slot.failing_us.unwrap_or(slot.began_us));
+        slot.last = Some(result);
+        match slot.reading().cloned() {
+            Some(reading) => self.take(source, now_us, reading, directory),
+            None if slot.spec.role == SourceRole::Counters => self.history.counters = None,
+            None => {}
+        }
+        if let Contact::Lost(_) = self.contact() {
+            // Nothing is known about the time in between, so ages start again.
+            let History { member, members, cluster, sizes, group, .. } = std::mem::take(&mut self.history);
+            self.history = History { member, group, sizes, members, cluster, ..History::default() };
+        }
+    }
+
+    /// Behind a load balancer, or after a replacement, another member may answer at the same address.
+    fn identify(&mut self, member: String) {
+        if self.history.member.as_ref().is_some_and(|known| *known != member) {
+            self.history = History::default();
+            self.slots.iter_mut().for_each(|slot| slot.last = slot.last.take().filter(Result::is_err));
+        }
+        self.history.member = Some(member);
+    }
+
+    fn take(&mut self, source: usize, now_us: u64, reading: SourceReading, directory: &mut Directory) {
+        let history = &mut self.history;
+        if let Some(id) = reading.cluster {
+            history.cluster =
+                Some((id, reading.cluster_name.as_deref().map_or_else(|| cluster_name(&self.spec.engine, id), text)));
+        }
+        if let Some(members) = reading.members {
+            directory.list(&members);
+            let commit = history.position.as_ref().and_then(|(_, position)| position.commit);
+            history.members = Some((members, commit.unwrap_or(0)));
+        }
+        // The member may have been restored since the last connection.
+        if reading.is_new_connection && reading.applied.is_some() {
+            history.revisions.clear();
+        }
+        if let Some(sample) = reading.revision.filter(|sample| history.revisions.front() != Some(sample)) {
+            history.revisions.push_front(sample);
+            history.revisions.truncate(REVISIONS_MAX);
+        }
+        if let Some(sample) = reading.counters {
+            match &mut history.counters {
+                Some(counters) if !counters.is_restart(&sample) => counters.add(now_us, sample),
+                Some(_) | None => history.counters = Some(Counters::new(now_us, sample)),
+            }
+        }
+        if let Some((bytes, _)) = reading.database {
+            // After a defragmentation, earlier sizes say nothing about growth.
+            history.sizes.retain(|(at_us, size)| *size <= bytes && at_us + GROWTH_WINDOW_US > now_us);
+            if history.sizes.back().is_none_or(|(at_us, _)| at_us + GROWTH_EVERY_US <= now_us) {
+                history.sizes.push_back((now_us, bytes));
+            }
+        }
+        if let Some(position) = reading.position.filter(|_| self.position_source() == Some(source)) {
+            self.advance(source, now_us, position, reading.is_new_connection, directory);
+            self.compare_with_leader(now_us, directory);
+        }
+        let commit = self.history.position.as_ref().and_then(|(_, position)| position.commit);
+        let applied = self.applied();
+        let behind = applied.filter(|applied| commit > Some(*applied));
+        let since_us = |applied| self.history.stuck.filter(|(at, _)| *at == applied).map_or(now_us, |(_, us)| us);
+        self.history.stuck = behind.map(|applied| (applied, since_us(applied)));
+    }
+
+    /// After a snapshot was installed, only the counter may include it.
+    fn applied(&self) -> Option<u64> {
+        let counted = self.history.counters.as_ref().and_then(|counters| counters.last.applied);
+        self.first(|reading| reading.applied).max(counted)
+    }
+
+    /// A hash of the cluster, the group and its members. The members count because some engines report no id for the other two.
+    fn group(&self) -> u64 {
+        let History { cluster, group, members, .. } = &self.history;
+        let members: BTreeSet<_> = members.iter().flat_map(|(all, _)| all).map(|member| &member.id).collect();
+        BuildHasherDefault::<DefaultHasher>::new().hash_one((cluster.as_ref().map(|(id, _)| id), group, members))
+    }
+
+    fn compare_with_leader(&mut self, now_us: u64, directory: &mut Directory) {
+        let before = self.history.behind.take();
+        let Some((_, RaftPosition { role, commit: Some(index), .. })) = self.history.position else { return };
+        let group = self.group();
+        if role == Role::Leader {
+            directory.leader_commit = Some(LeaderCommit { group, index, read_us: now_us });
+        }
+        let is_ahead = |leader: LeaderCommit| {
+            leader.group == group && leader.index > index && leader.read_us + STUCK_AFTER_US / 2 > now_us
+        };
+        if directory.leader_commit.is_some_and(is_ahead) {
+            self.history.behind = before.filter(|(former, _)| *former == index).or(Some((index, now_us)));
+        }
+    }
+
+    /// The problems that any call has shown, each with its evidence.
+    fn problems(&self) -> impl Iterator<Item = &(Cause, String)> {
+        let applies = |reading: &&SourceReading| reading.only_for.is_none() || reading.only_for == self.history.member;
+        self.slots.iter().filter_map(Slot::reading).filter(applies).flat_map(|reading| &reading.problems)
+    }
+
+    /// Replaces a timeout by its cause, if a call that ended after the timeouts began shows one.
+    fn explain(&self, error: &SourceError) -> SourceError {
+        let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
+        let recent = self.slots.iter().filter(|slot| Some(slot.ended_us) >= failing_us).filter_map(Slot::reading);
+        match recent.filter_map(|reading| reading.if_silent.as_ref()).min_by_key(|(cause, _)| *cause == Cause::NotReady)
+        {
+            Some((cause, why)) if error.failure == ConnectFailure::NoAnswer => SourceError::reported(*cause, text(why)),
+            Some(_) | None => SourceError { why: text(&error.why), ..error.clone() },
+        }
+    }
+
+    /// The source whose position counts: the first that is not outdated. One that is called rarely counts only if it has
+    /// answered since the others began to fail.
+    fn position_source(&self) -> Option<usize> {
+        let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
+        let has_position = |slot: &&Slot| {
+            slot.reading().is_some_and(|reading| reading.position.is_some())
+                && (slot.spec.role == SourceRole::Position || failing_us.is_none_or(|us| slot.ended_us >= us))
+        };
+        let newest_us = self.slots.iter().filter(has_position).map(|slot| slot.ended_us).max()?;
+        self.slots.iter().position(|slot| has_position(&slot) && slot.ended_us + OUTDATED_US >= newest_us)
+    }
+
+    fn advance(
+        &mut self,
+        source: usize,
+        now_us: u64,
+        now: RaftPosition,
+        is_new_connection: bool,
+        directory: &mut Directory,
+    ) {
+        let history = &mut self.history;
+        let before = history.position.take();
+        if is_new_connection || before.as_ref().is_none_or(|(former, _)| *former != source) {
+            self.epoch = self.epoch.next();
+            history.commits.clear();
+        }
+        let before = before.map(|(_, position)| position);
+        if before.as_ref().is_none_or(|before| (before.role, &before.leader) != (now.role, &now.leader)) {
+            history.role_since_us = now_us;
+        }
+        let has_changed = |before: &RaftPosition| {
+            before.leader != now.leader
+                || now.leader.is_some() && before.term.zip(now.term).is_some_and(|(was, is)| was != is)
+        };
+        if before.as_ref().is_some_and(has_changed) {
+            if now.leader.is_some() {
+                // A new leader commits an empty entry, which is no write.
+                history.commits.iter_mut().for_each(|(_, commit)| *commit = commit.saturating_add(1));
+            }
+            let term = now.term.map_or_else(String::new, |term| format!(" in term {term}"));
+            self.changes.push((
+                now_us,
+                match now.leader.as_ref().and_then(|leader| directory.id(leader)) {
+                    _ if now.role == Role::Leader => format!("is the leader{term}"),
+                    Some(leader) => format!("follows {leader}{term}"),
+                    None => "has lost its leader".to_owned(),
+                },
+            ));
+        }
+        history.first_us.get_or_insert(now_us);
+        let is_leaderless = match now.role {
+            Role::Leader => false,
+            Role::Follower => now.reports_leader && now.leader.is_none(),
+            Role::PreCandidate | Role::Candidate => true,
+        };
+        history.leaderless_since_us = is_leaderless.then(|| history.leaderless_since_us.unwrap_or(now_us));
+        let waiting = |index: &u64| now.commit.is_some_and(|commit| commit < *index);
+        let newest = now.last.map(|(index, _)| (index, now_us));
+        history.backlog =
+            history.backlog.into_iter().chain(newest).find(|(index, _)| newest.is_some() && waiting(index));
+        history.commits.extend(now.commit.map(|commit| (now_us, commit)));
+        while history.commits.len() > 2 && history.commits[1].0 + RATE_WINDOW_US <= now_us {
+            history.commits.pop_front();
+        }
+        history.position = Some((source, now));
+    }
+
+    #[must_use]
+    pub fn contact(&self) -> Contact {
+        if let Some(error) = self
+            .slots
+            .iter()
+            .filter_map(Slot::error)
+            .find(|error| error.failure == ConnectFailure::Reported(Cause::Proxy))
+        {
+            return Contact::Lost(error.clone());
+        }
+        let positions = || self.with_role(SourceRole::Position);
+        // Names come from the member list, and a better source may be about to answer.
+        let is_early = positions().chain(self.with_role(SourceRole::Members)).any(|slot| slot.last.is_none());
+        match self.position_source().map(|source| &self.slots[source]) {
+            Some(slot) if !is_early && self.history.position.is_some() => {
+                Contact::Live { began_us: slot.began_us, ended_us: slot.ended_us }
+            }
+            None if positions().all(|slot| slot.error().is_some()) => {
+                let errors = || positions().filter_map(Slot::error);
+                let error = errors().find(|error| error.failure == ConnectFailure::Tls).or_else(|| errors().last());
+                error.map_or(Contact::Connecting, |error| Contact::Lost(self.explain(error)))
+            }
+            Some(_) | None => Contact::Connecting,
+        }
+    }
+
+    /// Changes that were seen since the last call, with their times.
+    pub fn take_changes(&mut self) -> Vec<(u64, String)> {
+        std::mem::take(&mut self.changes)
+    }
+
+    /// Whether something may be wrong, and the member's role and leader. Counters are read more often when this changes.
+    #[must_use]
+    pub fn condition(&self, now_us: u64) -> (bool, Option<(Role, Option<String>)>) {
+        let history = &self.history;
+        let is_long = |since_us: u64| now_us.saturating_sub(since_us) > self.election_timeout_us() / 2;
+        let position = history.position.as_ref().map(|(_, position)| position);
+        let probe_waits = self.with_role(SourceRole::Probe).any(|slot| {
+            slot.reading().is_some() && slot.failing_us.is_some()
+                || slot.error().is_none() && slot.pending_us.is_some_and(is_long)
+        });
+        let followers = position.and_then(|position| position.followers.as_ref());
+        let is_silent = |id: &str| {
+            let traffic = history.counters.as_ref().and_then(|counters| counters.traffic(id, NodeId(0), now_us));
+            traffic.is_some_and(|traffic| traffic.silent_us > 0)
+        };
+        let is_unlisted =
+            followers.zip(history.members.as_ref()).is_some_and(|(all, (listed, _))| all.len() + 1 != listed.len());
+        let is_wrong = position.is_none()
+            || probe_waits
+            || is_unlisted
+            || history.leaderless_since_us.is_some()
+            || history.backlog.is_some_and(|(_, since_us)| is_long(since_us))
+            || followers.into_iter().flatten().any(|follower| is_silent(&follower.id));
+        (is_wrong, position.map(|position| (position.role, position.leader.clone())))
+    }
+}
+
+/// A server's text, safe to show.
+fn text(untrusted: &str) -> String {
+    clip(&safe(untrusted), TEXT_CELLS)
+}
+
+/// The name by which the user knows and confirms a cluster.
+pub(in crate::engine) fn cluster_name(engine: &str, id: u128) -> String {
+    format!("{engine}-{}", format!("{id:08x}").split_at(8).0)
+}

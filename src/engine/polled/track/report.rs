@@ -1,0 +1,299 @@
+//! Builds the report of a member from its readings and their history.
+
+use super::{Contact, STUCK_AFTER_US, Slot, SourceRole, Track, text};
+use crate::engine::polled::addresses::Location;
+use crate::engine::polled::counters::Counters;
+use crate::engine::polled::directory::Directory;
+use crate::engine::polled::reading::RaftPosition;
+use crate::model::exchange::Member;
+use crate::model::{
+    Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, FollowerProgress, Latency, LinkTraffic, NodeReport,
+    Polling, ReadProbe, RunState, SourceStatus, Surroundings, Vitals,
+};
+use crate::raft::{Configuration, Index, LogPosition, NodeId, Role, Term};
+use crate::session::member::{MemberIdentity, MemberState, PolledState};
+
+impl Track {
+    /// Who the member is and what it reports at `now_us`; `None` unless it answers.
+    pub fn state(&self, now_us: u64, directory: &mut Directory) -> Option<(MemberIdentity, MemberState)> {
+        let Contact::Live { ended_us, .. } = self.contact() else { return None };
+        let (own, (_, position)) = self.history.member.as_ref().zip(self.history.position.as_ref())?;
+        if let Some(name) = self.first(|reading| reading.name.as_ref()).filter(|_| !directory.is_named(own)) {
+            directory.name(own, name, directory.has_name(name));
+        }
+        let id = directory.id(own)?;
+        let known = self.known_members(own, position, directory);
+        let member = |(native_id, location): &(&String, Option<Location>)| {
+            Some(Member {
+                id: directory.id(native_id)?,
+                peer_address: String::new(),
+                control_address: location.as_ref().map(|location| location.address.clone()),
+            })
+        };
+        let members: Vec<_> = known.iter().filter_map(member).collect();
+        let peers = known.iter().filter(|(peer, _)| *peer != own);
+        let traffic: Vec<_> =
+            peers.filter_map(|(peer, _)| self.traffic(position, peer, directory.id(peer)?, now_us)).collect();
+        let report = NodeReport {
+            epoch: self.epoch,
+            role: (!self.is_sealed()).then_some(position.role),
+            term: position.term.map(Term),
+            voted_for: position.vote.as_ref().and_then(|vote| directory.id(vote)),
+            leader: position.leader.as_ref().and_then(|leader| directory.id(leader)),
+            first_index: None,
+            last: position.last.map(|(index, term)| LogPosition::new(index, term)),
+            commit: position.commit.map(Index),
+            applied: self.first(|reading| reading.applied).and_then(|_| self.applied()).map(Index),
+            followers: self.followers(position, &traffic, directory),
+            configuration: self.configuration(directory),
+            vitals: Vitals { traffic, ..self.vitals(position, ended_us, now_us) },
+        };
+        let state = MemberState {
+            id,
+            run_state: if self.is_sealed() { RunState::Sealed } else { RunState::Running },
+            report: Some(report),
+            own: None,
+            now_us,
+            faults: Vec::new(),
+            links: Vec::new(),
+            alarms: self.alarms(id, ended_us, directory),
+            members,
+            labels: known.iter().filter_map(|(native_id, _)| directory.label(native_id)).collect(),
+            revisions: self.history.revisions.iter().copied().collect(),
+            polled: Some(self.polled_state(&known, now_us, directory)),
+            dropped_details: 0,
+            surroundings: Surroundings {
+                certificate_days: self.slots.iter().filter_map(|slot| slot.reading()?.certificate_days).min(),
+                ..Surroundings::default()
+            },
+            sent: Vec::new(),
+            tail: std::sync::Arc::default(),
+        };
+        Some((self.identity(id), state))
+    }
+
+    fn polled_state(
+        &self,
+        known: &[(&String, Option<Location>)],
+        now_us: u64,
+        directory: &mut Directory,
+    ) -> PolledState {
+        let is_shared_address = self.slots.iter().filter_map(Slot::reading).any(|reading| reading.is_shared_address);
+        let mut state = PolledState { group: self.group(), is_shared_address, ..PolledState::default() };
+        for (native_id, location) in known {
+            let Some(id) = directory.id(native_id) else { continue };
+            if location.as_ref().is_some_and(|location| location.is_guess) {
+                state.guessed.push(id);
+            }
+            let contact = |slot: &Slot| {
+                Some((id, slot.reading()?.peers.get(*native_id)?.aged(now_us.saturating_sub(slot.began_us))))
+            };
+            state.peers.extend(self.slots.iter().find_map(contact));
+        }
+        state
+    }
+
+    fn is_sealed(&self) -> bool {
+        self.slots.iter().filter_map(Slot::reading).any(|reading| reading.is_sealed)
+    }
+
+    /// What passes between this member and a peer. An age that the engine reports replaces the one derived from counters.
+    fn traffic(&self, position: &RaftPosition, native_id: &str, peer: NodeId, now_us: u64) -> Option<LinkTraffic> {
+        let counted = self.history.counters.as_ref().and_then(|counters| counters.traffic(native_id, peer, now_us));
+        if position.leader_silent_us.is_none() {
+            return counted;
+        }
+        let age_us = position.heard.get(native_id).copied();
+        let (received_bytes, sent_bytes) =
+            counted.map(|it| (it.received_bytes, it.sent_bytes)).or_else(|| age_us.map(|_| (0, 0)))?;
+        Some(LinkTraffic {
+            peer,
+            received_bytes,
+            sent_bytes,
+            silent_us: age_us.unwrap_or(0),
+            heard_within_us: age_us,
+            sending_us: age_us.unwrap_or(0),
+        })
+    }
+
+    fn identity(&self, node: NodeId) -> MemberIdentity {
+        MemberIdentity {
+            node,
+            cluster: self.history.cluster.clone(),
+            epoch: self.epoch,
+            version: self.first(|reading| reading.version.as_deref()).map(text).unwrap_or_default(),
+            machine: None,
+            access: Access::Viewer,
+            chaos: false,
+            chaos_allowed: false,
+            members: Vec::new(),
+        }
+    }
+
+    /// The members with their addresses. Without a list, these are the ones that the position names.
+    fn known_members<'a>(
+        &'a self,
+        own: &'a String,
+        position: &'a RaftPosition,
+        directory: &Directory,
+    ) -> Vec<(&'a String, Option<Location>)> {
+        let listed = self.history.members.as_ref().map_or(&[][..], |(members, _)| members);
+        let mut known: Vec<_> =
+            listed.iter().map(|member| &member.id).zip(directory.addresses.locate(listed)).collect();
+        let followers = position.followers.iter().flatten().map(|follower| &follower.id);
+        for id in [own].into_iter().chain(&position.leader).chain(followers) {
+            if !known.iter().any(|(listed, _)| *listed == id) {
+                known.push((id, None));
+            }
+        }
+        known
+    }
+
+    fn configuration(&self, directory: &mut Directory) -> Option<Configuration> {
+        let (members, commit) = self.history.members.as_ref()?;
+        let mut ids = |learners: bool| -> Vec<_> {
+            members.iter().filter(|it| it.is_learner == learners).filter_map(|it| directory.id(&it.id)).collect()
+        };
+        let (voters, learners) = (ids(false), ids(true));
+        let last = directory.last_listed().filter(|_| !voters.is_empty())?;
+        Some(Configuration::observed(voters, learners, last, Index(*commit)))
+    }
+
+    fn followers(
+        &self,
+        position: &RaftPosition,
+        traffic: &[LinkTraffic],
+        directory: &mut Directory,
+    ) -> Option<Vec<FollowerProgress>> {
+        // Before it led, it had no reason to hear the other followers.
+        let led_us =
+            self.history.counters.as_ref().map_or(0, |it| it.last_us.saturating_sub(self.history.role_since_us));
+        let mut followers = Vec::new();
+        for follower in position.followers.as_ref()? {
+            let id = directory.id(&follower.id)?;
+            followers.push(FollowerProgress {
+                id,
+                match_index: follower.match_index.map(Index),
+                next_index: follower.next_index.map(Index),
+                mode: follower.mode,
+                in_flight: None,
+                silent_us: follower.silent_us.or_else(|| {
+                    let link = traffic.iter().find(|link| link.peer == id && position.leader_silent_us.is_none())?;
+                    Some(link.silent_us.min(led_us))
+                }),
+                snapshot: None,
+                counted: true,
+            });
+        }
+        followers.sort_by_key(|follower| follower.id);
+        Some(followers)
+    }
+
+    fn alarms(&self, own: NodeId, read_us: u64, directory: &mut Directory) -> Vec<Alarm> {
+        let raised = self.first(|reading| reading.alarms.as_ref()).into_iter().flatten();
+        // Every member repeats all alarms. Attributing each to its cause lets the hub merge the copies.
+        let alarm = |it: &crate::engine::polled::reading::ClusterAlarm| {
+            let node = it.member.as_ref().and_then(|member| directory.id(member)).unwrap_or(own);
+            Alarm::of_kind(node, it.kind.clone(), text(&it.text))
+        };
+        let expiry = self.first(|reading| reading.certificate_warning.clone());
+        let stuck = self.history.behind.filter(|(_, since_us)| since_us + STUCK_AFTER_US <= read_us);
+        let stuck = stuck.map(|(index, _)| {
+            (Cause::Stuck, format!("it stays at entry {index}, although the leader has committed more"))
+        });
+        raised
+            .map(alarm)
+            .chain(
+                self.problems()
+                    .chain(&stuck)
+                    .map(|(cause, why)| Alarm::of_kind(own, AlarmKind::Reported(*cause), text(why))),
+            )
+            .chain(expiry.map(|text| Alarm::of_kind(own, AlarmKind::CertificateExpiry, text)))
+            .collect()
+    }
+
+    /// `read_us` is when the position was read.
+    fn vitals(&self, position: &RaftPosition, read_us: u64, now_us: u64) -> Vitals {
+        let history = &self.history;
+        let counters = history.counters.as_ref();
+        let rate = history.commits.front().zip(history.commits.back()).filter(|(old, new)| new.0 > old.0);
+        Vitals {
+            election_timeout_us: Some(self.election_timeout_us()),
+            since_leader_us: match history.leaderless_since_us {
+                Some(since_us) => Some(read_us.saturating_sub(since_us)).max(position.leader_silent_us),
+                None if position.role != Role::Leader && position.leader_silent_us.is_some() => {
+                    position.leader_silent_us
+                }
+                None => (position.reports_leader || position.role == Role::Leader).then_some(0),
+            },
+            in_role_us: Some(now_us.saturating_sub(history.role_since_us)),
+            backlog: match history.backlog {
+                Some((_, since_us)) => Backlog::Waiting(read_us.saturating_sub(since_us)),
+                None if position.has_lease || position.last.is_some() && position.commit.is_some() => Backlog::Empty,
+                None => Backlog::Unknown,
+            },
+            unsynced_us: history.stuck.and_then(|(_, since_us)| counters?.without_sync_us(since_us)),
+            sync: counters.map(Counters::sync_latency).unwrap_or_default(),
+            recent_sync_us: counters.and_then(Counters::recent_sync_us),
+            applied_per_second: rate
+                .map(|(old, new)| new.1.saturating_sub(old.1) as f32 * 1e6 / (new.0 - old.0) as f32),
+            apply_latency: Latency::default(),
+            database: self.database(now_us),
+            read_probe: self.read_probe(now_us),
+            traffic: Vec::new(),
+            leaders_seen: counters.and_then(|counters| counters.last.leaders_seen.zip(counters.last.uptime_us)),
+            pre_vote: self.first(|reading| reading.pre_vote),
+            polling: Some(self.polling(now_us)),
+        }
+    }
+
+    fn database(&self, now_us: u64) -> Option<DatabaseSize> {
+        let (bytes, in_use_bytes) = self.first(|reading| reading.database)?;
+        let growth = self
+            .history
+            .sizes
+            .front()
+            .map(|(at_us, size)| (bytes.saturating_sub(*size), now_us.saturating_sub(*at_us)));
+        Some(DatabaseSize { bytes, in_use_bytes, quota_bytes: self.first(|reading| reading.quota_bytes), growth })
+    }
+
+    /// A read that fails or waits counts only after two election timeouts, since an election may explain a shorter time.
+    fn read_probe(&self, now_us: u64) -> Option<ReadProbe> {
+        let slot = self.with_role(SourceRole::Probe).next().filter(|slot| slot.error().is_none())?;
+        let for_us = slot.failing_us.or(slot.pending_us).map_or(0, |since_us| now_us.saturating_sub(since_us));
+        let is_long = for_us > 2 * self.election_timeout_us();
+        match slot.reading().and_then(|reading| reading.probe.as_ref()) {
+            Some(Err(why)) => is_long.then(|| ReadProbe::Failed { why: text(why) }),
+            _ if is_long => Some(ReadProbe::Waiting { for_us }),
+            Some(Ok(())) => Some(ReadProbe::Ok),
+            None => None,
+        }
+    }
+
+    fn polling(&self, now_us: u64) -> Polling {
+        let history = &self.history;
+        // Long enough for the margin that `insight` allows a candidate.
+        let needed_us = self.election_timeout_us() * 23 / 10;
+        let has_failed = self.with_role(SourceRole::Counters).all(|slot| slot.error().is_some());
+        let counters = history.counters.as_ref();
+        let source = |slot: &Slot| SourceStatus {
+            name: slot.spec.name.to_owned(),
+            provides: slot.spec.provides.to_owned(),
+            missing: slot.error().map(|error| text(&error.why)),
+        };
+        let reports_ages = history.position.as_ref().is_some_and(|(_, position)| position.leader_silent_us.is_some());
+        let has_enough_samples = history.first_us.is_some_and(|first_us| first_us + needed_us <= now_us)
+            && counters.map_or(has_failed, |counters| counters.span_us() >= needed_us);
+        let needs_samples = !reports_ages && self.with_role(SourceRole::Counters).next().is_some();
+        let too_old = self.first(|reading| self.spec.too_old(reading.version.as_ref()?));
+        Polling {
+            every_us: self.spec.every_us,
+            is_warm: (has_enough_samples || !needs_samples)
+                && self.with_role(SourceRole::Details).all(|slot| slot.last.is_some()),
+            counters_age_us: counters.map(|counters| now_us.saturating_sub(counters.last_us)),
+            sources: self.slots.iter().map(source).collect(),
+            uptime_us: counters.and_then(|counters| counters.last.uptime_us),
+            warning: too_old.as_deref().or_else(|| self.first(|reading| reading.warning.as_deref())).map(text),
+        }
+    }
+}

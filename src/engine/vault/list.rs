@@ -1,0 +1,197 @@
+//! Reads the member list, and finds out which member an address leads to. A standby does not report its own id.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use hyper::StatusCode;
+use serde_json::Value;
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, timeout};
+
+use super::{HEARTBEAT_US, read};
+use crate::engine::kind::EngineOptions;
+use crate::engine::polled::http::Channel;
+use crate::engine::polled::json::TIMEOUT;
+use crate::engine::polled::reading::{ListedMember, SourceError};
+use crate::engine::polled::token::BearerToken;
+use crate::model::{ConnectFailure, PeerContact};
+use crate::transport::address;
+use crate::transport::resolve::resolve;
+use crate::util::sync::lock;
+
+/// These calls appear in Vault's audit log, so they are rare.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// The pause after a denial or a rate limit.
+pub(super) const REFUSED_INTERVAL: Duration = Duration::from_mins(1);
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Autopilot updates its state this often, so its ages may be that much too low.
+const AUTOPILOT_INTERVAL_US: u64 = 2_000_000;
+
+const NEEDS_TOKEN: &str = "the member list needs a valid token that can read sys/storage/raft/autopilot/state and sys/ha-status: set VAULT_TOKEN or --token-file";
+pub(super) const RATE_LIMITED: &str = "a rate limit quota rejects this console's calls, so indices or members are unknown: exempt sys/leader, sys/ha-status and sys/storage/raft/autopilot/state";
+
+pub(super) struct Cluster {
+    pub(super) options: EngineOptions,
+    token: BearerToken,
+    pub(super) list: Mutex<List>,
+    /// Members are identified by the list, so all wait for the first attempt to read it.
+    pub(super) first_attempt: OnceCell<()>,
+    /// The member that last said that it is active, and when, by cluster id.
+    pub(super) active: Mutex<BTreeMap<Option<String>, (String, Instant)>>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct List {
+    pub(super) cluster_id: Option<String>,
+    pub(super) members: Vec<ListedMember>,
+    /// API addresses that several members advertise.
+    pub(super) shared: BTreeSet<String>,
+    /// The active member and its time without contact to each other member. Both are cleared when a call fails.
+    pub(super) leader: Option<String>,
+    pub(super) ages_us: BTreeMap<String, u64>,
+    pub(super) error: Option<SourceError>,
+    tried_at: Option<Instant>,
+}
+
+/// Whether two addresses lead to one host.
+async fn is_same_host(one: &str, other: &str) -> bool {
+    if address::host(one) == address::host(other) {
+        return true;
+    }
+    // Names that exist only inside the cluster may take long to fail.
+    let Ok((Ok(own), Ok(theirs))) = timeout(LOOKUP_TIMEOUT, join(resolve(one), resolve(other))).await else {
+        return false;
+    };
+    // A name with several addresses may lead to any member.
+    own.iter().filter(|it| it.is_ipv4()).count() <= 1
+        && own.iter().any(|own| theirs.iter().any(|it| it.ip() == own.ip()))
+}
+
+fn port(address: &str) -> Option<u32> {
+    address.rsplit(':').next()?.parse::<u16>().ok().map(u32::from)
+}
+
+impl List {
+    /// Takes the endpoints for the voters, because the real list cannot be read.
+    pub(super) fn assumed(addresses: &[String]) -> Self {
+        let member = |it: &String| ListedMember {
+            id: it.clone(),
+            name: it.clone(),
+            address: Some(it.clone()),
+            peer_address: format!("{}:{}", address::host(it), port(it).unwrap_or(0) + 1),
+            ..ListedMember::default()
+        };
+        Self { members: addresses.iter().map(member).collect(), ..Self::default() }
+    }
+
+    /// The member with this API or cluster address. By default, the cluster port follows the API port.
+    pub(super) async fn member_at(&self, address: &str) -> Option<String> {
+        let is_exact =
+            |member: &&ListedMember| member.peer_address == address || member.address.as_deref() == Some(address);
+        if let Some(member) = self.members.iter().find(is_exact) {
+            return Some(member.id.clone());
+        }
+        let own_port = port(address).filter(|_| !self.shared.contains(address))?;
+        let matches = self.members.iter().map(|member| async move {
+            let api = member.address.as_deref();
+            let has_api_port = api.and_then(port) == Some(own_port);
+            let has_port = has_api_port || port(&member.peer_address) == Some(own_port + 1);
+            let is_it = (has_port && is_same_host(address, &member.peer_address).await)
+                || (has_api_port && is_same_host(address, api?).await);
+            is_it.then(|| member.id.clone())
+        });
+        join_all(matches).await.into_iter().flatten().next()
+    }
+
+    pub(super) fn peers(&self) -> BTreeMap<String, PeerContact> {
+        let since_us = self.tried_at.map_or(0, |at| at.elapsed().as_micros() as u64);
+        let contact = |age_us: u64| {
+            if age_us > 2 * HEARTBEAT_US {
+                PeerContact::Lost
+            } else {
+                PeerContact::Within(age_us + AUTOPILOT_INTERVAL_US + since_us)
+            }
+        };
+        self.ages_us.iter().map(|(id, age_us)| (id.clone(), contact(*age_us))).collect()
+    }
+
+    fn update(&mut self, autopilot: &Value, ha_status: &Value) {
+        let listed = read::members(autopilot, ha_status);
+        if listed.is_empty() {
+            return;
+        }
+        self.leader = autopilot["data"]["leader"].as_str().map(str::to_owned);
+        self.ages_us = listed.iter().filter_map(|(member, age_us)| Some((member.id.clone(), (*age_us)?))).collect();
+        let former = std::mem::replace(&mut self.members, listed.into_iter().map(|(member, _)| member).collect());
+        let mut seen = BTreeSet::new();
+        self.shared.extend(
+            self.members
+                .iter()
+                .filter_map(|member| member.address.clone())
+                .filter(|address| !seen.insert(address.clone())),
+        );
+        for member in &mut self.members {
+            // Only unsealed members advertise their API address.
+            let before = || former.iter().find(|old| old.id == member.id)?.address.clone();
+            member.address = member.address.take().or_else(before).filter(|address| !self.shared.contains(address));
+        }
+    }
+}
+
+impl Cluster {
+    pub(super) fn new(options: EngineOptions) -> Self {
+        Self {
+            token: BearerToken::new(&options),
+            options,
+            list: Mutex::default(),
+            first_attempt: OnceCell::new(),
+            active: Mutex::default(),
+        }
+    }
+
+    async fn get(&self, channel: &mut Channel, path: &str) -> Result<Value, SourceError> {
+        let denied = || SourceError::new(ConnectFailure::Denied, NEEDS_TOKEN).lasting();
+        let reply = channel.get_as(path, Some(&self.token.get().ok_or_else(denied)?), TIMEOUT).await;
+        if reply.as_ref().is_ok_and(|reply| reply.status == StatusCode::TOO_MANY_REQUESTS) {
+            return Err(SourceError::new(ConnectFailure::Other, RATE_LIMITED).lasting());
+        }
+        reply.and_then(|reply| reply.json()).map_err(|error| match error.failure {
+            ConnectFailure::Denied => denied(),
+            failure => SourceError::new(failure, format!("cannot read the member list: {}", error.why)),
+        })
+    }
+
+    pub(super) fn is_list_due(&self, is_newly_active: bool) -> bool {
+        let list = lock(&self.list);
+        let was_refused = list.error.as_ref().is_some_and(|error| error.is_lasting);
+        let interval = match &list.error {
+            Some(_) if was_refused => REFUSED_INTERVAL,
+            // A member that has just become active can end the errors of an election.
+            Some(_) if is_newly_active => Duration::ZERO,
+            Some(_) | None => INTERVAL,
+        };
+        (was_refused && self.token.reload()) || list.tried_at.is_none_or(|at| at.elapsed() >= interval)
+    }
+
+    /// Reads the list through a member of this cluster; a standby forwards the calls. The previous members stay if that fails.
+    pub(super) async fn read_list(&self, channel: &mut Channel, cluster_id: Option<&String>) {
+        let replies = async {
+            let autopilot = self.get(channel, "/v1/sys/storage/raft/autopilot/state").await?;
+            Ok((autopilot, self.get(channel, "/v1/sys/ha-status").await?))
+        }
+        .await;
+        let mut list = lock(&self.list);
+        list.tried_at = Some(Instant::now());
+        list.leader = None;
+        list.ages_us.clear();
+        if let Ok((autopilot, ha_status)) = &replies {
+            list.cluster_id = cluster_id.cloned();
+            list.update(autopilot, ha_status);
+        }
+        list.error = replies.err();
+    }
+}

@@ -1,0 +1,237 @@
+//! Polls one address of a Vault cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hyper::StatusCode;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::list::{Cluster, List, RATE_LIMITED, REFUSED_INTERVAL};
+use super::read::OwnState;
+use crate::engine::polled::Source;
+use crate::engine::polled::http::{Channel, Reply};
+use crate::engine::polled::json::{self, TIMEOUT};
+use crate::engine::polled::reading::{ListedFollower, RaftPosition, SourceError, SourceReading};
+use crate::engine::polled::track::{SourceRole, SourceSpec};
+use crate::model::{Cause, ConnectFailure, PeerContact};
+use crate::raft::Role;
+use crate::transport::net::BoxFuture;
+use crate::util::sync::lock;
+
+/// How long a member's own claim to be active counts as evidence for the standbys.
+const CONFIRMED_FOR: Duration = Duration::from_secs(3);
+
+/// How many connections are made to find an unsealed member behind a load balancer.
+const RECONNECTS: usize = 5;
+
+pub(super) struct Member {
+    cluster: Arc<Cluster>,
+    address: String,
+    channel: Channel,
+    rate_limited_at: Option<Instant>,
+}
+
+impl Member {
+    pub(super) fn new(cluster: &Arc<Cluster>, address: &str) -> Self {
+        Self {
+            cluster: Arc::clone(cluster),
+            address: address.to_owned(),
+            channel: json::channel(&cluster.options, address),
+            rate_limited_at: None,
+        }
+    }
+
+    async fn ask_once(&mut self) -> Result<(OwnState, Reply), SourceError> {
+        let reply = self.channel.get("/v1/sys/health", TIMEOUT).await?;
+        let mut state = OwnState { health: json::parse(&reply.body).or_else(|_| reply.json())?, leader: Value::Null };
+        self.rate_limited_at.take_if(|at| at.elapsed() > REFUSED_INTERVAL);
+        if !state.health.sealed && self.rate_limited_at.is_none() {
+            let leader = self.channel.get("/v1/sys/leader", TIMEOUT).await?;
+            self.rate_limited_at = (leader.status == StatusCode::TOO_MANY_REQUESTS).then(Instant::now);
+            // An HTTP load balancer may have passed the two calls to different members.
+            state.leader = leader.json().unwrap_or_default();
+            if state.leader["is_self"] != state.is_active()
+                && let Some(fields) = state.leader.as_object_mut()
+            {
+                fields.remove("raft_applied_index");
+            }
+        }
+        Ok((state, reply))
+    }
+
+    /// If the only listed address leads to a sealed member, this tries whether it also leads to others.
+    async fn ask(&mut self) -> Result<(OwnState, Reply), SourceError> {
+        let (mut state, mut reply) = self.ask_once().await?;
+        let list = lock(&self.cluster.list).clone();
+        if state.health.sealed
+            && self.cluster.options.addresses == [self.address.as_str()]
+            && list.member_at(&self.address).await.is_none()
+        {
+            for _ in 0..RECONNECTS {
+                self.channel.disconnect();
+                (state, reply) = self.ask_once().await?;
+                if !state.health.sealed {
+                    break;
+                }
+            }
+        }
+        Ok((state, reply))
+    }
+
+    /// Reads the list in the cluster that most endpoints belong to, from its active member if that is listed.
+    async fn find_list(cluster: &Arc<Cluster>) {
+        let mut members: Vec<_> = cluster.options.addresses.iter().map(|address| Self::new(cluster, address)).collect();
+        let replies = join_all(members.iter_mut().map(Self::ask)).await;
+        let unsealed = || {
+            replies
+                .iter()
+                .enumerate()
+                .filter_map(|(place, reply)| Some((place, &reply.as_ref().ok()?.0)))
+                .filter(|(_, state)| !state.health.sealed)
+        };
+        let support = |state: &OwnState| {
+            unsealed().filter(|(_, other)| other.health.cluster_id == state.health.cluster_id).count()
+        };
+        if let Some((place, state)) = unsealed().max_by_key(|(_, state)| (support(state), state.is_active())) {
+            cluster.read_list(&mut members[place].channel, state.health.cluster_id.as_ref()).await;
+            let mut list = lock(&cluster.list);
+            list.cluster_id.clone_from(&state.health.cluster_id);
+            let active = list.leader.clone().or_else(|| state.is_active().then(|| members[place].address.clone()));
+            lock(&cluster.active).extend(active.map(|id| (list.cluster_id.clone(), (id, Instant::now()))));
+        }
+    }
+
+    /// The member that has just confirmed that it is active in the cluster of `state`.
+    fn confirmed_active(&self, state: &OwnState) -> Option<String> {
+        let active = lock(&self.cluster.active);
+        active.get(&state.health.cluster_id).filter(|(_, at)| at.elapsed() < CONFIRMED_FOR).map(|(id, _)| id.clone())
+    }
+
+    /// The reading if the member list is unavailable. Addresses then replace the ids.
+    async fn read_unlisted(&self, state: &OwnState, error: Option<SourceError>) -> SourceReading {
+        let list = List::assumed(&self.cluster.options.addresses);
+        let has_several = list.members.len() > 1;
+        let mut named = None;
+        for address in [state.leader_cluster_address(), state.leader_api_address()].into_iter().flatten() {
+            named = named.or(list.member_at(&address).await.filter(|id| *id != self.address));
+        }
+        let named = named.or_else(|| state.leader_cluster_address().filter(|_| !has_several));
+        let why = error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.why);
+        let mut reading = state.reading(&self.address, named, self.confirmed_active(state));
+        // With one endpoint, a standby's heartbeat is all that is known about the active member.
+        if let Some(position) = reading.position.as_mut().filter(|_| !has_several)
+            && let Some((active, age_us)) = position.leader.clone().zip(position.leader_silent_us)
+        {
+            position.has_lease = true;
+            reading.peers.insert(active, PeerContact::Within(age_us));
+        }
+        SourceReading {
+            warning: Some(if has_several { format!("assuming that the endpoints are all voters; {why}") } else { why }),
+            members: has_several.then_some(list.members),
+            ..reading
+        }
+    }
+
+    async fn read_listed(
+        &self,
+        state: &OwnState,
+        own_id: Option<String>,
+        mut list: List,
+    ) -> Result<SourceReading, SourceError> {
+        let named = match state.leader_cluster_address() {
+            Some(address) => list.member_at(&address).await,
+            None => None,
+        };
+        let active = named.clone().or_else(|| list.leader.clone());
+        let confirmed = self.confirmed_active(state).or_else(|| list.leader.clone());
+        let mut reading = match (&own_id, active, &list.leader) {
+            (Some(id), ..) => state.reading(id, named, confirmed),
+            (None, ..) if state.health.sealed => return Err(SourceError::reported(Cause::Sealed, "it is sealed")),
+            (None, Some(id), _) if state.is_active() => state.reading(&id, None, None),
+            // This standby cannot be identified, but the list that it forwards is the active member's own report.
+            (None, _, Some(id)) => SourceReading {
+                position: Some(RaftPosition {
+                    leader: Some(id.clone()),
+                    reports_leader: true,
+                    has_lease: true,
+                    ..RaftPosition::of(Role::Leader)
+                }),
+                is_shared_address: true,
+                ..state.identity(id)
+            },
+            (None, _, None) => {
+                return Err(SourceError::new(
+                    ConnectFailure::Other,
+                    "a member responds here, but only an active member could identify it",
+                ));
+            }
+        };
+        reading.is_shared_address |= list.shared.contains(&self.address);
+        reading.peers = list.peers();
+        if let Some(position) =
+            reading.position.as_mut().filter(|position| position.has_lease && position.leader == list.leader)
+        {
+            let others = list.ages_us.iter().filter(|(id, _)| Some(*id) != list.leader.as_ref());
+            let follower = |(id, age_us): (&String, &u64)| ListedFollower {
+                id: id.clone(),
+                match_index: None,
+                next_index: None,
+                mode: None,
+                silent_us: Some(*age_us),
+            };
+            position.followers = Some(others.map(follower).collect());
+        }
+        let options = &self.cluster.options;
+        for member in &mut list.members {
+            member.address.take_if(|address| options.no_discover && !options.addresses.contains(address));
+        }
+        Ok(SourceReading { members: Some(list.members), warning: list.error.map(|error| error.why), ..reading })
+    }
+
+    async fn read(&mut self) -> Result<SourceReading, SourceError> {
+        let cluster = Arc::clone(&self.cluster);
+        // The first attempt may wait for a frozen member, and so may this call.
+        let ((), asked) =
+            tokio::join!(async { *cluster.first_attempt.get_or_init(|| Self::find_list(&cluster)).await }, self.ask());
+        let (state, reply) = asked?;
+        state.check()?;
+        let cluster_id = state.health.cluster_id.as_ref();
+        if lock(&cluster.list).cluster_id.as_ref().zip(cluster_id).is_some_and(|(ours, its)| ours != its) {
+            return Ok(reply.complete(state.reading(&self.address, None, None)));
+        }
+        let lacks_active = self.confirmed_active(&state).is_none();
+        let may_list = state.is_active() || (!state.health.sealed && lacks_active);
+        if may_list && cluster.is_list_due(state.is_active() && lacks_active) {
+            cluster.read_list(&mut self.channel, cluster_id).await;
+        }
+        let list = lock(&cluster.list).clone();
+        let mut reading = if list.members.is_empty() {
+            self.read_unlisted(&state, list.error).await
+        } else {
+            // Members send this header with `enable_response_header_raft_node_id`.
+            let header = reply.headers.get("x-vault-raft-node-id").and_then(|id| id.to_str().ok()).map(str::to_owned);
+            self.read_listed(&state, header.or(list.member_at(&self.address).await), list).await?
+        };
+        if let Some(id) = reading.member.clone().filter(|_| state.is_active()) {
+            lock(&cluster.active).insert(cluster_id.cloned(), (id, Instant::now()));
+        }
+        reading.warning = reading.warning.or_else(|| self.rate_limited_at.map(|_| RATE_LIMITED.to_owned()));
+        Ok(reply.complete(reading))
+    }
+}
+
+impl Source for Member {
+    fn spec(&self) -> SourceSpec {
+        SourceSpec { name: "/v1/sys/leader", provides: "roles and indices", role: SourceRole::Position }
+    }
+
+    fn every(&self) -> Duration {
+        self.cluster.options.poll_interval()
+    }
+
+    fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {
+        Box::pin(self.read())
+    }
+}

@@ -1,0 +1,99 @@
+//! Ranks and words the problems that another engine's replies show.
+
+use super::evidence::{Evidence, Presence};
+use super::next_step::NextStep;
+use super::reason::Hold;
+use crate::model::{AlarmKind, Cause, ConnectFailure, NodeView, Repair};
+use crate::raft::NodeId;
+
+pub(super) fn phrase(cause: Cause, names: &str, is_one: bool) -> String {
+    let (is, has) = if is_one { ("is", "has") } else { ("are", "have") };
+    match cause {
+        Cause::PeerCertificate => format!("the peer certificate of {names} is not valid"),
+        Cause::PeerAddress => format!("the member list has a wrong address for {names}"),
+        Cause::StorageOff => format!("{names} {is} running with storage turned off"),
+        Cause::ReplicaStopped => format!("the replica on {names} is not running"),
+        Cause::StorageLimit => format!("{names} {is} at or near the storage limit"),
+        Cause::LogError => format!("{names} cannot write the Raft log"),
+        Cause::Sealed => format!("{names} {is} sealed"),
+        Cause::Uninitialized => format!("{names} {is} not initialized"),
+        Cause::NotMember | Cause::Dropped => format!("{names} {has} been removed from the cluster"),
+        Cause::NotReady => format!("{names} {is} running but not serving clients"),
+        Cause::Defragmenting => format!("{names} {is} defragmenting"),
+        Cause::HandshakeError => format!("{names} cannot accept TLS connections"),
+        Cause::FileDescriptors => format!("{names} {is} running out of file descriptors"),
+        Cause::SlowCommits => format!("database commits are slow on {names}"),
+        Cause::SlowRequests => format!("requests are slow on {names}"),
+        Cause::SlowNetwork => format!("the network of {names} is slow"),
+        Cause::SendFailures => format!("messages from {names} fail to be sent"),
+        Cause::FailedProposals => format!("proposals fail on {names}"),
+        Cause::CatchingUp => format!("{names} {is} catching up"),
+        Cause::Stuck => format!("{names} {is} behind and not advancing"),
+        Cause::Proxy => format!("a proxy responds at the address of {names}"),
+        Cause::Unhealthy => format!("the health check of {names} fails"),
+    }
+}
+
+impl Evidence<'_> {
+    /// The problems that a member's replies show.
+    pub(super) fn causes(&self, node: &NodeView) -> Vec<Cause> {
+        if let Some(ConnectFailure::Reported(cause)) = node.failure() {
+            return vec![cause];
+        }
+        let alarms = self.view.alarms.iter().filter(|alarm| alarm.about == node.id && self.reports(node));
+        alarms
+            .filter_map(|alarm| if let AlarmKind::Reported(cause) = alarm.kind { Some(cause) } else { None })
+            .collect()
+    }
+
+    /// The problems of all members that pass a test.
+    pub(super) fn reported(&self, test: impl Fn(Cause) -> bool) -> Vec<(NodeId, Hold)> {
+        let all = self.view.nodes.iter().flat_map(|node| self.causes(node).into_iter().map(|cause| (node.id, cause)));
+        all.filter(|(_, cause)| test(*cause)).map(|(node, cause)| (node, Hold::Reported(cause))).collect()
+    }
+
+    /// The reported problem that explains why a member exchanges nothing with its peers.
+    pub(super) fn disabling_cause(&self, node: NodeId) -> Option<Hold> {
+        // A member that is only near its limit may be cut off for another reason.
+        let explains = |cause: &Cause| cause.can_disable() && *cause != Cause::StorageLimit;
+        self.causes(self.view.node(node)?).into_iter().find(explains).map(Hold::Reported)
+    }
+
+    /// Adds the reported problems to `found`, except those that a problem in it explains.
+    pub(super) fn add_causes(&self, found: &mut Vec<(NodeId, Hold)>) {
+        for problem in self.reported(|cause| !cause.is_secondary()) {
+            found.retain(|(node, hold)| *node != problem.0 || *hold != Hold::NotServing);
+            if !found.contains(&problem) {
+                found.push(problem);
+            }
+        }
+        let is_cluster_healthy = found.is_empty() && self.witness().is_some();
+        for (node, hold) in self.reported(Cause::is_secondary) {
+            let is_explained = found.iter().any(|(other, _)| *other == node);
+            if !is_explained && (is_cluster_healthy || hold == Hold::Reported(Cause::Stuck)) {
+                found.push((node, hold));
+            }
+        }
+    }
+
+    pub(super) fn step_against(&self, cause: Cause, node: NodeId) -> NextStep {
+        // A member that its peers are in contact with is not waiting for them.
+        let is_up = self.view.node(node).is_some_and(|it| self.presence(it) == Presence::Up);
+        let step = self.procedure(Repair::Fix(cause), node).filter(|_| !(is_up && cause == Cause::NotReady));
+        step.unwrap_or_else(|| {
+            NextStep::say(match cause {
+                Cause::Stuck => format!("the cause is unknown: read the log of {node}, and check its disk and the network from the leader to its peer port"),
+                Cause::NotReady => format!("read the log of {node}: it may be overloaded, or have reached its limit of open files"),
+                _ => format!("the cause is unknown: read the log of {node}"),
+            })
+        })
+    }
+
+    /// What to do about a listed address that belongs to no known member.
+    pub(super) fn endpoint_step(&self) -> Option<NextStep> {
+        self.view.alarms.iter().find_map(|alarm| match &alarm.kind {
+            AlarmKind::Endpoint { address, cause } => self.procedure_at(Repair::Fix(*cause), address),
+            _ => None,
+        })
+    }
+}

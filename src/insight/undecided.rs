@@ -1,0 +1,63 @@
+//! How long a one-shot command must watch a polled cluster. Its first readings often cannot distinguish an outage from a pause.
+
+use std::time::Duration;
+
+use super::evidence::{Evidence, Presence};
+use super::verdict::{ENTRY_WAITS, Verdict, verdict};
+use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
+
+/// The time within which the peers of a member report that they have lost it.
+const PEER_REPORT: Duration = Duration::from_secs(15);
+
+/// The time within which a member that is behind either advances or is reported as stuck.
+const PROGRESS: Duration = Duration::from_secs(7);
+
+/// The longest time to watch before it is known which members are up; zero if that is known now.
+#[must_use]
+pub fn time_to_count_members(view: &ClusterView) -> Duration {
+    let is_pending =
+        |node: &NodeView| node.indirect().is_out_of_reach && node.indirect().peers == Some(PeerContact::Pending);
+    if view.nodes.iter().any(is_pending) { PEER_REPORT } else { Duration::ZERO }
+}
+
+/// The longest time to watch before giving a diagnosis; zero if waiting would add nothing.
+#[must_use]
+pub fn time_to_diagnose(view: &ClusterView) -> Duration {
+    let seen = Evidence::of(view);
+    let elections = |count: u64| Duration::from_micros(seen.patience_us.saturating_mul(count));
+    let awaits_peers = |node: &NodeView| {
+        matches!(node.indirect().peers, Some(PeerContact::Within(_) | PeerContact::Pending))
+            && !matches!(node.failure(), Some(ConnectFailure::Reported(_)))
+            && seen.presence(node) == Presence::Unheard
+    };
+    let may_be_stuck = |node: &NodeView| {
+        node.commit.is_some()
+            && node.commit < seen.leader().and_then(|leader| leader.commit)
+            && node.vitals.applied_per_second.is_none_or(|rate| rate <= 0.0)
+            && seen.troubled().iter().all(|(troubled, _)| *troubled != node.id)
+    };
+    let has_just_lost_leader = |node: &NodeView| {
+        node.leader.is_none()
+            && node.vitals.since_leader_us.is_some()
+            && seen.presence(node) == Presence::Up
+            && !seen.is_leaderless(node)
+    };
+    // Followers keep naming a dead leader until their timers run out.
+    let leader = view.unreachable_leader().and_then(|(id, _)| view.node(id));
+    let may_have_died =
+        leader.is_some_and(|leader| !leader.indirect().is_out_of_reach || !seen.is_heard_by_peers(leader));
+    let is_sealed_member_counted = super::up(view) == Some(view.nodes.len())
+        && view.alarms.iter().any(|alarm| matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::Sealed, .. }));
+    match verdict(view) {
+        _ if !view.is_polled() || !seen.is_known() => Duration::ZERO,
+        Verdict::Stalled { .. } => Duration::ZERO,
+        Verdict::Unknown { .. } if seen.witness().is_none() => elections(2),
+        Verdict::Slow { .. } => elections(ENTRY_WAITS + 1),
+        _ if view.nodes.iter().any(awaits_peers) || is_sealed_member_counted => PEER_REPORT,
+        _ if seen.reporting().any(may_be_stuck) => PROGRESS,
+        _ if may_have_died || seen.leads_without_majority() || seen.reporting().any(has_just_lost_leader) => {
+            elections(3) / 2
+        }
+        _ => Duration::ZERO,
+    }
+}

@@ -1,0 +1,75 @@
+//! Handles polled members that no endpoint reaches, and endpoints that belong to no member.
+
+use super::nodes::Node;
+use crate::model::exchange::ConnectionState;
+use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, EngineInfo, NodeView, Repair, RunState};
+
+/// Adds what the other members report about an unreachable one, and whether the failure to reach it means anything.
+pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed: &[String]) {
+    let (RunState::Unreachable { why, .. }, Some(reach), Some(_)) =
+        (&mut member.run_state, &mut member.reach, &member.label)
+    else {
+        return;
+    };
+    let live = || open.iter().filter(|node| node.is_live());
+    reach.indirect.peers = live().filter_map(|node| node.sighting.state.as_ref()?.contact_with(member.id)).min();
+
+    let discovery_works = open.iter().any(|node| node.polled().is_some() && !listed.contains(&node.address));
+    let is_expected = listed.contains(&reach.address) || (discovery_works && !reach.address.is_empty());
+    let has_responded = reach.age_us.is_some() || matches!(reach.failure, Some(ConnectFailure::Reported(_)));
+    reach.indirect.is_out_of_reach = !is_expected && !has_responded;
+
+    let is_guess = live().filter_map(Node::polled).any(|polled| polled.guessed.contains(&member.id));
+    if is_guess && reach.indirect.is_out_of_reach {
+        *why = format!("its API is not reachable from here ({why} at a guessed address)");
+        reach.failure = None;
+    }
+}
+
+/// The alarms for endpoints that belong to no known member.
+pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, engine: &EngineInfo) -> Vec<Alarm> {
+    if let Some(leader) = leader.filter(|node| node.polled().is_some()) {
+        let endpoints = open.iter().filter(|node| listed.contains(&node.address));
+        return endpoints.filter_map(|endpoint| outside(endpoint, leader, open, engine)).collect();
+    }
+    // While no member list can be read, problems can only be named by address.
+    let any_member = open.iter().find_map(Node::id).filter(|_| open.iter().all(|node| node.configuration().is_none()));
+    let reported = |endpoint: &Node| match &endpoint.sighting.connection {
+        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why, .. } if cause.can_disable() => {
+            let kind = AlarmKind::Endpoint { address: endpoint.address.clone(), cause: *cause };
+            Some(Alarm::of_kind(any_member?, kind, format!("{}: {why}", endpoint.address)))
+        }
+        _ => None,
+    };
+    open.iter().filter_map(reported).collect()
+}
+
+/// The alarm for a listed endpoint that is none of the leader's members.
+fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -> Option<Alarm> {
+    let address = &endpoint.address;
+    let members = leader.configuration()?;
+    if endpoint.id().is_some_and(|id| members.is_member(id))
+        || leader.members().any(|member| member.control_address.as_ref() == Some(address))
+    {
+        return None;
+    }
+    let all_respond =
+        leader.members().all(|member| open.iter().any(|node| node.is_live() && node.id() == Some(member.id)));
+    let (cause, text) = match &endpoint.sighting.connection {
+        // A server need not have a replica of every group.
+        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(Cause::ReplicaStopped)), .. } => return None,
+        ConnectionState::Live => {
+            (Cause::NotMember, format!("{} at {address} is running, but is not a member", endpoint.id()?))
+        }
+        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why, .. } => {
+            (*cause, format!("{address}: {why}"))
+        }
+        ConnectionState::Lost { why, .. } if all_respond => {
+            (Cause::Dropped, format!("{address} is not a member, and does not respond ({why})"))
+        }
+        ConnectionState::Lost { .. } | ConnectionState::Connecting => return None,
+    };
+    // An engine has no procedure for a state that is normal there, such as a server outside one of many groups.
+    engine.procedure(Repair::Fix(cause))?;
+    Some(Alarm::of_kind(leader.id()?, AlarmKind::Endpoint { address: address.clone(), cause }, text))
+}

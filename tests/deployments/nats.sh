@@ -1,0 +1,70 @@
+# shellcheck shell=bash
+# Deployments of NATS, each with the stream ORDERS and one consumer on the first three servers.
+export API_PORT=8222 PEER_PORT=6222
+case $DEPLOYMENT in production | five) user=shop ;; *) user= ;; esac
+
+# start MEMBER [NAME]
+start() {
+  local tls='tls { cert_file: server.crt, key_file: server.key, ca_file: ca.crt }' monitor=https_port tags=()
+  [ "$DEPLOYMENT" = production ] || { tls=; monitor=http_port; }
+  [ "$1" -gt 3 ] || tags+=("low,")
+  [ "$1" -lt 3 ] || tags+=(high)
+  cat >"$1.conf" <<END
+server_name: ${2:-m$1}
+server_tags: [${tags[*]}]
+$monitor: 8222
+$tls
+jetstream { store_dir: d$1, max_file_store: ${LIMIT:-1GB} }
+cluster { name: lab, listen: 10.9.0.$1:6222, routes: [$(seq -s, -f nats://10.9.0.%g:6222 "$MEMBERS")], $tls }
+END
+  [ -z "$user" ] || cat >>"$1.conf" <<END
+accounts {
+  SHOP { jetstream: enabled, users: [{user: shop, password: secret}] }
+  OTHER { jetstream: enabled, users: [{user: other, password: secret}] }
+  SYS { users: [{user: system, password: secret}] }
+}
+system_account: SYS
+END
+  spawn "$1" "$1" nats-server -c "$1.conf"
+}
+
+# monitor MEMBER PATH
+monitor() {
+  local scheme=http
+  [ "$DEPLOYMENT" != production ] || scheme=https
+  on 9 curl -sm 2 --cacert ca.crt "$scheme://10.9.0.$1:8222/$2"
+}
+
+# request MEMBER SUBJECT [BODY [TIMES]]
+request() { on 9 python3 "$TABLES/nats_request.py" "10.9.0.$1" "$user" "${@:2}"; }
+api() { wait_for request "${L:-1}" "\$JS.API.$1" "${2:-}"; }
+
+# stream NAME TAG [REPLICAS [STORAGE]]
+stream() { api "STREAM.CREATE.$1" '{"name":"'"$1"'","placement":{"tags":["'"$2"'"]},"num_replicas":'"${3:-3}"',"storage":"'"${4:-file}"'"}'; }
+
+# publish COUNT: sends messages of 20 kB.
+publish() { request "$L" ORDERS - "$1"; }
+
+is_ready() { prints '"ok"' monitor "$1" healthz; }
+write() { request 1 ORDERS x || request 2 ORDERS x; }
+leader() { monitor 1 jsz | jq -r '.meta_cluster.leader[1:]'; }
+
+# No package has the `nats` program. This sends the request that its `server cluster peer-remove ID` sends.
+nats() { [ "${*:1:3}" = 'server cluster peer-remove' ] && user=system api SERVER.REMOVE '{"peer_id":"'"$4"'"}'; }
+
+deploy() {
+  local n
+  network
+  case $DEPLOYMENT in
+    production) certificate server ca; remember FLAGS "${FLAGS/nats/nats+tls} --tls-ca ca.crt" ;;
+    five) remember MEMBERS 5; remember FLAGS "$FLAGS,10.9.0.4,10.9.0.5" ;;
+    balancer) balance; remember FLAGS '--endpoints nats://10.9.0.9' ;;
+    forwarded) forward_all ;;
+  esac
+  for n in $(seq "$MEMBERS"); do start "$n"; done
+  wait_for all_ready
+  stream ORDERS low
+  api CONSUMER.CREATE.ORDERS.billing '{"stream_name":"ORDERS","config":{"durable_name":"billing"}}'
+  [ "$DEPLOYMENT" != five ] || user=other stream ORDERS high
+  wait_for request 1 ORDERS x 50
+}

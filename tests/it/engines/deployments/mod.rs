@@ -1,0 +1,8 @@
+//! The table of deployments and incidents in `tests/deployments`. See `docs/internals/deployment-table.md`.
+
+mod etcd_3_6;
+#[cfg(target_os = "linux")]
+mod live;
+mod recorded;
+mod replies;
+mod table;

@@ -1,0 +1,131 @@
+//! Checks every row against its recorded replies, without servers.
+
+use raft_tui::engine::attach;
+use raft_tui::engine::kind::EngineKind;
+use raft_tui::insight;
+use raft_tui::recording::{Record, SessionRecorder};
+use raft_tui::session::handle::SessionHandle;
+
+use super::replies::Replies;
+use super::table::{Diagnosis, Row, rows};
+use crate::support::wait::TIMEOUT;
+
+fn check_rows(engine: EngineKind) {
+    let check = |row: &Row| {
+        let replies = Replies::load(row)?;
+        let diagnosis = replies.replay(engine);
+        println!("{}\n{diagnosis}", row.name);
+        row.check(&diagnosis, &replies.roles)
+    };
+    let failures: Vec<_> = rows()
+        .iter()
+        .filter(|row| row.engine == engine)
+        .filter_map(|row| Some(format!("{}: {}", row.name, check(row).err()?)))
+        .collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn etcd_rows_are_diagnosed() {
+    check_rows(EngineKind::Etcd);
+}
+
+#[test]
+fn nats_rows_are_diagnosed() {
+    check_rows(EngineKind::Nats);
+}
+
+#[test]
+fn vault_rows_are_diagnosed() {
+    check_rows(EngineKind::Vault);
+}
+
+#[test]
+fn nomad_rows_are_diagnosed() {
+    check_rows(EngineKind::Nomad);
+}
+
+#[test]
+fn consul_rows_are_diagnosed() {
+    check_rows(EngineKind::Consul);
+}
+
+#[test]
+fn every_deployment_has_a_healthy_row_and_every_incident_a_remedy() {
+    for row in rows() {
+        let (deployment, _) = row.name.rsplit_once('/').unwrap();
+        assert_eq!(Row::named(&format!("{deployment}/healthy")).situation.during, "rolling_restart");
+        assert!(row.situation.exit == 0 || !row.situation.remedy.is_empty(), "{}", row.name);
+    }
+}
+
+#[test]
+fn the_documented_counts_match_the_table() {
+    let all = rows();
+    let incidents: Vec<_> = all.iter().filter(|row| row.situation.exit != 0 || row.situation.is_vague).collect();
+    let named = incidents.iter().filter(|row| !row.situation.is_vague).count();
+    let counts =
+        format!("{} rows are healthy, and {named} of {} incidents", all.len() - incidents.len(), incidents.len());
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/internals/deployment-table.md")).unwrap();
+    assert!(page.contains(&counts), "{counts}");
+}
+
+/// Replays a row after replacing text in its replies, to imitate a release that no package has.
+fn replay_edited(name: &str, edits: &[(&str, &str)]) -> Diagnosis {
+    let row = Row::named(name);
+    let mut replies = Replies::load(&row).expect("the row should be recorded");
+    for (old, new) in edits {
+        let all = replies.calls.values_mut().flatten().filter_map(|call| call.outcome.as_mut()?.1.as_mut().ok());
+        let matching: Vec<_> = all.filter(|reply| reply.body.contains(old)).collect();
+        assert!(!matching.is_empty(), "no reply contains {old}");
+        for reply in matching {
+            reply.body = reply.body.replace(old, new);
+        }
+    }
+    replies.replay(row.engine)
+}
+
+#[test]
+fn vault_without_heartbeat_fields_still_shows_a_lost_majority() {
+    let edits = [("ha_connection_healthy", "a"), ("last_request_forwarding_heartbeat_ms", "b")];
+    for (row, exit) in [("vault/default/healthy", 0), ("vault/default/majority-killed", 2)] {
+        let diagnosis = replay_edited(row, &edits);
+        assert_eq!(diagnosis.exit, exit, "{diagnosis}");
+    }
+}
+
+#[test]
+fn an_old_server_is_named_with_the_oldest_supported_version() {
+    for (engine, field, oldest) in [
+        ("nats", r#""version": ""#, "2.10.17"),
+        ("vault", r#""version":""#, "1.19"),
+        ("nomad", r#""build":""#, "1.7"),
+        ("consul", r#""build":""#, "1.7"),
+    ] {
+        let diagnosis = replay_edited(&format!("{engine}/default/healthy"), &[(field, &format!("{field}0."))]);
+        assert!(diagnosis.check.contains(&format!("is older than {oldest}")), "{diagnosis}");
+    }
+}
+
+#[test]
+fn servers_without_a_report_are_unknown_and_not_down() {
+    let diagnosis = replay_edited("consul/default/healthy", &[(r#""Servers":"#, r#""Other":"#)]);
+    assert!(
+        diagnosis.exit == 1 && diagnosis.check.contains("is unknown") && !diagnosis.check.contains("1/3"),
+        "{diagnosis}"
+    );
+    assert!(diagnosis.why.contains("client_addr") && !diagnosis.why.contains("start"), "{diagnosis}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recording_keeps_what_the_peers_confirmed() {
+    let row = Row::named("vault/balancer-only/healthy");
+    let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row).unwrap().options())).await.unwrap();
+    let view = SessionHandle::take(session).status(TIMEOUT).await;
+    let mut recorder = SessionRecorder::new(1 << 20);
+    recorder.record(0, Record::View(Box::new((*view).clone())));
+    let records = recorder.recording().blocks[0].records().unwrap();
+    let Record::View(replayed) = &records[0].record else { panic!("{records:?}") };
+    assert_eq!((replayed.running(), insight::up(replayed)), (1, Some(3)));
+}

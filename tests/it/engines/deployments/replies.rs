@@ -1,0 +1,237 @@
+//! Records the calls of a diagnosis, and serves them again in virtual time. Everything above the sockets and TLS runs both times.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use hyper::header::HeaderName;
+use raft_tui::cli::headless::check::{self, CheckArguments};
+use raft_tui::cli::headless::why::{self, WhyArguments};
+use raft_tui::engine::attach;
+use raft_tui::engine::kind::{Credentials, EngineKind, EngineOptions};
+use raft_tui::engine::polled::certificate::CertificateStatus;
+use raft_tui::engine::polled::http::{Interceptor, PendingCall, Reply};
+use raft_tui::engine::polled::reading::SourceError;
+use raft_tui::engine::polled::tls::ClientTls;
+use raft_tui::model::ConnectFailure;
+use raft_tui::session::handle::SessionHandle;
+use raft_tui::util::codec::{base64, from_base64};
+use raft_tui::util::sync::lock;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::table::{Diagnosis, Row};
+
+/// The recording continues for this long after the diagnosis, because a replay may take a little longer.
+const MARGIN: Duration = Duration::from_millis(1_500);
+
+/// Everything that the replay of one row needs.
+#[derive(Serialize, Deserialize)]
+pub struct Replies {
+    pub roles: Vec<String>,
+    pub members: u64,
+    pub settings: Settings,
+    /// The calls in their order, by `ADDRESS PATH`.
+    pub calls: BTreeMap<String, Vec<Call>>,
+}
+
+/// [`EngineOptions`] without files and secrets.
+#[derive(Serialize, Deserialize)]
+pub struct Settings {
+    pub addresses: Vec<String>,
+    pub fallback_addresses: Vec<String>,
+    pub has_tls: bool,
+    pub has_password: bool,
+    pub has_token: bool,
+    pub group: Option<String>,
+    pub metrics_port: Option<u16>,
+    pub http_port: Option<u16>,
+    pub election_timeout: Option<Duration>,
+    pub no_discover: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Call {
+    pub began_ms: u64,
+    /// The duration in milliseconds and the result; `None` if the call never ended.
+    pub outcome: Option<(u64, Result<StoredReply, SourceError>)>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct StoredReply {
+    pub status: u16,
+    pub headers: BTreeMap<String, String>,
+    /// In Base64 for gRPC.
+    pub body: String,
+    pub is_new_connection: bool,
+    pub certificate: Option<CertificateStatus>,
+}
+
+fn is_grpc(path: &str) -> bool {
+    path.starts_with("/etcdserverpb")
+}
+
+impl StoredReply {
+    /// Leaves out the statistics of Go and gRPC, which are most of etcd's replies.
+    fn new(path: &str, reply: &Reply) -> Self {
+        let text = String::from_utf8_lossy(&reply.body);
+        let is_kept = |line: &&str| {
+            !["#", "go_", "grpc_", "etcd_debugging_", "etcd_snap_", "\"memstats\""]
+                .iter()
+                .any(|start| line.starts_with(start))
+                && (!line.contains("_bucket{") || line.starts_with("etcd_disk_wal_fsync"))
+        };
+        let headers = reply
+            .headers
+            .iter()
+            .filter(|(name, _)| name.as_str().starts_with("grpc-") || name.as_str().starts_with("x-vault"));
+        Self {
+            status: reply.status.as_u16(),
+            headers: headers
+                .map(|(name, value)| (name.to_string(), value.to_str().unwrap_or_default().to_owned()))
+                .collect(),
+            body: if is_grpc(path) {
+                base64(&reply.body)
+            } else {
+                text.split_inclusive('\n').filter(is_kept).map(str::trim_start).collect()
+            },
+            is_new_connection: reply.is_new_connection,
+            certificate: reply.certificate.clone(),
+        }
+    }
+
+    fn into_reply(self, path: &str) -> Option<Reply> {
+        let headers = self.headers.iter().map(|(name, value)| name.parse::<HeaderName>().ok().zip(value.parse().ok()));
+        Some(Reply {
+            status: self.status.try_into().ok()?,
+            headers: headers.collect::<Option<_>>()?,
+            body: if is_grpc(path) { from_base64(&self.body)?.into() } else { self.body.into() },
+            is_new_connection: self.is_new_connection,
+            certificate: self.certificate,
+        })
+    }
+}
+
+/// Records calls, or replays them if it starts with any.
+pub struct Tape {
+    started: Instant,
+    is_replay: bool,
+    pub calls: Mutex<BTreeMap<String, Vec<Call>>>,
+}
+
+impl Tape {
+    pub fn new(calls: BTreeMap<String, Vec<Call>>) -> Arc<Self> {
+        Arc::new(Self { started: Instant::now(), is_replay: !calls.is_empty(), calls: Mutex::new(calls) })
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
+    }
+
+    async fn record(&self, key: String, path: &str, call: PendingCall<'_>) -> Result<Reply, SourceError> {
+        let began_ms = self.now_ms();
+        let place = {
+            let mut calls = lock(&self.calls);
+            let earlier = calls.entry(key.clone()).or_default();
+            earlier.push(Call { began_ms, outcome: None });
+            earlier.len() - 1
+        };
+        let result = call.await;
+        let stored = result.as_ref().map(|reply| StoredReply::new(path, reply)).map_err(Clone::clone);
+        lock(&self.calls).entry(key).or_default()[place].outcome = Some((self.now_ms() - began_ms, stored));
+        result
+    }
+
+    /// Serves the next recorded call, skipping those that are long overdue. The last one repeats.
+    async fn replay(&self, key: String, path: &str) -> Result<Reply, SourceError> {
+        let call = lock(&self.calls).get_mut(&key).map(|calls| {
+            while calls.len() > 1 && calls[1].began_ms + 1_000 < self.now_ms() {
+                calls.remove(0);
+            }
+            if calls.len() > 1 { calls.remove(0) } else { calls[0].clone() }
+        });
+        let call = call.ok_or_else(|| SourceError::new(ConnectFailure::Other, format!("{key} was not recorded")))?;
+        let Some((took_ms, result)) = call.outcome else { return std::future::pending().await };
+        sleep(Duration::from_millis(took_ms)).await;
+        Ok(result?.into_reply(path).expect("the recording should be valid"))
+    }
+}
+
+impl Interceptor for Tape {
+    fn intercept<'a>(&'a self, address: &'a str, path: &'a str, call: PendingCall<'a>) -> PendingCall<'a> {
+        let key = format!("{address} {path}");
+        if self.is_replay { Box::pin(self.replay(key, path)) } else { Box::pin(self.record(key, path, call)) }
+    }
+}
+
+/// Runs `check` and `why` on one session in this process.
+pub async fn diagnose(engine: EngineKind, options: EngineOptions, members: u64) -> Diagnosis {
+    // Names are global in a process, so two sessions with the same members would rename each other's.
+    static ONE_SESSION: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _turn = ONE_SESSION.lock().await;
+    let wants_groups = options.group.is_none();
+    let spec = engine.attach_spec(options);
+    let groups = || spec.groups().filter(|_| wants_groups);
+    let session = match attach(spec.clone()).await {
+        Ok((session, _)) => SessionHandle::take(session),
+        Err(error) => return Diagnosis { exit: 3, check: error.to_string(), why: error.to_string() },
+    };
+    let [mut checked, mut explained, mut errors] = [const { Vec::new() }; 3];
+    let check_arguments = CheckArguments { expect: members, ..CheckArguments::default() };
+    let why_arguments = WhyArguments::default();
+    let (exit, why_exit) = tokio::join!(
+        check::run(session.open(), groups(), &check_arguments, &mut checked),
+        why::run(session.open(), groups(), &why_arguments, &mut explained, &mut errors)
+    );
+    sleep(MARGIN).await;
+    let [check, why] = [checked, explained].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    Diagnosis { exit: why_exit.and(exit).expect("both commands should succeed") as i32, check, why }
+}
+
+fn unused_tls() -> ClientTls {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    let ca = rcgen::generate_simple_self_signed([]).expect("a certificate");
+    std::fs::write(&file, ca.cert.pem()).expect("the file should be writable");
+    ClientTls::load(file.path(), None).expect("the certificate should load")
+}
+
+impl Replies {
+    pub fn path(row: &Row) -> String {
+        format!("{}/tests/fixtures/deployments/{}.json.lz4", env!("CARGO_MANIFEST_DIR"), row.name.replace('/', "."))
+    }
+
+    pub fn load(row: &Row) -> Result<Self, String> {
+        let file = std::fs::File::open(Self::path(row)).map_err(|error| format!("record it with BLESS=1: {error}"))?;
+        let text =
+            std::io::read_to_string(lz4_flex::frame::FrameDecoder::new(file)).map_err(|error| error.to_string())?;
+        serde_json::from_str(&text).map_err(|error| error.to_string())
+    }
+
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    pub async fn replay(&self, engine: EngineKind) -> Diagnosis {
+        diagnose(engine, self.options(), self.members).await
+    }
+
+    /// Options whose calls get the recorded replies, starting now.
+    pub fn options(&self) -> EngineOptions {
+        let settings = &self.settings;
+        EngineOptions {
+            addresses: settings.addresses.clone(),
+            fallback_addresses: settings.fallback_addresses.clone(),
+            tls: settings.has_tls.then(unused_tls),
+            credentials: settings.has_password.then(|| Credentials {
+                user: "root".into(),
+                password: "unused".into(),
+                password_file: None,
+            }),
+            token: settings.has_token.then(|| "unused".into()),
+            group: settings.group.clone(),
+            metrics_port: settings.metrics_port,
+            http_port: settings.http_port,
+            election_timeout: settings.election_timeout,
+            no_discover: settings.no_discover,
+            interceptor: Some(Tape::new(self.calls.clone())),
+            ..EngineOptions::default()
+        }
+    }
+}

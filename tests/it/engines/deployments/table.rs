@@ -1,0 +1,91 @@
+//! Reads the table, and compares a diagnosis with a row.
+
+use std::collections::BTreeMap;
+
+use raft_tui::engine::kind::EngineKind;
+use serde::Deserialize;
+
+pub const TABLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/deployments");
+
+#[derive(Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Situation {
+    on: Vec<String>,
+    pub setup: String,
+    pub fault: String,
+    pub exit: i32,
+    cause: String,
+    pub is_vague: bool,
+    step: String,
+    never: Vec<String>,
+    pub remedy: String,
+    pub during: String,
+}
+
+pub struct Row {
+    /// `ENGINE/DEPLOYMENT/SITUATION`.
+    pub name: String,
+    pub engine: EngineKind,
+    pub situation: Situation,
+}
+
+/// What `check` and `why` have printed.
+pub struct Diagnosis {
+    pub exit: i32,
+    pub check: String,
+    pub why: String,
+}
+
+impl std::fmt::Display for Diagnosis {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "  {}\n  {}", self.check.split(" | ").next().unwrap_or_default(), self.why.trim())
+    }
+}
+
+pub fn rows() -> Vec<Row> {
+    let mut rows = Vec::new();
+    for engine in EngineKind::ALL {
+        let text = std::fs::read_to_string(format!("{TABLES}/{}.toml", engine.name())).expect("the table should exist");
+        let table: BTreeMap<String, Situation> = toml::from_str(&text).expect("the table should be valid");
+        for (name, situation) in table {
+            let row = |deployment| Row {
+                name: format!("{}/{deployment}/{name}", engine.name()),
+                engine,
+                situation: situation.clone(),
+            };
+            rows.extend(situation.on.iter().map(row));
+        }
+    }
+    rows
+}
+
+impl Row {
+    pub fn named(name: &str) -> Self {
+        rows().into_iter().find(|row| row.name == name).expect("the table should have that row")
+    }
+
+    /// Fails if the diagnosis says something that is wrong at any time during this row.
+    pub fn check_forbidden(&self, diagnosis: &Diagnosis) -> Result<(), String> {
+        let text = diagnosis.to_string();
+        let is_about_data = self.situation.cause.contains("differs");
+        let mut forbidden =
+            self.situation.never.iter().map(String::as_str).chain((!is_about_data).then_some("VIOLATED"));
+        forbidden.find(|part| text.contains(part)).map_or(Ok(()), |part| Err(format!("`{part}` is wrong in\n{text}")))
+    }
+
+    /// `roles` has the numbers of the members `$L`, `$F` and `$G`.
+    pub fn check(&self, diagnosis: &Diagnosis, roles: &[String]) -> Result<(), String> {
+        self.check_forbidden(diagnosis)?;
+        let fill = |text: &String| {
+            ["$L", "$F", "$G"].iter().zip(roles).fold(text.clone(), |text, (role, number)| text.replace(role, number))
+        };
+        let Situation { exit, cause, step, .. } = &self.situation;
+        let [cause, step] = [cause, step].map(fill);
+        let (finding, next) = diagnosis.why.split_once("next: ").unwrap_or((&diagnosis.why, ""));
+        let is_false_alarm = *exit == 0 && (!next.is_empty() || finding.contains(", but "));
+        if diagnosis.exit == *exit && finding.contains(&cause) && next.contains(&step) && !is_false_alarm {
+            return Ok(());
+        }
+        Err(format!("expected exit code {exit}, `{cause}` and the step `{step}` in\n{diagnosis}"))
+    }
+}
