@@ -220,6 +220,8 @@ pub struct SafetyReport<'a> {
 pub struct PolledPosition {
     /// Only positions with the same value are compared.
     pub group: u64,
+    /// Identifies the address that was polled. Each address counts its own epochs.
+    pub route: u64,
     pub epoch: Epoch,
     pub role: Option<Role>,
     pub term: Term,
@@ -383,8 +385,10 @@ impl LiveJudge {
 
     /// Checks a member that reports no log: one leader in a term, and a term and a commit index that never fall while it runs.
     pub fn position(&mut self, node: NodeId, now: &PolledPosition) {
-        let before =
-            self.positions.insert(node, *now).filter(|before| before.epoch == now.epoch && before.group == now.group);
+        let before = self
+            .positions
+            .insert(node, *now)
+            .filter(|before| before.epoch == now.epoch && before.route == now.route && before.group == now.group);
         if before == Some(*now) {
             return;
         }

@@ -29,6 +29,9 @@ pub(super) fn phrase(cause: Cause, names: &str, is_one: bool) -> String {
         Cause::FailedProposals => format!("proposals fail on {names}"),
         Cause::CatchingUp => format!("{names} {is} catching up"),
         Cause::Stuck => format!("{names} {is} behind and not advancing"),
+        Cause::NoRaft => format!("{names} {is} running without Raft"),
+        Cause::Disconnected => format!("{names} {is} running but not connected to the cluster"),
+        Cause::RequestsFail => format!("requests to {names} hang or fail"),
         Cause::Proxy => format!("a proxy responds at the address of {names}"),
         Cause::Unhealthy => format!("the health check of {names} fails"),
     }
@@ -40,7 +43,11 @@ impl Evidence<'_> {
         if let Some(ConnectFailure::Reported(cause)) = node.failure() {
             return vec![cause];
         }
-        let alarms = self.view.alarms.iter().filter(|alarm| alarm.about == node.id && self.reports(node));
+        // The last survivor has no connections either, and is not at fault.
+        let is_survivor = || self.view.nodes.len() > 1 && self.reporting().all(|other| other.id == node.id);
+        let alarms = self.view.alarms.iter().filter(|alarm| {
+            alarm.about == node.id && !(alarm.kind == AlarmKind::Reported(Cause::Disconnected) && is_survivor())
+        });
         alarms
             .filter_map(|alarm| if let AlarmKind::Reported(cause) = alarm.kind { Some(cause) } else { None })
             .collect()

@@ -246,7 +246,11 @@ impl Evidence<'_> {
             };
         }
         let absent = if self.is_halted_for_good() { Some(self.gone()) } else { self.absent_majority() };
+        let disabled = self.reported(Cause::can_disable);
         if absent.is_some() && !view.knows_voters() {
+            if !disabled.is_empty() {
+                return Reason::NobodyCanWin { missing: disabled };
+            }
             return Reason::Alone { nodes: self.reporting().map(|node| node.id).collect() };
         }
         if let Some(missing) = absent {
@@ -257,7 +261,6 @@ impl Evidence<'_> {
             let half = self.half(voters);
             return Reason::TooFewRun { half, run: of - missing.len(), of, needed: of / 2 + 1, missing };
         }
-        let disabled = self.reported(Cause::can_disable);
         let is_intact = |voter| {
             view.node(voter).is_some_and(|node| self.reports(node)) && disabled.iter().all(|(node, _)| *node != voter)
         };
@@ -310,7 +313,7 @@ impl Evidence<'_> {
 
     pub(super) fn hold_of_presence(&self, node: &NodeView) -> Option<Hold> {
         match self.presence(node) {
-            Presence::Down if self.has_not_joined(node) => Some(Hold::NotJoined),
+            Presence::Down if self.has_not_joined(node) => self.disabling_cause(node.id).or(Some(Hold::NotJoined)),
             Presence::Down => Some(Hold::Down),
             Presence::Halted => Some(Hold::Halted),
             Presence::Sealed => Some(Hold::Sealed),

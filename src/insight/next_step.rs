@@ -64,7 +64,11 @@ impl Evidence<'_> {
 
     /// What to do about a reason; `None` if nothing is wrong, or the problem passes by itself.
     pub(super) fn next_step(&self, reason: &Reason) -> Option<NextStep> {
-        let of_nodes = || reason.missing().iter().find_map(|(node, hold)| self.step_for(*node, hold));
+        let of_nodes = || {
+            let (symptoms, causes): (Vec<_>, Vec<_>) =
+                reason.missing().iter().partition(|(_, hold)| matches!(hold, Hold::Leaderless | Hold::NotServing));
+            causes.into_iter().chain(symptoms).find_map(|(node, hold)| self.step_for(*node, hold))
+        };
         let is_past = matches!(reason, Reason::Interrupted { .. } | Reason::InterruptedEarlier { .. });
         match reason {
             _ if is_past => None,
@@ -131,7 +135,7 @@ impl Evidence<'_> {
 
     fn has_lost_majority(&self, missing: &[(NodeId, Hold)]) -> bool {
         let is_wiped = |voter| missing.contains(&(voter, Hold::Excluded { kind: AlarmKind::DataDirectory }));
-        !self.view.members.is_majority(|voter| !is_wiped(voter))
+        self.view.knows_voters() && !self.view.members.is_majority(|voter| !is_wiped(voter))
     }
 
     fn restore_majority(&self, missing: &[(NodeId, Hold)]) -> NextStep {
@@ -329,6 +333,7 @@ impl Evidence<'_> {
             matches!(
                 kind,
                 AlarmKind::Diverged { .. }
+                    | AlarmKind::Reported(Cause::Disconnected)
                     | AlarmKind::OtherCluster { .. }
                     | AlarmKind::Endpoint { .. }
                     | AlarmKind::CertificateExpiry

@@ -12,12 +12,10 @@ const PEER_REPORT: Duration = Duration::from_secs(15);
 /// The time within which a member that is behind either advances or is reported as stuck.
 const PROGRESS: Duration = Duration::from_secs(7);
 
-/// The longest time to watch before it is known which members are up; zero if that is known now.
+/// Like [`time_to_diagnose`], but without waiting for an election to end.
 #[must_use]
 pub fn time_to_count_members(view: &ClusterView) -> Duration {
-    let is_pending =
-        |node: &NodeView| node.indirect().is_out_of_reach && node.indirect().peers == Some(PeerContact::Pending);
-    if view.nodes.iter().any(is_pending) { PEER_REPORT } else { Duration::ZERO }
+    if verdict(view).is_good() { time_to_diagnose(view) } else { Duration::ZERO }
 }
 
 /// The longest time to watch before giving a diagnosis; zero if waiting would add nothing.

@@ -88,6 +88,12 @@ pub enum Cause {
     Unhealthy,
     /// The address is a proxy that hides the members.
     Proxy,
+    /// It responds, but is not configured to run Raft, or has shut it down.
+    NoRaft,
+    /// It runs, and has no connection to the other members.
+    Disconnected,
+    /// Its health check works, but ordinary requests hang or fail.
+    RequestsFail,
 }
 
 impl Cause {
@@ -115,6 +121,9 @@ impl Cause {
             Self::SendFailures => "send-failures",
             Self::FailedProposals => "failed-proposals",
             Self::CatchingUp => "catching-up",
+            Self::NoRaft => "no-raft",
+            Self::Disconnected => "disconnected",
+            Self::RequestsFail => "requests-fail",
             Self::Proxy => "proxy",
             Self::Stuck => "stuck",
             Self::Unhealthy => "unhealthy",
@@ -128,6 +137,8 @@ impl Cause {
             self,
             Self::PeerCertificate
                 | Self::PeerAddress
+                | Self::NoRaft
+                | Self::Disconnected
                 | Self::StorageOff
                 | Self::ReplicaStopped
                 | Self::StorageLimit

@@ -356,11 +356,13 @@ impl Findings {
                 arguments.expect
             ));
         }
+        let why = insight::explain(view).filter(|_| view.is_polled());
+        let is_in_verdict = |id: &_| why.iter().flat_map(|why| why.reason.missing()).any(|(node, _)| node == id);
         let concerns = insight::concerns(view);
         for node in &view.nodes {
             found.add_node(view, node, arguments, concerns.iter().any(|(concerned, _)| *concerned == node.id));
         }
-        found.warnings.extend(concerns.into_iter().map(|(_, words)| words));
+        found.warnings.extend(concerns.into_iter().filter(|(node, _)| !is_in_verdict(node)).map(|(_, words)| words));
         found.warnings.extend(
             insight::flapping(view).map(|times| format!("the leader changed {times} times in the last minute")),
         );

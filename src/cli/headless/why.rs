@@ -59,7 +59,7 @@ impl WhyArguments {
 
 /// Adds the problems of all groups to the explanation of the followed one. Returns the words that go before its sentence.
 fn add_groups(why: &mut Explanation, view: &ClusterView, list: &SurveyResult) -> String {
-    let followed = format!("in {}, ", safe(&view.name));
+    let followed = format!("in {}, ", safe(if view.name.is_empty() { "the default group" } else { &view.name }));
     let list = match list {
         Ok(list) => list,
         Err(error) => {

@@ -55,7 +55,8 @@ pub(super) const PERMISSION_DENIED: u32 = 7;
 const FAILED_PRECONDITION: u32 = 9;
 pub(super) const UNAUTHENTICATED: u32 = 16;
 
-const IF_SILENT: &str = ": it is frozen, overloaded, or waiting for a majority after a restart";
+const IF_SILENT: &str =
+    ": it is frozen, overloaded, or waiting for a majority after a restart (--metrics-port shows which)";
 
 /// What the calls to all members share.
 pub(super) struct Cluster {

@@ -12,7 +12,11 @@ pub(super) const LONG_TIMEOUT: &str = "--command-timeout 15m";
 
 const RENEW: &str = "renew the certificate of {node}; etcd reads the new files without a restart";
 
-const FIXES: [(Cause, &str); 9] = [
+const FIXES: [(Cause, &str); 10] = [
+    (
+        Cause::Disconnected,
+        "read the log of {node}. After a cluster ID mismatch, stop it, move its data directory aside, and start it with --initial-cluster-state existing",
+    ),
     (
         Cause::PeerCertificate,
         "issue a new peer certificate for {node}, valid for its peer URL; etcd reads the new files without a restart",

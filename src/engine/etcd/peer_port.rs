@@ -7,9 +7,8 @@ use tokio::time::{Instant, timeout};
 
 use super::calls::Member;
 use crate::engine::polled::Source;
-use crate::engine::polled::certificate::CertificateStatus;
-use crate::engine::polled::http::{Channel, Protocol};
-use crate::engine::polled::reading::{SourceError, SourceReading};
+use crate::engine::polled::http::{Channel, Protocol, Reply};
+use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec};
 use crate::model::{Cause, ConnectFailure};
 use crate::transport::address::{self, Purpose};
@@ -61,8 +60,8 @@ impl PeerPort {
         listed.map(|member| member.peer_address.clone()).or(default)
     }
 
-    /// Connects to a peer URL, and returns its certificate if it uses TLS.
-    async fn contact(&self, url: &str) -> Result<Option<CertificateStatus>, SourceError> {
+    /// Connects to a peer URL, which shows its certificate if it uses TLS, and otherwise its cluster id.
+    async fn contact(&self, url: &str) -> Result<Reply, SourceError> {
         let peer = authority(url);
         // Another machine's loopback address would lead to this one.
         let is_elsewhere = address::is_loopback(peer) && !address::is_loopback(&self.member.address);
@@ -71,9 +70,9 @@ impl PeerPort {
         }
         let channel = Channel::new(&self.member.cluster.options, peer, Protocol::Http1, "");
         if url.starts_with("https:") {
-            return Ok(channel.inspect_certificate(TIMEOUT).await?.certificate);
+            return channel.inspect_certificate(TIMEOUT).await;
         }
-        channel.without_tls().get("/version", TIMEOUT).await.map(|_| None)
+        channel.without_tls().get("/members", TIMEOUT).await
     }
 
     /// Finds the member's real peer URL after the listed one has failed. Another member's URL must work, or else the failure
@@ -95,7 +94,7 @@ impl PeerPort {
         let mut reading = SourceReading::default();
         let peer = authority(url);
         let not_ready = (Cause::NotReady, NOT_READY.to_owned());
-        let certificate = match self.contact(url).await {
+        let certificate = match self.contact(url).await.map(|reply| reply.certificate) {
             Ok(Some(certificate)) => certificate,
             Ok(None) => return Ok(SourceReading { if_silent: is_silent.then_some(not_ready), ..reading }),
             Err(error) => {
@@ -120,17 +119,37 @@ impl PeerPort {
         Ok(reading)
     }
 
+    /// Checks whether a member that has never joined is running.
+    async fn probe_newcomer(&self, own_url: &str, newcomer: ListedMember) -> Option<(String, Cause, String)> {
+        let cluster_id = |reply: Reply| Some(reply.headers.get("x-etcd-cluster-id")?.to_str().ok()?.to_owned());
+        let theirs = cluster_id(self.contact(&newcomer.peer_address).await.ok()?);
+        let evidence = match theirs.zip(self.contact(own_url).await.ok().and_then(cluster_id)) {
+            Some((theirs, ours)) if theirs != ours => {
+                format!("its peer port reports the cluster ID {theirs} instead of {ours}")
+            }
+            Some(_) | None => "its peer port responds".to_owned(),
+        };
+        Some((newcomer.id, Cause::Disconnected, evidence))
+    }
+
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
         let Some(url) = self.url().await else { return Ok(SourceReading::default()) };
         let is_silent = self.member.is_silent();
+        let newcomer = self.member.cluster.members.borrow().iter().find(|member| member.has_never_started).cloned();
         if let Some(last) = &self.last {
-            let has_problem = last.result.as_ref().is_ok_and(|reading| !reading.problems.is_empty());
-            let interval = if is_silent || has_problem { TROUBLED_INTERVAL } else { INTERVAL };
+            let has_problem = last
+                .result
+                .as_ref()
+                .is_ok_and(|reading| !reading.problems.is_empty() || !reading.peer_problems.is_empty());
+            let interval = if is_silent || has_problem || newcomer.is_some() { TROUBLED_INTERVAL } else { INTERVAL };
             if last.url == url && last.was_silent == is_silent && last.at.elapsed() < interval {
                 return last.result.clone();
             }
         }
-        let result = self.probe(&url, is_silent).await;
+        let mut result = self.probe(&url, is_silent).await;
+        if let (Ok(reading), Some(newcomer)) = (&mut result, newcomer) {
+            reading.peer_problems.extend(self.probe_newcomer(&url, newcomer).await);
+        }
         self.last = Some(Probe { url, at: Instant::now(), was_silent: is_silent, result: result.clone() });
         result
     }

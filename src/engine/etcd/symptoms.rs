@@ -10,6 +10,8 @@ use crate::util::units::{duration, size};
 /// A counter must rise between each two of this many pages, so that a single burst is not a finding.
 const PAGES: usize = 3;
 
+const MANY_REQUESTS: f64 = 30.0;
+const LARGE_REPLIES_BYTES: f64 = 1e7;
 const DESCRIPTORS_FRACTION: f64 = 0.8;
 const SLOW_COMMIT_SECONDS: f64 = 0.25;
 /// A round trip is slow from this fraction of the election timeout, which is 150 ms by default.
@@ -36,6 +38,7 @@ struct Page {
     is_defragmenting: bool,
     failed_proposals: f64,
     slow_requests: f64,
+    client_bytes: f64,
     send_failures: BTreeMap<String, f64>,
     commits: Total,
     round_trips: BTreeMap<String, Total>,
@@ -55,6 +58,7 @@ impl Page {
                 "process_resident_memory_bytes" => page.resident_bytes = sample.whole(),
                 "etcd_disk_defrag_inflight" => page.is_defragmenting = value > 0.0,
                 "etcd_server_proposals_failed_total" => page.failed_proposals = value,
+                "etcd_network_client_grpc_sent_bytes_total" => page.client_bytes = value,
                 "etcd_server_slow_apply_total" => page.slow_requests = value,
                 "etcd_disk_backend_commit_duration_seconds_sum" => page.commits.seconds = value,
                 "etcd_disk_backend_commit_duration_seconds_count" => page.commits.count = value,
@@ -129,7 +133,10 @@ impl Symptoms {
         if let Some(seconds) = commit.filter(|seconds| *seconds > SLOW_COMMIT_SECONDS) {
             found.push((Cause::SlowCommits, format!("a backend commit takes {}", time(seconds))));
         }
-        if let Some(count) = self.steady_rise(|page| page.slow_requests) {
+        // The reads of health checks count too, and are slow for many other reasons.
+        let is_from_clients =
+            |count: &f64| *count >= MANY_REQUESTS || page.client_bytes - oldest.client_bytes > LARGE_REPLIES_BYTES;
+        if let Some(count) = self.steady_rise(|page| page.slow_requests).filter(is_from_clients) {
             let memory =
                 page.resident_bytes.map(|bytes| format!(", and it uses {} of memory", size(bytes))).unwrap_or_default();
             found.push((Cause::SlowRequests, format!("{count} recent requests took too long{memory}")));
@@ -172,11 +179,12 @@ mod tests {
             ("etcd_server_slow_apply_total $", Cause::SlowRequests),
             ("etcd_network_peer_sent_failures_total{To=\"a\"} $", Cause::SendFailures),
         ] {
-            assert_eq!(causes(line, &[1, 5, 9]), [cause]);
+            assert_eq!(causes(line, &[1, 50, 90]), [cause]);
             for values in [[90, 90, 90], [1, 90, 90], [90, 1, 2]] {
                 assert_eq!(causes(line, &values), []);
             }
         }
+        assert_eq!(causes("etcd_server_slow_apply_total $", &[1, 5, 9]), [], "health checks explain so few");
         assert_eq!(causes("etcd_network_peer_sent_failures_total{To=\"down\"} $", &[1, 5, 9]), []);
     }
 

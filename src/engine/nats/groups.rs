@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep_until};
 
-use super::META;
 use super::monitor::{Group, Monitor};
 use super::read::{RaftzGroup, peer_id};
+use super::{META, NO_JETSTREAM};
 use crate::engine::kind::EngineOptions;
 use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
@@ -49,6 +49,9 @@ impl Server {
         }
         if !groups.contains_key(META) {
             self.monitor.check_enabled().await?;
+        }
+        if groups.is_empty() {
+            return Err(SourceError::reported(Cause::NoRaft, NO_JETSTREAM));
         }
         if groups.keys().any(|group| group != META && !self.names.contains_key(group)) {
             let named = |group: Group| (group.raft_name.clone(), group.name());

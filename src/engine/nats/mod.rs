@@ -42,6 +42,8 @@ const OLDEST_VERSION: &str = "2.10.17";
 /// The group that holds the definitions of all streams and consumers.
 const META: &str = "_meta_";
 
+const NO_JETSTREAM: &str = "it is not part of a JetStream cluster";
+
 fn track_spec(options: &EngineOptions) -> TrackSpec {
     TrackSpec::new("NATS", options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
 }
@@ -76,6 +78,15 @@ fn info() -> EngineInfo {
         Procedure::fix(
             Cause::CatchingUp,
             "wait for {node} to catch up, and restart no other replica meanwhile. If that takes too long, check its bandwidth and disk",
+        ),
+        Procedure::fix(Cause::NoRaft, "restore the `jetstream` block in the configuration of {node}, and restart it"),
+        Procedure::fix(
+            Cause::Disconnected,
+            "read the log of {node} for route errors, and check its cluster name, routes, credentials and certificates, and the firewall on the cluster port",
+        ),
+        Procedure::fix(
+            Cause::Unhealthy,
+            "read the log of {node} about the stream that /healthz names, and check its disk. A restart makes it recover its replicas from the others",
         ),
     ];
     EngineInfo { name: "NATS".to_owned(), procedures }

@@ -19,7 +19,7 @@ pub type Raftz = BTreeMap<String, BTreeMap<String, RaftzGroup>>;
 pub struct RaftzGroup {
     pub(super) id: String,
     state: String,
-    quorum_needed: usize,
+    pub(super) quorum_needed: usize,
     pub(super) committed: u64,
     applied: u64,
     pub(super) leader: Option<String>,
@@ -81,12 +81,14 @@ pub fn peer_id(name: &str) -> String {
 }
 
 impl RaftzGroup {
-    fn problems(&self) -> Vec<(Cause, String)> {
+    fn problems(&self, routes: Option<&BTreeSet<String>>) -> Vec<(Cause, String)> {
         let log_error =
             self.wal_error.as_ref().map(|error| (Cause::LogError, format!("its log has the error {error}")));
         let catching_up = (self.catching_up || self.paused)
             .then(|| (Cause::CatchingUp, "it is copying missed messages from the leader".to_owned()));
-        log_error.into_iter().chain(catching_up).collect()
+        let is_alone = self.quorum_needed > 1 && routes.is_some_and(BTreeSet::is_empty);
+        let alone = is_alone.then(|| (Cause::Disconnected, "it has no route to any other server".to_owned()));
+        log_error.into_iter().chain(alone).chain(catching_up).collect()
     }
 
     /// The reading of the server `name`. `routes` is `None` if peers may also be behind gateways or leaf nodes.
@@ -151,7 +153,7 @@ impl RaftzGroup {
         };
         SourceReading {
             peers: peers().filter_map(|(id, _)| contact(id)).collect(),
-            problems: self.problems(),
+            problems: self.problems(routes),
             member: Some(self.id.clone()),
             position: Some(position),
             applied: Some(self.applied),

@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use super::META;
 use super::monitor::{Group, Monitor, Settings};
 use super::read::{RaftzGroup, Routez, peer_id};
+use super::{META, NO_JETSTREAM};
 use crate::engine::kind::EngineOptions;
 use crate::engine::polled::Source;
 use crate::engine::polled::reading::{CounterSample, SourceError, SourceReading};
@@ -141,7 +141,7 @@ impl Server {
         let error = |why: String| SourceError::reported(Cause::ReplicaStopped, why);
         self.monitor.check_enabled().await?;
         if wanted == META {
-            return Err(SourceError::new(ConnectFailure::Other, "it is not part of a JetStream cluster"));
+            return Err(SourceError::reported(Cause::NoRaft, NO_JETSTREAM));
         }
         self.cluster.look_up(wanted, self.previous.take().is_some()).await.map_err(error)?;
         self.state().await?.ok_or_else(|| error(format!("it has no replica of `{wanted}`, or that is not replicated")))
@@ -175,6 +175,8 @@ impl Server {
         let mut reading =
             state.reading(&routez.server_name, settings.has_only_routes.then(|| routez.connected()).as_ref());
         reading.group = Some(group);
+        // Until it has met them, a server does not know its peers.
+        reading.members.take_if(|members| members.len() < state.quorum_needed);
         reading.counters = Some(CounterSample {
             started_unix_ms: settings.started_unix_ms,
             uptime_us: settings.uptime.map(|uptime| (uptime + read_at.elapsed()).as_micros() as u64),
@@ -183,7 +185,10 @@ impl Server {
         });
         // The metadata group of a supercluster spans clusters with different names.
         let cluster = if settings.has_only_routes { &settings.cluster } else { "nats" };
-        let reading = reading.of_cluster(format!("{cluster}:{wanted}"));
+        // Without a route, a different name is more likely a wrong setting than a second cluster.
+        let is_named =
+            !routez.routes.is_empty() || !settings.has_only_routes || self.cluster.options.addresses.len() == 1;
+        let reading = if is_named { reading.of_cluster(format!("{cluster}:{wanted}")) } else { reading };
         Ok(reply.complete(SourceReading { version: Some(settings.version), warning: settings.sync_warning, ..reading }))
     }
 }

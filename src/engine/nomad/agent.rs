@@ -185,13 +185,16 @@ impl Agent {
         self.id.clone_from(&reading.member);
         lock(&self.cluster.known).responded_at.extend(self.id.clone().map(|id| (id, Instant::now())));
         reading.peers = self.ask_autopilot(&reading).await.unwrap_or_default();
+        self.autopilot.progress.apply(&mut reading);
 
         let mut known = lock(&self.cluster.known);
         known.names.extend(self.id.clone().zip(reading.name.clone()));
         for member in reading.members.iter_mut().flatten() {
             member.name.clone_from(known.names.get(&member.id).unwrap_or(&member.peer_address));
         }
-        known.members = reading.members.clone().unwrap_or_default();
+        if let Some(members) = reading.members.as_ref().filter(|members| !members.is_empty()) {
+            known.members.clone_from(members);
+        }
         Ok(reading)
     }
 }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::engine::polled::json::go_duration;
+use crate::engine::polled::progress::ReportedProgress;
 use crate::model::PeerContact;
 
 /// The age that a changed value may already have: autopilot asks every 2 s, and the console reads its report every second.
@@ -23,7 +24,10 @@ struct Sample {
 }
 
 #[derive(Default)]
-pub(super) struct Autopilot(BTreeMap<String, Sample>);
+pub(super) struct Autopilot {
+    samples: BTreeMap<String, Sample>,
+    pub(super) progress: ReportedProgress,
+}
 
 impl Autopilot {
     /// Takes in the servers of one report.
@@ -31,7 +35,11 @@ impl Autopilot {
         if servers.is_empty() {
             return BTreeMap::new();
         }
-        let mut before = std::mem::take(&mut self.0);
+        let followers = servers.iter().filter(|server| server["Leader"] != true);
+        self.progress.update(
+            followers.filter_map(|it| Some((it["ID"].as_str()?.to_owned(), it["LastIndex"].as_u64()?))).collect(),
+        );
+        let mut before = std::mem::take(&mut self.samples);
         let mut contacts = BTreeMap::new();
         for server in servers {
             let Some((id, last_contact)) = server["ID"].as_str().zip(server["LastContact"].as_str()) else { continue };
@@ -55,7 +63,7 @@ impl Autopilot {
                 PeerContact::Pending
             };
             contacts.insert(id.to_owned(), contact);
-            self.0.insert(id.to_owned(), sample);
+            self.samples.insert(id.to_owned(), sample);
         }
         contacts
     }

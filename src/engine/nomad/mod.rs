@@ -16,6 +16,8 @@ use super::polled::track::TrackSpec;
 use crate::model::{Cause, EngineInfo, Procedure, Repair};
 use agent::{Agent, Cluster};
 
+const JOIN: &str = "check that {node} has the same gossip key (`encrypt` and its keyring files), region or datacenter, CA and bootstrap_expect as the others, and can reach its retry_join addresses; its log names the error. Then restart it";
+
 /// What differs between the two.
 pub(super) struct Product {
     name: &'static str,
@@ -76,7 +78,7 @@ pub(super) fn engine(product: &'static Product, options: EngineOptions) -> Forei
         ),
         Procedure::new(
             Repair::Recover,
-            "stop the remaining servers, list them in raft/peers.json, and start them again; {node} has the newest log",
+            "stop the remaining servers, list them in raft/peers.json, and start them again; {node} has the newest log (docs/guide/vault-nomad-consul.md has the path and the format)",
             None,
         ),
         Procedure::new(
@@ -95,15 +97,17 @@ pub(super) fn engine(product: &'static Product, options: EngineOptions) -> Forei
         Procedure::new(Repair::Renew, "renew the certificate of {node}, and reload the agent", None),
         Procedure::fix(
             Cause::PeerAddress,
-            "give {node} and any other moved server its former address. If that is impossible and no server leads, stop all of them, list all with their ids and new addresses in raft/peers.json on each, and start them",
+            "give {node} and any other moved server its former address. If that is impossible and no server leads, stop all of them, list all with their ids and new addresses in raft/peers.json on each, and start them (docs/guide/vault-nomad-consul.md has the path and the format)",
         ),
-        Procedure::fix(
-            Cause::NotMember,
-            "restart {node}, so that it joins again; check its retry_join addresses and its log",
-        ),
+        Procedure::fix(Cause::NotMember, JOIN),
         Procedure::fix(
             Cause::Dropped,
             "start the server at {node}, which joins again by itself; autopilot removes dead servers. If it was retired, take it out of --endpoints",
+        ),
+        Procedure::fix(Cause::Disconnected, JOIN),
+        Procedure::fix(
+            Cause::Stuck,
+            "{node} is in contact with the leader but stores no entries: check whether its disk is full or failing, and read its log",
         ),
     ];
     let connect = move || {

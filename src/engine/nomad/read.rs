@@ -49,8 +49,8 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         Some("Leader") => Role::Leader,
         Some("Follower") => Role::Follower,
         Some("Candidate") => Role::Candidate,
-        Some(_) => return Err(SourceError::new(ConnectFailure::Other, "its Raft has shut down")),
-        None => return Err(SourceError::new(ConnectFailure::Other, "it is a client agent: name a server").lasting()),
+        Some(_) => return Err(SourceError::reported(Cause::NoRaft, "its Raft has shut down")),
+        None => return Err(SourceError::reported(Cause::NoRaft, "it is a client agent: name a server").lasting()),
     };
     let members = members(raft["latest_configuration"].as_str().unwrap_or_default());
     // A leader that has moved is followed at an address that the configuration does not list.
@@ -61,9 +61,16 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
     };
     let leader = members.iter().find(is_leader);
     let multiplied = reply["config"]["Server"]["RaftMultiplier"].as_u64().map(|times| times.clamp(1, 10) * 1_000_000);
+    let not_joined = members.is_empty().then(|| {
+        let text = |value: &Value| value.as_str().unwrap_or("unknown").to_owned();
+        let gossip = text(&stats.get("serf_lan").unwrap_or_else(|| &stats["serf"])["members"]);
+        let settings = format!("{place} {}, bootstrap_expect {}", text(&tags[place]), text(&tags["expect"]));
+        (Cause::Disconnected, format!("it has never joined a Raft cluster ({settings}, members in gossip: {gossip})"))
+    });
+    // A leader corrects the address by itself.
+    let moved = wrong_address(member, &members).filter(|_| has_no_leader);
     let reading = SourceReading {
-        // A leader corrects the address by itself.
-        problems: Vec::from_iter(wrong_address(member, &members).filter(|_| has_no_leader)),
+        problems: not_joined.into_iter().chain(moved).collect(),
         member: Some(tags["id"].as_str().ok_or_else(|| SourceError::malformed("the server has no id"))?.to_owned()),
         name: member["Name"].as_str().map(str::to_owned),
         version: tags["build"].as_str().and_then(|build| build.split(':').next()).map(str::to_owned),

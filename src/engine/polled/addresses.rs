@@ -77,7 +77,8 @@ impl MemberAddresses {
         {
             return None;
         }
-        let is_free = |address: &String| self.identified.get(address).is_none_or(String::is_empty);
+        let is_free =
+            |address: &String| self.identified.get(address).is_none_or(|id| all.iter().all(|other| other.id != *id));
         if let Some(given) = self.given.iter().find(|given| address::host(given) == host && is_free(given)) {
             return Some(Location::known(given));
         }

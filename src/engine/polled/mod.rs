@@ -10,6 +10,7 @@ pub mod directory;
 pub mod http;
 pub mod json;
 pub(super) mod operable;
+pub(super) mod progress;
 pub(super) mod prometheus;
 pub mod reading;
 pub mod snapshot;

@@ -24,6 +24,8 @@ pub struct SourceReading {
     pub peers: BTreeMap<String, PeerContact>,
     /// Problems of this member, each with its evidence.
     pub problems: Vec<(Cause, String)>,
+    /// Problems of other members, each after the id of that member.
+    pub peer_problems: Vec<(String, Cause, String)>,
     /// Ignore `problems` unless the other calls reach this member. Behind a load balancer they may not.
     pub only_for: Option<String>,
     /// The likely cause if the member's other calls time out. Otherwise it is not a problem.

@@ -10,13 +10,15 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout};
 
-use super::{HEARTBEAT_US, read};
+use super::HEARTBEAT_US;
+use super::read::{self, OwnState};
 use crate::engine::kind::EngineOptions;
 use crate::engine::polled::http::Channel;
 use crate::engine::polled::json::TIMEOUT;
-use crate::engine::polled::reading::{ListedMember, SourceError};
+use crate::engine::polled::progress::ReportedProgress;
+use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::token::BearerToken;
-use crate::model::{ConnectFailure, PeerContact};
+use crate::model::{Cause, ConnectFailure, PeerContact};
 use crate::transport::address;
 use crate::transport::resolve::resolve;
 use crate::util::sync::lock;
@@ -55,6 +57,11 @@ pub(super) struct List {
     pub(super) ages_us: BTreeMap<String, u64>,
     pub(super) error: Option<SourceError>,
     tried_at: Option<Instant>,
+    /// How many attempts in a row the active member has left unanswered, or failed with an internal error.
+    failures: u32,
+    progress: ReportedProgress,
+    /// A member that runs at another cluster address than Raft has for it, with that address.
+    moved: Option<(ListedMember, String)>,
 }
 
 /// Whether two addresses lead to one host.
@@ -107,7 +114,29 @@ impl List {
         join_all(matches).await.into_iter().flatten().next()
     }
 
-    pub(super) fn peers(&self) -> BTreeMap<String, PeerContact> {
+    /// Adds what the active member reports about the others.
+    pub(super) async fn add_peers(&self, reading: &mut SourceReading) {
+        reading.peers = self.peers();
+        self.progress.apply(reading);
+        if let Some((ListedMember { id, peer_address: listed, .. }, real)) = &self.moved
+            && (port(listed) != port(real) || !is_same_host(listed, real).await)
+        {
+            reading.peer_problems.push((
+                id.clone(),
+                Cause::PeerAddress,
+                format!("it runs at {real}, but the Raft configuration lists {listed}"),
+            ));
+        }
+    }
+
+    /// The problem of an active member that passes its health check, but serves no requests with a token.
+    pub(super) fn active_problem(&self) -> Option<(Cause, String)> {
+        (self.failures > 1).then(|| {
+            (Cause::RequestsFail, "its health check responds, but requests with a token time out or fail".to_owned())
+        })
+    }
+
+    fn peers(&self) -> BTreeMap<String, PeerContact> {
         let since_us = self.tried_at.map_or(0, |at| at.elapsed().as_micros() as u64);
         let contact = |age_us: u64| {
             if age_us > 2 * HEARTBEAT_US {
@@ -127,6 +156,17 @@ impl List {
         self.leader = autopilot["data"]["leader"].as_str().map(str::to_owned);
         self.ages_us = listed.iter().filter_map(|(member, age_us)| Some((member.id.clone(), (*age_us)?))).collect();
         let former = std::mem::replace(&mut self.members, listed.into_iter().map(|(member, _)| member).collect());
+        self.progress.update(read::standby_indices(autopilot));
+        // A member that reports to autopilot is unsealed, and so must be one of the servers in `ha_status`.
+        let is_unmatched = |it: &&mut ListedMember| {
+            it.address.is_none() && self.ages_us.get(&it.id).is_some_and(|us| *us < 2 * HEARTBEAT_US)
+        };
+        if let [(cluster_address, api_address)] = &read::unlisted(ha_status, &self.members)[..]
+            && let [member] = &mut self.members.iter_mut().filter(is_unmatched).collect::<Vec<_>>()[..]
+        {
+            member.address.clone_from(api_address);
+            self.moved = Some((member.clone(), cluster_address.clone()));
+        }
         let mut seen = BTreeSet::new();
         self.shared.extend(
             self.members
@@ -159,6 +199,9 @@ impl Cluster {
         if reply.as_ref().is_ok_and(|reply| reply.status == StatusCode::TOO_MANY_REQUESTS) {
             return Err(SourceError::new(ConnectFailure::Other, RATE_LIMITED).lasting());
         }
+        if reply.as_ref().is_ok_and(|reply| reply.status == StatusCode::INTERNAL_SERVER_ERROR) {
+            return Err(SourceError::reported(Cause::RequestsFail, "cannot read the member list: HTTP status 500"));
+        }
         reply.and_then(|reply| reply.json()).map_err(|error| match error.failure {
             ConnectFailure::Denied => denied(),
             failure => SourceError::new(failure, format!("cannot read the member list: {}", error.why)),
@@ -170,15 +213,15 @@ impl Cluster {
         let was_refused = list.error.as_ref().is_some_and(|error| error.is_lasting);
         let interval = match &list.error {
             Some(_) if was_refused => REFUSED_INTERVAL,
-            // A member that has just become active can end the errors of an election.
-            Some(_) if is_newly_active => Duration::ZERO,
+            // A member that has just become active can end the errors of an election. One failure may be an accident.
+            Some(_) if is_newly_active || list.failures == 1 => Duration::ZERO,
             Some(_) | None => INTERVAL,
         };
         (was_refused && self.token.reload()) || list.tried_at.is_none_or(|at| at.elapsed() >= interval)
     }
 
     /// Reads the list through a member of this cluster; a standby forwards the calls. The previous members stay if that fails.
-    pub(super) async fn read_list(&self, channel: &mut Channel, cluster_id: Option<&String>) {
+    pub(super) async fn read_list(&self, channel: &mut Channel, state: &OwnState) {
         let replies = async {
             let autopilot = self.get(channel, "/v1/sys/storage/raft/autopilot/state").await?;
             Ok((autopilot, self.get(channel, "/v1/sys/ha-status").await?))
@@ -187,11 +230,17 @@ impl Cluster {
         let mut list = lock(&self.list);
         list.tried_at = Some(Instant::now());
         list.leader = None;
+        list.moved = None;
         list.ages_us.clear();
         if let Ok((autopilot, ha_status)) = &replies {
-            list.cluster_id = cluster_id.cloned();
+            list.cluster_id.clone_from(&state.health.cluster_id);
             list.update(autopilot, ha_status);
         }
         list.error = replies.err();
+        let has_failed = list
+            .error
+            .as_ref()
+            .is_some_and(|error| matches!(error.failure, ConnectFailure::NoAnswer | ConnectFailure::Reported(_)));
+        list.failures = if has_failed && state.is_active() { list.failures.saturating_add(1) } else { 0 };
     }
 }

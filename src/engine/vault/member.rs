@@ -95,7 +95,17 @@ impl Member {
             unsealed().filter(|(_, other)| other.health.cluster_id == state.health.cluster_id).count()
         };
         if let Some((place, state)) = unsealed().max_by_key(|(_, state)| (support(state), state.is_active())) {
-            cluster.read_list(&mut members[place].channel, state.health.cluster_id.as_ref()).await;
+            // A load balancer may pass a call to a member that has just been sealed.
+            for _ in 0..RECONNECTS {
+                cluster.read_list(&mut members[place].channel, state).await;
+                if lock(&cluster.list)
+                    .error
+                    .as_ref()
+                    .is_none_or(|error| error.is_lasting || error.failure != ConnectFailure::Other)
+                {
+                    break;
+                }
+            }
             let mut list = lock(&cluster.list);
             list.cluster_id.clone_from(&state.health.cluster_id);
             let active = list.leader.clone().or_else(|| state.is_active().then(|| members[place].address.clone()));
@@ -169,7 +179,7 @@ impl Member {
             }
         };
         reading.is_shared_address |= list.shared.contains(&self.address);
-        reading.peers = list.peers();
+        list.add_peers(&mut reading).await;
         if let Some(position) =
             reading.position.as_mut().filter(|position| position.has_lease && position.leader == list.leader)
         {
@@ -204,9 +214,10 @@ impl Member {
         let lacks_active = self.confirmed_active(&state).is_none();
         let may_list = state.is_active() || (!state.health.sealed && lacks_active);
         if may_list && cluster.is_list_due(state.is_active() && lacks_active) {
-            cluster.read_list(&mut self.channel, cluster_id).await;
+            cluster.read_list(&mut self.channel, &state).await;
         }
         let list = lock(&cluster.list).clone();
+        let problem = list.active_problem().filter(|_| state.is_active());
         let mut reading = if list.members.is_empty() {
             self.read_unlisted(&state, list.error).await
         } else {
@@ -217,6 +228,7 @@ impl Member {
         if let Some(id) = reading.member.clone().filter(|_| state.is_active()) {
             lock(&cluster.active).insert(cluster_id.cloned(), (id, Instant::now()));
         }
+        reading.problems.extend(problem);
         reading.warning = reading.warning.or_else(|| self.rate_limited_at.map(|_| RATE_LIMITED.to_owned()));
         Ok(reply.complete(reading))
     }

@@ -61,6 +61,14 @@ pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
             Cause::NotMember,
             "if {node} was retired, stop it and take it out of --endpoints. Otherwise stop it, move its data directory aside, and start, join and unseal it",
         ),
+        Procedure::fix(
+            Cause::RequestsFail,
+            "read the log of {node}, and check its audit devices: Vault serves no request that it cannot audit. Otherwise check its disk and load",
+        ),
+        Procedure::fix(
+            Cause::PeerAddress,
+            "restart {node} with its former cluster_addr, and unseal it. If that address is gone, remove {node} and join it again with an empty data directory",
+        ),
     ];
     let connect = move || {
         let cluster = Arc::new(Cluster::new(options.clone()));

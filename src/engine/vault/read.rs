@@ -1,5 +1,7 @@
 //! Translates Vault's replies. A listener may redact addresses, names and versions, so an absent field proves nothing.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -65,7 +67,7 @@ impl OwnState {
         }
         let leader = &self.leader;
         if leader["ha_enabled"] == false || (leader["is_self"] == true && leader["raft_committed_index"].is_null()) {
-            return Err(SourceError::new(ConnectFailure::Other, "it does not use integrated storage (Raft)").lasting());
+            return Err(SourceError::reported(Cause::NoRaft, "it does not use integrated storage (Raft)").lasting());
         }
         Ok(())
     }
@@ -134,4 +136,19 @@ pub(super) fn members(autopilot: &Value, ha_status: &Value) -> Vec<(ListedMember
         )
     };
     autopilot["data"]["servers"].as_object().into_iter().flatten().map(member).collect()
+}
+
+/// The last index that each standby has reported to autopilot.
+pub(super) fn standby_indices(autopilot: &Value) -> BTreeMap<String, u64> {
+    let standbys =
+        autopilot["data"]["servers"].as_object().into_iter().flatten().filter(|(_, it)| it["status"] != "leader");
+    standbys.filter_map(|(id, server)| Some((id.clone(), server["last_index"].as_u64()?))).collect()
+}
+
+/// The cluster and API addresses of the running servers whose cluster address belongs to none of `members`.
+pub(super) fn unlisted(ha_status: &Value, members: &[ListedMember]) -> Vec<(String, Option<String>)> {
+    let nodes = ha_status["data"]["nodes"].as_array().into_iter().flatten();
+    let addresses =
+        nodes.filter_map(|node| Some((authority(&node["cluster_address"])?, authority(&node["api_address"]))));
+    addresses.filter(|(cluster, _)| members.iter().all(|member| member.peer_address != *cluster)).collect()
 }

@@ -56,8 +56,11 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
     let all_respond =
         leader.members().all(|member| open.iter().any(|node| node.is_live() && node.id() == Some(member.id)));
     let (cause, text) = match &endpoint.sighting.connection {
-        // A server need not have a replica of every group.
-        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(Cause::ReplicaStopped)), .. } => return None,
+        // A listed server need not run Raft, or have a replica of every group.
+        ConnectionState::Lost {
+            failure: Some(ConnectFailure::Reported(Cause::ReplicaStopped | Cause::NoRaft)),
+            ..
+        } => return None,
         ConnectionState::Live => {
             (Cause::NotMember, format!("{} at {address} is running, but is not a member", endpoint.id()?))
         }

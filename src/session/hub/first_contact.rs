@@ -74,7 +74,9 @@ impl Hub {
             let (agreeing, listed) =
                 all.iter().map(|node| other_clusters::support(node, all)).max().unwrap_or_default();
             let limit = if listed < all.len() { UNLISTED_WITHIN } else { OTHERS_WITHIN };
-            if agreeing > all.len() / 2 || self.clock.now() >= began + limit {
+            // Later, nothing waits for a polled server that is not a member, although that is a finding.
+            let awaits_outsider = listed < all.len() && all.iter().any(|node| node.polled().is_some());
+            if (agreeing > all.len() / 2 && !awaits_outsider) || self.clock.now() >= began + limit {
                 break;
             }
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;

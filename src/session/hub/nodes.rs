@@ -209,11 +209,14 @@ impl Nodes {
         }
         // Who was greeted long ago, or lags, may still name nodes that were removed since.
         let now = self.configuration.clone().unwrap_or_else(Configuration::unknown);
+        // A polled server that has never joined is not a member either.
+        let is_polled = self.open.iter().any(|node| node.polled().is_some());
+        let is_outside = |id| now.has_removed(id) || (is_polled && !now.voters().is_empty() && !now.is_member(id));
         let mut wanted = BTreeSet::new();
         for node in &self.open {
             let of_identity = node.sighting.identity.iter().flat_map(|identity| &identity.members);
             let of_state = node.sighting.state.iter().flat_map(|state| &state.members);
-            for member in of_identity.chain(of_state).filter(|member| !now.has_removed(member.id)) {
+            for member in of_identity.chain(of_state).filter(|member| !is_outside(member.id)) {
                 if let Some(address) = &member.control_address {
                     wanted.insert((member.id, address.clone()));
                 }
@@ -239,7 +242,7 @@ impl Nodes {
                 self.open(&address);
             }
         }
-        let gone: Vec<_> = self.members.extract_if(.., |id, _| now.has_removed(*id)).collect();
+        let gone: Vec<_> = self.members.extract_if(.., |id, _| is_outside(*id)).collect();
         let is_gone = |node: &Node| {
             let is_place_of = |(_, member): &(NodeId, Member)| member.control_address.as_ref() == Some(&node.address);
             node.id().is_some_and(|id| now.has_removed(id)) || gone.iter().any(is_place_of)

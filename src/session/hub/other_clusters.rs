@@ -92,7 +92,8 @@ pub(super) fn alarm(node: &Node, all: &[Node], (cluster, name): &Cluster) -> Opt
         has_split_off(node, all)
             .then(|| format!("{address} is {id}, which leads another cluster with the id of {name}, and is ignored"))?
     } else if other == name {
-        let difference = cluster_id::difference(*cluster, *its_cluster);
+        let difference =
+            if node.polled().is_some() { "their ids differ" } else { cluster_id::difference(*cluster, *its_cluster) };
         format!("{address} is {id} of another cluster with the same name ({name}) and is ignored; {difference}")
     } else {
         format!("{address} is {id} of another cluster ({other}), not of {name}, and is ignored")

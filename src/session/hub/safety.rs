@@ -26,12 +26,14 @@ pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
     let mut judge = lock(judge);
     judge.set_now(now_us);
     judge.retain_roles(|node| nodes.direct(node).is_some());
-    for state in nodes.all().iter().filter(|node| node.is_direct()).filter_map(|node| node.sighting.state.as_deref()) {
-        if let (Some(polled), Some(report)) = (&state.polled, &state.report)
+    for node in nodes.all().iter().filter(|node| node.is_direct()) {
+        if let Some(state) = &node.sighting.state
+            && let (Some(polled), Some(report)) = (&state.polled, &state.report)
             && let Some(term) = report.term
         {
             let position = PolledPosition {
                 group: polled.group,
+                route: xxhash_rust::xxh3::xxh3_64(node.address.as_bytes()),
                 epoch: report.epoch,
                 role: report.role,
                 term,

@@ -361,7 +361,10 @@ impl Track {
     ) {
         let history = &mut self.history;
         let before = history.position.take();
-        if is_new_connection || before.as_ref().is_none_or(|(former, _)| *former != source) {
+        // An HTTP proxy keeps the connection open across a restart. Only counters could rule one out.
+        let may_have_restarted =
+            history.counters.is_none() && before.as_ref().is_some_and(|(_, before)| now.commit < before.commit);
+        if is_new_connection || may_have_restarted || before.as_ref().is_none_or(|(former, _)| *former != source) {
             self.epoch = self.epoch.next();
             history.commits.clear();
         }

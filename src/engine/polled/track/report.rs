@@ -190,6 +190,12 @@ impl Track {
     }
 
     fn alarms(&self, own: NodeId, read_us: u64, directory: &mut Directory) -> Vec<Alarm> {
+        let of_peers = self.slots.iter().filter_map(Slot::reading).flat_map(|reading| &reading.peer_problems);
+        let of_peers: Vec<_> = of_peers
+            .filter_map(|(peer, cause, why)| {
+                Some(Alarm::of_kind(directory.id(peer)?, AlarmKind::Reported(*cause), text(why)))
+            })
+            .collect();
         let raised = self.first(|reading| reading.alarms.as_ref()).into_iter().flatten();
         // Every member repeats all alarms. Attributing each to its cause lets the hub merge the copies.
         let alarm = |it: &crate::engine::polled::reading::ClusterAlarm| {
@@ -203,6 +209,7 @@ impl Track {
         });
         raised
             .map(alarm)
+            .chain(of_peers)
             .chain(
                 self.problems()
                     .chain(&stuck)

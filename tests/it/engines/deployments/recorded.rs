@@ -8,7 +8,7 @@ use raft_tui::session::handle::SessionHandle;
 
 use super::replies::Replies;
 use super::table::{Diagnosis, Row, rows};
-use crate::support::wait::TIMEOUT;
+use crate::support::wait::until_async;
 
 fn check_rows(engine: EngineKind) {
     let check = |row: &Row| {
@@ -122,10 +122,32 @@ fn servers_without_a_report_are_unknown_and_not_down() {
 async fn a_recording_keeps_what_the_peers_confirmed() {
     let row = Row::named("vault/balancer-only/healthy");
     let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row).unwrap().options())).await.unwrap();
-    let view = SessionHandle::take(session).status(TIMEOUT).await;
+    let session = SessionHandle::take(session);
+    until_async("the peers to confirm both standbys", || {
+        insight::up(&session.now()) == Some(3) && session.now().running() == 1
+    })
+    .await;
+    let view = session.now();
     let mut recorder = SessionRecorder::new(1 << 20);
     recorder.record(0, Record::View(Box::new((*view).clone())));
     let records = recorder.recording().blocks[0].records().unwrap();
     let Record::View(replayed) = &records[0].record else { panic!("{records:?}") };
     assert_eq!((replayed.running(), insight::up(replayed)), (1, Some(3)));
+}
+
+#[test]
+fn a_restart_that_a_proxy_hides_is_not_a_safety_violation() {
+    let row = Row::named("nomad/default/leader-killed");
+    let mut replies = Replies::load(&row).unwrap();
+    let first_replies = replies.calls.values_mut().filter_map(|calls| calls[0].outcome.as_mut()?.1.as_mut().ok());
+    for reply in first_replies {
+        reply.body = reply.body.replace(r#""commit_index":""#, r#""commit_index":"9"#);
+    }
+    assert_eq!(row.check_forbidden(&replies.replay(row.engine)), Ok(()));
+}
+
+#[test]
+fn two_leaders_of_one_term_in_one_group_are_a_safety_violation() {
+    let diagnosis = replay_edited("nomad/default/healthy", &[(r#""state":"Follower""#, r#""state":"Leader""#)]);
+    assert!(diagnosis.exit == 2 && diagnosis.check.contains("both lead term"), "{diagnosis}");
 }

@@ -84,7 +84,7 @@ impl StoredReply {
         let headers = reply
             .headers
             .iter()
-            .filter(|(name, _)| name.as_str().starts_with("grpc-") || name.as_str().starts_with("x-vault"));
+            .filter(|(name, _)| name.as_str().starts_with("grpc-") || name.as_str().starts_with("x-"));
         Self {
             status: reply.status.as_u16(),
             headers: headers
