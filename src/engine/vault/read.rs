@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
-use crate::model::{Cause, ConnectFailure};
+use crate::model::Cause;
 use crate::raft::Role;
 use crate::transport::address::{self, Purpose};
 
