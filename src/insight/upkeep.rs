@@ -155,7 +155,7 @@ fn time_left(us: u64) -> String {
     }
 }
 
-/// A sentence if a cluster has enough members to tolerate a failure, but too few of them vote.
+/// A warning if a cluster has enough members to tolerate a failure, but too few of them vote.
 #[must_use]
 pub fn too_few_voters(view: &ClusterView) -> Option<String> {
     let is_fragile = !view.members.learners().is_empty() && view.members.voters().len() < 3 && view.nodes.len() >= 3;

@@ -57,7 +57,7 @@ impl WhyArguments {
     }
 }
 
-/// Adds the problems of all groups to the explanation of the followed one. Returns the words that go before its sentence.
+/// Adds the problems of all groups to the explanation of the followed one. Returns a prefix for its message.
 fn add_groups(why: &mut Explanation, view: &ClusterView, list: &SurveyResult) -> String {
     let followed = format!("in {}, ", safe(if view.name.is_empty() { "the default group" } else { &view.name }));
     let list = match list {
