@@ -7,9 +7,9 @@
 
 # wait_for COMMAND…
 wait_for() {
-  local deadline=$((SECONDS + 120))
-  until "$@" >"wait-$BASHPID.out" 2>&1; do
-    [ $SECONDS -lt $deadline ] || { echo "timed out: $*: $(cat "wait-$BASHPID.out")" >&2; return 1; }
+  local deadline=$((SECONDS + 120)) output=wait-$BASHPID.out
+  until "$@" >"$output" 2>&1; do
+    [ $SECONDS -lt $deadline ] || { echo "timed out: $*: $(cat "$output")" >&2; return 1; }
     sleep 0.5
   done
 }

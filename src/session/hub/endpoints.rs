@@ -61,6 +61,8 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
             failure: Some(ConnectFailure::Reported(Cause::ReplicaStopped | Cause::NoRaft)),
             ..
         } => return None,
+        // A reply without a term has no id either. It is known by its address until the next poll matches it to a member.
+        ConnectionState::Live if endpoint.sighting.report()?.term.is_none() => return None,
         ConnectionState::Live => {
             (Cause::NotMember, format!("{} at {address} is running, but is not a member", endpoint.id()?))
         }
