@@ -94,8 +94,11 @@ impl<'a> Evidence<'a> {
     /// Whether anything is known of now: some node reports, or whoever started the nodes knows that they do not run.
     pub(super) fn is_known(&self) -> bool {
         let all_are_gone = || self.view.nodes.iter().all(|node| self.presence(node).is_gone());
-        self.silent_us
-            .map_or_else(|| !self.view.nodes.is_empty() && all_are_gone(), |silent_us| silent_us < self.old_us)
+        self.silent_us.map_or_else(|| !self.view.nodes.is_empty() && all_are_gone(), |_| self.has_current_report())
+    }
+
+    pub(super) fn has_current_report(&self) -> bool {
+        self.silent_us.is_some_and(|us| us < self.old_us) && self.reporting().next().is_some()
     }
 
     /// How much older its report is than the newest, in real time.
@@ -114,9 +117,11 @@ impl<'a> Evidence<'a> {
         self.cluster_us(self.behind_us(node))
     }
 
-    /// Whether what it reported is true of now.
+    /// Whether a node's last report describes the present. For a polled member, that ends with the
+    /// first poll that fails.
     pub(super) fn reports(&self, node: &NodeView) -> bool {
-        node.role.is_some() && may_run(node) && self.behind_us(node) < self.old_us
+        let has_poll_failed = node.vitals.polling.is_some() && matches!(node.run_state, RunState::Unreachable { .. });
+        node.role.is_some() && may_run(node) && !has_poll_failed && self.behind_us(node) < self.old_us
     }
 
     pub(super) fn reporting(&self) -> impl Iterator<Item = &'a NodeView> + '_ {

@@ -7,6 +7,7 @@
 use super::entries::applies;
 use super::evidence::{Evidence, Presence};
 use super::indirect::unreachable;
+use super::integrity::endpoints_disagree;
 use super::links::groups;
 use super::next_step::NextStep;
 use super::reason::{Half, Hold, Reason};
@@ -154,7 +155,11 @@ impl Evidence<'_> {
 
     /// Writes go through; who is of no help?
     fn why_good(&self, verdict: Verdict) -> Reason {
-        Reason::Good { verdict, missing: self.troubled() }
+        let missing = self.troubled();
+        if missing.is_empty() && endpoints_disagree(self.view) {
+            return Reason::EndpointsDisagree { verdict };
+        }
+        Reason::Good { verdict, missing }
     }
 
     /// Everything that is wrong with single nodes and links.
@@ -269,7 +274,7 @@ impl Evidence<'_> {
         }
         match self.leader() {
             Some(leader)
-                if (self.fails_reads(leader) || self.lacks_disks())
+                if (self.fails_reads(leader) || self.leader_fails_requests() || self.lacks_disks())
                     && self.uncommitted_us().is_none()
                     && self.could_commit() =>
             {

@@ -72,6 +72,12 @@ impl Evidence<'_> {
     }
 }
 
+/// Whether some endpoints of a polled cluster are not among its members, and may form another cluster.
+#[must_use]
+pub fn endpoints_disagree(view: &ClusterView) -> bool {
+    view.is_polled() && view.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OtherCluster { is_member: false })
+}
+
 /// A message for each member whose clients may have used a second cluster.
 #[must_use]
 pub fn second_clusters(view: &ClusterView) -> Vec<String> {

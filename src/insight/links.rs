@@ -141,7 +141,9 @@ impl Evidence<'_> {
             && here.silent_us > self.patience_us + self.patience_us / 10
             && (has_held_role || receiver.role == Some(Role::Leader) && has_held(receiver));
         let leads = sender.role == Some(Role::Leader) && has_held_role && self.slow_disk_us(receiver).is_none();
-        let answers = sender.leader == Some(receiver.id) && has_held_role && there.is_some_and(|it| it.silent_us == 0);
+        // A follower that still names a former leader has a hanging disk, and is silent for that reason.
+        let follows = sender.leader == Some(receiver.id) && receiver.role == Some(Role::Leader);
+        let answers = follows && has_held_role && there.is_some_and(|it| it.silent_us == 0);
         is_sending || campaigns || leads || answers
     }
 

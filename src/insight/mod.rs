@@ -68,7 +68,7 @@ pub use forecast_words::{
 };
 pub use history::History;
 pub use indirect::is_up_by_peers;
-pub use integrity::second_clusters;
+pub use integrity::{endpoints_disagree, second_clusters};
 pub use links::{MeasuredLink, Reachability, broken_links, groups, link};
 pub use moments::{Lately, lately};
 pub use next_step::NextStep;

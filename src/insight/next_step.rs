@@ -110,6 +110,11 @@ impl Evidence<'_> {
             Reason::Apart { faults, .. } if faults.is_empty() => {
                 Some(NextStep::say("check the network and the firewall between the peer ports of the nodes"))
             }
+            Reason::EndpointsDisagree { .. } => Some(NextStep::say(
+                "if an endpoint is listed by mistake, take it out of --endpoints. Otherwise a server was bootstrapped, \
+                 restored or forced into a cluster of its own: decide which cluster has the right data, and stop the \
+                 servers of the others. Move their data directories aside, and join them to that cluster",
+            )),
             Reason::ViewLost { .. } => Some(NextStep::say("check the network from this machine to the nodes")),
             Reason::OnlyHere { node, .. } | Reason::LeaderUnheard { leader: Some(node) } => {
                 Some(reach_from_here(self.view.node(*node)?))
@@ -124,8 +129,10 @@ impl Evidence<'_> {
                     Some(NextStep::say(format!("{causes}; if there are none, raise the election timeout")))
                 })
             }
-            Reason::Good { .. } => self
+            // An endpoint without a member may be the member that is missing, unless that has an address.
+            Reason::Good { missing, .. } => self
                 .endpoint_step()
+                .filter(|_| !missing.iter().any(|(_, hold)| matches!(hold, Hold::Unreachable { .. })))
                 .or_else(of_nodes)
                 .or_else(|| self.upkeep_step())
                 .or_else(|| Some(self.reach_again(self.unreached(reason).next()?.0))),
@@ -241,6 +248,7 @@ impl Evidence<'_> {
                 let command = self.procedure(Repair::Replace, node).and_then(|replace| replace.command);
                 return Some(NextStep { command, ..NextStep::say(format!("start {node}, or remove it")) });
             }
+            Hold::Sealed if it.is_learner => return self.procedure(Repair::UnsealLearner, node),
             Hold::Sealed => return self.procedure(Repair::Unseal, node),
             Hold::Paused => format!("resume the process of {node}"),
             Hold::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
@@ -252,6 +260,9 @@ impl Evidence<'_> {
             Hold::Reported(cause) => return Some(self.step_against(*cause, node)),
             Hold::Unreachable { failure: ConnectFailure::NoAnswer, .. } => {
                 format!("the process of {node} may be frozen or overloaded: inspect it on its host, and restart it")
+            }
+            Hold::Silent { .. } if it.vitals.polling.is_some() && self.reports(it) => {
+                format!("{node} is running: check the network and the firewall between it and the leader")
             }
             Hold::Unreachable { .. } | Hold::Unheard | Hold::Silent { .. } => {
                 format!("check that {node} is running, and that it and the other nodes can reach each other")
@@ -364,6 +375,11 @@ impl Evidence<'_> {
         }
         if matches!(reason, Reason::Good { .. }) {
             lines.extend(too_few_voters(self.view).filter(|_| self.view.is_polled()));
+            if self.view.is_polled() && self.view.nodes.len() == 2 && self.view.members.voters().len() == 2 {
+                lines.push(
+                    "2 voters cannot tolerate a failure; if there were more, they have left or been removed".into(),
+                );
+            }
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
             let notable = databases.filter(|(_, database)| is_nearly_full(database) || is_fragmented(database));
             lines.extend(

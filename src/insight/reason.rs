@@ -153,6 +153,8 @@ pub enum Reason {
         /// Voters that could not acknowledge any, and why.
         missing: Vec<(NodeId, Hold)>,
     },
+    /// This cluster works, but some endpoints belong to another one, or it is too small for them.
+    EndpointsDisagree { verdict: Verdict },
     /// A node is up and lacks nothing.
     InStep { node: NodeId },
     /// An entry is committed.
@@ -479,6 +481,7 @@ impl Reason {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Good { .. } => "good",
+            Self::EndpointsDisagree { .. } => "endpoints-disagree",
             Self::InStep { .. } => "in-step",
             Self::Committed { .. } => "committed",
             Self::NotWritten { .. } => "not-written",

@@ -23,7 +23,9 @@ use super::entries::first_of_own_term;
 use super::evidence::Evidence;
 use super::indirect::is_lost_by_peers;
 use super::reason::Hold;
-use crate::model::{Backlog, ClusterView, ConnectFailure, Hosting, Latency, NodeView, ReadProbe, VerdictWord};
+use crate::model::{
+    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, ReadProbe, VerdictWord,
+};
 use crate::raft::NodeId;
 use crate::util::units::{age, rate};
 
@@ -121,11 +123,10 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     if seen.is_halted_for_good() {
         return Verdict::Stalled { for_us: since_us.filter(|_| !view.stopped) };
     }
-    match seen.silent_us {
-        Some(silent_us) if silent_us < seen.old_us => {}
-        for_us => return Verdict::Unknown { for_us },
+    if !seen.has_current_report() {
+        return Verdict::Unknown { for_us: seen.silent_us };
     }
-    if view.alarms.iter().any(|alarm| alarm.kind.stops_writes()) {
+    if view.alarms.iter().any(|alarm| alarm.kind.stops_writes()) || seen.leader_fails_requests() {
         return Verdict::Stalled { for_us: None };
     }
     // An unknown age counts as zero only towards the bad verdicts: the good ones below need evidence.
@@ -198,6 +199,15 @@ pub fn is_electing(view: &ClusterView) -> bool {
 }
 
 impl Evidence<'_> {
+    /// Whether the leader serves no client requests, although its Raft may work.
+    pub(super) fn leader_fails_requests(&self) -> bool {
+        let is_leader = |node| self.leader().is_some_and(|leader| leader.id == node);
+        self.view
+            .alarms
+            .iter()
+            .any(|alarm| alarm.kind == AlarmKind::Reported(Cause::RequestsFail) && is_leader(alarm.about))
+    }
+
     /// Whether stalled disks leave the leader without a majority.
     pub(super) fn lacks_disks(&self) -> bool {
         let hangs = |id| {

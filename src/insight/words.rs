@@ -433,6 +433,9 @@ impl fmt::Display for Reason {
         match self {
             Self::Good { verdict, missing } if missing.is_empty() => write!(f, "writes {verdict}"),
             Self::Good { verdict, missing } => write!(f, "writes {verdict}, but {}", list(missing)),
+            Self::EndpointsDisagree { verdict } => {
+                write!(f, "writes {verdict}, but the endpoints may belong to different clusters")
+            }
             Self::InStep { node } => write!(f, "{node} is up and has every entry"),
             Self::NoSuchNode { node } => write!(f, "there is no {node} in this cluster"),
             Self::ClockStopped => f.write_str("the cluster's clock is stopped"),

@@ -39,6 +39,8 @@ pub enum Repair {
     Promote,
     /// Fix a problem that the engine's replies show.
     Fix(Cause),
+    /// Unseal a member that has joined, and may not have received any data yet.
+    UnsealLearner,
 }
 
 /// How to carry out a [`Repair`] on one engine.

@@ -359,7 +359,11 @@ impl ClusterView {
     pub fn unreachable_leader(&self) -> Option<(NodeId, Option<Term>)> {
         let followed = |node: &NodeView| {
             let leader = self.node(node.leader?)?;
-            let is_unreachable = matches!(leader.run_state, RunState::Unreachable { .. });
+            let is_unreachable = match leader.run_state {
+                RunState::Unreachable { .. } => true,
+                RunState::Connecting | RunState::Starting => leader.label.is_some() && leader.role.is_none(),
+                _ => false,
+            };
             (is_unreachable && node.is_running() && !node.is_stale()).then_some((leader.id, node.term))
         };
         self.nodes.iter().filter_map(followed).max_by_key(|(_, term)| *term).filter(|_| self.leader().is_none())

@@ -42,3 +42,16 @@ pub(super) fn dns_names(der: &[u8]) -> String {
     };
     list().filter(|names| !names.is_empty()).unwrap_or_else(|| "none".to_owned())
 }
+
+/// Returns a hash of the issuer's name and key id, which distinguishes two CAs with the same name.
+#[cfg(feature = "engines")]
+pub(crate) fn issuer_hash(der: &[u8]) -> Option<u64> {
+    let (_, certificate) = parse_x509_certificate(der).ok()?;
+    let key_id = certificate.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+        x509_parser::prelude::ParsedExtension::AuthorityKeyIdentifier(authority) => {
+            Some(authority.key_identifier.as_ref()?.0)
+        }
+        _ => None,
+    });
+    Some(xxhash_rust::xxh3::xxh3_64(&[certificate.issuer().as_raw(), key_id.unwrap_or_default()].concat()))
+}

@@ -19,7 +19,7 @@
 pub mod address;
 pub mod admission;
 pub mod alarm;
-mod certificate;
+pub(crate) mod certificate;
 pub mod clock;
 pub mod cluster_id;
 mod delay_line;

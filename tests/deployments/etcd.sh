@@ -38,11 +38,11 @@ has_no_leader() { prints '^etcd_server_has_leader 0' on "$1" curl -sm 2 "${2:-10
 put() { head -c "$2k" /dev/zero | tr '\0' x | ctl "$L" put "$1"; }
 fill_quota() { while put key 900; do :; done; wait_for prints NOSPACE ctl "$L" alarm list; }
 
-# restore MEMBER FILE [CLUSTER]
+# restore MEMBER FILE [CLUSTER [FLAG…]]
 restore() {
   wipe "$1"
-  etcdctl snapshot restore "$2" --name "m$1" --data-dir "d$1/new" --initial-cluster "${3:-$founders}" \
-    --initial-advertise-peer-urls "$scheme://10.9.0.$1:2380"
+  etcdutl snapshot restore "$2" --name "m$1" --data-dir "d$1/new" --initial-cluster "${3:-$founders}" \
+    --initial-advertise-peer-urls "$scheme://10.9.0.$1:2380" "${@:4}"
   mv "d$1/new/member" "d$1"
 }
 

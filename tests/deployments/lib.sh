@@ -74,7 +74,7 @@ drop() { on "$1" nft "add table ip faults; add chain ip faults input { type filt
 # block FROM TO: FROM can no longer connect to the peer port of TO. The opposite direction still works.
 block() { drop "$2" ip saddr "10.9.0.$1" tcp dport "$PEER_PORT"; }
 separate() { block "$1" "$2"; block "$2" "$1"; }
-heal() { local n; for n in 1 2 3; do on $n nft flush ruleset; done; }
+heal() { local n; for n in 1 2 3 4 5; do on $n nft flush ruleset; done; }
 
 # throttle HOST RATE: limits the bandwidth from the other members to a host.
 throttle() { drop "$1" ip saddr 10.9.0.1-10.9.0.5 limit rate over "$2" kbytes/second; }
@@ -151,6 +151,12 @@ console() {
   local flags
   read -ra flags <<<"$FLAGS"
   raft-tui "$@" "${flags[@]}"
+}
+
+# start_console: runs `watch` until the row ends.
+start_console() {
+  console watch >console.log 2>&1 </dev/null &
+  wait_for grep -q '^=' console.log
 }
 
 # suggested [ARGUMENT…]: runs the command that `why` has printed.

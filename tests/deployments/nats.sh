@@ -1,11 +1,16 @@
 # shellcheck shell=bash
 # Deployments of NATS, each with the stream ORDERS and one consumer on the first three servers.
 export API_PORT=8222 PEER_PORT=6222
-case $DEPLOYMENT in production | five) user=shop ;; *) user= ;; esac
+case $DEPLOYMENT in production | five | supercluster) user=shop ;; *) user= ;; esac
 
 # start MEMBER [NAME]
 start() {
   local tls='tls { cert_file: server.crt, key_file: server.key, ca_file: ca.crt }' monitor=https_port tags=()
+  local cluster=lab first=1 last=$MEMBERS gateway=
+  if [ "$DEPLOYMENT" = supercluster ]; then
+    if [ "$1" -le 3 ]; then last=3; else cluster=west first=4; fi
+    gateway="gateway { name: $cluster, listen: 10.9.0.$1:7222, gateways: [{name: lab, url: nats://10.9.0.1:7222}, {name: west, url: nats://10.9.0.4:7222}] }"
+  fi
   [ "$DEPLOYMENT" = production ] || { tls=; monitor=http_port; }
   [ "$1" -gt 3 ] || tags+=("low,")
   [ "$1" -lt 3 ] || tags+=(high)
@@ -15,7 +20,9 @@ server_tags: [${tags[*]}]
 $monitor: 8222
 $tls
 jetstream { store_dir: d$1, max_file_store: ${LIMIT:-1GB} }
-cluster { name: lab, listen: 10.9.0.$1:6222, routes: [$(seq -s, -f nats://10.9.0.%g:6222 "$MEMBERS")], $tls }
+cluster { name: $cluster, listen: 10.9.0.$1:6222, routes: [$(seq -s, -f nats://10.9.0.%g:6222 $first "$last")], $tls }
+$gateway
+${EXTRA:-}
 END
   [ -z "$user" ] || cat >>"$1.conf" <<END
 accounts {
@@ -49,6 +56,9 @@ is_ready() { prints '"ok"' monitor "$1" healthz; }
 write() { request 1 ORDERS x || request 2 ORDERS x; }
 leader() { monitor 1 jsz | jq -r '.meta_cluster.leader[1:]'; }
 
+# Succeeds if one of the first three servers leads the metadata group, and otherwise asks for an election.
+lead_locally() { prints '^[1-3]$' leader || { user=system api META.LEADER.STEPDOWN; false; }; }
+
 # No package has the `nats` program. This sends the request that its `server cluster peer-remove ID` sends.
 nats() { [ "${*:1:3}" = 'server cluster peer-remove' ] && user=system api SERVER.REMOVE '{"peer_id":"'"$4"'"}'; }
 
@@ -57,7 +67,7 @@ deploy() {
   network
   case $DEPLOYMENT in
     production) certificate server ca; remember FLAGS "${FLAGS/nats/nats+tls} --tls-ca ca.crt" ;;
-    five) remember MEMBERS 5; remember FLAGS "$FLAGS,10.9.0.4,10.9.0.5" ;;
+    five | supercluster) remember MEMBERS 5; remember FLAGS "$FLAGS,10.9.0.4,10.9.0.5" ;;
     balancer) balance; remember FLAGS '--endpoints nats://10.9.0.9' ;;
     forwarded) forward_all ;;
   esac

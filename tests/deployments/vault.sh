@@ -5,15 +5,16 @@ case $DEPLOYMENT in production) scheme=https ;; *) scheme=http ;; esac
 
 # start MEMBER: it is sealed afterwards.
 start() {
-  local advertised=10.9.0.$1 tls='tls_disable = true'
+  local advertised=10.9.0.$1 tls='tls_disable = true' storage=storage
+  [ "$DEPLOYMENT" != ha-storage ] || storage='storage "file" { path = "d9" }, ha_storage'
   [ $scheme = http ] || tls='tls_cert_file = "server.crt", tls_key_file = "server.key"'
   [[ $DEPLOYMENT != balancer* ]] || advertised=10.9.0.9
   cat >"$1.hcl" <<END
-disable_mlock = true
+$(vault version | grep -q OpenBao || echo 'disable_mlock = true')
 cluster_name = "lab"
 api_addr = "$scheme://$advertised:8200"
 cluster_addr = "https://10.9.0.$1:8201"
-storage "raft" { path = "d$1", node_id = "m$1", ${STORAGE:-} }
+$storage "raft" { path = "d$1", node_id = "m$1", ${STORAGE:-} }
 listener "tcp" { address = "0.0.0.0:8200", $tls, ${LISTENER:-} }
 END
   spawn "$1" "$1" vault server -config "$1.hcl"
@@ -47,6 +48,7 @@ leader() { autopilot 1 '.leader[1:] | tonumber'; }
 new_token() { api 1 auth/token/create '{"policies":["watch"],"no_default_policy":true}' | jq -r .auth.client_token >token; }
 
 deploy() {
+  local n
   network
   case $DEPLOYMENT in
     production) certificate server ca; remember FLAGS "${FLAGS/vault/vault+tls} --tls-ca ca.crt" ;;
@@ -58,7 +60,11 @@ deploy() {
   initialize 1
   remember KEY "$KEY"
   remember VAULT_TOKEN "$VAULT_TOKEN"
-  join 2; join 3
+  if [ "$DEPLOYMENT" = ha-storage ]; then
+    for n in 2 3; do unseal $n; wait_for api $n sys/storage/raft/join '{}'; done
+  else
+    join 2; join 3
+  fi
   api 1 sys/policy/watch "$(policy Vault | jq -Rs '{policy: .}')"
   new_token
   remember FLAGS "$FLAGS --token-file token"

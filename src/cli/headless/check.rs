@@ -261,6 +261,11 @@ impl CheckDocument {
     }
 }
 
+/// How many nodes are up; `None` if that or the membership is unknown.
+fn counted_up(view: &ClusterView) -> Option<usize> {
+    insight::up(view).filter(|_| !view.is_polled() || view.knows_voters())
+}
+
 /// For how long a node has not been heard, in microseconds; `None` when nobody can say.
 fn silent_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     let by_leader = view.leader().and_then(|leader| leader.follower(node.id));
@@ -350,11 +355,12 @@ impl Findings {
         if view.is_polled() && !view.knows_voters() {
             found.warnings.push("the membership is unknown".to_owned());
         } else if view.nodes.len() as u64 != arguments.expect {
-            found.warnings.push(format!(
-                "{}, {} expected",
-                counted(view.nodes.len(), "member", "members"),
-                arguments.expect
-            ));
+            let finding = format!("{}, {} expected", counted(view.nodes.len(), "member", "members"), arguments.expect);
+            if (view.nodes.len() as u64) < arguments.expect && insight::endpoints_disagree(view) {
+                found.critical.push(format!("{finding}, and the cluster may have split"));
+            } else {
+                found.warnings.push(finding);
+            }
         }
         let why = insight::explain(view).filter(|_| view.is_polled());
         let is_in_verdict = |id: &_| why.iter().flat_map(|why| why.reason.missing()).any(|(node, _)| node == id);
@@ -494,7 +500,7 @@ impl Findings {
             .join(";");
         // U is how plugins write what they do not know.
         let unknown = || "U".to_owned();
-        let up = insight::up(view);
+        let up = counted_up(view);
         let mut figures = vec![
             format!("lag={};{bounds}", self.lag.map_or_else(unknown, |lag| lag.to_string())),
             format!("nodes={};;;0;{}", up.map_or_else(unknown, |up| up.to_string()), arguments.expect),
@@ -537,7 +543,7 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
     let leads = leader.map(|_| who_leads(view));
     let learners = (!view.members.learners().is_empty()).then(|| insight::membership_words(view));
     let facts =
-        [format!("{}/{} nodes", known(insight::up(view)), arguments.expect), format!("lag {}", known(found.lag))];
+        [format!("{}/{} nodes", known(counted_up(view)), arguments.expect), format!("lag {}", known(found.lag))];
     let safety = view.safety.verdict();
     let safe = (!matches!(safety, SafetyVerdict::Violated { .. }))
         .then(|| format!("safety {}{}", safety.name(), insight::safety_scope(view)));
@@ -560,7 +566,7 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
         term: leader.and_then(|(_, term)| term).map(|term| Number(term.0)),
         members: count(view.nodes.len()),
         running: count(view.running()),
-        up: insight::up(view).map(|up| Number(up as u64)),
+        up: counted_up(view).map(|up| Number(up as u64)),
         tolerates: insight::tolerates(view).and_then(count),
         verdict: insight::verdict(view).name(),
         safety: view.safety.verdict().name(),

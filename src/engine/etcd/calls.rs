@@ -109,6 +109,7 @@ struct Call {
     /// Another port that serves the same page, to try if `channel` does not connect.
     alternative: Option<Channel>,
     symptoms: Symptoms,
+    is_first: bool,
     /// For the probe: whether the member is known to answer it without writing to the log.
     is_harmless: bool,
     /// For `Status`: the applied index in the previous reply.
@@ -193,6 +194,7 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
             channel,
             alternative,
             symptoms: Symptoms::default(),
+            is_first: true,
             is_harmless: false,
             applied: None,
         }) as Box<dyn Source>
@@ -288,7 +290,7 @@ impl Member {
                 (_, Some(expired)) if is_outdated && !is_renewed => {
                     (token, is_renewed) = (self.token(channel, Some(&expired)).await, true);
                 }
-                (Some(UNAUTHENTICATED | PERMISSION_DENIED | INVALID_ARGUMENT | UNKNOWN), _) => {
+                (Some(UNAUTHENTICATED | PERMISSION_DENIED | INVALID_ARGUMENT | FAILED_PRECONDITION | UNKNOWN), _) => {
                     return token.map(|_| reply);
                 }
                 _ => return Ok(reply),
@@ -342,6 +344,10 @@ impl Call {
         method: &str,
         parse: impl Fn(&[u8]) -> Result<SourceReading, SourceError>,
     ) -> Result<SourceReading, SourceError> {
+        // Only one call logs in at a time, so members that have responded go before any that may hang.
+        if std::mem::take(&mut self.is_first) && self.member.credentials().is_some() {
+            let _ = timeout(SEPARATE_LOGIN_AFTER, self.member.responded_at.subscribe().wait_for(Option::is_some)).await;
+        }
         // A token names a log index, and a member waits until it has applied that. In another cluster, it may never do so.
         let with_separate_login = async {
             self.separate.credentials()?;

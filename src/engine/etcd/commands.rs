@@ -19,7 +19,7 @@ const FIXES: [(Cause, &str); 10] = [
     ),
     (
         Cause::PeerCertificate,
-        "issue a new peer certificate for {node}, valid for its peer URL; etcd reads the new files without a restart",
+        "issue a new peer certificate for {node}, from the CA that the others trust and valid for its peer URL; etcd reads the new files without a restart",
     ),
     (
         Cause::NotReady,
@@ -92,8 +92,8 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         ),
         Procedure::new(
             Repair::Recover,
-            "back up {node}, which has the highest commit index of the reachable members, with `raft-tui snapshot save`. \
-             If that fails, stop {node}, copy its member/snap/db, and add --skip-hash-check below. Then stop all members \
+            "back up {node}, which has the highest commit index of the reachable members, with \
+             `raft-tui snapshot save FILE --access operator --arm recovery`. If that fails, stop {node}, copy its member/snap/db, and add --skip-hash-check below. Then stop all members \
              and Kubernetes API servers, and restore every member from that one file with `etcdutl snapshot restore \
              --bump-revision 1000000000 --mark-compacted`, so that watchers drop their caches. Writes that had not \
              reached {node} are lost",

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::calls::Member;
@@ -32,6 +33,7 @@ struct Probe {
     url: String,
     at: Instant,
     was_silent: bool,
+    members: Vec<ListedMember>,
     result: Result<SourceReading, SourceError>,
 }
 
@@ -112,11 +114,29 @@ impl PeerPort {
             Some(expired) if certificate.days_left < 0 => reading.problems.push((Cause::PeerCertificate, expired)),
             warning => reading.certificate_warning = warning,
         }
-        // With --peer-auto-tls the host is not verified, so a mismatch alone is not a problem.
-        let mismatch = (!certificate.lists_host)
-            .then(|| (Cause::PeerCertificate, format!("its peer certificate does not list {}", address::host(peer))));
-        reading.if_silent = is_silent.then(|| reading.problems.first().cloned().or(mismatch).unwrap_or(not_ready));
+        // With --peer-auto-tls neither the host nor the issuer is verified, so they only explain silence.
+        if is_silent {
+            let flaw = if !certificate.lists_host {
+                Some(format!("its peer certificate does not list {}", address::host(peer)))
+            } else if self.common_issuer(url).await.is_some_and(|issuer| issuer != certificate.issuer) {
+                Some("its peer certificate is from another CA than those of all other members".to_owned())
+            } else {
+                None
+            };
+            let flaw = flaw.map(|evidence| (Cause::PeerCertificate, evidence));
+            reading.if_silent = Some(reading.problems.first().cloned().or(flaw).unwrap_or(not_ready));
+        }
         Ok(reading)
+    }
+
+    /// The issuer of the other members' peer certificates, if at least two respond and all agree.
+    async fn common_issuer(&self, own_url: &str) -> Option<u64> {
+        let members = self.member.cluster.members.borrow().clone();
+        let others = members.iter().filter(|member| member.peer_address != own_url);
+        let replies = join_all(others.map(|member| self.contact(&member.peer_address))).await;
+        let issuers: Vec<_> = replies.into_iter().filter_map(|reply| Some(reply.ok()?.certificate?.issuer)).collect();
+        let (first, rest) = issuers.split_first()?;
+        (!rest.is_empty() && rest.iter().all(|issuer| issuer == first)).then_some(*first)
     }
 
     /// Checks whether a member that has never joined is running.
@@ -127,7 +147,7 @@ impl PeerPort {
             Some((theirs, ours)) if theirs != ours => {
                 format!("its peer port reports the cluster ID {theirs} instead of {ours}")
             }
-            Some(_) | None => "its peer port responds".to_owned(),
+            Some(_) | None => "it has not joined, although its peer port responds".to_owned(),
         };
         Some((newcomer.id, Cause::Disconnected, evidence))
     }
@@ -135,14 +155,16 @@ impl PeerPort {
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
         let Some(url) = self.url().await else { return Ok(SourceReading::default()) };
         let is_silent = self.member.is_silent();
-        let newcomer = self.member.cluster.members.borrow().iter().find(|member| member.has_never_started).cloned();
+        let members = self.member.cluster.members.borrow().clone();
+        let newcomer = members.iter().find(|member| member.has_never_started).cloned();
         if let Some(last) = &self.last {
             let has_problem = last
                 .result
                 .as_ref()
                 .is_ok_and(|reading| !reading.problems.is_empty() || !reading.peer_problems.is_empty());
             let interval = if is_silent || has_problem || newcomer.is_some() { TROUBLED_INTERVAL } else { INTERVAL };
-            if last.url == url && last.was_silent == is_silent && last.at.elapsed() < interval {
+            let is_unchanged = last.url == url && last.was_silent == is_silent && last.members == members;
+            if is_unchanged && last.at.elapsed() < interval {
                 return last.result.clone();
             }
         }
@@ -150,7 +172,7 @@ impl PeerPort {
         if let (Ok(reading), Some(newcomer)) = (&mut result, newcomer) {
             reading.peer_problems.extend(self.probe_newcomer(&url, newcomer).await);
         }
-        self.last = Some(Probe { url, at: Instant::now(), was_silent: is_silent, result: result.clone() });
+        self.last = Some(Probe { url, at: Instant::now(), was_silent: is_silent, members, result: result.clone() });
         result
     }
 }

@@ -144,8 +144,8 @@ impl Symptoms {
         if let Some(count) = self.steady_rise(|page| page.failed_proposals) {
             found.push((Cause::FailedProposals, format!("{count} recent proposals have failed")));
         }
-        // Failures to a peer that is down add nothing.
-        for peer in &page.active {
+        // Failures to a peer that is down, or was a moment ago, add nothing.
+        for peer in page.active.iter().filter(|peer| self.pages.iter().all(|page| page.active.contains(peer))) {
             if let Some(count) = self.steady_rise(|page| page.send_failures.get(peer).copied().unwrap_or(0.0)) {
                 found.push((
                     Cause::SendFailures,
@@ -186,6 +186,13 @@ mod tests {
         }
         assert_eq!(causes("etcd_server_slow_apply_total $", &[1, 5, 9]), [], "health checks explain so few");
         assert_eq!(causes("etcd_network_peer_sent_failures_total{To=\"down\"} $", &[1, 5, 9]), []);
+    }
+
+    #[test]
+    fn send_failures_during_a_restart_are_ignored() {
+        let lines = "etcd_network_active_peers{Remote=\"c\"} $\netcd_network_peer_sent_failures_total{To=\"c\"} $\n";
+        assert_eq!(causes(lines, &[0, 1, 2]), []);
+        assert_eq!(causes(lines, &[0, 1, 2, 3]), [Cause::SendFailures]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep_until};
 
 use super::monitor::{Group, Monitor};
-use super::read::{RaftzGroup, peer_id};
+use super::read::{RaftzGroup, Routes, peer_id};
 use super::{META, NO_JETSTREAM};
 use crate::engine::kind::EngineOptions;
 use crate::engine::polled::directory::Directory;
@@ -32,7 +32,7 @@ struct Server {
 /// All that one server reported.
 struct Report {
     name: String,
-    routes: Option<BTreeSet<String>>,
+    routes: Routes,
     groups: BTreeMap<String, RaftzGroup>,
     problems: Vec<(Cause, String)>,
 }
@@ -42,7 +42,7 @@ impl Server {
         let (routez, _) = self.monitor.routes().await?;
         self.id = Some(peer_id(&routez.server_name));
         let settings = self.monitor.settings().await?;
-        let routes = settings.has_only_routes.then(|| routez.connected());
+        let routes = Routes::new(&routez, settings.has_only_routes);
         let mut groups = BTreeMap::new();
         for account in self.monitor.accounts().await? {
             groups.extend(self.monitor.raft(&account, None).await?.into_values().flatten());
@@ -125,7 +125,7 @@ impl Survey {
 
     fn reading(&self, report: &Report, group: &str) -> Option<SourceReading> {
         let replica = report.groups.get(group)?;
-        let mut reading = replica.reading(&report.name, report.routes.as_ref());
+        let mut reading = replica.reading(&report.name, &report.routes);
         reading.problems.extend(report.problems.iter().cloned());
         let since = self.behind.as_ref()?.get(&(group.to_owned(), replica.id.clone(), replica.committed));
         if since.is_some_and(|since| since.elapsed() >= STUCK_AFTER) {
@@ -153,9 +153,15 @@ impl SurveyGroups for Survey {
                 });
                 return Err(safe(&why.collect::<Vec<_>>().join("; ")));
             }
+            let replicas = reports.values().flat_map(|report| report.groups.values());
+            let mut unmatched: BTreeSet<_> = replicas.flat_map(RaftzGroup::peer_ids).collect();
+            unmatched.retain(|id| self.servers.iter().all(|server| server.id.as_ref() != Some(id)));
+            // An endpoint that has never responded explains a member only if each such member can have one.
+            let silent: Vec<_> = servers().filter(|(server, _)| server.id.is_none()).collect();
+            let silent = silent.first().copied().filter(|_| silent.len() >= unmatched.len());
             let absence = |member: &ListedMember| {
                 let own = servers().find(|(server, _)| server.id.as_ref() == Some(&member.id));
-                let (_, result) = own.or_else(|| servers().find(|(server, _)| server.id.is_none()))?;
+                let (_, result) = own.or(silent)?;
                 Some(result.as_ref().map_or_else(Clone::clone, |_| {
                     SourceError::reported(Cause::ReplicaStopped, "it does not run this group")
                 }))

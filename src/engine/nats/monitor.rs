@@ -98,34 +98,36 @@ fn escaped(text: &str) -> String {
     })
 }
 
-pub(super) struct Monitor(Channel);
+pub(super) struct Monitor {
+    channel: Channel,
+    /// Whether the address has ever replied as a monitoring port.
+    has_worked: bool,
+}
 
 impl Monitor {
     pub(super) fn new(options: &EngineOptions, address: &str) -> Self {
-        Self(json::channel(options, address).with_limit(LIST_BYTES_MAX))
+        Self { channel: json::channel(options, address).with_limit(LIST_BYTES_MAX), has_worked: false }
     }
 
     /// The first call of every poll.
     pub(super) async fn routes(&mut self) -> Result<(Routez, Reply), SourceError> {
-        let called = self.0.get("/routez", TIMEOUT).await.and_then(|reply| Ok((reply.json()?, reply)));
+        let called = self.channel.get("/routez", TIMEOUT).await.and_then(|reply| Ok((reply.json()?, reply)));
         if called.as_ref().is_ok_and(|(routez, _): &(Routez, _)| routez.server_name.is_empty()) {
             // Only unsupported releases name no server here. This reports their version.
             self.settings().await?;
         }
+        self.has_worked |= called.is_ok();
         called.map_err(|error| match error.failure {
-            ConnectFailure::Other => SourceError {
-                why: format!(
-                    "{}; use the monitoring port of NATS, usually 8222",
-                    error.why.split(';').next().unwrap_or_default()
-                ),
-                ..error
-            },
+            ConnectFailure::Other if !self.has_worked => {
+                let hint = "use the monitoring port of NATS, usually 8222; http_base_path is not supported";
+                SourceError { why: format!("{}; {hint}", error.why), ..error }
+            }
             _ => error,
         })
     }
 
     pub(super) async fn settings(&mut self) -> Result<Settings, SourceError> {
-        let varz: Value = self.0.get("/varz", TIMEOUT).await?.json()?;
+        let varz: Value = self.channel.get("/varz", TIMEOUT).await?.json()?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let [start, now] = ["start", "now"].map(|name| OffsetDateTime::parse(varz[name].as_str()?, &Rfc3339).ok());
         let config = &varz["jetstream"]["config"];
@@ -161,13 +163,13 @@ impl Monitor {
 
     /// The error of the server's own health check, if it fails.
     pub(super) async fn health(&mut self) -> Result<Option<String>, SourceError> {
-        let reply: Value = json::parse(&self.0.get("/healthz", LIST_TIMEOUT).await?.body)?;
+        let reply: Value = json::parse(&self.channel.get("/healthz", LIST_TIMEOUT).await?.body)?;
         Ok(reply["error"].as_str().map(str::to_owned))
     }
 
     /// Fails if `JetStream` is configured, but the server has turned it off.
     pub(super) async fn check_enabled(&mut self) -> Result<(), SourceError> {
-        let reply: Value = json::parse(&self.0.get("/healthz?js-enabled-only=true", TIMEOUT).await?.body)?;
+        let reply: Value = json::parse(&self.channel.get("/healthz?js-enabled-only=true", TIMEOUT).await?.body)?;
         match reply["error"].as_str().filter(|error| error.contains("not enabled")) {
             Some(error) => Err(SourceError::reported(Cause::StorageOff, format!("/healthz: {error}"))),
             None => Ok(()),
@@ -179,13 +181,13 @@ impl Monitor {
         struct Accountz {
             accounts: Vec<String>,
         }
-        Ok(self.0.get("/accountz", LIST_TIMEOUT).await?.json::<Accountz>()?.accounts)
+        Ok(self.channel.get("/accountz", LIST_TIMEOUT).await?.json::<Accountz>()?.accounts)
     }
 
     /// One group of an account, or all of them. Without an account, the server takes its system account.
     pub(super) async fn raft(&mut self, account: &str, group: Option<&str>) -> Result<Raftz, SourceError> {
         let path = format!("/raftz?acc={}&group={}", escaped(account), escaped(group.unwrap_or_default()));
-        let reply = self.0.get(&path, if group.is_some() { TIMEOUT } else { LIST_TIMEOUT }).await?;
+        let reply = self.channel.get(&path, if group.is_some() { TIMEOUT } else { LIST_TIMEOUT }).await?;
         // Before 2.10.26, that is the reply for an account without groups.
         if reply.status.as_u16() == 404 {
             return Ok(Raftz::new());
@@ -195,8 +197,11 @@ impl Monitor {
 
     /// The replicated streams and consumers on this server.
     pub(super) async fn groups(&mut self) -> Result<Vec<Group>, SourceError> {
-        let jsz: Detail =
-            self.0.get("/jsz?accounts=1&streams=1&consumers=1&raft=1&limit=1000000", LIST_TIMEOUT).await?.json()?;
+        let jsz: Detail = self
+            .channel
+            .get("/jsz?accounts=1&streams=1&consumers=1&raft=1&limit=1000000", LIST_TIMEOUT)
+            .await?
+            .json()?;
         let mut groups = Vec::new();
         for (account, stream) in
             jsz.parts.iter().flat_map(|account| account.parts.iter().map(move |stream| (account, stream)))

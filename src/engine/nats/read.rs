@@ -62,11 +62,22 @@ pub(super) struct Route {
     pub(super) out_bytes: u64,
 }
 
-impl Routez {
-    /// The Raft ids of the servers to which a route is open.
+/// The servers to which one server has a route.
+#[derive(Debug)]
+pub struct Routes {
+    peers: BTreeSet<String>,
+    /// Whether every reachable peer has a route. Otherwise peers may be behind gateways or leaf nodes.
+    is_complete: bool,
+}
+
+impl Routes {
     #[must_use]
-    pub fn connected(&self) -> BTreeSet<String> {
-        self.routes.iter().map(|route| peer_id(&route.remote_name)).collect()
+    pub fn new(routez: &Routez, is_complete: bool) -> Self {
+        Self { peers: routez.routes.iter().map(|route| peer_id(&route.remote_name)).collect(), is_complete }
+    }
+
+    fn may_reach(&self, id: &str) -> bool {
+        !self.is_complete || self.peers.contains(id)
     }
 }
 
@@ -81,23 +92,27 @@ pub fn peer_id(name: &str) -> String {
 }
 
 impl RaftzGroup {
-    fn problems(&self, routes: Option<&BTreeSet<String>>) -> Vec<(Cause, String)> {
+    pub(super) fn peer_ids(&self) -> impl Iterator<Item = &String> {
+        self.peers.keys()
+    }
+
+    fn problems(&self, routes: &Routes) -> Vec<(Cause, String)> {
         let log_error =
             self.wal_error.as_ref().map(|error| (Cause::LogError, format!("its log has the error {error}")));
         let catching_up = (self.catching_up || self.paused)
             .then(|| (Cause::CatchingUp, "it is copying missed messages from the leader".to_owned()));
-        let is_alone = self.quorum_needed > 1 && routes.is_some_and(BTreeSet::is_empty);
+        let is_alone = self.quorum_needed > 1 && routes.is_complete && routes.peers.is_empty();
         let alone = is_alone.then(|| (Cause::Disconnected, "it has no route to any other server".to_owned()));
         log_error.into_iter().chain(alone).chain(catching_up).collect()
     }
 
-    /// The reading of the server `name`. `routes` is `None` if peers may also be behind gateways or leaf nodes.
+    /// The reading of the server `name`.
     ///
     /// A leader that has lost its majority keeps reporting `LEADER` for up to 20 s. It is read as
     /// a member without a leader, with an alarm that says so.
     #[must_use]
-    pub fn reading(&self, name: &str, routes: Option<&BTreeSet<String>>) -> SourceReading {
-        let is_connected = |id: &str| routes.is_none_or(|routes| routes.contains(id));
+    pub fn reading(&self, name: &str, routes: &Routes) -> SourceReading {
+        let is_connected = |id: &str| routes.may_reach(id);
         let peers = || self.peers.iter().filter(|(id, _)| **id != self.id);
         let age_us = |id: &str| go_duration(self.peers.get(id)?.last_seen.as_deref()?);
         let mut ages: Vec<_> = peers().filter_map(|(id, _)| age_us(id)).chain([0]).collect();
@@ -149,7 +164,15 @@ impl RaftzGroup {
             _ => Vec::new(),
         };
         let contact = |id: &String| {
-            Some((id.clone(), if routes?.contains(id) { PeerContact::Connected } else { PeerContact::Lost }))
+            let contact = if routes.peers.contains(id) {
+                PeerContact::Connected
+            } else if routes.is_complete {
+                PeerContact::Lost
+            } else {
+                let age_us = *position.heard.get(id)?;
+                if age_us > 2 * ELECTION_TIMEOUT_US { PeerContact::Lost } else { PeerContact::Within(age_us) }
+            };
+            Some((id.clone(), contact))
         };
         SourceReading {
             peers: peers().filter_map(|(id, _)| contact(id)).collect(),

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::monitor::{Group, Monitor, Settings};
-use super::read::{RaftzGroup, Routez, peer_id};
+use super::read::{RaftzGroup, Routes, Routez, peer_id};
 use super::{META, NO_JETSTREAM};
 use crate::engine::kind::EngineOptions;
 use crate::engine::polled::Source;
@@ -172,8 +172,7 @@ impl Server {
             .replace((state.term, state.committed))
             .is_some_and(|(term, commit)| state.term < term || state.committed < commit);
         reply.is_new_connection |= was_reset;
-        let mut reading =
-            state.reading(&routez.server_name, settings.has_only_routes.then(|| routez.connected()).as_ref());
+        let mut reading = state.reading(&routez.server_name, &Routes::new(&routez, settings.has_only_routes));
         reading.group = Some(group);
         // Until it has met them, a server does not know its peers.
         reading.members.take_if(|members| members.len() < state.quorum_needed);

@@ -16,7 +16,7 @@ use crate::engine::polled::json::{self, TIMEOUT};
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
 use crate::engine::polled::token::BearerToken;
 use crate::engine::polled::track::{SourceRole, SourceSpec};
-use crate::model::{ConnectFailure, PeerContact};
+use crate::model::{Cause, ConnectFailure, PeerContact};
 use crate::raft::Role;
 use crate::transport::address;
 use crate::transport::net::BoxFuture;
@@ -45,11 +45,18 @@ struct Known {
     members: Vec<ListedMember>,
     names: BTreeMap<String, String>,
     responded_at: BTreeMap<String, Instant>,
+    /// The number of gossip members that each server without a cluster sees.
+    unjoined: BTreeMap<String, u64>,
 }
 
 impl Known {
     fn is_silent(&self, id: &str) -> bool {
         self.responded_at.get(id).is_none_or(|at| at.elapsed() > SILENT_AFTER)
+    }
+
+    /// Whether a server without a cluster is only waiting for another one that sees fewer members.
+    fn waits_for_another(&self, gossip_size: u64) -> bool {
+        self.unjoined.iter().any(|(id, size)| *size < gossip_size && !self.is_silent(id))
     }
 }
 
@@ -155,7 +162,18 @@ impl Agent {
 
     async fn read_self(&mut self) -> Result<SourceReading, SourceError> {
         let reply = self.channel.get_as("/v1/agent/self", self.cluster.token.get().as_deref(), TIMEOUT).await?;
-        Ok(reply.complete(read::agent(&reply.json()?)?))
+        let body = reply.json()?;
+        let mut reading = read::agent(&body)?;
+        let id = reading.member.clone().unwrap_or_default();
+        let mut known = lock(&self.cluster.known);
+        known.unjoined.remove(&id);
+        if let Some(size) = read::gossip_size(&body).filter(|_| reading.members.as_ref().is_some_and(Vec::is_empty)) {
+            known.unjoined.insert(id, size);
+            if known.waits_for_another(size) {
+                reading.problems.retain(|(cause, _)| *cause != Cause::Disconnected);
+            }
+        }
+        Ok(reply.complete(reading))
     }
 
     async fn explain(&mut self, error: SourceError) -> Result<SourceReading, SourceError> {

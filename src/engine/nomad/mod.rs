@@ -28,6 +28,8 @@ pub(super) struct Product {
     /// How to get full replies from a server that cannot check tokens.
     recovery_hint: &'static str,
     remove_peer: &'static str,
+    /// The path of the recovery file, in the data directory.
+    peers_file: &'static str,
     pub(super) variables: ClientVariables,
 }
 
@@ -38,6 +40,7 @@ pub(super) const NOMAD: Product = Product {
     api_setting: "addresses.http",
     recovery_hint: "",
     remove_peer: "nomad operator raft remove-peer -peer-id {id}",
+    peers_file: "server/raft/peers.json",
     variables: ClientVariables {
         endpoints: "NOMAD_ADDR",
         ca: "NOMAD_CACERT",
@@ -56,6 +59,7 @@ pub(super) const CONSUL: Product = Product {
     api_setting: "client_addr",
     recovery_hint: "; the agent recovery token still works",
     remove_peer: "consul operator raft remove-peer -id {id}",
+    peers_file: "raft/peers.json",
     variables: ClientVariables {
         endpoints: "CONSUL_HTTP_ADDR",
         ca: "CONSUL_CACERT",
@@ -70,6 +74,7 @@ pub(super) const CONSUL: Product = Product {
 };
 
 pub(super) fn engine(product: &'static Product, options: EngineOptions) -> ForeignEngine {
+    let peers_file = format!("{} (docs/guide/vault-nomad-consul.md has the format)", product.peers_file);
     let procedures = vec![
         Procedure::new(
             Repair::Replace,
@@ -78,7 +83,9 @@ pub(super) fn engine(product: &'static Product, options: EngineOptions) -> Forei
         ),
         Procedure::new(
             Repair::Recover,
-            "stop the remaining servers, list them in raft/peers.json, and start them again; {node} has the newest log (docs/guide/vault-nomad-consul.md has the path and the format)",
+            &format!(
+                "stop the remaining servers, list them in {peers_file}, and start them again; {{node}} has the newest log"
+            ),
             None,
         ),
         Procedure::new(
@@ -97,7 +104,9 @@ pub(super) fn engine(product: &'static Product, options: EngineOptions) -> Forei
         Procedure::new(Repair::Renew, "renew the certificate of {node}, and reload the agent", None),
         Procedure::fix(
             Cause::PeerAddress,
-            "give {node} and any other moved server its former address. If that is impossible and no server leads, stop all of them, list all with their ids and new addresses in raft/peers.json on each, and start them (docs/guide/vault-nomad-consul.md has the path and the format)",
+            &format!(
+                "give {{node}} and any other moved server its former address. If that is impossible and no server leads, stop all of them, list the ids and new addresses of all in {peers_file} on each, and start them"
+            ),
         ),
         Procedure::fix(Cause::NotMember, JOIN),
         Procedure::fix(

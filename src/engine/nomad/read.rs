@@ -8,6 +8,7 @@ use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
 use crate::model::Cause;
 use crate::raft::Role;
+use crate::util::units::known;
 
 /// Parses `[{Suffrage:Voter ID:… Address:…} …]`.
 fn members(configuration: &str) -> Vec<ListedMember> {
@@ -34,6 +35,12 @@ fn wrong_address(server: &Value, members: &[ListedMember]) -> Option<(Cause, Str
     let own: Vec<_> = hosts.map(|host| SocketAddr::new(host, port)).collect();
     let first = own.first().filter(|_| !own.contains(&listed))?;
     Some((Cause::PeerAddress, format!("it runs at {first}, but the Raft configuration lists {listed}")))
+}
+
+/// How many members the server sees in gossip, including itself.
+pub(super) fn gossip_size(reply: &Value) -> Option<u64> {
+    let size = reply.pointer("/Stats/serf_lan/members").or_else(|| reply.pointer("/stats/serf/members"))?;
+    size.as_str()?.parse().ok()
 }
 
 /// Reads the reply of a Nomad or Consul server.
@@ -63,7 +70,7 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
     let multiplied = reply["config"]["Server"]["RaftMultiplier"].as_u64().map(|times| times.clamp(1, 10) * 1_000_000);
     let not_joined = members.is_empty().then(|| {
         let text = |value: &Value| value.as_str().unwrap_or("unknown").to_owned();
-        let gossip = text(&stats.get("serf_lan").unwrap_or_else(|| &stats["serf"])["members"]);
+        let gossip = known(gossip_size(reply));
         let settings = format!("{place} {}, bootstrap_expect {}", text(&tags[place]), text(&tags["expect"]));
         (Cause::Disconnected, format!("it has never joined a Raft cluster ({settings}, members in gossip: {gossip})"))
     });

@@ -10,12 +10,14 @@ use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use serde::{Deserialize, Serialize};
 
+use crate::transport::certificate::issuer_hash;
 use crate::transport::expiry::Ends;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ServerCertificate {
-    pub(super) ends: Ends,
-    pub(super) lists_host: bool,
+    ends: Ends,
+    lists_host: bool,
+    issuer: u64,
 }
 
 /// The state of a certificate at the time of a reply.
@@ -27,9 +29,16 @@ pub struct CertificateStatus {
     pub is_renewal_due: bool,
     /// Whether it is valid for the host that was dialed.
     pub lists_host: bool,
+    /// A hash of the name and the key id of its issuer.
+    #[serde(default)]
+    pub issuer: u64,
 }
 
 impl ServerCertificate {
+    pub(super) fn parse(der: &[u8], lists_host: bool) -> Option<Self> {
+        Some(Self { ends: Ends::of(der)?, lists_host, issuer: issuer_hash(der)? })
+    }
+
     pub(super) fn status(self) -> CertificateStatus {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         CertificateStatus {
@@ -37,6 +46,7 @@ impl ServerCertificate {
             expiry_date: self.ends.to_string(),
             is_renewal_due: now > self.ends.renew_at(),
             lists_host: self.lists_host,
+            issuer: self.issuer,
         }
     }
 }
@@ -66,8 +76,8 @@ impl ServerCertVerifier for Inspector {
     ) -> Result<ServerCertVerified, Error> {
         let lists_host =
             !ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, name).is_err());
-        if let Some(ends) = Ends::of(certificate) {
-            self.seen.get_or_init(|| ServerCertificate { ends, lists_host });
+        if let Some(certificate) = ServerCertificate::parse(certificate, lists_host) {
+            self.seen.get_or_init(|| certificate);
         }
         Ok(ServerCertVerified::assertion())
     }

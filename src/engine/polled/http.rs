@@ -58,6 +58,8 @@ pub(in crate::engine) struct Channel {
     /// What it may mean if the server accepts the connection and does not answer.
     if_silent: &'static str,
     open: Option<Open>,
+    /// Whether any call has had a reply, which shows that the port and the protocol are right.
+    has_worked: bool,
     limit: usize,
     interceptor: Option<Arc<dyn Interceptor>>,
     /// Fail instead of reconnecting, because a new connection may reach another server.
@@ -150,6 +152,7 @@ impl Channel {
             tls: options.tls.clone(),
             if_silent,
             open: None,
+            has_worked: false,
             limit: REPLY_BYTES_MAX,
             interceptor: options.interceptor.clone(),
             is_pinned: false,
@@ -302,6 +305,7 @@ impl Channel {
             certificate: open.certificate.map(ServerCertificate::status),
         };
         self.open = Some(open);
+        self.has_worked = true;
         self.tls.iter().for_each(ClientTls::note_accepted);
         Ok(reply)
     }
@@ -367,15 +371,15 @@ impl Channel {
             {
                 SourceError::new(ConnectFailure::Tls, why)
             }
-            _ if self.tls.is_some() => SourceError::new(ConnectFailure::Other, innermost(error)),
+            _ if self.tls.is_some() || self.has_worked => SourceError::new(ConnectFailure::Other, innermost(error)),
             _ => {
                 let hint = match self.protocol {
-                    Protocol::Grpc => {
-                        "check that this is the client port of a running member; if it uses TLS, add `+tls` to the scheme"
-                    }
-                    Protocol::Http1 => "check that this port serves HTTP (for etcd, see --http-port or --metrics-port)",
+                    Protocol::Grpc => "check that this is the client port; if it uses TLS, add `+tls` to the scheme",
+                    Protocol::Http1 => "check that this port serves HTTP",
                 };
-                SourceError::new(ConnectFailure::Other, format!("{}; {hint}", innermost(error)))
+                let why =
+                    format!("{}; behind a tunnel or proxy, the server may be down. Otherwise {hint}", innermost(error));
+                SourceError::new(ConnectFailure::Other, why)
             }
         }
     }

@@ -14,7 +14,6 @@ use tokio_rustls::TlsConnector;
 use super::certificate::{Inspector, ServerCertificate};
 use super::reading::SourceError;
 use crate::model::{Cause, ConnectFailure};
-use crate::transport::expiry::Ends;
 use crate::transport::net::Wire;
 use crate::transport::tls::{self, TlsError};
 
@@ -112,12 +111,9 @@ impl ClientTls {
         let rejection = if self.certificate.is_some() { REJECTED_CERTIFICATE } else { NO_CERTIFICATE };
         let if_closed = offer.was_asked.load(Ordering::Relaxed).then_some(rejection);
         let stream = connected.map_err(|error| explain(&error, host, if_closed))?;
-        let ends = stream.get_ref().1.peer_certificates().and_then(|chain| Ends::of(chain.first()?));
-        Ok(Secured {
-            wire: Box::new(stream),
-            certificate: ends.map(|ends| ServerCertificate { ends, lists_host: true }),
-            if_closed,
-        })
+        let chain = stream.get_ref().1.peer_certificates();
+        let certificate = chain.and_then(|chain| ServerCertificate::parse(chain.first()?, true));
+        Ok(Secured { wire: Box::new(stream), certificate, if_closed })
     }
 }
 

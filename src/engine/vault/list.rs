@@ -28,6 +28,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a denial or a rate limit.
 pub(super) const REFUSED_INTERVAL: Duration = Duration::from_mins(1);
 
+const HA_STATUS: &str = "/v1/sys/ha-status";
+
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Autopilot updates its state this often, so its ages may be that much too low.
@@ -44,6 +46,8 @@ pub(super) struct Cluster {
     pub(super) first_attempt: OnceCell<()>,
     /// The member that last said that it is active, and when, by cluster id.
     pub(super) active: Mutex<BTreeMap<Option<String>, (String, Instant)>>,
+    /// The member that was last active at each address.
+    pub(super) identified: Mutex<BTreeMap<String, String>>,
 }
 
 #[derive(Clone, Default)]
@@ -190,7 +194,31 @@ impl Cluster {
             list: Mutex::default(),
             first_attempt: OnceCell::new(),
             active: Mutex::default(),
+            identified: Mutex::default(),
         }
+    }
+
+    /// The member behind a forwarded port. Ports that have not led to an active member are paired
+    /// with the other members in the order of their names, as the manual asks users to list them.
+    pub(super) fn member_by_order(&self, list: &List, address: &str) -> Option<String> {
+        let mut ports: Vec<_> = self.options.addresses.iter().collect();
+        let mut ids: Vec<_> = list.members.iter().map(|member| &member.id).collect();
+        if ports.len() != ids.len() {
+            return None;
+        }
+        for (port, id) in lock(&self.identified).iter() {
+            if !ids.contains(&id) {
+                continue;
+            }
+            if port == address {
+                return Some(id.clone());
+            }
+            ports.retain(|other| *other != port);
+            ids.retain(|other| *other != id);
+        }
+        ids.sort();
+        let place = ports.iter().position(|port| *port == address).filter(|_| ports.len() == ids.len())?;
+        Some(ids[place].clone())
     }
 
     async fn get(&self, channel: &mut Channel, path: &str) -> Result<Value, SourceError> {
@@ -222,11 +250,17 @@ impl Cluster {
 
     /// Reads the list through a member of this cluster; a standby forwards the calls. The previous members stay if that fails.
     pub(super) async fn read_list(&self, channel: &mut Channel, state: &OwnState) {
-        let replies = async {
-            let autopilot = self.get(channel, "/v1/sys/storage/raft/autopilot/state").await?;
-            Ok((autopilot, self.get(channel, "/v1/sys/ha-status").await?))
-        }
-        .await;
+        let replies = match self.get(channel, "/v1/sys/storage/raft/autopilot/state").await {
+            Ok(autopilot) => self.get(channel, HA_STATUS).await.map(|ha_status| (autopilot, ha_status)),
+            // An internal error may concern only this call.
+            Err(error) if error.failure == ConnectFailure::Reported(Cause::RequestsFail) => {
+                match self.get(channel, HA_STATUS).await {
+                    Ok(_) => Err(SourceError { failure: ConnectFailure::Other, ..error }),
+                    Err(second) => Err(second),
+                }
+            }
+            Err(error) => Err(error),
+        };
         let mut list = lock(&self.list);
         list.tried_at = Some(Instant::now());
         list.leader = None;

@@ -128,6 +128,7 @@ impl Member {
             named = named.or(list.member_at(&address).await.filter(|id| *id != self.address));
         }
         let named = named.or_else(|| state.leader_cluster_address().filter(|_| !has_several));
+        let has_forwarding_failed = error.as_ref().is_some_and(|error| !error.is_lasting);
         let why = error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.why);
         let mut reading = state.reading(&self.address, named, self.confirmed_active(state));
         // With one endpoint, a standby's heartbeat is all that is known about the active member.
@@ -135,7 +136,9 @@ impl Member {
             && let Some((active, age_us)) = position.leader.clone().zip(position.leader_silent_us)
         {
             position.has_lease = true;
-            reading.peers.insert(active, PeerContact::Within(age_us));
+            reading
+                .peers
+                .insert(active, if has_forwarding_failed { PeerContact::Pending } else { PeerContact::Within(age_us) });
         }
         SourceReading {
             warning: Some(if has_several { format!("assuming that the endpoints are all voters; {why}") } else { why }),
@@ -171,12 +174,10 @@ impl Member {
                 is_shared_address: true,
                 ..state.identity(id)
             },
-            (None, _, None) => {
-                return Err(SourceError::new(
-                    ConnectFailure::Other,
-                    "a member responds here, but only an active member could identify it",
-                ));
-            }
+            (None, _, None) => match self.cluster.member_by_order(&list, &self.address) {
+                Some(id) => state.reading(&id, named, confirmed),
+                None => return Err(state.unidentified()),
+            },
         };
         reading.is_shared_address |= list.shared.contains(&self.address);
         list.add_peers(&mut reading).await;
@@ -219,6 +220,9 @@ impl Member {
         let list = lock(&cluster.list).clone();
         let problem = list.active_problem().filter(|_| state.is_active());
         let mut reading = if list.members.is_empty() {
+            if list.error.as_ref().is_some_and(|error| error.is_lasting) {
+                state.check_index()?;
+            }
             self.read_unlisted(&state, list.error).await
         } else {
             // Members send this header with `enable_response_header_raft_node_id`.
@@ -226,6 +230,7 @@ impl Member {
             self.read_listed(&state, header.or(list.member_at(&self.address).await), list).await?
         };
         if let Some(id) = reading.member.clone().filter(|_| state.is_active()) {
+            lock(&cluster.identified).insert(self.address.clone(), id.clone());
             lock(&cluster.active).insert(cluster_id.cloned(), (id, Instant::now()));
         }
         reading.problems.extend(problem);

@@ -39,6 +39,11 @@ pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
     let remove = VARIABLES.command(&options, "{leader_address}", "vault operator raft remove-peer {name}");
     let procedures = vec![
         Procedure::new(Repair::Unseal, "unseal {node}", Some(&unseal)),
+        Procedure::new(
+            Repair::UnsealLearner,
+            "if {node} was given the keys after it joined, it stays sealed until it has the data: check that it and the active member can reach each other's cluster_addr. Otherwise unseal it",
+            Some(&unseal),
+        ),
         Procedure::new(Repair::Fix(Cause::Sealed), "unseal the member at {node}", Some(&unseal)),
         Procedure::new(Repair::Start, "start and unseal {node}", None),
         Procedure::new(

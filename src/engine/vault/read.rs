@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
-use crate::model::Cause;
+use crate::model::{Cause, ConnectFailure};
 use crate::raft::Role;
 use crate::transport::address::{self, Purpose};
 
@@ -65,11 +65,29 @@ impl OwnState {
                 "it is not initialized, or has not joined its cluster",
             ));
         }
-        let leader = &self.leader;
-        if leader["ha_enabled"] == false || (leader["is_self"] == true && leader["raft_committed_index"].is_null()) {
+        if self.leader["ha_enabled"] == false {
             return Err(SourceError::reported(Cause::NoRaft, "it does not use integrated storage (Raft)").lasting());
         }
         Ok(())
+    }
+
+    /// Fails if the server reports no Raft index. With `ha_storage "raft"` it reports none either,
+    /// and only the member list then shows that it runs Raft.
+    pub(super) fn check_index(&self) -> Result<(), SourceError> {
+        if self.leader["ha_enabled"] == true && self.leader["raft_committed_index"].is_null() {
+            let why = "it does not use integrated storage (Raft). If it has `ha_storage \"raft\"`, pass a token \
+                       that can read the member list";
+            return Err(SourceError::reported(Cause::NoRaft, why).lasting());
+        }
+        Ok(())
+    }
+
+    /// The error for a standby that cannot be matched to a member.
+    pub(super) fn unidentified(&self) -> SourceError {
+        if self.health.ha_connection_healthy == Some(false) {
+            return SourceError::reported(Cause::Disconnected, "a standby responds, and has lost the active member");
+        }
+        SourceError::new(ConnectFailure::Other, "a standby responds, but only an active member could identify it")
     }
 
     /// A reading with only the member's id and its cluster.

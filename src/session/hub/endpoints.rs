@@ -33,7 +33,10 @@ pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, en
         return endpoints.filter_map(|endpoint| outside(endpoint, leader, open, engine)).collect();
     }
     // While no member list can be read, problems can only be named by address.
-    let any_member = open.iter().find_map(Node::id).filter(|_| open.iter().all(|node| node.configuration().is_none()));
+    if open.iter().any(|node| node.configuration().is_some() && node.id().is_some()) {
+        return Vec::new();
+    }
+    let any_member = open.iter().find_map(|node| Some(node.sighting.identity.as_ref()?.node));
     let reported = |endpoint: &Node| match &endpoint.sighting.connection {
         ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why, .. } if cause.can_disable() => {
             let kind = AlarmKind::Endpoint { address: endpoint.address.clone(), cause: *cause };

@@ -672,8 +672,8 @@ impl Hub {
         // What ends at the end has not crashed.
         for node in &view.nodes {
             let before = self.run_states.get(&node.id);
-            // What was never tried to the end is no news.
-            if before.is_none() && node.run_state == RunState::Connecting {
+            // Nothing has happened to a node that this console has not reached yet, or has no route to.
+            if before.is_none() && (node.run_state == RunState::Connecting || node.indirect().is_out_of_reach) {
                 continue;
             }
             let changed =

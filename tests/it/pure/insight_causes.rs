@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use raft_tui::insight::{History, Reason, answer};
 use raft_tui::model::{
-    ActiveFault, Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ClusterView, Interruption, LedTerm, LinkRule,
-    LinkState, Links, OwnReport, Past, PastLag, PastLeader, Polling, RefusedVote, ReplacedRun, RunState, Surroundings,
-    Topic, Vitals,
+    ActiveFault, Alarm, AlarmKind, Backlog, ClusterEvent, ClusterEventKind, ClusterView, DatabaseSize, Interruption,
+    LedTerm, LinkRule, LinkState, Links, NodeView, OwnReport, Past, PastLag, PastLeader, Polling, RefusedVote,
+    ReplacedRun, RunState, Surroundings, Topic, Vitals,
 };
 use raft_tui::raft::event::{ProgressMode, StepDownReason, VoteRefusal};
 use raft_tui::raft::{
@@ -292,6 +292,7 @@ fn polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
 
 fn of_other_engines() -> Vec<Case> {
     let is_full = Alarm::of_kind(NodeId(1), AlarmKind::NoSpace, "alarm NOSPACE refuses writes".into());
+    let foreign = Alarm::of_kind(NodeId(9), AlarmKind::OtherCluster { is_member: false }, "another cluster".into());
     let alone = |view: &mut ClusterView| {
         view.nodes.truncate(1);
         view.members = Configuration::unknown();
@@ -302,7 +303,39 @@ fn of_other_engines() -> Vec<Case> {
         ("the database is full", polled(|view| view.alarms = vec![is_full]), ""),
         ("one member runs, and does not list the others", polled(alone), ""),
         ("no bytes are counted", polled(|_| {}), "n1>n2"),
+        ("an endpoint is of another cluster", idle_polled(|view| view.alarms = vec![foreign]), ""),
     ]
+}
+
+/// A polled cluster that reports its backlog and its database, and whose roles are a minute old.
+fn idle_polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
+    let view = polled(|view| {
+        for vitals in view.nodes.iter_mut().map(|node| &mut node.vitals) {
+            vitals.backlog = Backlog::Empty;
+            vitals.since_leader_us = Some(0);
+            vitals.in_role_us = Some(60_000_000);
+            vitals.database = Some(DatabaseSize { bytes: 1, in_use_bytes: None, quota_bytes: None, growth: None });
+        }
+    });
+    with(view, change)
+}
+
+fn refuse_connections(node: &mut NodeView) {
+    node.run_state = RunState::Unreachable { since_us: 0, why: "connection refused".into() };
+}
+
+#[test]
+fn a_leader_that_just_exited_is_not_blamed_on_the_followers_disks() {
+    let view = idle_polled(|view| view.nodes.iter_mut().filter(|node| node.is_leader()).for_each(refuse_connections));
+    assert_eq!(raft_tui::insight::concerns(&view), []);
+    assert!(!answer(&view, Topic::Writes).sentence().contains("disk"));
+}
+
+#[test]
+fn the_state_is_unknown_as_soon_as_all_polls_fail() {
+    let view = idle_polled(|view| view.nodes.iter_mut().for_each(refuse_connections));
+    assert_eq!(answer(&view, Topic::Writes).reason.name(), "view-lost");
+    assert_eq!(raft_tui::insight::up(&view), None);
 }
 
 /// The names of all reasons, from the source.

@@ -41,6 +41,11 @@ fn diagnose() -> Diagnosis {
     Diagnosis { exit: check.code, check: check.text, why: why.join().expect("`why` should run").text }
 }
 
+/// The output of the `watch` command that runs from before the fault until after the remedy.
+fn console_log() -> String {
+    fs::read_to_string("console.log").expect("`watch` should have started")
+}
+
 fn wait_until_healthy() {
     retry(|| {
         let check = script("console check --expect $MEMBERS");
@@ -88,6 +93,7 @@ fn run_row(row: &Row) {
     must(&format!("{}\ndeploy", situation.setup));
     wait_until_healthy();
     let roles: Vec<_> = must("assign_roles; echo $L $F $G").split_whitespace().map(str::to_owned).collect();
+    must("start_console");
     must(&situation.fault);
 
     // A fault may take a moment to show. Earlier answers are printed, and must not name a forbidden cause.
@@ -102,6 +108,8 @@ fn run_row(row: &Row) {
         row.check(&diagnosis, &roles)?;
         replayed.map_or(Ok(()), |replayed| row.check(&replayed, &roles)).map(|()| diagnosis)
     });
+
+    retry(|| row.check_status(&console_log(), &roles));
 
     if !situation.during.is_empty() {
         thread::scope(|scope| {
@@ -119,6 +127,9 @@ fn run_row(row: &Row) {
         must(&format!("{}\nwait_for write", situation.remedy));
         wait_until_healthy();
     }
+    let log = console_log();
+    println!("{log}");
+    assert_eq!(row.check_log(&log, &diagnosis), Ok(()));
 }
 
 /// The command that runs the current test again for one row; `None` after skipping the test.

@@ -7,6 +7,22 @@ use serde::Deserialize;
 
 pub const TABLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/deployments");
 
+/// Parts of the messages that infer a cause.
+const CAUSES: [&str; 12] = [
+    "the disk of",
+    "blocked",
+    "cut off",
+    "certificate",
+    "VIOLATED",
+    "another cluster",
+    "never joined",
+    "not advancing",
+    "wrong address",
+    "differs",
+    "do not have it",
+    "storage",
+];
+
 #[derive(Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Situation {
@@ -18,6 +34,8 @@ pub struct Situation {
     pub is_vague: bool,
     step: String,
     never: Vec<String>,
+    status: String,
+    also: Vec<String>,
     pub remedy: String,
     pub during: String,
 }
@@ -59,6 +77,11 @@ pub fn rows() -> Vec<Row> {
     rows
 }
 
+/// Replaces `$L`, `$F` and `$G` with the numbers of those members.
+fn fill(text: &str, roles: &[String]) -> String {
+    ["$L", "$F", "$G"].iter().zip(roles).fold(text.to_owned(), |text, (role, number)| text.replace(role, number))
+}
+
 impl Row {
     pub fn named(name: &str) -> Self {
         rows().into_iter().find(|row| row.name == name).expect("the table should have that row")
@@ -76,16 +99,30 @@ impl Row {
     /// `roles` has the numbers of the members `$L`, `$F` and `$G`.
     pub fn check(&self, diagnosis: &Diagnosis, roles: &[String]) -> Result<(), String> {
         self.check_forbidden(diagnosis)?;
-        let fill = |text: &String| {
-            ["$L", "$F", "$G"].iter().zip(roles).fold(text.clone(), |text, (role, number)| text.replace(role, number))
-        };
         let Situation { exit, cause, step, .. } = &self.situation;
-        let [cause, step] = [cause, step].map(fill);
+        let [cause, step] = [cause, step].map(|text| fill(text, roles));
         let (finding, next) = diagnosis.why.split_once("next: ").unwrap_or((&diagnosis.why, ""));
         let is_false_alarm = *exit == 0 && (!next.is_empty() || finding.contains(", but "));
         if diagnosis.exit == *exit && finding.contains(&cause) && next.contains(&step) && !is_false_alarm {
             return Ok(());
         }
         Err(format!("expected exit code {exit}, `{cause}` and the step `{step}` in\n{diagnosis}"))
+    }
+
+    /// Fails unless the latest status line of `watch` has the expected text.
+    pub fn check_status(&self, log: &str, roles: &[String]) -> Result<(), String> {
+        let expected = fill(&self.situation.status, roles);
+        match log.lines().rfind(|line| line.starts_with('=')) {
+            Some(line) if line.contains(&expected) => Ok(()),
+            _ => Err(format!("expected `{expected}` in the last status of\n{log}")),
+        }
+    }
+
+    /// Fails if `watch` has ever named a cause that is not this row's, even for a moment.
+    pub fn check_log(&self, log: &str, diagnosis: &Diagnosis) -> Result<(), String> {
+        let true_causes = format!("{diagnosis} {}", self.situation.also.join(" "));
+        let wrong: Vec<_> =
+            CAUSES.iter().filter(|cause| log.contains(*cause) && !true_causes.contains(*cause)).collect();
+        if wrong.is_empty() { Ok(()) } else { Err(format!("`watch` wrongly printed {wrong:?}")) }
     }
 }
