@@ -15,7 +15,8 @@ use crate::model::{Cause, ConnectFailure};
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::BoxFuture;
 
-const TIMEOUT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(2);
+const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// etcd logs a warning for each handshake with a client certificate of another CA, so probes are rare.
 const INTERVAL: Duration = Duration::from_mins(10);
@@ -50,7 +51,7 @@ impl PeerPort {
     async fn url(&self) -> Option<String> {
         let Member { cluster, address, .. } = &*self.member;
         let mut lists = cluster.members.subscribe();
-        let _ = timeout(TIMEOUT, lists.wait_for(|members| !members.is_empty())).await;
+        let _ = timeout(MEMBER_LIST_TIMEOUT, lists.wait_for(|members| !members.is_empty())).await;
         let id = self.member.id();
         let members = lists.borrow();
         let listed = members
@@ -116,15 +117,16 @@ impl PeerPort {
         }
         // With --peer-auto-tls neither the host nor the issuer is verified, so they only explain silence.
         if is_silent {
-            let flaw = if !certificate.lists_host {
+            let flaw = if let Some((_, expired)) = reading.problems.first() {
+                Some(expired.clone())
+            } else if !certificate.lists_host {
                 Some(format!("its peer certificate does not list {}", address::host(peer)))
             } else if self.common_issuer(url).await.is_some_and(|issuer| issuer != certificate.issuer) {
                 Some("its peer certificate is from another CA than those of all other members".to_owned())
             } else {
                 None
             };
-            let flaw = flaw.map(|evidence| (Cause::PeerCertificate, evidence));
-            reading.if_silent = Some(reading.problems.first().cloned().or(flaw).unwrap_or(not_ready));
+            reading.if_silent = Some(flaw.map_or(not_ready, |evidence| (Cause::PeerCertificate, evidence)));
         }
         Ok(reading)
     }

@@ -165,6 +165,9 @@ struct History {
     /// The last member list, and the commit index at that time. It outlasts a failure of its source.
     members: Option<(Vec<ListedMember>, u64)>,
     cluster: Option<(u128, String)>,
+    /// When `members` and `cluster` were last read.
+    members_read_us: u64,
+    cluster_read_us: u64,
 }
 
 /// All that is known about the member at one address.
@@ -174,6 +177,8 @@ pub struct Track {
     slots: Vec<Slot>,
     history: History,
     epoch: Epoch,
+    /// When the position source last opened a connection, which may have reached a new process.
+    connected_us: u64,
     changes: Vec<(u64, String)>,
 }
 
@@ -182,7 +187,7 @@ impl Track {
     pub fn new(spec: TrackSpec, sources: impl IntoIterator<Item = SourceSpec>) -> Self {
         let slot = |spec| Slot { spec, last: None, began_us: 0, ended_us: 0, pending_us: None, failing_us: None };
         let slots = sources.into_iter().map(slot).collect();
-        Self { spec, slots, history: History::default(), epoch: Epoch(1), changes: Vec::new() }
+        Self { spec, slots, history: History::default(), epoch: Epoch(1), connected_us: 0, changes: Vec::new() }
     }
 
     /// The first value that any source has.
@@ -254,11 +259,13 @@ impl Track {
     fn take(&mut self, source: usize, now_us: u64, reading: SourceReading, directory: &mut Directory) {
         let history = &mut self.history;
         if let Some(id) = reading.cluster {
+            history.cluster_read_us = now_us;
             history.cluster =
                 Some((id, reading.cluster_name.as_deref().map_or_else(|| cluster_name(&self.spec.engine, id), text)));
         }
         if let Some(members) = reading.members {
             directory.list(&members);
+            history.members_read_us = now_us;
             let commit = history.position.as_ref().and_then(|(_, position)| position.commit);
             history.members = Some((members, commit.unwrap_or(0)));
         }
@@ -301,10 +308,16 @@ impl Track {
     }
 
     /// A hash of the cluster, the group and its members. The members count because some engines report no id for the other two.
+    ///
+    /// A restarted member may be in another cluster. Until its cluster and members have been read
+    /// again, it is in a group of its own.
     fn group(&self) -> u64 {
-        let History { cluster, group, members, .. } = &self.history;
+        let History { member, cluster, group, members, cluster_read_us, members_read_us, .. } = &self.history;
+        let is_outdated = (cluster.is_some() && *cluster_read_us < self.connected_us)
+            || (members.is_some() && *members_read_us < self.connected_us);
         let members: BTreeSet<_> = members.iter().flat_map(|(all, _)| all).map(|member| &member.id).collect();
-        BuildHasherDefault::<DefaultHasher>::new().hash_one((cluster.as_ref().map(|(id, _)| id), group, members))
+        let identity = (cluster.as_ref().map(|(id, _)| id), group, members, is_outdated.then_some(member));
+        BuildHasherDefault::<DefaultHasher>::new().hash_one(identity)
     }
 
     fn compare_with_leader(&mut self, now_us: u64, directory: &mut Directory) {
@@ -359,6 +372,9 @@ impl Track {
         is_new_connection: bool,
         directory: &mut Directory,
     ) {
+        if is_new_connection {
+            self.connected_us = self.slots[source].began_us;
+        }
         let history = &mut self.history;
         let before = history.position.take();
         // An HTTP proxy keeps the connection open across a restart. Only counters could rule one out.
@@ -429,6 +445,9 @@ impl Track {
             None if positions().all(|slot| slot.error().is_some()) => {
                 let errors = || positions().filter_map(Slot::error);
                 let error = errors().find(|error| error.failure == ConnectFailure::Tls).or_else(|| errors().last());
+                // The first call for details may yet explain a timeout.
+                let awaits_details = self.with_role(SourceRole::Details).any(|slot| slot.last.is_none());
+                let error = error.filter(|error| !(awaits_details && error.failure == ConnectFailure::NoAnswer));
                 error.map_or(Contact::Connecting, |error| Contact::Lost(self.explain(error)))
             }
             Some(_) | None => Contact::Connecting,
@@ -475,4 +494,35 @@ fn text(untrusted: &str) -> String {
 /// The name by which the user knows and confirms a cluster.
 pub(in crate::engine) fn cluster_name(engine: &str, id: u128) -> String {
     format!("{engine}-{}", format!("{id:08x}").split_at(8).0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the track of a leader with one source for its position and one for its cluster id.
+    fn leader(id: &str, directory: &mut Directory) -> Track {
+        let sources =
+            [SourceRole::Position, SourceRole::Members].map(|role| SourceSpec { name: "", provides: "", role });
+        let mut track = Track::new(TrackSpec::new("test", &EngineOptions::default(), 1_000_000, "1"), sources);
+        track.end(0, 1, Ok(reconnected(id)), directory);
+        track.end(1, 2, Ok(SourceReading::default().of_cluster("lab".into())), directory);
+        track
+    }
+
+    fn reconnected(id: &str) -> SourceReading {
+        let position = Some(RaftPosition::of(Role::Leader));
+        SourceReading { member: Some(id.into()), position, is_new_connection: true, ..SourceReading::default() }
+    }
+
+    #[test]
+    fn a_reconnected_member_is_not_compared_until_its_cluster_is_read_again() {
+        let directory = &mut Directory::default();
+        let [mut one, other] = ["one", "other"].map(|id| leader(id, directory));
+        assert_eq!(one.group(), other.group());
+        one.end(0, 3, Ok(reconnected("one")), directory);
+        assert_ne!(one.group(), other.group());
+        one.end(1, 4, Ok(SourceReading::default().of_cluster("lab".into())), directory);
+        assert_eq!(one.group(), other.group());
+    }
 }
