@@ -140,7 +140,10 @@ impl Evidence<'_> {
             && !receiver.is_learner
             && here.silent_us > self.patience_us + self.patience_us / 10
             && (has_held_role || receiver.role == Some(Role::Leader) && has_held(receiver));
-        let leads = sender.role == Some(Role::Leader) && has_held_role && self.slow_disk_us(receiver).is_none();
+        // Without its counters, a leader that serves no reads may be silent because its disk hangs.
+        let may_hang = there.is_none() && self.fails_reads(sender);
+        let leads =
+            sender.role == Some(Role::Leader) && has_held_role && !may_hang && self.slow_disk_us(receiver).is_none();
         // A follower that still names a former leader has a hanging disk, and is silent for that reason.
         let follows = sender.leader == Some(receiver.id) && receiver.role == Some(Role::Leader);
         let answers = follows && has_held_role && there.is_some_and(|it| it.silent_us == 0);
