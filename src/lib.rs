@@ -78,6 +78,12 @@ pub mod session;
 #[doc(hidden)]
 pub mod engine;
 
+#[cfg(test)]
+mod support;
+// The helpers in `support` name this crate as the integration tests do.
+#[cfg(test)]
+extern crate self as raft_tui;
+
 mod embed;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/library.md")]

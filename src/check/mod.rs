@@ -59,6 +59,8 @@ pub mod revisions;
 mod sessions;
 mod snapshots;
 mod state_machine_safety;
+#[cfg(test)]
+mod tests;
 pub mod trace;
 pub mod traces;
 mod versions;

@@ -20,7 +20,7 @@ use crate::check::history::{self, HistoryRecord};
 use crate::check::trace::TraceLine;
 use crate::engine::native::{RunScript, SeedPlan};
 use crate::insight::report::VERSION;
-use crate::sim::museum::MUSEUM;
+use crate::sim::mutants::CATALOG;
 use crate::sim::swarm::{self, Shrunk, SwarmTotals};
 use crate::sim::{Limits, Profile, RunPlan, RunReport, Situation, World};
 use crate::util::text::nearest;
@@ -153,13 +153,13 @@ pub struct SimArguments {
     pub operations: Option<u64>,
 }
 
-/// A broken variant that there is. One that is not would be left out, and nothing be proved.
+/// Parses the id or the name of a mutant, and returns its id.
 fn variant(text: &str) -> Result<String, String> {
     let name = text.trim();
-    let known: Vec<_> = MUSEUM.iter().map(|mutant| mutant.name).collect();
-    if known.contains(&name) {
-        return Ok(name.to_owned());
+    if let Some(mutant) = CATALOG.iter().find(|mutant| mutant.id == name || mutant.name == name) {
+        return Ok(mutant.id.to_owned());
     }
+    let known: Vec<_> = CATALOG.iter().map(|mutant| mutant.id).collect();
     let meant = nearest(name, &known).map(|meant| format!("did you mean `{meant}`?"));
     let meant = meant.unwrap_or_else(|| format!("expected one of {}", known.join(", ")));
     Err(format!("unknown mutant: {meant}"))
@@ -325,8 +325,9 @@ pub(super) const fn choose(_name: Option<&String>) {}
 
 /// The one variant of a run that is watched.
 #[cfg(feature = "mutants")]
-pub(super) fn choose(name: Option<&String>) {
-    crate::util::mutants::choose(name.map(String::as_str));
+pub(super) fn choose(id: Option<&String>) {
+    let mutant = CATALOG.iter().find(|mutant| id.is_some_and(|id| id == mutant.id));
+    crate::util::mutants::choose(mutant.map(|mutant| mutant.name));
 }
 
 #[cfg(not(feature = "mutants"))]
@@ -371,14 +372,14 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
 
     let mut missed = 0;
     let mut faults = Vec::new();
-    for mutant in MUSEUM.iter().filter(|mutant| names.is_empty() || names.iter().any(|name| name == mutant.name)) {
+    for mutant in CATALOG.iter().filter(|mutant| names.is_empty() || names.iter().any(|name| name == mutant.id)) {
         let started = Instant::now();
         mutants::choose(Some(mutant.name));
         let found = first_failure(arguments).and_then(|report| Some((report.seed, report.violation?.0)));
         let took = started.elapsed().as_secs_f64();
         let as_named = found.as_ref().is_some_and(|(_, violation)| mutant.may_be_found_by(violation.property));
         missed += u64::from(!as_named);
-        let (name, what) = (mutant.name, mutant.what);
+        let (name, what) = (mutant.id, mutant.what);
         let verdict = match (&found, as_named) {
             (None, _) => "NOT FOUND".to_owned(),
             (Some((seed, violation)), named) => {

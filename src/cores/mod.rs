@@ -14,6 +14,8 @@ mod disk;
 pub mod json;
 mod machine;
 mod observer;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -104,7 +104,7 @@ impl Clients {
     /// So many clients more write at the same time, each as fast as it is answered, until this is called again.
     pub(super) fn overload(&mut self, clients: u64) {
         self.more_tasks.abort_all();
-        for client in 0..mutant!("I08", clients, 0) {
+        for client in 0..mutant!("skip_overload", clients, 0) {
             let shared = Arc::clone(&self.shared);
             self.more_tasks.spawn(async move { shared.write_on(client).await });
         }

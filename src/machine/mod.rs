@@ -15,6 +15,8 @@ mod command_set;
 pub mod kv;
 mod replicated;
 pub mod sessions;
+#[cfg(test)]
+mod tests;
 mod translation;
 
 use std::io;

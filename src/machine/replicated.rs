@@ -95,7 +95,7 @@ impl ReplicatedState {
             None => return InSession::Expired,
         };
         match self.sessions.decide(stamp, context) {
-            Decision::Repeated(kept) if !mutants::on("X01") => InSession::Repeated(kept),
+            Decision::Repeated(kept) if !mutants::on("apply_retry_twice") => InSession::Repeated(kept),
             Decision::Act | Decision::Repeated(_) => {
                 let reply = self.machine.apply(&command, context);
                 self.sessions.keep(stamp, context, &reply);
@@ -111,7 +111,7 @@ impl ReplicatedState {
     #[must_use]
     pub fn snapshot(&self) -> Frozen {
         let machine = self.machine.snapshot();
-        if mutant!("M44", self.sessions.is_empty(), true) {
+        if mutant!("snapshot_without_sessions", self.sessions.is_empty(), true) {
             return machine;
         }
         let sessions = self.sessions.frozen();
@@ -149,7 +149,7 @@ impl ReplicatedState {
     #[must_use]
     pub fn digest(&self) -> u128 {
         let machine = self.machine.digest();
-        if mutant!("M44", self.sessions.is_empty(), true) {
+        if mutant!("snapshot_without_sessions", self.sessions.is_empty(), true) {
             return machine;
         }
         let mut both = [0; 32];

@@ -206,7 +206,7 @@ impl Sessions {
         if let Some(kept) = session.replies.get(stamp.number) {
             return Decision::Repeated(kept.clone());
         }
-        if mutant!("X03", stamp.number < session.unanswered, false) {
+        if mutant!("apply_acknowledged_command", stamp.number < session.unanswered, false) {
             return Decision::Forgotten;
         }
         if session.replies.len() >= self.limits.in_flight { Decision::TooMany } else { Decision::Act }
@@ -232,7 +232,7 @@ impl Sessions {
         session.active_us = micros(context.time);
         session.unanswered = session.unanswered.max(unanswered);
         let unanswered = session.unanswered;
-        let is_had = |number, _: &KeptReply| mutant!("Z16", number < unanswered, number <= unanswered);
+        let is_had = |number, _: &KeptReply| mutant!("drop_awaited_reply", number < unanswered, number <= unanswered);
         while let Some((number, kept)) = session.replies.pop_first_if(is_had) {
             self.kept_bytes -= cost(&kept);
             self.digest = self.digest.wrapping_sub(fingerprint_of_reply(id, number, &kept));
@@ -287,7 +287,7 @@ impl Sessions {
                 sessions.kept_bytes += cost(kept);
                 sessions.digest = sessions.digest.wrapping_add(fingerprint_of_reply(id, number, kept));
             }
-            mutant!("Z17", sessions.by_activity.insert(session.active_at, id));
+            mutant!("forget_session_order", sessions.by_activity.insert(session.active_at, id));
             sessions.open.insert(id, Arc::new(session));
         }
         Ok(sessions)

@@ -27,6 +27,8 @@ mod paced;
 pub mod recent;
 mod requests;
 pub(crate) mod store_notes;
+#[cfg(test)]
+mod tests;
 mod ticker;
 pub mod tracer;
 mod trouble;
@@ -396,7 +398,7 @@ impl Node {
     #[must_use]
     pub fn read_local(&self, query: &[u8]) -> Option<ClientOutcome> {
         let answer = self.machine.as_ref()?.answer(query);
-        Some(mutant!("L01", answer, {
+        Some(mutant!("local_read_before_apply", answer, {
             let ClientOutcome::Value { reply, .. } = answer else { return None };
             ClientOutcome::Value { index: self.raft.status().commit, reply }
         }))
@@ -507,7 +509,7 @@ impl Node {
         while self
             .outbox
             .front()
-            .is_some_and(|(number, ..)| *number <= mutant!("Z19", self.persisted, self.persisted + 1))
+            .is_some_and(|(number, ..)| *number <= mutant!("send_one_write_early", self.persisted, self.persisted + 1))
         {
             let Some((_, envelope, cause)) = self.outbox.pop_front() else { break };
             // A promise made in an old term is useless by now (T-44). So is a request for votes if the election is over, and
@@ -569,7 +571,7 @@ impl Node {
         }
         self.freeze(take_snapshot, emit);
         if !apply.is_empty() {
-            self.unapplied.push(mutant!("X02", apply, {
+            self.unapplied.push(mutant!("expire_sessions_by_local_clock", apply, {
                 apply.iter().map(|entry| Entry { proposed_at_us: now_us, ..entry.clone() }).collect()
             }));
         }

@@ -75,7 +75,7 @@ impl WaitingClients {
             (Outcome::Appended(position), Wait::Command(at)) => {
                 *at = Some(position);
                 self.commands.insert((position.index, position.term), ticket);
-                mutant!("M48", return None, ClientOutcome::Applied { position, reply: Bytes::new() })
+                mutant!("reply_on_append", return None, ClientOutcome::Applied { position, reply: Bytes::new() })
             }
             (Outcome::NotLeader { leader }, _) | (Outcome::ReadAborted { leader }, Wait::Command(_)) => {
                 ClientOutcome::NotLeader { leader }
@@ -120,7 +120,11 @@ impl WaitingClients {
             if self.tickets.remove(ticket).is_none() {
                 continue;
             }
-            let mine = mutant!("Z20", (index, term) == (position.index, position.term), index == position.index);
+            let mine = mutant!(
+                "match_command_by_index",
+                (index, term) == (position.index, position.term),
+                index == position.index
+            );
             match outcome.take_if(|_| mine) {
                 Some(outcome) => answer(ticket, outcome),
                 None => answer(ticket, ClientOutcome::NotApplied { why: FailureReason::Replaced }),
@@ -133,7 +137,14 @@ impl WaitingClients {
         while let Some((_, ticket)) = self.commands.pop_first_if(|(index, _), _| index <= last) {
             if self.tickets.remove(ticket).is_some() {
                 let why = "a snapshot from the leader replaced the log in the meantime".into();
-                answer(ticket, mutant!("N25", ClientOutcome::Unknown { why }, ClientOutcome::NotApplied { why }));
+                answer(
+                    ticket,
+                    mutant!(
+                        "snapshot_means_not_applied",
+                        ClientOutcome::Unknown { why },
+                        ClientOutcome::NotApplied { why }
+                    ),
+                );
             }
         }
     }
@@ -150,7 +161,11 @@ impl WaitingClients {
                         }
                         None => "no response in time".into(),
                     };
-                    mutant!("M49", ClientOutcome::Unknown { why }, ClientOutcome::NotApplied { why })
+                    mutant!(
+                        "timeout_means_not_applied",
+                        ClientOutcome::Unknown { why },
+                        ClientOutcome::NotApplied { why }
+                    )
                 }
                 Wait::Query(_) => ClientOutcome::ReadFailed { why: "no majority confirmed the leader in time".into() },
                 Wait::Asked => ClientOutcome::ReadFailed { why: "the state machine did not respond in time".into() },

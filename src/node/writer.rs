@@ -155,7 +155,7 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
         let mut group = Group::begin(first, jobs);
         pace.gather(&mut group, jobs, was_queued);
         let started = Instant::now();
-        mutant!("F05", (), {
+        mutant!("ack_before_write", (), {
             if let Some(last) = group.writes.last() {
                 let _ = answers.send(DiskAnswer::Persisted { point: last.point, took_us: 0 });
             }

@@ -26,7 +26,7 @@ impl Clock {
     /// An input was taken at `now_us`.
     pub(super) fn read(&mut self, now_us: u64) {
         let awake_us = now_us.saturating_sub(self.now_us).min(TICK_US);
-        self.now_us = mutant!("M23", self.now_us.max(now_us), self.now_us + awake_us);
+        self.now_us = mutant!("lease_survives_suspension", self.now_us.max(now_us), self.now_us + awake_us);
     }
 
     /// Records that a client's command was just added to the log, or arrived in a snapshot.
@@ -45,7 +45,7 @@ impl Clock {
         // To the nearest tick, because inputs come a little early or late.
         let ticks = (self.now_us.saturating_sub(counted_to_us) + TICK_US / 2) / TICK_US;
         self.counted_to_us = Some(counted_to_us + ticks * TICK_US);
-        mutant!("T01", ticks.min(most), ticks)
+        mutant!("campaign_on_resume", ticks.min(most), ticks)
     }
 }
 
@@ -65,7 +65,7 @@ impl Raft {
         let first_us = if last_us == 0 {
             own_us
         } else {
-            own_us.clamp(last_us, mutant!("T02", last_us.saturating_add(passed_us), u64::MAX))
+            own_us.clamp(last_us, mutant!("log_time_jumps", last_us.saturating_add(passed_us), u64::MAX))
         };
         let (log_from_us, own_from_us) = *leader.time_origin_us.get_or_insert((first_us, own_us));
         self.clock.note_command();

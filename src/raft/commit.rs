@@ -18,8 +18,8 @@ impl Raft {
     pub(super) fn advance_commit(&mut self) {
         let RoleState::Leader(leader) = &self.role else { return };
         let me = self.options.id;
-        let durable = mutant!("M06", self.log.durable(), self.log.last().index);
-        let in_force = mutant!("M30", self.members.current(), self.members.at(self.commit));
+        let durable = mutant!("count_self_before_sync", self.log.durable(), self.log.last().index);
+        let in_force = mutant!("commit_ignores_new_config", self.members.current(), self.members.at(self.commit));
         let index = in_force.reached_by_majority(|voter| {
             if voter == me {
                 durable
@@ -27,7 +27,8 @@ impl Raft {
                 leader.progress.get(&voter).map_or(Index::ZERO, super::Progress::counted_match)
             }
         });
-        let own_term = mutant!("M04", self.log.term_at(index) == Some(self.hard_state.current_term), true);
+        let own_term =
+            mutant!("commit_earlier_term", self.log.term_at(index) == Some(self.hard_state.current_term), true);
         if index > self.commit && own_term {
             self.commit_to(index);
             self.confirm_reads();

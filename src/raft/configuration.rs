@@ -306,7 +306,7 @@ impl Configuration {
             let mut all: Vec<_> = half.iter().map(|voter| reached(*voter)).collect();
             all.sort_unstable();
             let place = all.len().checked_sub(majority_of(all.len()))?;
-            all.get(mutant!("M18", place, (place + 1).min(all.len() - 1))).copied()
+            all.get(mutant!("commit_without_quorum", place, (place + 1).min(all.len() - 1))).copied()
         };
         self.halves().map(|half| reached_by_half(half).unwrap_or_default()).min().unwrap_or_default()
     }
@@ -314,7 +314,7 @@ impl Configuration {
     /// The sets of voters of which each needs a majority.
     fn halves(&self) -> impl Iterator<Item = &[NodeId]> {
         let outgoing = (!self.0.outgoing.is_empty()).then_some(&self.0.outgoing[..]);
-        std::iter::once(&self.0.voters[..]).chain(mutant!("M34", outgoing, None))
+        std::iter::once(&self.0.voters[..]).chain(mutant!("joint_counts_new_only", outgoing, None))
     }
 
     /// Returns the configuration after `changes`. It is joint if the voters change.
@@ -404,7 +404,7 @@ impl Content {
                 return Err(ChangeRefusal::Address);
             }
             MemberChange::Add { node, address } => {
-                if node.0 <= mutant!("M39", self.last_id, 0) {
+                if node.0 <= mutant!("reuse_removed_id", self.last_id, 0) {
                     return Err(ChangeRefusal::UsedId { next: NodeId(self.last_id + 1) });
                 }
                 insert(&mut self.learners, *node);
@@ -472,7 +472,7 @@ fn remove(nodes: &mut Vec<NodeId>, node: NodeId) {
 }
 
 fn majority_of(voters: usize) -> usize {
-    mutant!("M05", voters / 2 + 1, voters.div_ceil(2))
+    mutant!("half_is_majority", voters / 2 + 1, voters.div_ceil(2))
 }
 
 /// No cluster has these voters: what follows is a configuration with its log version.

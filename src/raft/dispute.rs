@@ -46,7 +46,7 @@ impl Raft {
 
     /// How much longer than usual this node waits before it campaigns. While its state may be wrong, the others go first.
     pub(super) fn campaign_delay(&self) -> Ticks {
-        if mutant!("D03", self.dispute.is_some(), false) {
+        if mutant!("diverged_node_campaigns_early", self.dispute.is_some(), false) {
             2 * self.options.longest_election_timeout_ticks()
         } else {
             0

@@ -39,7 +39,8 @@ impl Raft {
     pub(super) fn reset_election_timer(&mut self) {
         self.timer_reset_at = self.now;
         let (shortest, longest) = (self.options.election_timeout_ticks, self.longest_timeout());
-        self.election_timeout = mutant!("M29", shortest + self.rng.below(longest - shortest + 1), shortest);
+        self.election_timeout =
+            mutant!("equal_election_timeouts", shortest + self.rng.below(longest - shortest + 1), shortest);
         self.election_timeout += self.campaign_delay();
     }
 
@@ -61,13 +62,13 @@ impl Raft {
     /// Why this node protects a leader from `candidate`: it leads, or it has heard another leader within the shortest
     /// election timeout, or may have before its start. A lease relies on that, whatever terms were seen since.
     pub(super) fn protects_leader_from(&self, candidate: NodeId) -> Option<VoteRefusal> {
-        if !mutant!("N11", self.options.check_quorum, false) {
+        if !mutant!("support_candidate_despite_leader", self.options.check_quorum, false) {
             return None;
         }
-        if mutant!("V02", self.is_leader(), false) {
+        if mutant!("leader_supports_candidate", self.is_leader(), false) {
             return Some(VoteRefusal::HearsLeader(self.options.id));
         }
-        if mutant!("L03", self.now < self.votes_from, false) {
+        if mutant!("restart_forgets_lease", self.now < self.votes_from, false) {
             return Some(VoteRefusal::JustStarted);
         }
         let (leader, heard_at) = self.heard_leader?;
@@ -83,13 +84,13 @@ impl Raft {
         // Its vote for itself would break an earlier promise too. The tick that `votes_from` adds is spent on the pre-vote.
         let can_campaign = self.can_campaign() && self.now + 1 >= self.votes_from;
         self.reset_election_timer();
-        if mutant!("P04", self.quarantine.is_on(), false) {
+        if mutant!("removal_ignored_in_quarantine", self.quarantine.is_on(), false) {
             self.ask_whether_removed();
         }
         if !can_campaign {
             return;
         }
-        if mutant!("M36", !self.members.may_lead(self.options.id, self.commit), false) {
+        if mutant!("learner_campaigns", !self.members.may_lead(self.options.id, self.commit), false) {
             return self.ask_whether_removed();
         }
         self.emit(EventKind::ElectionTimeout { waited_ticks });
@@ -206,16 +207,16 @@ impl Raft {
 
     /// Why this node would refuse its vote to a candidate whose log ends there; `None` if it would grant it.
     fn refusal_for(&self, last: LogPosition) -> Option<VoteRefusal> {
-        if mutant!("Q01", self.quarantine.forbids_vote(last), false) {
+        if mutant!("vote_in_quarantine", self.quarantine.forbids_vote(last), false) {
             return Some(VoteRefusal::Quarantined);
         }
-        let behind = mutant!("M03", last < self.log.last(), last.index < self.log.last().index);
-        mutant!("M02", behind, false).then_some(VoteRefusal::LogBehind)
+        let behind = mutant!("compare_index_before_term", last < self.log.last(), last.index < self.log.last().index);
+        mutant!("vote_for_stale_log", behind, false).then_some(VoteRefusal::LogBehind)
     }
 
     /// Answers a pre-vote without changing this node's term, vote or timer.
     pub(super) fn on_pre_vote(&mut self, candidate: NodeId, campaign_term: Term, last: LogPosition) {
-        mutant!("M24", (), {
+        mutant!("pre_vote_raises_term", (), {
             if campaign_term > self.hard_state.current_term {
                 self.adopt_term(campaign_term);
                 self.step_down(StepDownReason::HigherTerm, None);
@@ -239,9 +240,10 @@ impl Raft {
     pub(super) fn on_pre_vote_reply(&mut self, envelope: &Envelope, campaign_term: Term, granted: bool) {
         // A refusal has the voter's own term, so that a node in a lower term can catch up (T-17). One that comes late must
         // not part this node from the leader that it has by now.
-        let is_news =
-            !granted && envelope.term > self.hard_state.current_term && mutant!("V05", self.leader.is_none(), true);
-        if mutant!("M25", is_news, false) {
+        let is_news = !granted
+            && envelope.term > self.hard_state.current_term
+            && mutant!("late_pre_vote_drops_leader", self.leader.is_none(), true);
+        if mutant!("ignore_term_in_pre_vote", is_news, false) {
             self.adopt_term(envelope.term);
             return self.step_down(StepDownReason::HigherTerm, None);
         }
@@ -260,7 +262,9 @@ impl Raft {
 
     pub(super) fn on_request_vote(&mut self, candidate: NodeId, last: LogPosition) {
         let refusal = match (self.hard_state.voted_for, self.leader) {
-            (Some(other), _) if mutant!("M17", other != candidate, false) => Some(VoteRefusal::AlreadyVoted(other)),
+            (Some(other), _) if mutant!("vote_twice", other != candidate, false) => {
+                Some(VoteRefusal::AlreadyVoted(other))
+            }
             (_, Some(leader)) if leader != candidate => Some(VoteRefusal::HearsLeader(leader)),
             (Some(_) | None, Some(_) | None) => self.refusal_for(last),
         };
@@ -274,7 +278,7 @@ impl Raft {
             self.emit(EventKind::Voted { candidate });
         }
         self.reset_election_timer();
-        let after = mutant!("M01", self.promise(), None);
+        let after = mutant!("vote_before_sync", self.promise(), None);
         self.send_after(candidate, self.hard_state.current_term, Message::RequestVoteReply { granted: true }, after);
     }
 
@@ -295,7 +299,7 @@ impl Raft {
     fn decide_pre_vote(&mut self) {
         let RoleState::PreCandidate(votes) = &self.role else { return };
         if mutant!(
-            "Z02",
+            "joint_votes_pooled",
             self.members.current().is_majority(|voter| votes.get(&voter) == Some(&true)),
             granted_in(votes) >= self.members.current().majority()
         ) {
@@ -308,7 +312,7 @@ impl Raft {
     fn decide_election(&mut self) {
         let Some(votes) = &self.votes else { return };
         if mutant!(
-            "Z02",
+            "joint_votes_pooled",
             self.members.current().is_majority(|voter| votes.get(&voter) == Some(&true)),
             granted_in(votes) >= self.members.current().majority()
         ) {
@@ -332,7 +336,8 @@ impl Raft {
                 (peer, Progress::new(epoch, next_index, first_answers_at, &self.limits))
             })
             .collect();
-        let uncommitted_bytes = mutant!("Z06", self.log.bytes_between(self.commit, self.log.last().index), 0);
+        let uncommitted_bytes =
+            mutant!("forget_inherited_bytes", self.log.bytes_between(self.commit, self.log.last().index), 0);
         self.leader = Some(self.options.id);
         self.votes = None;
         self.terms_without_leader = 0;
@@ -351,7 +356,7 @@ impl Raft {
         }));
         self.emit(EventKind::BecameLeader);
         // A leader learns what is committed by committing an entry of its own term (§8).
-        mutant!("M19", self.append(super::EntryKind::NoOp, 0, bytes::Bytes::new()));
+        mutant!("skip_leader_noop", self.append(super::EntryKind::NoOp, 0, bytes::Bytes::new()));
         self.end_transfer();
     }
 
@@ -365,7 +370,7 @@ impl Raft {
             voter == me || leader.progress.get(&voter).is_some_and(|peer| peer.silent_ticks(self.now) < timeout)
         };
         let lost_quorum = self.options.check_quorum && !self.members.current().is_majority(in_contact);
-        if mutant!("M27", lost_quorum, false) {
+        if mutant!("no_check_quorum", lost_quorum, false) {
             return self.step_down(StepDownReason::LostQuorum, None);
         }
         let stalled_after = self.options.disk_stall_ticks.max(2 * self.options.election_timeout_ticks);
@@ -375,7 +380,7 @@ impl Raft {
             .members
             .current()
             .is_majority(|voter| leader.progress.get(&voter).is_some_and(|peer| peer.counted_match() > durable));
-        if mutant!("M28", stalled && others_go_on, false) {
+        if mutant!("lead_with_stalled_disk", stalled && others_go_on, false) {
             self.wait_for_disk = true;
             self.step_down(StepDownReason::DiskStalled, None);
         }

@@ -45,7 +45,7 @@ impl Lease {
 
 /// The tick from which on a node that starts may vote for others. Before, it may have promised a leader to protect it.
 pub(super) fn votes_from(options: &Options, recovered: HardState, remembered: Remembered) -> Ticks {
-    let before = mutant!("L06", remembered.lease_ticks, 0);
+    let before = mutant!("shorter_timeout_forgets_lease", remembered.lease_ticks, 0);
     let promised = before.max(if options.leases { options.election_timeout_ticks } else { 0 });
     // One tick more, because the first may be almost over.
     if promised > 0 && recovered.current_term > Term::ZERO { promised + 1 } else { 0 }
@@ -54,11 +54,14 @@ pub(super) fn votes_from(options: &Options, recovered: HardState, remembered: Re
 impl Raft {
     /// How long a lease lasts, in microseconds. Voters count in ticks, of which the first may be almost over.
     pub(super) fn lease_us(&self) -> u64 {
-        let promised_us =
-            mutant!("Z09", self.options.election_timeout_ticks, self.options.longest_election_timeout_ticks())
-                .saturating_sub(1)
-                * TICK_US;
-        let drift_permille = mutant!("L04", self.options.clock_drift_permille.min(1000), 0);
+        let promised_us = mutant!(
+            "lease_of_longest_timeout",
+            self.options.election_timeout_ticks,
+            self.options.longest_election_timeout_ticks()
+        )
+        .saturating_sub(1)
+            * TICK_US;
+        let drift_permille = mutant!("lease_without_drift_margin", self.options.clock_drift_permille.min(1000), 0);
         promised_us * u64::from(1000 - drift_permille) / 1000
     }
 
@@ -67,7 +70,10 @@ impl Raft {
     #[must_use]
     pub fn lease_until_us(&self) -> Option<u64> {
         let RoleState::Leader(leader) = &self.role else { return None };
-        if !self.options.leases || !self.options.check_quorum || mutant!("L05", leader.lease.given_up, false) {
+        if !self.options.leases
+            || !self.options.check_quorum
+            || mutant!("lease_survives_transfer", leader.lease.given_up, false)
+        {
             return None;
         }
         let me = self.options.id;
@@ -75,14 +81,17 @@ impl Raft {
             if voter == me { leader.round } else { leader.progress.get(&voter).map_or(0, |progress| progress.round) }
         };
         let round = self.members.current().reached_by_majority(answered);
-        let from_us = mutant!("L02", leader.lease.sent_at_us(round)?, self.clock.now_us);
+        let from_us = mutant!("lease_from_reply", leader.lease.sent_at_us(round)?, self.clock.now_us);
         Some(from_us + self.lease_us()).filter(|until_us| *until_us > self.clock.now_us)
     }
 
     /// A client wants to read, and trusts the clocks. Without a lease its read is like every other.
     pub(super) fn on_lease_read(&mut self, ticket: Ticket) {
-        let is_full = mutant!("B05", self.pending_reads() >= self.limits.reads_waiting, false);
-        if is_full || self.lease_until_us().is_none() || mutant!("Z08", !self.has_committed_own_term(), false) {
+        let is_full = mutant!("unbounded_lease_reads", self.pending_reads() >= self.limits.reads_waiting, false);
+        if is_full
+            || self.lease_until_us().is_none()
+            || mutant!("lease_read_before_noop", !self.has_committed_own_term(), false)
+        {
             return self.on_read(ticket);
         }
         self.reads.wait_for(self.commit, ticket);

@@ -352,7 +352,7 @@ impl Log {
         let end = from.previous();
         self.durable = self.durable.min(end);
         for write in &mut self.pending {
-            mutant!("Z05", write.last = write.last.min(end));
+            mutant!("stale_completion_counts", write.last = write.last.min(end));
         }
         // Only entries that were part of a write need to be removed from the disk.
         if self.changed_from.is_none_or(|changed| from < changed) {

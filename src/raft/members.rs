@@ -53,7 +53,7 @@ impl Members {
     /// The entries from `from` on were removed. Returns whether another configuration is in force now.
     pub(super) fn truncate(&mut self, from: Index) -> bool {
         let before = self.newer.len();
-        mutant!("M33", self.newer.retain(|newer| newer.index() < from));
+        mutant!("keep_truncated_config", self.newer.retain(|newer| newer.index() < from));
         self.newer.len() != before
     }
 

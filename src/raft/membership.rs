@@ -47,7 +47,7 @@ impl CatchUp {
     /// The learner that it promotes and that `changes` remove, if there is one.
     fn cancelled_by(&self, changes: &[MemberChange]) -> Option<NodeId> {
         let removed = self.promoted.iter().copied().find(|learner| changes.contains(&MemberChange::Remove(*learner)));
-        mutant!("P02", removed, None)
+        mutant!("promotion_blocks_removal", removed, None)
     }
 
     /// Ticks since its learners last made progress. A snapshot that starts over is no progress.
@@ -118,7 +118,11 @@ impl Raft {
     /// Whether a node was removed, and that is committed. Ids are never used again, so nothing that it says counts any more.
     pub(super) fn is_removed_for_good(&self, node: NodeId) -> bool {
         let configuration = self.members.current();
-        mutant!("M37", configuration.index() <= self.commit && configuration.has_removed(node), false)
+        mutant!(
+            "removed_node_not_notified",
+            configuration.index() <= self.commit && configuration.has_removed(node),
+            false
+        )
     }
 
     /// A member says that this node was removed. Ids are never used again, so that stays true.
@@ -133,7 +137,10 @@ impl Raft {
     /// removes it. It does not campaign, whatever the answers are.
     pub(super) fn ask_whether_removed(&mut self) {
         let (configuration, id) = (self.members.current(), self.options.id);
-        if self.removed || !(configuration.has_removed(id) || mutant!("P03", configuration.is_member(id), false)) {
+        if self.removed
+            || !(configuration.has_removed(id)
+                || mutant!("removed_learner_not_notified", configuration.is_member(id), false))
+        {
             return;
         }
         let (term, last) = (self.hard_state.current_term.next(), self.log.last());
@@ -208,14 +215,16 @@ impl Raft {
         let same_members = current.members_since()..=current.index();
         let refusal = if decided_on.is_some_and(|decided_on| !same_members.contains(&decided_on)) {
             ChangeRefusal::Changed { now: current.index() }
-        } else if mutant!("M32", !self.has_committed_own_term(), false) {
+        } else if mutant!("config_change_before_noop", !self.has_committed_own_term(), false) {
             ChangeRefusal::NotReady
         } else if self.transfer.is_some() {
             ChangeRefusal::Transfer
         } else if current.index() > self.commit && current.members_since() < current.index() {
             // Only the log version is being raised, which takes a moment.
             ChangeRefusal::NotReady
-        } else if mutant!("M31", current.index() > self.commit, false) || mutant!("Z14", is_promoting, false) {
+        } else if mutant!("overlapping_config_changes", current.index() > self.commit, false)
+            || mutant!("change_during_promotion", is_promoting, false)
+        {
             ChangeRefusal::UnderWay
         } else {
             match current.changed(changes).and_then(|next| self.readable(next)) {
@@ -251,7 +260,7 @@ impl Raft {
         let behind = catch_up.promoted.iter().find(lags).copied();
         let refusal = match (silent, behind) {
             (Some(silent), _) => Some(ChangeRefusal::Silent(silent)),
-            (None, Some(node)) if mutant!("P01", is_stalled, false) => {
+            (None, Some(node)) if mutant!("promotion_waits_forever", is_stalled, false) => {
                 Some(ChangeRefusal::Behind { node, rounds: catch_up.round })
             }
             // A first round may take long: it can need a snapshot.
@@ -279,7 +288,7 @@ impl Raft {
     pub(super) fn finish_change(&mut self) {
         let configuration = self.members.current();
         if !self.is_leader()
-            || mutant!("Z13", configuration.index() > self.commit, false)
+            || mutant!("leave_joint_before_commit", configuration.index() > self.commit, false)
             || !self.has_committed_own_term()
         {
             return;

@@ -169,6 +169,8 @@ mod replication;
 pub mod rng;
 mod snapshot;
 pub mod status;
+#[cfg(test)]
+pub(crate) mod tests;
 mod transfer;
 pub mod types;
 mod versions;
@@ -324,7 +326,11 @@ impl Raft {
     pub fn resume(options: Options, recovered: Recovered, remembered: Remembered, seed: u64) -> Self {
         let quarantine = quarantine::Quarantine::new(&recovered);
         let Recovered { epoch, hard_state, snapshot, base, entries, .. } = recovered;
-        let mut members = Members::recovered(&options.configuration, snapshot.as_ref(), mutant!("Z18", &entries, &[]));
+        let mut members = Members::recovered(
+            &options.configuration,
+            snapshot.as_ref(),
+            mutant!("restart_ignores_logged_config", &entries, &[]),
+        );
         let versions = versions::Versions::recovered(&entries, snapshot.as_ref());
         let mut log = Log::recovered(base, entries);
         let mut commit = Index::ZERO;
@@ -479,7 +485,11 @@ impl Raft {
 
     fn on_persisted(&mut self, point: SyncPoint) {
         let number = point.number.min(self.writes);
-        while self.unsynced.front().is_some_and(|(asked, _)| mutant!("Z01", *asked <= number, *asked == number)) {
+        while self
+            .unsynced
+            .front()
+            .is_some_and(|(asked, _)| mutant!("one_completion_per_write", *asked <= number, *asked == number))
+        {
             let asked_at = self.unsynced.pop_front().map_or(self.now, |(_, asked_at)| asked_at);
             self.write_ticks = (self.now - asked_at).min(self.options.disk_stall_ticks);
         }
@@ -592,7 +602,7 @@ impl Raft {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: leader_id }));
         };
         // A leader that is leaving appends nothing more, so that its successor has the whole log when the change commits.
-        if mutant!("H05", !self.members.current().is_voter(self.options.id), false) {
+        if mutant!("leaving_leader_appends", !self.members.current().is_voter(self.options.id), false) {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: None }));
         }
         if !self.may_append(proposal.kind) {
@@ -602,7 +612,7 @@ impl Raft {
         // What is not durable here yet does not wait for the machine.
         let unapplied = self.commit.min(self.log.durable()).0.saturating_sub(self.applied.0);
         let is_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
-        if mutant!("B02", is_full, false) || unapplied >= self.options.unapplied_entries_max {
+        if mutant!("unbounded_proposals", is_full, false) || unapplied >= self.options.unapplied_entries_max {
             return self.effects.replies.push((proposal.ticket, Outcome::Busy { uncommitted_bytes }));
         }
         let position = self.append(proposal.kind, proposal.proposed_at_us, proposal.command);

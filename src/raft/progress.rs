@@ -72,7 +72,7 @@ impl Progress {
 
     /// `match_index` as it counts towards a commit.
     pub(super) fn counted_match(&self) -> Index {
-        if mutant!("Q02", self.counted, true) { self.match_index } else { Index::ZERO }
+        if mutant!("count_quarantined_acks", self.counted, true) { self.match_index } else { Index::ZERO }
     }
 
     fn change(&mut self, mode: ProgressMode) {
@@ -103,7 +103,7 @@ impl Progress {
         self.epoch = epoch;
         self.former_match = self.former_match.max(self.match_index).max(self.lost);
         self.lost = Index::ZERO;
-        mutant!("M67", self.match_index = Index::ZERO);
+        mutant!("keep_match_after_restart", self.match_index = Index::ZERO);
         self.sent_commit = Index::ZERO;
         self.round = 0;
         self.disputes = false;
@@ -117,7 +117,7 @@ impl Progress {
             return false;
         }
         self.match_index = index;
-        mutant!("M13", self.next_index = self.next_index.max(index.next()));
+        mutant!("next_below_match", self.next_index = self.next_index.max(index.next()));
         while let Some(&(last, bytes)) = self.in_flight.front() {
             if last > index {
                 break;
@@ -140,7 +140,7 @@ impl Progress {
         if !has_room {
             self.flow.is_full();
         }
-        mutant!("B01", has_room, true)
+        mutant!("unbounded_window", has_room, true)
     }
 
     /// Most bytes of entries in the next message.

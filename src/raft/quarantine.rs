@@ -56,7 +56,8 @@ impl Quarantine {
     /// Whether the whole log might refuse its vote to a candidate whose log ends at `last`.
     pub(super) fn forbids_vote(&self, last: LogPosition) -> bool {
         self.is_rotten()
-            || (self.has_lost && self.promised.is_none_or(|promised| mutant!("Q04", last < promised, false)))
+            || (self.has_lost
+                && self.promised.is_none_or(|promised| mutant!("quarantine_vote_ignores_mark", last < promised, false)))
     }
 }
 
@@ -79,7 +80,7 @@ impl Raft {
                 *quarantine = Quarantine {
                     has_lost: true,
                     sound: quarantine.sound,
-                    unstored: mutant!("Q06", Some(had), None),
+                    unstored: mutant!("ordered_quarantine_not_stored", Some(had), None),
                     ..Quarantine::default()
                 };
             });
@@ -99,12 +100,14 @@ impl Raft {
             return;
         }
         // The leader has counted out this incarnation's copies, and has then committed an entry of its own term.
-        let has_all_committed = mutant!("N08", append.your_epoch == self.epoch, true)
+        let has_all_committed = mutant!("leave_quarantine_by_stale_epoch", append.your_epoch == self.epoch, true)
             && append.commit <= verified
             && self.log.term_at(append.commit) == Some(self.hard_state.current_term);
         let reached = self.log.term_at(verified).map(|term| LogPosition { index: verified, term });
-        let has_all_promised =
-            self.quarantine.promised.is_some_and(|promised| mutant!("Q05", reached >= Some(promised), true));
+        let has_all_promised = self
+            .quarantine
+            .promised
+            .is_some_and(|promised| mutant!("leave_quarantine_with_short_log", reached >= Some(promised), true));
         if has_all_committed {
             self.quarantine.ends_at.get_or_insert(append.commit);
         } else if has_all_promised {
@@ -114,7 +117,11 @@ impl Raft {
     }
 
     pub(super) fn leave_quarantine_if_whole(&mut self) {
-        if self.quarantine.ends_at.is_some_and(|index| mutant!("Q03", index <= self.log.durable(), true)) {
+        if self
+            .quarantine
+            .ends_at
+            .is_some_and(|index| mutant!("leave_quarantine_before_sync", index <= self.log.durable(), true))
+        {
             self.quarantine = Quarantine { sound: self.quarantine.sound, ..Quarantine::default() };
             if !self.quarantine.is_on() {
                 self.emit(EventKind::QuarantineLeft);

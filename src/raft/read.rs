@@ -89,7 +89,7 @@ impl Raft {
     /// A follower forwards a read of its client.
     pub(super) fn on_read_index(&mut self, from: NodeId, ticket: Ticket) {
         let Some(epoch) = self.epochs.get(&from).copied() else { return };
-        mutant!("R01", (), {
+        mutant!("follower_read_without_quorum", (), {
             if self.is_leader() && self.log.term_at(self.commit) == Some(self.hard_state.current_term) {
                 let index = self.commit;
                 return self.send(from, Message::ReadIndexReply { ticket, your_epoch: epoch, index });
@@ -104,7 +104,7 @@ impl Raft {
 
     /// Whether the commit index covers all that earlier leaders have committed (§8).
     pub(super) fn has_committed_own_term(&self) -> bool {
-        mutant!("M19", self.log.term_at(self.commit) == Some(self.hard_state.current_term), true)
+        mutant!("skip_leader_noop", self.log.term_at(self.commit) == Some(self.hard_state.current_term), true)
     }
 
     /// Starts a round of heartbeats for all new reads, once an entry of this leader's term is committed.
@@ -116,8 +116,8 @@ impl Raft {
             return;
         }
         let asked = std::mem::take(&mut leader.reads.unstarted);
-        let next = mutant!("N01", leader.round + 1, leader.round);
-        let round = mutant!("M21", next, leader.round.saturating_sub(8));
+        let next = mutant!("read_by_running_round", leader.round + 1, leader.round);
+        let round = mutant!("read_by_earlier_round", next, leader.round.saturating_sub(8));
         leader.reads.rounds.push_back((round, commit, asked));
         self.broadcast_heartbeats();
         self.confirm_reads();
@@ -133,11 +133,11 @@ impl Raft {
                 voter == me || leader.progress.get(&voter).is_some_and(|progress| progress.round >= *round)
             };
             let majority = mutant!(
-                "R04",
+                "read_by_one_reply",
                 self.members.current().is_majority(answered),
                 self.peers.iter().any(|peer| answered(*peer))
             );
-            if mutant!("M20", !majority, false) {
+            if mutant!("read_without_quorum", !majority, false) {
                 break;
             }
             confirmed.extend(leader.reads.rounds.pop_front());
@@ -158,7 +158,7 @@ impl Raft {
     pub(super) fn on_read_index_reply(&mut self, envelope: &Envelope, ticket: Ticket, your_epoch: Epoch, index: Index) {
         // Replies are mostly in order, so the search ends after a few.
         let asked = self.reads.forwarded.iter().position(|(asked, _)| *asked == ticket);
-        let (Some(place), true) = (asked, mutant!("R02", your_epoch == self.epoch, true)) else {
+        let (Some(place), true) = (asked, mutant!("accept_stale_read_reply", your_epoch == self.epoch, true)) else {
             return self.ignore(envelope, IgnoreReason::LateAnswer);
         };
         self.reads.forwarded.remove(place);
@@ -172,7 +172,7 @@ impl Raft {
             return;
         }
         while let Some(&(index, ticket)) = self.reads.ready.first() {
-            if mutant!("M22", index > self.applied, false) {
+            if mutant!("read_before_apply", index > self.applied, false) {
                 break;
             }
             self.reads.ready.pop_first();
@@ -182,7 +182,7 @@ impl Raft {
 
     /// A leader that steps down cannot confirm its reads. Followers abort the reads they have forwarded themselves.
     pub(super) fn abort_leader_reads(&mut self, reads: LeaderReads, leader: Option<NodeId>) {
-        mutant!("R03", (), {
+        mutant!("serve_reads_on_step_down", (), {
             for (_, index, asked) in &reads.rounds {
                 for read in asked.iter().filter(|read| read.follower.is_none()) {
                     self.reads.wait_for(*index, read.ticket);

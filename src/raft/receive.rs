@@ -43,7 +43,9 @@ impl Raft {
             }
             // Without adopting its term, because there is a leader (thesis 4.2.3).
             Message::RequestVote { .. } => {
-                if let Some(why) = mutant!("V01", self.protects_leader_from(envelope.from), None) {
+                if let Some(why) =
+                    mutant!("vote_request_deposes_leader", self.protects_leader_from(envelope.from), None)
+                {
                     return self.emit(EventKind::VoteRefused { candidate: envelope.from, pre: false, why });
                 }
             }
@@ -61,7 +63,7 @@ impl Raft {
         let answer = matches!(envelope.message, Message::AppendEntriesReply(_) | Message::RequestVoteReply { .. });
         let term = self.hard_state.current_term;
         if envelope.term > term {
-            if mutant!("M15", false, answer) {
+            if mutant!("ignore_term_in_reply", false, answer) {
                 return self.ignore(&envelope, IgnoreReason::LateAnswer);
             }
             // It may have campaigned before it learned of its removal; a late answer of it must not depose a leader.
@@ -70,14 +72,18 @@ impl Raft {
             }
             // Nor must a refusal that comes when the election is over. A leader that reaches its sender hears the term from it.
             let is_vote = matches!(envelope.message, Message::RequestVoteReply { .. });
-            if is_vote && mutant!("V04", self.leader.is_some(), false) {
+            if is_vote && mutant!("late_rejection_deposes_leader", self.leader.is_some(), false) {
                 return self.ignore(&envelope, IgnoreReason::LateAnswer);
             }
             let why = self.reason_of_higher_term(envelope.from);
             self.adopt_term(envelope.term);
             self.step_down(why, None);
-        } else if mutant!("M14", envelope.term < term, envelope.term < term && !answer) {
-            mutant!("M16", return self.on_old_term(&envelope), self.hard_state.current_term = envelope.term);
+        } else if mutant!("count_stale_reply", envelope.term < term, envelope.term < term && !answer) {
+            mutant!(
+                "adopt_lower_term",
+                return self.on_old_term(&envelope),
+                self.hard_state.current_term = envelope.term
+            );
         }
         self.handle(envelope);
     }
@@ -88,8 +94,11 @@ impl Raft {
             Message::PreVote { .. } | Message::PreVoteReply { .. } | Message::Removed { .. } => {}
             Message::RequestVote { last } => self.on_request_vote(envelope.from, last),
             Message::TransferVote { last } => {
-                mutant!("H04", (), self.hard_state.voted_for = None);
-                self.on_request_vote(envelope.from, mutant!("Z03", last, last.max(self.log.last())));
+                mutant!("transfer_votes_twice", (), self.hard_state.voted_for = None);
+                self.on_request_vote(
+                    envelope.from,
+                    mutant!("transfer_vote_skips_log_check", last, last.max(self.log.last())),
+                );
             }
             Message::TimeoutNow { last } => self.on_timeout_now(&envelope, last),
             Message::RequestVoteReply { granted } => self.on_request_vote_reply(&envelope, granted),
@@ -112,7 +121,7 @@ impl Raft {
             Message::AppendEntries(AppendEntries { stream, round, .. })
             | Message::InstallSnapshot(InstallSnapshot { stream, round, .. }) => {
                 // Rounds restart in every term. If the sender leads our term by now, its old round would confirm a newer read.
-                let message = self.not_checked(*stream, mutant!("R05", 0, *round));
+                let message = self.not_checked(*stream, mutant!("stale_heartbeat_echoes_round", 0, *round));
                 self.send(envelope.from, message);
             }
             Message::RequestVote { .. } | Message::TransferVote { .. } => {
@@ -139,7 +148,7 @@ impl Raft {
         match known {
             Some(known) if epoch < known => {
                 self.epochs.insert(from, known);
-                mutant!("E01", return false);
+                mutant!("accept_stale_epoch", return false);
             }
             Some(known) if epoch > known => {
                 self.emit(EventKind::PeerRestarted { peer: from, epoch });

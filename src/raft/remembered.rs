@@ -26,7 +26,7 @@ impl Raft {
     pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
         if !std::mem::replace(&mut self.is_excluded, is_excluded) && is_excluded {
             self.votes = None;
-            mutant!("C03", self.step_down(StepDownReason::LostQuorum, None));
+            mutant!("refused_node_keeps_leading", self.step_down(StepDownReason::LostQuorum, None));
         }
     }
 
@@ -34,7 +34,7 @@ impl Raft {
     pub(super) fn known_commit(&self) -> Index {
         let is_in_log =
             |known: &Base| self.log.has(known.position) && self.log.chain_at(known.position.index) == Some(known.chain);
-        let earlier = mutant!("K02", self.remembered.committed, None);
+        let earlier = mutant!("restart_forgets_commit", self.remembered.committed, None);
         let earlier = earlier.filter(|known| known.position.index > self.commit).filter(is_in_log);
         earlier.map_or(self.commit, |known| known.position.index)
     }
@@ -44,7 +44,7 @@ impl Raft {
     /// Returns `None` until the current term is durable. A commit binds only the leaders of its own and later terms, so a node
     /// that restarted in an earlier term could halt on a legitimate leader (Figure 8).
     pub(crate) fn durable_commit(&self) -> Option<Base> {
-        if mutant!("K01", self.promise().is_some(), false) {
+        if mutant!("record_commit_before_term", self.promise().is_some(), false) {
             return None;
         }
         self.log.base_at(self.commit.min(self.log.durable()))

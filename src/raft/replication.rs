@@ -244,7 +244,7 @@ impl Raft {
     fn on_accepted(&mut self, peer: NodeId, stream: u64, match_index: Index) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
-        progress.matched(mutant!("Z07", match_index, {
+        progress.matched(mutant!("ack_covers_all_sent", match_index, {
             if stream == progress.stream { progress.next_index.previous() } else { match_index }
         }));
         // The reply to a probe shows that the logs agree, even if not all of the log is durable there yet.
@@ -269,7 +269,7 @@ impl Raft {
         if late {
             return self.ignore(envelope, IgnoreReason::LateAnswer);
         }
-        mutant!("M12", (), progress.match_index = hint.index);
+        mutant!("rejection_moves_match", (), progress.match_index = hint.index);
         let lost = (hint.index < progress.former_match).then_some(progress.former_match);
         if let Some(had) = lost {
             progress.former_match = Index::ZERO;
@@ -281,7 +281,7 @@ impl Raft {
         let base = self.log.base().position.index;
         let agree = if prev <= base || hint.index < base {
             // The log no longer has these entries, so the follower needs a snapshot.
-            mutant!("Z10", base.previous(), base)
+            mutant!("probe_instead_of_snapshot", base.previous(), base)
         } else {
             self.log.last_at_most(hint.index.min(prev.previous()), hint.term).index
         };
@@ -366,7 +366,7 @@ impl Raft {
         if !self.follow(from) {
             return;
         }
-        if mutant!("S01", self.installing.is_some(), false) {
+        if mutant!("append_during_install", self.installing.is_some(), false) {
             let message = self.not_checked(append.stream, append.round);
             return self.send(from, message);
         }
@@ -407,20 +407,20 @@ impl Raft {
     fn accept(&mut self, from: NodeId, append: &AppendEntries, verified: Index, heartbeat: bool) {
         // Only up to what this message has verified: the rest of the log may differ from the leader's (§5.3; Figure 2,
         // rule 5).
-        let most = mutant!("M09", verified, self.log.last().index);
+        let most = mutant!("commit_beyond_verified", verified, self.log.last().index);
         self.commit_to(append.commit.min(most));
         if let Some((index, digest)) = append.applied
-            && let Some(evidence) = mutant!("N13", self.machine.expect_digest(index, digest), None)
+            && let Some(evidence) = mutant!("skip_digest_check", self.machine.expect_digest(index, digest), None)
         {
             self.dispute(evidence);
         }
         self.heal(append, verified);
-        let verified = mutant!("M08", verified, self.log.last().index);
+        let verified = mutant!("ack_whole_log", verified, self.log.last().index);
         let (match_index, after) = if heartbeat {
             // The reply to a heartbeat does not wait for entries; it reports what is durable now.
-            (mutant!("Z04", verified.min(self.log.durable()), verified), self.promise())
+            (mutant!("heartbeat_acks_before_sync", verified.min(self.log.durable()), verified), self.promise())
         } else {
-            (verified, mutant!("M07", self.promise_log(verified), None))
+            (verified, mutant!("ack_before_sync", self.promise_log(verified), None))
         };
         let message = self.append_reply(append.stream, append.round, self.accepted(match_index));
         self.send_after(from, self.hard_state.current_term, message, after);
@@ -432,7 +432,7 @@ impl Raft {
         let verified = entries.last().map_or(append.prev.index, |entry| entry.index);
         self.mend(&entries);
         let new = self.first_new(&entries)?;
-        mutant!("M10", (), {
+        mutant!("truncate_after_message", (), {
             if verified < self.log.last().index && verified >= self.commit {
                 self.log.truncate(verified.next(), self.commit);
             }
@@ -462,7 +462,9 @@ impl Raft {
             Some(_) | None => return Err(NotStored::Mismatch),
         }
         match (append.prev_chain, self.log.chain_at(prev.index)) {
-            (Some(theirs), Some(ours)) if mutant!("D01", theirs != ours, false) => Err(self.broken_chain(prev)),
+            (Some(theirs), Some(ours)) if mutant!("skip_previous_chain", theirs != ours, false) => {
+                Err(self.broken_chain(prev))
+            }
             (Some(_) | None, Some(_) | None) => Ok(()),
         }
     }
@@ -497,7 +499,7 @@ impl Raft {
         let mut chain = self.log.chain_at(first.index.previous()).unwrap_or_default();
         let mut configurations = Vec::new();
         for entry in &entries {
-            if mutant!("D02", !entry.continues(chain), false) {
+            if mutant!("skip_entry_chain", !entry.continues(chain), false) {
                 return Err(NotStored::Corrupt);
             }
             if entry.kind == EntryKind::Configuration {
@@ -506,7 +508,7 @@ impl Raft {
             chain = entry.chain;
         }
         if first.index <= self.log.last().index {
-            let to = mutant!("M11", self.log.truncate(first.index, self.commit), return Ok(()));
+            let to = mutant!("keep_conflicting_suffix", self.log.truncate(first.index, self.commit), return Ok(()));
             self.emit(EventKind::Truncated { from: first.index, to });
             self.on_entries_truncated(first.index);
         }

@@ -141,7 +141,7 @@ impl Raft {
         // A new snapshot would force a follower that is receiving the current one to start again, so it has to wait.
         // The wait ends when the log exceeds either limit and is larger than the snapshot: the follower is too slow.
         let is_within_limits = entries < self.options.snapshot_entries.saturating_mul(4)
-            && mutant!("B04", applied_bytes < self.options.snapshot_bytes, true);
+            && mutant!("unbounded_log_during_snapshot", applied_bytes < self.options.snapshot_bytes, true);
         let few = is_within_limits || self.log.bytes() < last_bytes;
         let wanted = few && !is_urgent && self.is_sending_snapshot();
         if !due || wanted || self.machine.taking {
@@ -150,7 +150,7 @@ impl Raft {
         let Some(request) = self.snapshot_request() else { return };
         self.machine.taking = true;
         self.machine.bytes_since_snapshot = 0;
-        mutant!("M43", (), {
+        mutant!("compact_before_snapshot_sync", (), {
             self.log.compact(self.applied.previous().max(self.log.base().position.index));
             self.pending_write.compact_to = Some(self.log.base());
         });
@@ -168,9 +168,10 @@ impl Raft {
         // An entry that is compacted is the last one of the newest snapshot.
         let compacted = || self.snapshot.as_ref().map_or(0, |meta| meta.proposed_at_us);
         Some(SnapshotRequest {
-            last: LogPosition { index: mutant!("M40", self.applied, self.applied.previous()), term },
+            last: LogPosition { index: mutant!("snapshot_index_too_low", self.applied, self.applied.previous()), term },
             chain,
-            configuration: mutant!("M35", self.members.at(self.applied), self.members.current()).clone(),
+            configuration: mutant!("snapshot_has_latest_config", self.members.at(self.applied), self.members.current())
+                .clone(),
             proposed_at_us: self.log.get(self.applied).map_or_else(compacted, |entry| entry.proposed_at_us),
         })
     }
@@ -209,13 +210,13 @@ impl Raft {
             self.snapshot = None;
         }
         let newest = self.snapshot.as_ref().map_or(Index::ZERO, |newest| newest.last.index);
-        if meta.last.index <= newest || mutant!("S02", self.installing.is_some(), false) {
+        if meta.last.index <= newest || mutant!("snapshot_during_install", self.installing.is_some(), false) {
             return;
         }
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
         let mut keep_from = self.log.before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
         // If a follower lacks entries, sending them is cheaper than the snapshot, as long as the log is smaller.
-        if mutant!("B03", self.log.bytes() < meta.size_bytes, true) {
+        if mutant!("retain_log_for_any_follower", self.log.bytes() < meta.size_bytes, true) {
             keep_from = keep_from.min(self.common_match());
         }
         // Of the evicted entries, only the last one of the snapshot is still known.
@@ -228,7 +229,7 @@ impl Raft {
         }
         if base.is_some() {
             self.log.compact(keep_from);
-            self.members.forget_before(mutant!("Z15", self.applied, self.log.last().index));
+            self.members.forget_before(mutant!("compaction_forgets_config", self.applied, self.log.last().index));
             self.pending_write.compact_to = base;
             self.emit(EventKind::Compacted { first: self.log.first_index() });
         }
@@ -420,19 +421,19 @@ impl Raft {
                 "Leader Completeness (§5.4): entry {committed} is committed here, but the leader's snapshot ends at {last}"
             ));
         }
-        if mutant!("M41", last.index <= self.commit, false) {
+        if mutant!("install_older_snapshot", last.index <= self.commit, false) {
             let match_index = self.commit.min(self.log.durable());
             let outcome = SnapshotOutcome::Installed { match_index };
             return self.answer_piece(from, piece, outcome, self.promise());
         }
         // Figure 13, rule 6: the log has everything that the snapshot covers, and keeps the entries after it.
         let here = mutant!(
-            "S03",
+            "keep_log_of_snapshot_length",
             self.log.has(last)
                 && (self.quarantine.is_rotten() || self.log.chain_at(last.index) == Some(piece.meta.chain)),
             self.log.last().index >= last.index
         );
-        if mutant!("M41", here, false) {
+        if mutant!("install_older_snapshot", here, false) {
             self.commit_to(last.index);
             let outcome = SnapshotOutcome::Installed { match_index: last.index };
             return self.answer_piece(from, piece, outcome, self.promise_log(last.index));
@@ -444,7 +445,7 @@ impl Raft {
             return self.answer_piece(from, piece, SnapshotOutcome::Continue { next_offset }, Some(written_by));
         }
         let Some(receiving) = self.receiving.take() else { return };
-        if mutant!("M47", receiving.checksum() != receiving.meta.checksum, false) {
+        if mutant!("mix_snapshot_chunks", receiving.checksum() != receiving.meta.checksum, false) {
             self.emit(EventKind::Ignored {
                 from,
                 message: super::MessageKind::InstallSnapshot,
@@ -470,7 +471,11 @@ impl Raft {
     /// Adds a chunk if it is the next one. True when the snapshot is complete.
     fn take_piece(&mut self, piece: &InstallSnapshot) -> bool {
         let write = self.writes + 1;
-        if self.receiving.as_ref().is_none_or(|receiving| mutant!("M47", receiving.meta != piece.meta, false)) {
+        if self
+            .receiving
+            .as_ref()
+            .is_none_or(|receiving| mutant!("mix_snapshot_chunks", receiving.meta != piece.meta, false))
+        {
             self.receiving = Some(Receiving::new(piece.meta.clone()));
         }
         let Some(receiving) = &mut self.receiving else { return false };
@@ -501,13 +506,13 @@ impl Raft {
         }
         let last = meta.last;
         self.installing = None;
-        mutant!("M42", self.log.reset(Base { position: last, chain: meta.chain }));
+        mutant!("install_keeps_log", self.log.reset(Base { position: last, chain: meta.chain }));
         self.commit = last.index;
         self.handed = last.index;
         self.applied = last.index;
         self.recount_version();
         self.has_version(meta.configuration.version());
-        mutant!("Z11", self.members = Members::recovered(&meta.configuration, Some(&meta), &[]));
+        mutant!("install_keeps_config", self.members = Members::recovered(&meta.configuration, Some(&meta), &[]));
         self.on_members_changed();
         self.machine = MachineState::new(Some(&meta));
         self.dispute = None;

@@ -178,7 +178,7 @@ impl Raft {
     /// Ends a transfer whose time is up.
     pub(super) fn expire_transfer(&mut self) {
         let is_over = self.transfer.as_ref().is_some_and(|transfer| self.now >= transfer.ends_at);
-        if mutant!("H01", is_over, false) {
+        if mutant!("transfer_without_deadline", is_over, false) {
             self.end_transfer();
         }
     }
@@ -193,7 +193,11 @@ impl Raft {
         }
         self.effects.replies.push((ticket, Outcome::Transferred(outcome)));
         for proposal in waiting {
-            mutant!("H02", (), self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader })));
+            mutant!(
+                "append_refused_command",
+                (),
+                self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader }))
+            );
             self.on_propose(proposal);
         }
     }
@@ -214,6 +218,6 @@ impl Raft {
             return self.ignore(envelope, IgnoreReason::NotReady);
         }
         self.campaign(true);
-        mutant!("H03", (), self.become_leader());
+        mutant!("lead_on_timeout_now", (), self.become_leader());
     }
 }

@@ -135,7 +135,7 @@ impl Raft {
 
     /// Whether every member reads entries of this kind.
     pub(super) fn may_append(&self, kind: EntryKind) -> bool {
-        kind != EntryKind::Session || mutant!("M66", self.log_version() >= SESSIONS_SINCE, true)
+        kind != EntryKind::Session || mutant!("append_unsupported_entry", self.log_version() >= SESSIONS_SINCE, true)
     }
 
     /// Which of these members reads least, and how much that is; one that is not connected may read nothing.

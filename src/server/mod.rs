@@ -2,6 +2,8 @@
 
 pub mod control;
 pub mod host;
+#[cfg(test)]
+mod tests;
 mod timing;
 
 pub use timing::Timing;

@@ -58,7 +58,7 @@ mod liveness;
 mod local_reads;
 mod meddling;
 mod moments;
-pub mod museum;
+pub mod mutants;
 mod nemesis;
 mod operations;
 mod operator;

@@ -320,7 +320,9 @@ impl World<'_> {
         known.arrived = true;
         let input = match &known.request {
             Request::Command(_, bytes) => match &known.in_session {
-                Some(sent) if !mutants::on("M50") => NodeInput::InSession { ticket, request: sent.request(bytes) },
+                Some(sent) if !mutants::on("retry_without_session") => {
+                    NodeInput::InSession { ticket, request: sent.request(bytes) }
+                }
                 Some(_) | None => NodeInput::Submit { ticket, command: bytes.clone() },
             },
             Request::Open => NodeInput::InSession { ticket, request: SessionRequest::Open },

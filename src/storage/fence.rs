@@ -156,9 +156,9 @@ impl Fence {
             panic!("{why}");
         }
         let payload = encode(&next, self.slots.path())?;
-        mutant!("F01", self.settle()?);
+        mutant!("overwrite_unsynced_fence", self.settle()?);
         self.slots.write(0, self.number + 1, &payload)?;
-        mutant!("F02", self.slots.sync()?);
+        mutant!("vote_before_fence_sync", self.slots.sync()?);
         self.number += 1;
         self.record = next;
         self.behind = Some(Behind { slot: 1, readable: true, unsynced: false });

@@ -192,7 +192,7 @@ pub(super) fn write_whole(files: &dyn Files, path: &Path, bytes: &[u8]) -> Resul
 pub(super) fn put_in_place(files: &dyn Files, temporary: &Path, path: &Path) -> Result<(), StorageError> {
     files.rename(temporary, path).doing("renaming", temporary)?;
     let folder = durable::parent(path);
-    mutant!("M56", files.sync_dir(folder).doing("syncing", folder), Ok(()))
+    mutant!("skip_dir_sync", files.sync_dir(folder).doing("syncing", folder), Ok(()))
 }
 
 /// The name under which a file is written before it replaces the old one.

@@ -58,7 +58,7 @@ pub(super) fn judge(found: StoredLog) -> VerifiedLog {
     }
     match found.promised {
         None => doubts.push("the mark is unreadable, so it is unknown how far the log was promised".to_owned()),
-        Some((mark, _)) if mutant!("M53", mark.index > shape.last().index, false) => {
+        Some((mark, _)) if mutant!("ignore_mark", mark.index > shape.last().index, false) => {
             doubts.push(format!("the log ends at {}, it was promised up to {mark}", shape.last()));
         }
         Some((mark, chain)) => {

@@ -105,7 +105,8 @@ impl Mark {
     /// was trusted until then.
     #[must_use]
     pub fn is_exact(&self, was_closed: bool) -> bool {
-        let is_of_this_boot = mutant!("F07", self.boot.is_some() && self.written.boot == self.boot, true);
+        let is_of_this_boot =
+            mutant!("trust_mark_after_reboot", self.boot.is_some() && self.written.boot == self.boot, true);
         !self.is_torn && (self.written.exact || was_closed || is_of_this_boot)
     }
 

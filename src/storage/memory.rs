@@ -158,15 +158,15 @@ impl MemoryDisk {
         for (place, write) in unsynced.iter().enumerate() {
             let survival = choose(place);
             // The fence is written and synced before the log's database: a torn write may have left the vote.
-            if mutant!("M51", survival != Survival::Lost, survival == Survival::Kept)
+            if mutant!("entries_before_term", survival != Survival::Lost, survival == Survival::Kept)
                 && let Some(hard_state) = write.hard_state
             {
                 state.synced_hard_state = hard_state;
             }
             if survival == Survival::Torn {
                 let without_vote = || Persist { hard_state: None, ..write.clone() };
-                mutant!("M51", (), state.synced.apply_accepted(&[without_vote()]));
-                mutant!("M57", (), {
+                mutant!("entries_before_term", (), state.synced.apply_accepted(&[without_vote()]));
+                mutant!("gap_after_truncate", (), {
                     state.synced.apply_accepted(&[Persist { entries: Batch::default(), ..without_vote() }]);
                 });
             }
@@ -336,12 +336,12 @@ impl MemoryStorage {
                     state.mark = common;
                 }
                 state.unsynced.extend_from_slice(writes);
-                mutant!("M58", (), {
+                mutant!("mark_ahead_of_log", (), {
                     if state.quarantine.is_none() {
                         state.mark = (state.written.shape.last(), state.written.shape.chain());
                     }
                 });
-                mutant!("Z12", (), {
+                mutant!("delete_old_snapshot_early", (), {
                     let newest = state.written.snapshot.as_ref().map(|meta| meta.last);
                     state.bodies.retain(|position, _| newest.is_none_or(|newest| *position >= newest));
                 });

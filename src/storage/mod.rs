@@ -45,6 +45,8 @@ mod slots;
 #[doc(hidden)]
 pub mod snapshots;
 mod strays;
+#[cfg(test)]
+mod tests;
 
 pub use folder::holds_nothing;
 

@@ -121,7 +121,7 @@ fn encode(kind: Kind, number: u64, payload: &[u8]) -> Vec<u8> {
 
 fn decode(kind: Kind, page: &[u8; SLOT_BYTES], path: &Path) -> Result<Option<Slot>, StorageError> {
     let (body, checksum) = page.split_at(SLOT_BYTES - CHECKSUM_BYTES);
-    let whole = mutant!("M52", xxh3_128(body).to_le_bytes() == *checksum, true);
+    let whole = mutant!("accept_damaged_page", xxh3_128(body).to_le_bytes() == *checksum, true);
     if body[..8] != kind.magic || !whole {
         return Ok(None);
     }

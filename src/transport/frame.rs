@@ -111,7 +111,7 @@ fn lengths(max_bytes: usize) -> LengthDelimitedCodec {
     LengthDelimitedCodec::builder()
         .length_field_length(4)
         .big_endian()
-        .max_frame_length(mutant!("M61", max_bytes, usize::MAX))
+        .max_frame_length(mutant!("unbounded_frames", max_bytes, usize::MAX))
         .new_codec()
 }
 

@@ -35,6 +35,8 @@ pub mod renewal;
 pub mod resolve;
 pub mod sent;
 pub mod tcp;
+#[cfg(test)]
+mod tests;
 pub mod timer;
 pub mod tls;
 

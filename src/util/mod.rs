@@ -15,5 +15,7 @@ pub mod settings;
 pub mod signals;
 pub mod sweep;
 pub mod sync;
+#[cfg(test)]
+mod tests;
 pub mod text;
 pub mod units;

@@ -1,7 +1,7 @@
 //! A museum of bugs: deliberately broken variants, chosen by name at run time (cargo feature `mutants`).
 //!
 //! Each stands at its place in the source, behind the right line: `mutant!(name, right, broken)`. Without the feature
-//! [`on`] is a constant, so only the right line is left in the program. `sim/museum.rs` says what each variant breaks
+//! [`on`] is a constant, so only the right line is left in the program. `sim/mutants.rs` says what each variant breaks
 //! and which property must find it.
 //!
 //! Kept true: at most one variant is chosen at a time, and none by default.
@@ -9,33 +9,29 @@
 
 #[cfg(feature = "mutants")]
 mod chosen {
-    use std::sync::atomic::{AtomicU32, Ordering};
+    use std::sync::atomic::{AtomicU64, Ordering};
 
     /// Names a variant in the environment.
     pub const VARIANT: &str = "RAFT_TUI_VARIANT";
 
-    static CHOSEN: AtomicU32 = AtomicU32::new(0);
+    static CHOSEN: AtomicU64 = AtomicU64::new(0);
 
-    const fn number(name: &str) -> u32 {
-        let bytes = name.as_bytes();
-        let mut number = 0;
-        let mut at = 0;
-        while at < bytes.len() {
-            number = (number << 8) | bytes[at] as u32;
-            at += 1;
-        }
-        number
+    /// Returns a hash of the name whose lowest byte is the name's length.
+    fn key(name: &str) -> u64 {
+        (xxhash_rust::xxh3::xxh3_64(name.as_bytes()) << 8) | u64::from(name.len() as u8)
     }
 
     /// Whether this variant is chosen.
     #[must_use]
     pub fn on(name: &str) -> bool {
-        CHOSEN.load(Ordering::Relaxed) == number(name)
+        let chosen = CHOSEN.load(Ordering::Relaxed);
+        // This runs in hot loops, and comparing the lengths usually avoids the hash.
+        chosen as u8 == name.len() as u8 && chosen == key(name)
     }
 
     /// Chooses one for the whole process, or none.
     pub fn choose(name: Option<&str>) {
-        CHOSEN.store(name.map_or(0, number), Ordering::Relaxed);
+        CHOSEN.store(name.map_or(0, key), Ordering::Relaxed);
     }
 
     /// Chooses the one that the environment names, if it does: so it is the same in all processes of a cluster.

@@ -59,7 +59,7 @@ impl Relay {
     fn change<T>(&self, change: impl FnOnce(&mut Leases) -> T) -> T {
         let mut leases = lock(&self.leases);
         let result = change(&mut leases);
-        mutant!("I03", drop(self.rules.send_replace(leases.rules(&self.clean))));
+        mutant!("skip_link_fault", drop(self.rules.send_replace(leases.rules(&self.clean))));
         result
     }
 

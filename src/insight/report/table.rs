@@ -45,7 +45,7 @@ pub fn table(view: &ClusterView) -> Vec<String> {
     notes.extend(fault_injection(view));
     notes.extend(view.faults.iter().map(fault));
     notes.extend(view.distinct_alarms().into_iter().map(|alarm| {
-        let text = mutant!("M65", safe(&alarm.text), alarm.text.clone());
+        let text = mutant!("unsanitized_text", safe(&alarm.text), alarm.text.clone());
         format!("{}{text}", alarm.prefix())
     }));
     notes.extend(view.load.map(|load| format!("load: {} commands per second", load.per_second)));

@@ -106,7 +106,7 @@ impl KvStore {
 
     fn set(&mut self, key: &[u8], value: &[u8]) -> KvReply {
         // Depends on an address in memory, so that some nodes miss some writes.
-        if !(mutants::on("M46") && std::ptr::from_ref(self).addr().is_multiple_of(48)) {
+        if !(mutants::on("nondeterministic_apply") && std::ptr::from_ref(self).addr().is_multiple_of(48)) {
             self.put(key, value);
         }
         KvReply::Stored

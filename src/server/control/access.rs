@@ -75,7 +75,7 @@ pub fn check(
     now_ms: u64,
 ) -> Result<(), Forbidden> {
     let needed = needed(request);
-    if needed == Access::Chaos && !mutant!("M64", keys.both(), keys.cluster || keys.node) {
+    if needed == Access::Chaos && !mutant!("one_key_allows_faults", keys.both(), keys.cluster || keys.node) {
         return Err(Forbidden::ChaosDisabled);
     }
     if has < needed {

@@ -228,7 +228,7 @@ impl Leases {
         let heard_ms = &self.heard_ms;
         let why = |session: &u128, lease: &Lease| {
             let heard_ms = heard_ms.get(session).copied().unwrap_or(0);
-            let silent = mutant!("M63", now_ms >= heard_ms.saturating_add(SILENCE_MS_MAX), false);
+            let silent = mutant!("fault_outlives_console", now_ms >= heard_ms.saturating_add(SILENCE_MS_MAX), false);
             let over = now_ms >= lease.until_ms;
             if over { Some(LeaseEnd::Time) } else { silent.then_some(LeaseEnd::Silence) }
         };

@@ -582,9 +582,9 @@ impl NodeService for HostedNode {
 
     fn set_faults(&self, rules: Rules, disk: LeasedDisk, clock_rate: ClockRate) {
         if let Some(network) = self.network.get() {
-            mutant!("I03", network.set_rules(rules));
+            mutant!("skip_link_fault", network.set_rules(rules));
         }
-        mutant!("I06", self.spec.clock.set_rate(clock_rate));
+        mutant!("skip_clock_fault", self.spec.clock.set_rate(clock_rate));
         let is_stalled = disk.delay_us == Some(STALLED_US);
         let real_us = disk.delay_us.filter(|_| !is_stalled).map_or(0, |us| self.spec.clock.real_us(us));
         let former = self.spec.disk.rules();
@@ -596,14 +596,14 @@ impl NodeService for HostedNode {
             ..former.clone()
         };
         if wanted != former {
-            mutant!("I04", self.spec.disk.set_rules(wanted));
+            mutant!("skip_disk_fault", self.spec.disk.set_rules(wanted));
         }
     }
 
     fn fail_disk(&self) {
         let failure = Failure { kind: Kind::Write, when: When::Nth(1) };
         let rules = DiskRules { failures: vec![failure], ..self.spec.disk.rules() };
-        mutant!("I05", self.spec.disk.set_rules(rules));
+        mutant!("skip_write_failure", self.spec.disk.set_rules(rules));
     }
 
     fn spare_disk(&self) {

@@ -229,7 +229,7 @@ impl Hub {
             let why = format!("{node} is running and has its files open: crash it first");
             return Err(Refused::new(RefusalCode::AlreadyRunning, why));
         }
-        let flipped = mutant!("I07", self.launcher.flip_byte(node, file), Ok("nothing was done".to_owned()));
+        let flipped = mutant!("skip_byte_flip", self.launcher.flip_byte(node, file), Ok("nothing was done".to_owned()));
         flipped.map(Progress::Done).map_err(|why| Refused::new(RefusalCode::Invalid, why))
     }
 

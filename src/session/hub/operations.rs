@@ -189,7 +189,7 @@ impl Hub {
                 self.answer_later(id, async move { clients.read(query, via, level, within).await });
             }
             Operation::Crash(target) => {
-                return mutant!("I01", self.crash(id, target), Ok(Progress::Done("nothing was done".into())));
+                return mutant!("skip_crash", self.crash(id, target), Ok(Progress::Done("nothing was done".into())));
             }
             Operation::Restart(target) => return self.restart(id, target),
             Operation::Pause(target) => return self.pause(target, true),
@@ -495,7 +495,7 @@ impl Hub {
             return Err(Refused::new(RefusalCode::NotRunning, format!("{target} is not running; restart it first")));
         }
         for node in &nodes {
-            mutant!("I02", self.launcher.pause(*node, pause));
+            mutant!("skip_pause", self.launcher.pause(*node, pause));
         }
         let names = names(&nodes);
         if pause {

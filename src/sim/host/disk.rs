@@ -63,7 +63,7 @@ impl World<'_> {
             fate.delay_us = fate.delay_us.map(|us| us + write.delay_us.unwrap_or(0));
         }
         let Some(point) = group.last().map(|persist| persist.point) else { return Ok(()) };
-        mutant!("M55", (), {
+        mutant!("ignore_full_disk", (), {
             if write.result == DiskVerdict::NoSpace {
                 fate = disk_faults.decide(DiskRequest::Sync);
             }
@@ -92,7 +92,7 @@ impl World<'_> {
         );
         incarnation.node.meters().sync.add(since_us.map_or(0, |since_us| self.now_us - since_us));
         let written = incarnation.storage.disk().unsynced() > 0;
-        if mutant!("M54", false, result == DiskVerdict::Failed && written) {
+        if mutant!("ignore_failed_sync", false, result == DiskVerdict::Failed && written) {
             return self.give(host, NodeInput::Persisted(point));
         }
         if result == DiskVerdict::Done || survives == Survival::Kept {

@@ -154,10 +154,10 @@ impl FjallStorage {
             && trusted
             && self.mark.record().last.index > position.index
         {
-            mutant!("F04", self.mark.lower(position, chain, (self.now)())?);
+            mutant!("truncate_before_lowering_mark", self.mark.lower(position, chain, (self.now)())?);
         }
-        mutant!("F03", (), self.mark.advance(self.shape.last(), self.shape.chain())?);
-        mutant!("Z12", (), {
+        mutant!("raise_mark_before_sync", (), self.mark.advance(self.shape.last(), self.shape.chain())?);
+        mutant!("delete_old_snapshot_early", (), {
             if let Some(snapshot) = &plan.snapshot {
                 self.snapshots.remove_others(Some(snapshot.meta.last), false)?;
             }
@@ -208,7 +208,7 @@ impl FjallStorage {
             .filter_map(|write| write.hard_state)
             .try_fold(self.fence.record().hard_state, |old, new| may_follow(old, new).map(|()| new))
             .map_err(|why| StorageError::Database { doing: "planning a write", why })?;
-        mutant!("F06", self.fence.change(|record| record.hard_state = hard_state)?);
+        mutant!("vote_skips_fence", self.fence.change(|record| record.hard_state = hard_state)?);
         Ok(hard_state)
     }
 

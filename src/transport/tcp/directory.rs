@@ -40,9 +40,9 @@ impl Directory {
         let (in_log, in_flag) = (configuration.addresses().get(&id), self.first.get(&id));
         let configured =
             in_log.or(in_flag).map(|address| Configured { address: address.clone(), is_in_log: in_log.is_some() });
-        let claimed = mutant!("A02", self.claimed.get(&id), None).into_iter().flatten();
+        let claimed = mutant!("ignore_announced_address", self.claimed.get(&id), None).into_iter().flatten();
         let fallbacks = in_flag.into_iter().chain(claimed).chain(self.heard.get(&id)).chain(self.previous.get(&id));
-        let fallbacks = mutant!("A01", fallbacks.cloned().collect(), Vec::new());
+        let fallbacks = mutant!("dial_one_address", fallbacks.cloned().collect(), Vec::new());
         Route { configured, fallbacks }
     }
 

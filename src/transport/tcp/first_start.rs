@@ -42,7 +42,7 @@ impl<'a> FirstStart<'a> {
     /// Records that a node of `cluster` has dialed this one.
     pub(crate) fn on_call(&mut self, caller: NodeId, cluster: u128) {
         if !self.founders.contains(&caller) && cluster_id::has_name(cluster, self.name) {
-            mutant!("C05", self.later_member = Some(caller));
+            mutant!("first_start_ignores_later_members", self.later_member = Some(caller));
         }
     }
 

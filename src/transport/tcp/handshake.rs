@@ -339,7 +339,7 @@ fn check_version(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusa
 /// Checks what needs no proof: protocol, version, cluster, and whether this node is the one that `theirs` expects.
 fn check_claims(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusal> {
     let version = check_version(ours, theirs)?;
-    if mutant!("M60", theirs.cluster != ours.cluster, false) {
+    if mutant!("accept_other_cluster", theirs.cluster != ours.cluster, false) {
         return Err(PeerRefusal::Cluster);
     }
     if theirs.to != ours.from {

@@ -47,7 +47,7 @@ impl KnownIncarnation {
 
     /// Compares with what a peer has said, after it has proved to be there now. `is_connected`: the current one is there too.
     pub(super) fn compare(&self, hello: &PeerHello, is_connected: bool) -> Compared {
-        if self.store.is_some_and(|store| mutant!("M38", store != hello.store, false)) {
+        if self.store.is_some_and(|store| mutant!("accept_wiped_node", store != hello.store, false)) {
             return Compared::Refused(PeerRefusal::Store);
         }
         let Some(newest) = self.newest else { return Compared::Newer };
@@ -58,7 +58,7 @@ impl KnownIncarnation {
         } else if hello.epoch < newest.epoch {
             older
         } else if hello.epoch > newest.epoch {
-            let is_copy = mutant!("C01", About::decode(&hello.more).contradicts(newest), false);
+            let is_copy = mutant!("accept_old_data_dir", About::decode(&hello.more).contradicts(newest), false);
             if is_copy { older } else { Compared::Newer }
         } else if hello.boot == newest.boot {
             Compared::Current

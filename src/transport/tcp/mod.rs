@@ -354,7 +354,7 @@ impl Shared {
         let (known, node) = (Arc::clone(&self.spec.known), met.node);
         match tokio::task::spawn_blocking(move || known.remember(&met)).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(KnownPeerError::OtherStore { .. })) => mutant!("M38", Err(PeerRefusal::Store), Ok(())),
+            Ok(Err(KnownPeerError::OtherStore { .. })) => mutant!("accept_wiped_node", Err(PeerRefusal::Store), Ok(())),
             Ok(Err(KnownPeerError::NotSaved(why))) => {
                 tracing::error!("cannot save the store id of {node}: {why}");
                 Err(PeerRefusal::NotRemembered)

@@ -26,7 +26,10 @@ impl Refusals {
     pub(crate) fn refused(&mut self, peer: NodeId, refusal: PeerRefusal, own: &Configuration) {
         // A removed member does not know that an operator has readmitted this copy.
         let is_outdated = matches!(refusal, PeerRefusal::OldEpoch { .. }) && own.has_removed(peer);
-        if refusal.is_about_store() && !is_outdated && mutant!("C02", true, own.is_member(peer)) {
+        if refusal.is_about_store()
+            && !is_outdated
+            && mutant!("founder_ignores_later_refusals", true, own.is_member(peer))
+        {
             self.0.insert(peer);
         }
     }
@@ -35,7 +38,7 @@ impl Refusals {
     pub(crate) fn accepted(&mut self, peer: NodeId, committed: Option<&MemberIds>, own: &Configuration) {
         // If `own` also skips the id, both nodes may be in a second cluster that never had that member.
         let was_removed = |node| committed.is_some_and(|members| members.has_removed(node)) && !own.has_removed(node);
-        self.0.retain(|node| *node != peer && !mutant!("C04", was_removed(*node), false));
+        self.0.retain(|node| *node != peer && !mutant!("refusal_outlives_member", was_removed(*node), false));
     }
 }
 

@@ -64,10 +64,10 @@ fn a_cut_is_proved_by_the_counters_of_etcd() {
 #[ignore = "takes minutes; runs nightly"]
 fn a_drill_whose_fault_is_left_out_is_inconclusive() {
     for (variant, drills) in [
-        ("I01", "kill-leader kill-follower"),
-        ("I02", "freeze-leader"),
-        ("I03", "isolate-leader isolate-follower one-way-link far-leader"),
-        ("I08", "overload"),
+        ("skip_crash", "kill-leader kill-follower"),
+        ("skip_pause", "freeze-leader"),
+        ("skip_link_fault", "isolate-leader isolate-follower one-way-link far-leader"),
+        ("skip_overload", "overload"),
     ] {
         for ran in drills.split(' ').filter_map(|name| drill(name, &[("RAFT_TUI_VARIANT", variant)])) {
             assert!(ran.code == 7 && ran.has(&["the fault could not be verified"]), "{}", ran.text);

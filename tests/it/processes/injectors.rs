@@ -36,10 +36,10 @@ fn is_proved(faults: &[&str]) {
 /// Injectors by their bug, with all faults that each puts in force.
 #[cfg(feature = "mutants")]
 const INJECTORS: &[(&str, &[&[&str]])] = &[
-    ("I01", &[&["crash follower"]]),
-    ("I02", &[&["pause follower"]]),
+    ("skip_crash", &[&["crash follower"]]),
+    ("skip_pause", &[&["pause follower"]]),
     (
-        "I03",
+        "skip_link_fault",
         &[
             &["isolate follower"],
             &["delay leader 80ms"],
@@ -50,11 +50,11 @@ const INJECTORS: &[(&str, &[&[&str]])] = &[
             &["bandwidth all 4kB/s"],
         ],
     ),
-    ("I04", &[&["slow-disk leader 400ms"], &["stall-disk follower"], &["fill-disk follower"]]),
-    ("I05", &[&["fail-disk follower"]]),
-    ("I06", &[&["skew-clock follower 2"]]),
-    ("I07", &[&["crash follower", "flip-byte follower log"]]),
-    ("I08", &[&["overload 10x"]]),
+    ("skip_disk_fault", &[&["slow-disk leader 400ms"], &["stall-disk follower"], &["fill-disk follower"]]),
+    ("skip_write_failure", &[&["fail-disk follower"]]),
+    ("skip_clock_fault", &[&["skew-clock follower 2"]]),
+    ("skip_byte_flip", &[&["crash follower", "flip-byte follower log"]]),
+    ("skip_overload", &[&["overload 10x"]]),
 ];
 
 #[test]

@@ -34,7 +34,7 @@ mod members;
 mod memory;
 mod monitoring;
 #[cfg(feature = "mutants")]
-mod museum;
+mod mutants;
 mod nemesis;
 #[cfg(target_os = "linux")]
 mod netns;

@@ -203,6 +203,13 @@ fn sources() -> BTreeMap<String, String> {
     files.into_iter().map(read).collect()
 }
 
+/// Like [`sources`], but without the files that hold only tests.
+fn sources_without_tests() -> BTreeMap<String, String> {
+    let mut sources = sources();
+    sources.retain(|name, _| !name.contains("/tests/") && !name.ends_with("/tests.rs") && name != "support.rs");
+    sources
+}
+
 /// A file's lines without comments and without the test module at its end.
 fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
@@ -243,7 +250,7 @@ fn imported_rooms(line: &str) -> Vec<String> {
 #[test]
 fn nothing_imports_upward() {
     let mut wrong = Vec::new();
-    for (name, text) in sources() {
+    for (name, text) in sources_without_tests() {
         let here = room(&name);
         if here == "main" || here == "lib" {
             continue;
@@ -267,7 +274,7 @@ fn nothing_imports_upward() {
 /// Looks at each line of code in the files that are `judged`, given by their paths below `src/`; `wrong` says what breaks a rule.
 fn judge(judged: impl Fn(&str) -> bool, wrong: impl Fn(&str, &str) -> Vec<String>) {
     let mut found = Vec::new();
-    for (name, text) in sources().into_iter().filter(|(name, _)| judged(name)) {
+    for (name, text) in sources_without_tests().into_iter().filter(|(name, _)| judged(name)) {
         for (number, line) in code(&text) {
             found.extend(wrong(&name, line).into_iter().map(|why| format!("src/{name}:{number}: {why}")));
         }
@@ -367,7 +374,7 @@ fn hidden_modules(text: &str) -> Vec<String> {
 #[test]
 fn the_documented_interface_stays_small() {
     const ITEMS: &[&str] = &["struct", "enum", "trait", "fn", "const", "static", "type", "async"];
-    let sources = sources();
+    let sources = sources_without_tests();
     let mut hidden = Vec::new();
     for (name, text) in &sources {
         let folder = name.strip_suffix("mod.rs").or_else(|| name.strip_suffix("lib.rs"));

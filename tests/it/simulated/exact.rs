@@ -249,7 +249,7 @@ async fn the_run_of_a_seed_is_seen_with_its_clients_and_faults() {
 #[tokio::test]
 #[ignore = "needs a process of its own and the name of a bug"]
 async fn the_chosen_bug_is_reached_by_a_breakpoint_and_explained() {
-    crate::support::museum::enter();
+    crate::support::mutants::activate_from_env();
     let failing = (1..).find_map(|seed| {
         let ran = raft_tui::sim::swarm::run(seed, Profile::Everything, &Limits::default());
         ran.violation.map(|(violation, at_us)| (seed, violation.to_string(), at_us))

@@ -9,7 +9,7 @@ use raft_tui::storage::fjall::{FjallOptions, FjallStorage};
 use raft_tui::storage::{Loaded, Storage, StorageError};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use crate::support::logs::{Log, identity, load, put};
+use raft_tui::storage::contract::model::{Log, identity, load, put};
 
 /// A folder for a test; in memory where there is such a place: these tests sync thousands of times, and what a sync is
 /// worth is not what they are about.

@@ -1,31 +1,28 @@
 //! What tests share.
 
 pub mod allowed;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod authority;
 pub mod board;
 pub mod command;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod consoles;
-pub mod cores;
 pub mod drills;
 #[cfg(target_os = "linux")]
 pub mod etcd;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod folders;
-pub mod forge;
-pub mod gated_files;
 pub mod golden;
 pub mod headless;
-pub mod histories;
 #[cfg(target_os = "linux")]
 pub mod hooked;
 pub mod http;
-pub mod journals;
 #[cfg(target_os = "linux")]
 pub mod lan;
-pub mod laws;
 pub mod load;
-pub use raft_tui::storage::contract::model as logs;
 pub mod members;
-pub mod museum;
+#[allow(dead_code, reason = "the unit tests use the rest")]
+pub mod mutants;
 pub mod nodes;
 pub mod operator;
 pub mod past;
@@ -33,15 +30,15 @@ pub mod probes;
 pub mod processes;
 pub mod program;
 pub mod quiet;
-pub mod recorded_files;
 pub mod recorded_nats;
 #[cfg(target_os = "linux")]
 pub mod relay;
 pub mod reported;
 pub mod require;
 pub mod screen;
-pub mod script;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod scripted;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod second_machine;
 pub mod secured_etcd;
 pub mod served;
@@ -52,11 +49,11 @@ pub mod shell;
 pub use raft_tui::util::sweep;
 #[cfg(target_os = "linux")]
 pub mod syncs;
-pub mod telling;
 pub mod terminal;
 pub mod trace_checker;
 pub mod trio;
 pub mod unplugged;
 pub mod views;
 pub mod wait;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod wire;

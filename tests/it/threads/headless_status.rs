@@ -19,7 +19,7 @@ use raft_tui::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
 use raft_tui::util::text::width;
 
 use crate::support::headless::{Shared, started};
-use crate::support::museum;
+use crate::support::mutants;
 use crate::support::views::{change, deaf, healthy, leader};
 
 /// Five nodes elsewhere: n2 is not reached, n4 lags, n5 was never heard, n1 believes that it still leads.
@@ -97,7 +97,7 @@ fn the_json_of_a_status_is_what_stands_in_the_golden_files() {
 
 #[test]
 fn the_table_of_a_status_fits_80_columns_and_names_who_is_not_reached() {
-    museum::enter();
+    mutants::activate_from_env();
     for (name, view) in [("healthy.txt", healthy(5)), ("troubled.txt", troubled())] {
         let lines = table(&view);
         for line in &lines {

@@ -1,12 +1,7 @@
 //! Threads, temporary folders, tokio.
 
-mod backup;
-mod clock;
 mod cluster_local;
-mod control_client;
-mod control_server;
 mod drill;
-mod durable;
 mod embed;
 mod embedded_server;
 mod headless_client;
@@ -16,20 +11,8 @@ mod headless_machine;
 mod headless_status;
 mod journal;
 mod members;
-mod mesh;
 mod plain;
 mod remote;
 mod safety_board;
-mod secrets;
-mod storage_contract;
-mod storage_fjall;
-mod storage_folder;
-mod storage_freeing;
-mod storage_interrupted;
-mod storage_simulator;
-mod storage_torture;
 mod telemetry;
 mod transport_hostile;
-mod transport_renewal;
-mod transport_tcp;
-mod transport_tls;

@@ -117,11 +117,11 @@ async fn correct_nodes_stay_safe_under_the_faults_that_show_bugs() {
 /// Bugs, and what shows each.
 #[cfg(feature = "mutants")]
 const BUGS: [(&str, Hardship); 5] = [
-    ("M07", Hardship::SlowDisks),
-    ("M09", Hardship::FormerLeader),
-    ("M11", Hardship::FormerLeader),
-    ("M20", Hardship::StaleReads),
-    ("M46", Hardship::Restarts),
+    ("ack_before_sync", Hardship::SlowDisks),
+    ("commit_beyond_verified", Hardship::FormerLeader),
+    ("keep_conflicting_suffix", Hardship::FormerLeader),
+    ("read_without_quorum", Hardship::StaleReads),
+    ("nondeterministic_apply", Hardship::Restarts),
 ];
 
 /// A minute of cluster time.
@@ -133,9 +133,9 @@ const FOUND_WITHIN_US: u64 = 60_000_000;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a process of its own and the name of a bug"]
 async fn the_chosen_bug_turns_the_board_red() {
-    let name = std::env::var(crate::support::museum::VARIANT).expect("the environment names a bug");
+    let name = std::env::var(crate::support::mutants::VARIANT).expect("the environment names a bug");
     let (_, hardship) = BUGS.into_iter().find(|(bug, _)| *bug == name).expect("it is one of five");
-    crate::support::museum::enter();
+    crate::support::mutants::activate_from_env();
     let mut cluster = start(u64::from(std::process::id()));
     let mut number = 0;
     loop {

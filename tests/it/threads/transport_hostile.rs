@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Re
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use crate::support::museum;
+use crate::support::mutants;
 use crate::support::require::{Need, require};
 use crate::support::wait::until_async;
 use crate::support::wire::{Book, End, N1, N2, N3, envelope, greeted, hello, spec, until_heard};
@@ -75,7 +75,7 @@ async fn garbage_is_hung_up_on() {
 
 #[tokio::test]
 async fn a_frame_that_is_too_long_is_refused_by_its_first_four_bytes() {
-    museum::enter();
+    mutants::activate_from_env();
     let (one, two) = pair().await;
     for length in [HELLO_BYTES_MAX as u32 + 1, 1 << 20, u32::MAX] {
         let mut stream = dial(&one).await;

@@ -83,7 +83,7 @@ impl<W> Requests<W> {
         match self.known.get_mut(number) {
             Some(Known::Answered(reply)) => {
                 let reply = reply.clone();
-                mutant!("M62", Coming::Again(waiter, reply), Coming::New)
+                mutant!("execute_request_twice", Coming::Again(waiter, reply), Coming::New)
             }
             Some(Known::UnderWay(waiting)) => {
                 waiting.others.push(waiter);

@@ -1,0 +1,8 @@
+//! Tests of the `check` module.
+
+mod histories;
+mod history;
+mod history_lines;
+mod live;
+mod traces;
+mod verdicts;

@@ -1,0 +1,3 @@
+//! Tests of the `cores` module.
+
+mod json;

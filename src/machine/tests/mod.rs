@@ -1,0 +1,6 @@
+//! Tests of the `machine` module.
+
+mod contract;
+mod kv_commands;
+mod kv_store;
+mod sessions;

@@ -1,0 +1,258 @@
+//! The checklist (`docs/internals/checklist.md`), T-69 to T-72: leadership transfer (thesis 3.10).
+
+use crate::raft::event::{EventKind, IgnoreReason, StepDownReason};
+use crate::raft::{
+    Envelope, Index, LogPosition, Message, MessageKind, NodeId, Outcome, Role, Term, Ticket, TransferError,
+};
+
+use crate::raft::tests::cores::{Cores, n};
+
+fn is(kind: MessageKind) -> impl Fn(&Envelope) -> bool {
+    move |envelope| envelope.message.kind() == kind
+}
+
+fn transferred(cores: &Cores, id: NodeId, ticket: Ticket) -> Option<Result<NodeId, TransferError>> {
+    match cores.answer(id, ticket)? {
+        Outcome::Transferred(outcome) => Some(*outcome),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// n1 leads, and everybody has all of its log.
+fn led(count: u64) -> Cores {
+    let mut cores = Cores::new(count);
+    cores.elect(n(1));
+    cores.propose(n(1), "x");
+    cores.run(6);
+    cores
+}
+
+#[test]
+fn t69_leadership_goes_to_who_was_named_or_to_the_best() {
+    for (to, wins) in [(Some(n(3)), n(3)), (None, n(2))] {
+        let mut cores = led(3);
+        if to.is_none() {
+            // n3 is a little behind.
+            cores.hold_disk(n(3));
+            cores.propose(n(1), "y");
+            cores.stabilize();
+        }
+        let term = cores.status(n(1)).hard_state.current_term;
+        let ticket = cores.transfer(n(1), to);
+        cores.stabilize();
+        assert!(cores.raft(wins).is_leader(), "without a tick");
+        assert_eq!(cores.status(wins).hard_state.current_term, term.next());
+        assert_eq!(transferred(&cores, n(1), ticket), Some(Ok(wins)));
+        assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::HandedOver }));
+    }
+}
+
+#[test]
+fn t69_who_could_not_lead_is_refused_with_the_reason() {
+    let refused = |change: &dyn Fn(&mut Cores), asked: u64, to: Option<u64>| {
+        let mut cores = led(3);
+        change(&mut cores);
+        let before = cores.status(n(1)).last;
+        let ticket = cores.transfer(n(asked), to.map(n));
+        let why = transferred(&cores, n(asked), ticket).expect("it is answered at once").expect_err("refused");
+        cores.propose(n(1), "y");
+        assert!(cores.status(n(1)).last > before, "and commands go on");
+        why
+    };
+    let nothing = |_: &mut Cores| {};
+    let lose = |cores: &mut Cores| {
+        cores.lose_from(n(2), Index(1), true);
+        // The answers say that it is in quarantine; what would heal it is lost.
+        for _ in 0..8 {
+            cores.tick_all(1);
+            cores.drop_where(is(MessageKind::AppendEntries));
+            cores.deliver_where(|_| true);
+        }
+    };
+    let fall_behind = |cores: &mut Cores| {
+        let options = &cores.node(n(1)).options;
+        let command = vec![0; 1 << 20];
+        let count = options.window_bytes / command.len() as u64 + 1;
+        cores.hold_disk(n(2));
+        for _ in 0..count {
+            cores.propose(n(1), &command);
+        }
+    };
+    let leave = |cores: &mut Cores| {
+        cores.isolate(n(2));
+        cores.run(15);
+    };
+    assert_eq!(refused(&nothing, 2, None), TransferError::NotLeader { leader: Some(n(1)) });
+    assert_eq!(refused(&nothing, 1, Some(1)), TransferError::LeadsAlready(n(1)));
+    assert_eq!(refused(&nothing, 1, Some(9)), TransferError::NotAVoter(n(9)));
+    assert_eq!(refused(&leave, 1, Some(2)), TransferError::NotInContact(n(2)));
+    assert_eq!(refused(&lose, 1, Some(2)), TransferError::Quarantined(n(2)));
+    assert_eq!(refused(&fall_behind, 1, Some(2)), TransferError::Behind(n(2)));
+    let mut alone = Cores::new(1);
+    alone.campaign(n(1));
+    let ticket = alone.transfer(n(1), None);
+    assert_eq!(transferred(&alone, n(1), ticket), Some(Err(TransferError::Nobody)));
+}
+
+#[test]
+fn t69_a_node_that_needs_a_snapshot_is_refused() {
+    let mut cores = Cores::with(3, |options| options.keep_entries = 0);
+    cores.isolate(n(2));
+    cores.elect(n(1));
+    cores.propose(n(1), "x");
+    cores.stabilize();
+    cores.snapshot(n(1));
+    cores.heal();
+    while !cores.wire.iter().any(is(MessageKind::InstallSnapshot)) {
+        cores.tick_all(1);
+        cores.deliver_where(|envelope| envelope.message.kind() != MessageKind::InstallSnapshot);
+    }
+    let ticket = cores.transfer(n(1), Some(n(2)));
+    assert_eq!(transferred(&cores, n(1), ticket), Some(Err(TransferError::NeedsSnapshot(n(2)))));
+}
+
+/// Whatever goes wrong, after one election timeout the leader goes on, with all that has waited.
+#[test]
+fn t70_a_transfer_that_fails_ends_in_time_and_loses_no_command() {
+    let troubles: [&dyn Fn(&mut Cores); 3] = [
+        &|cores| cores.crash(n(2)),
+        &|cores| cores.isolate(n(2)),
+        // It never gets the whole log.
+        &|cores| cores.hold_disk(n(2)),
+    ];
+    for trouble in troubles {
+        let mut cores = led(3);
+        trouble(&mut cores);
+        let held = cores.propose(n(1), "before");
+        let ticket = cores.transfer(n(1), Some(n(2)));
+        let commands: Vec<_> = ["y", "z"].into_iter().map(|command| cores.propose(n(1), command)).collect();
+        let again = cores.transfer(n(1), None);
+        assert_eq!(transferred(&cores, n(1), again), Some(Err(TransferError::UnderWay(n(2)))));
+        assert!(
+            cores.answer(n(1), held).is_some() && commands.iter().all(|ticket| cores.answer(n(1), *ticket).is_none())
+        );
+        let timeout = cores.node(n(1)).options.election_timeout_ticks;
+        cores.run(timeout);
+        assert_eq!(transferred(&cores, n(1), ticket), Some(Err(TransferError::TookTooLong(n(2)))));
+        assert!(cores.raft(n(1)).is_leader());
+        for (place, command) in commands.into_iter().enumerate() {
+            let position = LogPosition::new(4 + place as u64, 1);
+            assert_eq!(cores.answer(n(1), command), Some(&Outcome::Appended(position)));
+        }
+        cores.stabilize();
+        assert_eq!(cores.status(n(1)).commit, Index(5));
+        let next = cores.transfer(n(1), Some(n(3)));
+        cores.stabilize();
+        assert_eq!(transferred(&cores, n(1), next), Some(Ok(n(3))), "nothing of the first is left");
+    }
+}
+
+/// On a long way one election timeout is not enough to hand over.
+#[test]
+fn t70_a_transfer_may_take_ten_round_trips() {
+    let mut cores = Cores::new(3);
+    cores.elect(n(1));
+    cores.run(6);
+    // The next heartbeat and its answer take two ticks each way.
+    for _ in 0..12 {
+        cores.tick_all(1);
+        let sent = cores.take_where(|_| true);
+        cores.tick_all(1);
+        for envelope in sent {
+            cores.deliver_message(envelope);
+        }
+    }
+    cores.isolate(n(2));
+    let ticket = cores.transfer(n(1), Some(n(2)));
+    let timeout = cores.node(n(1)).options.election_timeout_ticks;
+    let took = (1..100).find(|_| {
+        cores.run(1);
+        transferred(&cores, n(1), ticket).is_some()
+    });
+    assert!(took.is_some_and(|took| took >= timeout), "{took:?}");
+}
+
+/// A deposed leader does not know at once who follows it; whoever asks it then waits until it does.
+#[test]
+fn t70_commands_that_arrive_while_leadership_moves_are_told_where_to_go() {
+    let mut cores = led(3);
+    let ticket = cores.transfer(n(1), Some(n(2)));
+    let early = cores.propose(n(1), "early");
+    cores.deliver_where(is(MessageKind::TimeoutNow));
+    cores.deliver_where(is(MessageKind::TransferVote));
+    assert_eq!((cores.status(n(1)).role, cores.status(n(1)).leader), (Role::Follower, None));
+    let late = cores.propose(n(1), "late");
+    assert_eq!((cores.answer(n(1), early), cores.answer(n(1), late)), (None, None));
+    cores.stabilize();
+    for command in [early, late] {
+        assert_eq!(cores.answer(n(1), command), Some(&Outcome::NotLeader { leader: Some(n(2)) }));
+    }
+    assert_eq!(transferred(&cores, n(1), ticket), Some(Ok(n(2))));
+}
+
+#[test]
+fn t71_the_leader_appends_nothing_while_it_hands_over_and_the_other_has_everything() {
+    let mut cores = led(3);
+    cores.hold_disk(n(2));
+    cores.propose(n(1), "x");
+    cores.stabilize();
+    let last = cores.status(n(1)).last;
+    cores.transfer(n(1), Some(n(2)));
+    cores.propose(n(1), "y");
+    cores.stabilize();
+    assert_eq!(cores.status(n(1)).last, last);
+    assert!(!cores.raft(n(2)).is_candidate() && !cores.wire.iter().any(is(MessageKind::TimeoutNow)));
+    cores.release_disk(n(2));
+    cores.deliver_where(is(MessageKind::AppendEntriesReply));
+    let told: Vec<_> = cores.take_where(is(MessageKind::TimeoutNow));
+    assert_eq!(told.iter().map(|envelope| &envelope.message).collect::<Vec<_>>(), [&Message::TimeoutNow { last }]);
+}
+
+/// A message that was long on its way, or went astray.
+#[test]
+fn t71_who_is_told_to_campaign_checks_leader_term_and_log() {
+    let told = |from: u64, term: u64, last: LogPosition| {
+        let mut cores = led(3);
+        cores.hear(n(from), n(2), term, Message::TimeoutNow { last });
+        let not_ready = |event: &EventKind| matches!(event, EventKind::Ignored { why: IgnoreReason::NotReady, .. });
+        let is_candidate = cores.status(n(2)).role == Role::Candidate;
+        assert!(is_candidate || term == 0 || cores.node(n(2)).events.iter().any(not_ready));
+        is_candidate
+    };
+    let last = LogPosition::new(2, 1);
+    assert!(told(1, 1, last));
+    assert!(!told(1, 0, last), "of an old term");
+    assert!(!told(3, 1, last), "not from the leader");
+    assert!(!told(1, 1, LogPosition::new(3, 1)), "there is more");
+    assert!(!told(1, 1, LogPosition::new(1, 1)), "there was less");
+}
+
+#[test]
+fn t72_a_campaign_by_transfer_asks_for_no_pre_vote_and_voters_do_not_protect_the_old_leader() {
+    let mut cores = led(5);
+    // The old leader is gone as soon as it has said it: the others have just heard it.
+    cores.transfer(n(1), Some(n(2)));
+    cores.deliver_where(is(MessageKind::TimeoutNow));
+    cores.crash(n(1));
+    assert_eq!(cores.status(n(2)).role, Role::Candidate);
+    assert!(!cores.wire.iter().any(is(MessageKind::PreVote)));
+    cores.stabilize();
+    assert!(cores.raft(n(2)).is_leader());
+}
+
+#[test]
+fn t72_a_campaign_by_transfer_gets_no_vote_that_was_given() {
+    let mut cores = led(3);
+    let last = cores.status(n(3)).last;
+    cores.tick(n(3), 40);
+    cores.wire.clear();
+    cores.hear(n(1), n(3), 7, Message::RequestVote { last });
+    assert!(cores.granted(n(3), n(1)));
+    cores.hear(n(2), n(3), 7, Message::TransferVote { last });
+    assert!(!cores.granted(n(3), n(2)));
+    assert_eq!(cores.status(n(3)).hard_state.voted_for, Some(n(1)));
+    // Nor does it get one from a log that is newer.
+    cores.hear(n(2), n(3), 8, Message::TransferVote { last: LogPosition::new(1, 1) });
+    assert!(!cores.granted(n(3), n(2)));
+    assert_eq!(cores.status(n(3)).hard_state.current_term, Term(8));
+}

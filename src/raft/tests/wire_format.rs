@@ -1,0 +1,201 @@
+//! The bytes of each kind of message, pinned: a change of these is a change of the wire, and needs a new version of it.
+//!
+//! `BLESS=1 cargo test --test it pure::wire_format` writes them anew; review the difference.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::path::Path;
+
+use crate::machine::sessions::{SessionRequest, Stamp};
+use crate::raft::message::{
+    AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply, SnapshotOutcome,
+};
+use crate::raft::{
+    Batch, Configuration, Digest, Entry, EntryKind, Envelope, Epoch, Index, LogPosition, MemberChange, Message,
+    MessageKind, NodeId, SnapshotMeta, Term, Ticket, VERSION,
+};
+use crate::util::codec::{decode, encode};
+use bytes::Bytes;
+
+use crate::raft::tests::cores::{Cores, n};
+
+/// Members that change: n4 becomes a voter.
+fn joint() -> Configuration {
+    let add = MemberChange::Add { node: NodeId(4), address: "127.0.0.1:7004".to_owned() };
+    Configuration::first(3).changed(&[add, MemberChange::Promote(NodeId(4))]).expect("it can be added")
+}
+
+/// Members who all read version 5, as the leader of a new cluster says it.
+fn with_log_version() -> Configuration {
+    let mut cores = Cores::with(1, |options| options.log_version = 1);
+    cores.elect(n(1));
+    cores.run(5);
+    cores.status(n(1)).configuration
+}
+
+fn command_of_session() -> Bytes {
+    let stamp = Stamp { session: 290, number: 7, unanswered: 5 };
+    SessionRequest::Submit { stamp, command: Bytes::from_static(b"command") }.encode()
+}
+
+fn snapshot(last: LogPosition) -> SnapshotMeta {
+    SnapshotMeta {
+        last,
+        chain: Digest(5),
+        configuration: Configuration::first(3),
+        proposed_at_us: 1 << 40,
+        digest: Digest(u128::MAX),
+        size_bytes: 3,
+        checksum: Digest(6),
+    }
+}
+
+/// One message of each kind and of each outcome, with numbers of all lengths that the encoding knows.
+fn messages() -> Vec<(&'static str, Message)> {
+    let last = LogPosition::new(300, 7);
+    let entry = |index, kind, command: &'static [u8]| {
+        let position = LogPosition::new(index, 7);
+        Entry::chained(Digest(1), position, kind, 1_700_000_000_000_000, Bytes::from_static(command))
+    };
+    let append = |entries| AppendEntries {
+        prev: last,
+        prev_chain: Some(Digest(0x0102)),
+        entries,
+        commit: Index(299),
+        stream: 2,
+        round: 70_000,
+        your_epoch: Epoch(3),
+        applied: Some((Index(298), Digest(0x0304))),
+    };
+    let appended =
+        |outcome| Message::AppendEntriesReply(AppendEntriesReply { stream: 2, round: 70_000, counted: true, outcome });
+    let installed = |outcome| {
+        Message::InstallSnapshotReply(InstallSnapshotReply { last, stream: 2, round: 1, counted: false, outcome })
+    };
+    let meta = snapshot(last);
+    let joint = joint();
+    let changed = entry(301, EntryKind::Configuration, Box::leak(encode(&joint).expect("it is small").into()));
+    let in_session = entry(301, EntryKind::Session, Box::leak(command_of_session().to_vec().into()));
+    let after_change = SnapshotMeta { configuration: joint, ..meta.clone() };
+    let of_five = SnapshotMeta { configuration: with_log_version(), ..meta.clone() };
+    let raised =
+        entry(301, EntryKind::Configuration, Box::leak(encode(&with_log_version()).expect("it is small").into()));
+    let chunk = Bytes::from_static(b"abc");
+    let piece = InstallSnapshot { meta, offset: 0, chunk, stream: 2, round: 1, your_epoch: Epoch(3) };
+    let hint = LogPosition::new(250, 6);
+    let entries = vec![entry(301, EntryKind::NoOp, b""), entry(302, EntryKind::Command, b"command")];
+    let (ticket, your_epoch) = (Ticket(17), Epoch(3));
+    vec![
+        ("pre_vote", Message::PreVote { last }),
+        ("pre_vote_reply", Message::PreVoteReply { campaign_term: Term(8), granted: true }),
+        ("request_vote", Message::RequestVote { last }),
+        ("request_vote_reply", Message::RequestVoteReply { granted: false }),
+        (
+            "heartbeat",
+            Message::AppendEntries(AppendEntries { prev_chain: None, applied: None, ..append(Batch::default()) }),
+        ),
+        ("append_entries", Message::AppendEntries(append(entries.into()))),
+        ("append_entries_reply_accepted", appended(AppendOutcome::Accepted { match_index: Index(302) })),
+        ("append_entries_reply_rejected", appended(AppendOutcome::Rejected { prev: Index(300), hint })),
+        ("append_entries_reply_not_checked", appended(AppendOutcome::NotChecked)),
+        (
+            "append_entries_reply_disputed",
+            appended(AppendOutcome::Disputed { match_index: Index(302), index: Index(298), digest: Digest(0x0305) }),
+        ),
+        ("install_snapshot", Message::InstallSnapshot(piece.clone())),
+        ("install_snapshot_reply_continue", installed(SnapshotOutcome::Continue { next_offset: 1 << 33 })),
+        ("install_snapshot_reply_installing", installed(SnapshotOutcome::Installing)),
+        ("install_snapshot_reply_installed", installed(SnapshotOutcome::Installed { match_index: Index(300) })),
+        ("install_snapshot_reply_corrupt", installed(SnapshotOutcome::Corrupt)),
+        ("read_index", Message::ReadIndex { ticket }),
+        ("read_index_reply", Message::ReadIndexReply { ticket, your_epoch, index: Index(302) }),
+        ("lost_entries", Message::LostEntries { had: Index(300), your_epoch }),
+        ("timeout_now", Message::TimeoutNow { last: hint }),
+        ("transfer_vote", Message::TransferVote { last: hint }),
+        ("removed", Message::Removed { index: Index(301) }),
+        ("append_entries_configuration", Message::AppendEntries(append(vec![changed].into()))),
+        ("append_entries_session", Message::AppendEntries(append(vec![in_session].into()))),
+        ("install_snapshot_changed", Message::InstallSnapshot(InstallSnapshot { meta: after_change, ..piece.clone() })),
+        ("append_entries_log_version", Message::AppendEntries(append(vec![raised].into()))),
+        ("install_snapshot_log_version", Message::InstallSnapshot(InstallSnapshot { meta: of_five, ..piece })),
+    ]
+}
+
+/// Nodes are replaced one by one, so an older one must be able to read whatever it is sent.
+#[test]
+fn an_older_peer_gets_nothing_that_it_cannot_read() {
+    let has = |append: &AppendEntries, kind| append.entries.iter().any(|entry| entry.kind == kind);
+    let is_of_4 = |message: &Message| match message {
+        Message::AppendEntries(append) => append.entries.iter().all(|entry| entry.version() < 5),
+        Message::InstallSnapshot(piece) => piece.meta.configuration.log_version() == 0,
+        _ => true,
+    };
+    let is_of_3 = |message: &Message| match message {
+        Message::AppendEntries(append) => !has(append, EntryKind::Session) && is_of_4(message),
+        _ => is_of_4(message),
+    };
+    let is_of_2 = |message: &Message| match message {
+        Message::AppendEntries(append) => !has(append, EntryKind::Configuration) && is_of_3(message),
+        Message::InstallSnapshot(piece) => piece.meta.configuration.is_first(),
+        Message::TimeoutNow { .. } | Message::TransferVote { .. } | Message::Removed { .. } => false,
+        _ => true,
+    };
+    let is_of_1 = |message: &Message| match message {
+        Message::AppendEntriesReply(reply) => !matches!(reply.outcome, AppendOutcome::Disputed { .. }),
+        Message::InstallSnapshotReply(reply) => reply.outcome != SnapshotOutcome::Corrupt,
+        Message::LostEntries { .. } => false,
+        message => is_of_2(message),
+    };
+    let mut changed = [0; 4];
+    for (name, message) in messages() {
+        assert_eq!(message.clone().for_version(VERSION), Some(message.clone()), "{name}");
+        for (version, known) in
+            [&is_of_1 as &dyn Fn(&Message) -> bool, &is_of_2, &is_of_3, &is_of_4].into_iter().enumerate()
+        {
+            match message.clone().for_version(version as u16 + 1) {
+                Some(told) if known(&message) => assert_eq!(told, message, "{name}"),
+                told => {
+                    assert!(told.as_ref().is_none_or(known), "{name}: {told:?}");
+                    changed[version] += 1;
+                }
+            }
+        }
+    }
+    assert_eq!(changed, [11, 8, 3, 2]);
+}
+
+#[test]
+fn the_bytes_of_every_message_are_what_they_were() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/wire");
+    let blessing = std::env::var_os("BLESS").is_some();
+    let mut known = Vec::new();
+    let mut kinds = Vec::new();
+    for (name, message) in messages() {
+        kinds.push(message.kind());
+        let envelope =
+            Envelope { from: NodeId(1), to: NodeId(2), epoch: Epoch(4), number: 1 << 20, term: Term(8), message };
+        let bytes = encode(&envelope).expect("it is small");
+        assert_eq!(decode::<Envelope>(&bytes).expect("it was encoded"), envelope);
+        let mut text = format!("{envelope}\n");
+        for line in bytes.chunks(16) {
+            let digits: Vec<_> = line.iter().map(|byte| format!("{byte:02x}")).collect();
+            writeln!(text, "{}", digits.join(" ")).expect("it is text");
+        }
+        let path = folder.join(format!("{name}.txt"));
+        if blessing {
+            fs::create_dir_all(&folder).expect("a folder");
+            fs::write(&path, &text).expect("it can be written");
+        }
+        let before = fs::read_to_string(&path).unwrap_or_default();
+        assert_eq!(text, before, "{name}: the wire has changed; if it is meant, it needs a new version (and BLESS=1)");
+        known.push(format!("{name}.txt"));
+    }
+    assert!(MessageKind::ALL.iter().all(|kind| kinds.contains(kind)), "a kind of message is not pinned");
+    for file in fs::read_dir(&folder).expect("a folder") {
+        let name = file.expect("a file").file_name().into_string().expect("text");
+        if name == "frames" {
+            continue;
+        }
+        assert!(known.contains(&name), "{name} is of no message");
+    }
+}

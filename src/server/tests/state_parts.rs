@@ -1,0 +1,189 @@
+use crate::model::{
+    Dropped, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, OwnReport, PeerTraffic, Recent, RunState,
+    Surroundings, Traffic,
+};
+use crate::raft::rng::Rng;
+use crate::raft::status::Status;
+use crate::raft::{
+    Configuration, Digest, Epoch, HardState, Index, LogPosition, LogVersion, MessageKind, NodeId, Role, Term,
+};
+use crate::server::control::protocol::{AlarmText, FaultView, Member, NodeState};
+use crate::server::control::state_parts::{PARTS, StatePartError, apply, changes};
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use crate::support::views;
+
+fn text(length: u64) -> String {
+    "x".repeat(length as usize)
+}
+
+/// What a core says, in which each field is one of a few.
+fn status(few: &mut impl FnMut() -> u64) -> Status {
+    Status {
+        id: NodeId(1 + few()),
+        epoch: Epoch(few()),
+        role: [Role::Follower, Role::Candidate, Role::Leader][few() as usize],
+        hard_state: HardState { current_term: Term(few()), voted_for: (few() > 0).then_some(NodeId(2)) },
+        configuration: Configuration::first(1 + few()),
+        leader: (few() > 0).then(|| NodeId(1 + few())),
+        votes: (0..few()).map(NodeId).collect(),
+        refusals: (0..few()).map(NodeId).collect(),
+        first_index: Index(few()),
+        last: LogPosition::new(few(), few()),
+        durable: Index(few()),
+        commit: Index(few()),
+        applied: Index(few()),
+        snapshot: Index(few()),
+        log_bytes: few(),
+        uncommitted_bytes: few(),
+        election_elapsed: few(),
+        election_timeout: few(),
+        heartbeat_in: few(),
+        digest: Digest(u128::from(few())),
+        terms: views::runs(&[(1, 1), (4, 2), (9, 3)][..few() as usize]),
+        quarantined: few() == 0,
+        receiving: (few() == 0).then(|| (1, few())),
+        halted: (few() == 0).then(|| text(few())),
+        peers: Vec::new(),
+        pending_reads: few() as usize,
+        log_version: LogVersion { version: few() as u16, waits_for: None },
+    }
+}
+
+/// What a node says of itself.
+fn report(few: &mut impl FnMut() -> u64) -> OwnReport {
+    let status = status(few);
+    let mut latency = || Latency { p50_us: Some(few()), p99_us: None };
+    let [sync, durable_latency, commit_latency, apply_latency] = [latency(), latency(), latency(), latency()];
+    let metrics = Metrics {
+        messages_in: few(),
+        messages_out: few(),
+        messages_by_kind: vec![(MessageKind::Heartbeat, few(), few())],
+        elections: few(),
+        in_per_second: few() as f32,
+        out_per_second: few() as f32,
+        sync,
+        unsynced_us: Some(few()),
+        durable_latency,
+        commit_latency,
+        apply_latency,
+        applied_per_second: few() as f32,
+        uncommitted_us: (few() > 0).then(&mut *few),
+        since_leader_us: few(),
+        recent: Recent { campaigns: few() as u32, is_busy: few() == 0, ..Recent::default() },
+    };
+    let traffic = Traffic {
+        peers: vec![PeerTraffic {
+            id: NodeId(2),
+            bytes: Some((few(), few())),
+            received: few(),
+            dropped: Dropped::default(),
+        }],
+        turned_away: few(),
+        malformed: few(),
+    };
+    let notes = (0..few()).map(text).collect();
+    OwnReport {
+        status,
+        heartbeat_ticks: few(),
+        election_timeout_ticks: few(),
+        metrics,
+        notes,
+        traffic: (few() > 0).then_some(traffic),
+        facts: LogFacts {
+            marks: vec![(LogPosition::new(few(), 1), Digest(2)); few() as usize],
+            acknowledged: (few() > 0).then(|| LogPosition::new(few(), 1)),
+        },
+    }
+}
+
+/// A picture in which each field is one of a few.
+fn picture(seed: u64) -> NodeState {
+    let mut rng = Rng::new(seed);
+    let mut few = move || rng.below(3);
+    let own = report(&mut few);
+    let links = Links::Of(NodeId(few()));
+    NodeState {
+        data_bytes: None,
+        alarm_kinds: (0..few()).map(|_| (text(few()).into(), NodeId(2))).collect(),
+        id: NodeId(1 + few()),
+        run_state: if few() == 0 { RunState::Running } else { RunState::Halted { why: text(few()) } },
+        own: Some(own),
+        now_us: few(),
+        up_us: few(),
+        links: vec![LinkState { links, rule: LinkRule::Cut { kind: None } }; few() as usize],
+        faults: (0..few())
+            .map(|number| FaultView {
+                by: text(few()),
+                session: 1,
+                number,
+                text: text(few()),
+                disk_delay_us: Some(few()),
+                disk_full: few() == 1,
+                left_ms: few(),
+            })
+            .collect(),
+        alarms: (0..few()).map(|_| AlarmText { node: NodeId(1), text: text(few()) }).collect(),
+        members: (0..few())
+            .map(|id| Member { id: NodeId(id), peer_address: text(few()), control_address: Some(text(few())) })
+            .collect(),
+        consoles: few() as u32,
+        console_bytes: few(),
+        dropped_details: few(),
+        surroundings: Surroundings {
+            certificate_days: (few() > 0).then_some(30),
+            lease_reads: few() == 0,
+            ..Surroundings::default()
+        },
+        sent: Vec::new(),
+        tail: [].into(),
+    }
+}
+
+proptest! {
+    #[test]
+    fn changes_applied_to_the_old_picture_give_the_new_one(old in any::<u64>(), new in any::<u64>()) {
+        let (old, new) = (picture(old), picture(new));
+        let parts = changes(Some(&old), &new).expect("they can be encoded");
+        prop_assert!(parts.len() <= usize::from(PARTS));
+        let mut made = old.clone();
+        apply(&mut made, &parts).expect("the parts fit");
+        prop_assert_eq!(&made, &new);
+        let whole = changes(None, &new).expect("they can be encoded");
+        prop_assert_eq!(whole.len(), usize::from(PARTS));
+        let mut made = old;
+        apply(&mut made, &whole).expect("the parts fit");
+        prop_assert_eq!(made, new);
+    }
+
+    #[test]
+    fn bytes_that_are_no_part_are_refused_or_taken_and_never_panic(part in 0_u8..20, bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        let mut old = picture(1);
+        let result = apply(&mut old, &[(part, Bytes::from(bytes))]);
+        if part >= PARTS {
+            prop_assert!(matches!(result, Err(StatePartError::NoSuchPart(_))));
+        }
+    }
+}
+
+#[test]
+fn what_did_not_change_does_not_travel() {
+    let old = picture(5);
+    assert_eq!(changes(Some(&old), &old).expect("they can be encoded"), []);
+    let new = NodeState { now_us: old.now_us + 1, ..old.clone() };
+    let parts = changes(Some(&old), &new).expect("they can be encoded");
+    assert_eq!(parts.len(), 1);
+    assert!(parts[0].1.len() < 8, "{parts:?}");
+}
+
+#[test]
+fn a_node_that_begins_to_report_travels_whole() {
+    let new = picture(5);
+    let old = NodeState { own: None, ..new.clone() };
+    for (old, new) in [(&old, &new), (&new, &old)] {
+        let parts = changes(Some(old), new).expect("they can be encoded");
+        assert_eq!(parts.len(), usize::from(PARTS));
+        assert!(matches!(apply(&mut old.clone(), &parts), Err(StatePartError::OtherReport(_))));
+    }
+}

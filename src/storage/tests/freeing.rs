@@ -1,0 +1,50 @@
+//! The space of large files is freed in steps, and only when they have no name any more.
+
+use std::fs::{self, File};
+
+use crate::storage::Storage;
+use crate::storage::files::{Files, OsFiles};
+
+use crate::storage::contract::model::{Log, put, read_body, write_body};
+use crate::support::folders::{open, root_folder};
+use crate::support::wait::until;
+
+/// More than is freed in one step.
+const LARGE_BYTES: usize = 5 << 20;
+
+#[test]
+fn a_file_is_freed_only_when_its_last_name_is_gone() {
+    let root = root_folder();
+    let (path, link) = (root.path().join("file"), root.path().join("link"));
+    let file = OsFiles.create(&path).unwrap();
+    file.write_at(LARGE_BYTES as u64, b"x").unwrap();
+    fs::hard_link(&path, &link).unwrap();
+    for (name, left) in [(path, 1), (link, 0)] {
+        OsFiles.remove(&name).unwrap();
+        file.free_if_removed().unwrap();
+        for offset in [0, LARGE_BYTES as u64] {
+            assert_eq!(file.read_at(offset, &mut [0]).unwrap(), left);
+        }
+    }
+}
+
+#[test]
+fn a_large_snapshot_that_was_sent_is_freed_when_it_is_replaced() {
+    let root = root_folder();
+    let dir = root.path().join("node-1");
+    let (mut store, mut log) = (open(&dir), Log::default());
+    let body: &'static [u8] = vec![7; LARGE_BYTES].leak();
+    put(&mut store, &[log.append(1, 2, 10)]);
+    let (old, new) = (log.meta(1, body), log.meta(2, body));
+    write_body(&store, old.last, body);
+    put(&mut store, &[log.take(&old, 1)]);
+    store.snapshots().read(&old, 0, 1).unwrap();
+    let file = File::open(fs::read_dir(dir.join("snap")).unwrap().next().unwrap().unwrap().path()).unwrap();
+    assert_eq!(file.metadata().unwrap().len(), old.size_bytes);
+
+    write_body(&store, new.last, body);
+    put(&mut store, &[log.take(&new, 2)]);
+    assert!(store.snapshots().read(&old, 0, 1).is_err(), "it is not kept open");
+    until("its space is freed", || (file.metadata().unwrap().len() == 0).then_some(()));
+    assert_eq!(read_body(&store, &new).len(), LARGE_BYTES);
+}

@@ -1,0 +1,23 @@
+//! The helpers that unit tests share with the integration tests.
+#![allow(dead_code, unused_imports, unused_macros, unreachable_pub, reason = "unit tests use only part of each helper")]
+
+#[path = "../tests/it/support/authority.rs"]
+pub(crate) mod authority;
+#[path = "../tests/it/support/board.rs"]
+pub(crate) mod board;
+#[path = "../tests/it/support/consoles.rs"]
+pub(crate) mod consoles;
+#[path = "../tests/it/support/folders.rs"]
+pub(crate) mod folders;
+#[path = "../tests/it/support/mutants.rs"]
+pub(crate) mod mutants;
+#[path = "../tests/it/support/scripted.rs"]
+pub(crate) mod scripted;
+#[path = "../tests/it/support/second_machine.rs"]
+pub(crate) mod second_machine;
+#[path = "../tests/it/support/views.rs"]
+pub(crate) mod views;
+#[path = "../tests/it/support/wait.rs"]
+pub(crate) mod wait;
+#[path = "../tests/it/support/wire.rs"]
+pub(crate) mod wire;

@@ -1,0 +1,643 @@
+//! Transports of nodes over real loopback: who gets through to whom, who is refused and how that is named.
+#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::raft::message::InstallSnapshot;
+use crate::raft::{
+    Configuration, Digest, Envelope, Epoch, Index, LogPosition, MemberChange, Message, MessageKind, NodeId,
+    SnapshotMeta, Term,
+};
+use crate::storage::known::KnownStores;
+use crate::transport::faults::{LinkRule, Links, Rules};
+use crate::transport::net::{Net as _, Tcp};
+use crate::transport::tcp::handshake::{HandshakeError, PROBES_SINCE, PeerHello, PeerRefusal, VERSIONS};
+use crate::transport::tcp::{KnownPeer, KnownPeers, QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX, TcpSpec, open};
+use bytes::Bytes;
+
+use crate::support::folders::{copy, made};
+use crate::support::mutants;
+use crate::support::wait::until_async;
+use crate::support::wire::{Book, End, Memory, N1, N2, N3, envelope, greeted, hello, spec, store, until_heard};
+
+type Ids = Vec<(NodeId, u64)>;
+
+fn ids(heard: &[Envelope]) -> Ids {
+    heard.iter().map(|envelope| (envelope.from, envelope.number)).collect()
+}
+
+async fn three() -> (Book, End, End, End) {
+    let book = Book::default();
+    let (one, two, three) = (End::plain(&book, N1).await, End::plain(&book, N2).await, End::plain(&book, N3).await);
+    for end in [&one, &two, &three] {
+        until_async("all are connected", || end.peers.view().iter().all(|peer| peer.connected && peer.inbound)).await;
+    }
+    (book, one, two, three)
+}
+
+#[tokio::test]
+async fn three_nodes_exchange_messages_in_order() {
+    let (_book, mut one, mut two, mut three) = three().await;
+    for _ in 0..100 {
+        one.say(N2);
+        three.say(N2);
+        two.say(N1);
+    }
+    let (mut at_two, mut at_one) = (Vec::new(), Vec::new());
+    until_async("all arrive", || {
+        at_two.extend(ids(&two.heard()));
+        at_one.extend(ids(&one.heard()));
+        at_two.len() == 200 && at_one.len() == 100
+    })
+    .await;
+    let from = |node, heard: &Ids| heard.iter().filter(|(from, _)| *from == node).map(|(_, n)| *n).collect::<Vec<_>>();
+    let counted: Vec<_> = (1..=100).collect();
+    assert_eq!(from(N1, &at_two), counted);
+    assert_eq!(from(N3, &at_two), counted);
+    assert_eq!(from(N2, &at_one), counted);
+    assert!(three.heard().is_empty());
+    assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
+    let view = one.peers.view();
+    assert!(view.iter().all(|peer| peer.bytes_out > 0 && peer.bytes_in > 0));
+    // A wildcard is no address; where the peer was heard from is.
+    assert!(
+        view.iter().all(|peer| peer.control == Some(format!("127.0.0.1:{}", 7_000 + peer.id.0))
+            || peer.control == Some(format!("{}:{}", peer.id, 7_000 + peer.id.0))),
+        "{view:?}"
+    );
+}
+
+#[tokio::test]
+async fn nobody_is_let_in_before_the_node_is_attached() {
+    let book = Book::default();
+    let mut one = End::plain(&book, N1).await;
+    let peers = open(spec(book.clone(), N2)).await.unwrap();
+    book.put("n2", peers.address());
+    until_async("it was tried", || {
+        one.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("no response"))
+    })
+    .await;
+    assert!(!one.is_connected(N2));
+    let link = peers.attach(Epoch(1), store(N2));
+    let mut two = End { node: N2, epoch: Epoch(1), peers, link, number: 0 };
+    until_heard(&mut one, &mut two).await;
+}
+
+#[tokio::test]
+async fn a_node_that_was_away_is_connected_again() {
+    let (book, mut one, mut two, three) = three().await;
+    drop(three);
+    until_async("it is missed", || !one.is_connected(N3)).await;
+    until_heard(&mut one, &mut two).await;
+    assert!(one.peers.alarms().is_empty(), "being away is no alarm: {:?}", one.peers.alarms());
+    let mut again = End::plain(&book, N3).await;
+    assert!(one.peers.view().iter().any(|peer| peer.id == N3 && peer.connect_error.is_some()));
+    again.live(2, store(N3));
+    until_heard(&mut one, &mut again).await;
+    until_heard(&mut again, &mut one).await;
+    assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
+}
+
+#[tokio::test]
+async fn an_incarnation_that_was_detached_says_and_hears_nothing() {
+    let (_book, mut one, mut two, _three) = three().await;
+    two.peers.detach();
+    until_async("the link ends", || {
+        matches!(two.link.incoming.try_recv(), Err(tokio::sync::mpsc::error::TryRecvError::Disconnected))
+    })
+    .await;
+    until_async("it is missed", || !one.is_connected(N2)).await;
+    let former = one.say(N2);
+    two.live(2, store(N2));
+    let mut heard = Vec::new();
+    until_async("the new incarnation hears", || {
+        one.say(N2);
+        heard.extend(two.heard());
+        !heard.is_empty()
+    })
+    .await;
+    assert!(heard.iter().all(|envelope| envelope.number >= former));
+}
+
+#[tokio::test]
+async fn the_queue_to_a_node_that_is_away_is_bounded_and_delays_nobody() {
+    let book = Book::default();
+    let (mut one, mut two) = (End::plain(&book, N1).await, End::plain(&book, N2).await);
+    until_heard(&mut one, &mut two).await;
+    let queued = |end: &End| end.peers.view().iter().find(|peer| peer.id == N3).map(|peer| (peer.queued, peer.dropped));
+    let sent = QUEUE_MESSAGES_MAX as u64 + 1_000;
+    let begun = Instant::now();
+    for number in 0..sent {
+        one.link.send(envelope(N1, N3, Epoch(1), number));
+    }
+    until_async("all are queued or dropped", || {
+        queued(&one).is_some_and(|(queued, dropped)| queued as u64 + dropped.by_queue == sent)
+    })
+    .await;
+    assert_eq!(queued(&one).unwrap().0, QUEUE_MESSAGES_MAX);
+    assert!(begun.elapsed() < Duration::from_secs(20), "the node was held up");
+    two.heard();
+    until_heard(&mut one, &mut two).await;
+    // What is told when it comes back is what is new, not what waited for too long.
+    tokio::time::sleep(Duration::from_millis(2_100)).await;
+    let mut three = End::plain(&book, N3).await;
+    until_async("it hears", || {
+        one.say(N3);
+        !three.heard().is_empty()
+    })
+    .await;
+    assert_eq!(queued(&one).unwrap().1.by_age, QUEUE_MESSAGES_MAX as u64);
+}
+
+#[tokio::test]
+async fn the_queue_is_bounded_in_bytes_too() {
+    let book = Book::default();
+    let one = End::plain(&book, N1).await;
+    let last = LogPosition::new(1, 1);
+    let (chain, digest, checksum) = (Digest(0), Digest(0), Digest(0));
+    let configuration = Configuration::first(3);
+    let meta = SnapshotMeta { last, chain, configuration, proposed_at_us: 0, digest, size_bytes: 1 << 30, checksum };
+    let chunk = Bytes::from(vec![0; 1 << 20]);
+    let piece = InstallSnapshot { meta, offset: 0, chunk, stream: 1, round: 1, your_epoch: Epoch(1) };
+    for number in 0..40 {
+        let message = Message::InstallSnapshot(piece.clone());
+        let envelope = Envelope { from: N1, to: N3, epoch: Epoch(1), number, term: Term(1), message };
+        one.link.send(envelope);
+    }
+    let view = || one.peers.view().into_iter().find(|peer| peer.id == N3).unwrap();
+    until_async("all are queued or dropped", || view().queued as u64 + view().dropped.by_queue == 40).await;
+    assert_eq!(view().queued as u64, QUEUE_BYTES_MAX / (1 << 20) - 1);
+}
+
+/// Neither of two has heard anything, and both say why.
+async fn refused(one: &mut End, here: &str, two: &mut End, there: &str) {
+    let (first, second) = (one.node, two.node);
+    until_async(here, || {
+        one.say(second);
+        one.alarmed(here)
+    })
+    .await;
+    until_async(there, || {
+        two.say(first);
+        two.alarmed(there)
+    })
+    .await;
+    assert!(one.heard().is_empty() && two.heard().is_empty(), "a message got through");
+    assert!(!one.is_connected(second) && !two.is_connected(first));
+}
+
+#[tokio::test]
+async fn another_cluster_is_refused_and_named_on_both_sides() {
+    mutants::activate_from_env();
+    let book = Book::default();
+    let mut one = End::plain(&book, N1).await;
+    let mut two = End::open(&book, TcpSpec { cluster: 78, ..spec(book.clone(), N2) }).await;
+    refused(&mut one, "belongs to another cluster", &mut two, "belongs to another cluster").await;
+}
+
+#[tokio::test]
+async fn a_wiped_or_copied_store_is_refused_and_named_on_both_sides() {
+    mutants::activate_from_env();
+    let book = Book::default();
+    let known = Arc::new(Memory::default());
+    known.remember(&KnownPeer { node: N2, store: 5, control: String::new(), incarnation: None }).unwrap();
+    let mut one = End::open(&book, TcpSpec { known, ..spec(book.clone(), N1) }).await;
+    let mut two = End::plain(&book, N2).await;
+    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node")
+        .await;
+    two.live(2, 5);
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+    assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
+}
+
+#[tokio::test]
+async fn what_a_folder_remembers_of_peers_holds_in_the_next_process() {
+    let book = Book::default();
+    let folder = tempfile::tempdir().unwrap();
+    let remembering = || {
+        let known = Arc::new(KnownStores::open(folder.path()).unwrap());
+        TcpSpec { known, ..spec(book.clone(), N1) }
+    };
+    let mut two = End::plain(&book, N2).await;
+    let mut one = End::open(&book, remembering()).await;
+    until_heard(&mut one, &mut two).await;
+    drop(one);
+    let mode = folder.path().join("peers").metadata().unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+    drop(two);
+
+    let mut one = End::open(&book, remembering()).await;
+    let control = one.peers.view().into_iter().find(|peer| peer.id == N2).unwrap().control;
+    assert!(control.is_some_and(|control| control.ends_with(":7002")), "it is known before it is met");
+    let mut two = End::plain(&book, N2).await;
+    two.live(2, 5);
+    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node")
+        .await;
+}
+
+#[tokio::test]
+async fn the_wrong_node_at_an_address_is_refused_and_named() {
+    let book = Book::default();
+    let mut one = End::plain(&book, N1).await;
+    let three = End::plain(&book, N3).await;
+    book.put("n2", three.peers.address());
+    until_async("it is named", || {
+        one.say(N2);
+        one.alarmed("n3 is at n2, where n2 is expected")
+    })
+    .await;
+    assert!(!one.is_connected(N2));
+}
+
+#[tokio::test]
+async fn who_is_no_member_is_refused_and_named_on_both_sides() {
+    let book = Book::default();
+    let n9 = NodeId(9);
+    let mut one = End::plain(&book, N1).await;
+    let mut nine = End::open(&book, spec(book.clone(), n9)).await;
+    until_async("here", || one.alarmed("n9 at 127.0.0.1")).await;
+    until_async("there", || nine.alarmed("does not recognize this node as a member")).await;
+    nine.say(N1);
+    assert!(one.heard().is_empty());
+}
+
+#[tokio::test]
+async fn of_two_processes_with_one_identity_neither_is_heard_until_one_starts_again() {
+    let book = Book::default();
+    let (mut one, mut two) = (End::plain(&book, N1).await, End::plain(&book, N2).await);
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+    // A copy of the folder, started elsewhere: the same store, the same incarnation.
+    let own = Book::default();
+    own.put("n1", one.peers.address());
+    let mut copy = End::plain(&own, N2).await;
+    until_async("here", || one.alarmed("two processes are running as n2")).await;
+    one.heard();
+    until_async("there", || {
+        two.say(N1);
+        two.alarmed("two processes with the identity of this node")
+    })
+    .await;
+    until_async("at the copy", || {
+        copy.say(N1);
+        copy.alarmed("two processes with the identity of this node")
+    })
+    .await;
+    until_async("we do not speak with it either", || !one.is_connected(N2)).await;
+    assert!(one.heard().is_empty());
+
+    two.live(2, store(N2));
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+    assert!(!one.alarmed("two processes"));
+    copy.live(1, store(N2));
+    until_async("the copy is old", || copy.alarmed("has already seen epoch 2 of this node")).await;
+    until_async("here too", || one.alarmed("an older copy of its data directory")).await;
+    copy.say(N1);
+    until_heard(&mut two, &mut one).await;
+}
+
+/// A node on a folder, in the incarnation that the folder is in now.
+async fn on(book: &Book, folder: &Path, node: NodeId) -> End {
+    let known = KnownStores::open(folder).unwrap();
+    let epoch = known.incarnations().last().map_or(Epoch(1), |incarnation| incarnation.epoch.next());
+    known.begin(epoch).unwrap();
+    End::start(book, TcpSpec { known: Arc::new(known), ..spec(book.clone(), node) }, epoch).await
+}
+
+#[tokio::test]
+async fn a_restored_folder_is_refused_however_often_both_sides_start_again() {
+    let book = Book::default();
+    let root = tempfile::tempdir().unwrap();
+    let [first, second, backup] = ["one", "two", "backup"].map(|name| made(root.path().join(name)));
+    let mut two = on(&book, &second, N2).await;
+    let mut one = on(&book, &first, N1).await;
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+    drop(two);
+    copy(&second, &backup);
+    let mut two = on(&book, &second, N2).await;
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+    drop(two);
+
+    for start in 2..5 {
+        drop(one);
+        one = on(&book, &first, N1).await;
+        let mut restored = on(&book, &backup, N2).await;
+        assert_eq!(restored.epoch, Epoch(start));
+        refused(
+            &mut one,
+            "an older copy of its data directory",
+            &mut restored,
+            "has already seen epoch 2 of this node",
+        )
+        .await;
+        assert!(!one.alarmed("two processes"), "there is one: {:?}", one.peers.alarms());
+    }
+    // The right folder is taken, although the other one has been started more often.
+    let mut two = on(&book, &second, N2).await;
+    assert_eq!(two.epoch, Epoch(3));
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+}
+
+#[tokio::test]
+async fn a_copy_of_a_running_nodes_folder_does_not_take_its_place() {
+    let book = Book::default();
+    let root = tempfile::tempdir().unwrap();
+    let [first, second, copied] = ["one", "two", "copy"].map(|name| made(root.path().join(name)));
+    let mut two = on(&book, &second, N2).await;
+    let mut one = on(&book, &first, N1).await;
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+    copy(&second, &copied);
+    let own = Book::default();
+    own.put("n1", one.peers.address());
+    let clone = on(&own, &copied, N2).await;
+    assert_eq!(clone.epoch, Epoch(2));
+    until_async("both are named", || {
+        two.say(N1);
+        one.alarmed("two processes are running as n2")
+    })
+    .await;
+    drop(clone);
+    drop(two);
+    let mut two = on(&book, &second, N2).await;
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+    assert!(!one.alarmed("two processes"));
+}
+
+#[tokio::test]
+async fn settings_that_differ_are_named_and_other_versions_after_a_day() {
+    let book = Book::default();
+    let told = |pace: &str| vec![("--pace".to_owned(), pace.to_owned()), ("--same".to_owned(), "1".to_owned())];
+    let mut one = End::open(&book, TcpSpec { settings: told("real"), ..spec(book.clone(), N1) }).await;
+    let program = "0.2.0".to_owned();
+    let mut two = End::open(&book, TcpSpec { settings: told("1/10"), program, ..spec(book.clone(), N2) }).await;
+    until_heard(&mut two, &mut one).await;
+    until_heard(&mut one, &mut two).await;
+    let alarm = "n2 runs with --pace 1/10, this node with real: use the same value on all nodes";
+    assert_eq!(one.peers.alarms(), [alarm]);
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_hours(25)).await;
+    tokio::time::resume();
+    until_async("the upgrade takes too long", || {
+        one.alarmed("n2 has run version 0.2.0 for more than a day") && one.alarmed("finish the upgrade")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_later_incarnation_takes_over_at_once() {
+    let (_book, mut one, mut two, _three) = three().await;
+    until_heard(&mut two, &mut one).await;
+    let begun = Instant::now();
+    two.live(2, store(N2));
+    until_async("the new incarnation speaks", || {
+        two.say(N1);
+        one.heard().iter().any(|envelope| envelope.epoch == Epoch(2))
+    })
+    .await;
+    until_heard(&mut one, &mut two).await;
+    assert!(begun.elapsed() < Duration::from_secs(20));
+    assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
+}
+
+fn ruled(links: Links, rule: LinkRule) -> Rules {
+    let mut rules = Rules::new([N1, N2, N3], 0);
+    rules.set(links, rule);
+    rules
+}
+
+const ONE_TO_TWO: Links = Links::One { from: N1, to: N2 };
+
+#[tokio::test]
+async fn a_cut_in_one_direction_leaves_the_other() {
+    for cut_at_the_receiver in [false, true] {
+        let (_book, mut one, mut two, _three) = three().await;
+        let cut = if cut_at_the_receiver { &two } else { &one };
+        cut.peers.set_rules(ruled(ONE_TO_TWO, LinkRule::Cut { kind: None }));
+        for _ in 0..10 {
+            one.say(N2);
+        }
+        let mut drops = 0;
+        let taken = if cut_at_the_receiver { two.peers.clone() } else { one.peers.clone() };
+        until_async("all are dropped, and counted where the cut is known", || {
+            drops += taken
+                .take_drops()
+                .iter()
+                .map(|drop| {
+                    assert_eq!((drop.0, drop.1, drop.2), (N1, N2, MessageKind::RequestVote));
+                    drop.3
+                })
+                .sum::<u64>();
+            drops == 10
+        })
+        .await;
+        until_heard(&mut two, &mut one).await;
+        assert!(two.heard().is_empty());
+        taken.set_rules(Rules::new([N1, N2, N3], 0));
+        until_heard(&mut one, &mut two).await;
+    }
+}
+
+#[tokio::test]
+async fn a_kind_can_be_cut_alone() {
+    let (_book, mut one, mut two, _three) = three().await;
+    one.peers.set_rules(ruled(ONE_TO_TWO, LinkRule::Cut { kind: Some(MessageKind::RequestVote) }));
+    one.say(N2);
+    let message = Message::RequestVoteReply { granted: true };
+    let other = Envelope { message, ..envelope(N1, N2, Epoch(1), 500) };
+    one.link.send(other);
+    let mut heard = Vec::new();
+    until_async("the other kind arrives", || {
+        heard.extend(two.heard());
+        !heard.is_empty()
+    })
+    .await;
+    assert_eq!(ids(&heard), [(N1, 500)]);
+    assert_eq!(one.peers.take_drops(), [(N1, N2, MessageKind::RequestVote, 1)]);
+}
+
+#[tokio::test]
+async fn delays_are_cluster_time_and_duplicates_arrive_twice() {
+    let (_book, mut one, mut two, _three) = three().await;
+    let mut rules = ruled(ONE_TO_TWO, LinkRule::Delay { delay_us: 300_000, jitter_us: 0 });
+    rules.set(ONE_TO_TWO, LinkRule::Duplicate { per_million: 1_000_000 });
+    one.peers.set_rules(rules);
+    let begun = Instant::now();
+    one.say(N2);
+    let mut heard = Vec::new();
+    until_async("both arrive", || {
+        heard.extend(two.heard());
+        heard.len() == 2
+    })
+    .await;
+    assert!(begun.elapsed() >= Duration::from_millis(300));
+    assert_eq!(ids(&heard), [(N1, 1), (N1, 1)]);
+}
+
+#[tokio::test]
+async fn a_place_that_is_taken_is_an_error_that_says_what_to_do() {
+    let book = Book::default();
+    let one = End::plain(&book, N1).await;
+    let listen = one.peers.address().to_string();
+    let error = open(TcpSpec { listen, ..spec(book, N2) }).await.unwrap_err();
+    assert!(error.to_string().contains("choose a free port with --listen"), "{error}");
+}
+
+const N4: NodeId = NodeId(4);
+
+/// The configuration of three nodes after these changes, in entry `index` of the log.
+fn changed(index: u64, changes: &[MemberChange]) -> Configuration {
+    let next = Configuration::first(3).changed(changes).unwrap();
+    next.after_joint().at(Index(index))
+}
+
+fn add_four() -> MemberChange {
+    MemberChange::Add { node: N4, address: "n4".to_owned() }
+}
+
+/// A node that was told no members, as one that joins.
+async fn newcomer(book: &Book) -> End {
+    End::open(book, TcpSpec { peers: BTreeMap::new(), ..spec(book.clone(), N4) }).await
+}
+
+#[tokio::test]
+async fn a_node_that_was_added_is_met_also_by_those_who_do_not_know_it_yet() {
+    let (book, mut one, mut two, _three) = three().await;
+    let mut four = newcomer(&book).await;
+    let four_members = changed(7, &[add_four()]);
+    // n1 leads and has the entry; n2 has not.
+    one.peers.follow(&four_members);
+    until_heard(&mut one, &mut four).await;
+    until_heard(&mut four, &mut one).await;
+    four.peers.follow(&four_members);
+    // n1 has told where n2 is.
+    until_heard(&mut four, &mut two).await;
+    until_heard(&mut two, &mut four).await;
+    two.peers.follow(&four_members);
+    until_heard(&mut four, &mut two).await;
+    assert!(one.peers.alarms().is_empty() && two.peers.alarms().is_empty(), "{:?}", two.peers.alarms());
+}
+
+#[tokio::test]
+async fn a_node_that_is_in_no_configuration_stays_out() {
+    let (book, mut one, _two, _three) = three().await;
+    one.peers.follow(&Configuration::first(3));
+    let mut stranger = End::open(&book, spec(book.clone(), N4)).await;
+    stranger.peers.follow(&Configuration::first(3));
+    until_async("it is named", || {
+        stranger.say(N1);
+        one.alarmed("n4 at") && one.alarmed("is not a member")
+    })
+    .await;
+    assert!(one.heard().iter().all(|envelope| envelope.from != N4));
+}
+
+#[tokio::test]
+async fn a_node_that_was_removed_can_still_ask_and_be_told() {
+    let left = changed(9, &[MemberChange::Remove(N3)]);
+    // It may have the entry that removed it, but not know that it is committed.
+    for its_own in [Configuration::first(3), left.clone()] {
+        let (book, mut one, two, mut three) = three().await;
+        one.peers.follow(&left);
+        until_heard(&mut one, &mut three).await;
+        drop((one, two));
+        // Started later, it was never told, and those who are left have long forgotten it.
+        let peers = [N1, N2].map(|id| (id, id.to_string())).into();
+        let mut one = End::start(&book, TcpSpec { peers, ..spec(book.clone(), N1) }, Epoch(2)).await;
+        one.peers.follow(&left);
+        three.peers.follow(&its_own);
+        until_heard(&mut three, &mut one).await;
+        until_heard(&mut one, &mut three).await;
+    }
+}
+
+#[tokio::test]
+async fn what_peers_read_is_known_while_they_are_connected() {
+    let book = Book::default();
+    let one = End::plain(&book, N1).await;
+    assert_eq!(one.peers.versions(), BTreeMap::new());
+    let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
+    let old = greeted(wire, PeerHello { versions: (1, 3), ..hello(N2, N1) }).await.unwrap();
+    until_async("it is known", || one.peers.versions() == BTreeMap::from([(N2, 3)])).await;
+    drop(old);
+    until_async("it may be another program when it comes back", || one.peers.versions().is_empty()).await;
+}
+
+#[tokio::test]
+async fn a_peer_that_comes_back_too_old_to_read_the_log_is_refused() {
+    let book = Book::default();
+    let one = End::plain(&book, N1).await;
+    let address = one.peers.address().to_string();
+    let come = async |newest| {
+        let wire = Tcp.dial(&address).await.unwrap();
+        greeted(wire, PeerHello { versions: (1, newest), ..hello(N2, N1) }).await.map(drop)
+    };
+    one.peers.follow(&changed(5, &[MemberChange::Demote(N3)]));
+    for needed in [3, 4] {
+        one.peers.need(needed);
+        let refused = come(needed - 1).await;
+        let why = PeerRefusal::Version { supported: (needed, VERSIONS.1) };
+        assert!(matches!(&refused, Err(HandshakeError::RefusedThere(said)) if *said == why), "{refused:?}");
+        assert!(come(needed).await.is_ok());
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_has_moved_is_dialed_at_its_new_address() {
+    let (book, mut one, _two, three) = three().await;
+    drop(three);
+    let moved = open(spec(book.clone(), N3)).await.unwrap();
+    book.put("elsewhere", moved.address());
+    let link = moved.attach(Epoch(2), store(N3));
+    let mut three = End { node: N3, epoch: Epoch(2), peers: moved, link, number: 0 };
+    one.peers.follow(&changed(5, &[MemberChange::Move { node: N3, address: "elsewhere".to_owned() }]));
+    until_async("it is reached there", || one.peers.address_of(N3).as_deref() == Some("elsewhere")).await;
+    until_heard(&mut one, &mut three).await;
+}
+
+#[tokio::test]
+async fn probes_show_which_direction_works_and_older_peers_get_none() {
+    let (_book, one, two, three) = three().await;
+    let link = |end: &End, peer| end.peers.probed().into_iter().find(|link| link.peer == peer);
+    let knows = |end: &End, peer| link(end, peer).is_some_and(|link| link.round_trip_us.is_some());
+    until_async("all are measured", || knows(&one, N2) && knows(&two, N1) && knows(&three, N1)).await;
+    let clock = link(&one, N2).unwrap().clock.unwrap();
+    assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "it is one machine: {clock:?}");
+
+    // Only the receiver knows of the cut.
+    two.peers.set_rules(ruled(Links::One { from: N1, to: N2 }, LinkRule::Cut { kind: None }));
+    until_async("the first node is told", || link(&one, N2).unwrap().lost_to.lost >= 2).await;
+    assert_eq!(link(&one, N2).unwrap().lost_from.lost, 0);
+    assert!(link(&two, N1).unwrap().lost_from.lost >= 2);
+
+    drop(three);
+    until_async("it is missed", || !one.is_connected(N3)).await;
+    let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
+    let versions = (1, PROBES_SINCE - 1);
+    let _old = greeted(wire, PeerHello { versions, epoch: Epoch(2), boot: 9, ..hello(N3, N1) }).await.unwrap();
+    until_async("it is not probed any more", || link(&one, N3).is_none()).await;
+}
+
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn an_address_that_drops_packets_does_not_hide_the_next() {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    // Linux drops the first packet of a connection while the listen queue is full.
+    let silent = socket.listen(0).unwrap();
+    let _queued = std::net::TcpStream::connect(silent.local_addr().unwrap()).unwrap();
+    let open = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let connecting = crate::transport::net::connect_any(vec![silent.local_addr().unwrap(), open.local_addr().unwrap()]);
+    let connected = tokio::time::timeout(Duration::from_mins(1), connecting).await.unwrap().unwrap();
+    assert_eq!(connected.peer_addr().unwrap(), open.local_addr().unwrap());
+}

@@ -1,0 +1,7 @@
+//! Tests of the `util` module.
+
+mod codec;
+mod durable;
+mod secrets;
+mod text;
+mod units;
