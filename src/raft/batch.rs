@@ -1,10 +1,8 @@
-//! Consecutive entries that are handed on together (thesis §10.2.2).
+//! An immutable, shared run of consecutive log entries (thesis §10.2.2).
 //!
-//! The log, the messages to all followers, the disk and the state machine need the same entries. They share one batch, so handing
-//! it on costs the same however long it is.
-//!
-//! Kept true: a batch never changes; it is encoded as the list of its entries.
-//! Not here: where a log begins a new batch (`log.rs`).
+//! The log, outgoing messages, disk writes and the state machine all need the same entries. They
+//! share one batch, so passing entries around takes constant time. A batch is encoded as a plain
+//! list of its entries.
 
 use std::fmt;
 use std::ops::{Deref, Range};
@@ -19,10 +17,10 @@ use super::types::{Digest, Index, Term};
 /// A reference-counted sequence of entries, freed when its last clone or slice is dropped.
 #[derive(Clone, Default)]
 pub struct Batch {
-    /// `None` if there are none, so that a heartbeat allocates nothing.
+    /// The shared entries, or `None` for an empty batch, so that a heartbeat allocates nothing.
     shared: Option<Arc<[Entry]>>,
     /// The entries of `shared` that belong to this batch.
-    places: Range<usize>,
+    range: Range<usize>,
 }
 
 impl Batch {
@@ -30,14 +28,14 @@ impl Batch {
     ///
     /// # Panics
     ///
-    /// Panics if `places` is out of bounds.
+    /// Panics if `range` is out of bounds.
     #[must_use]
-    pub fn slice(&self, places: Range<usize>) -> Self {
-        if self[places.clone()].is_empty() {
+    pub fn slice(&self, range: Range<usize>) -> Self {
+        if self[range.clone()].is_empty() {
             return Self::default();
         }
-        let start = self.places.start;
-        Self { shared: self.shared.clone(), places: start + places.start..start + places.end }
+        let start = self.range.start;
+        Self { shared: self.shared.clone(), range: start + range.start..start + range.end }
     }
 
     /// Removes the first `count` entries.
@@ -46,18 +44,19 @@ impl Batch {
     ///
     /// Panics if there are fewer than `count` entries.
     pub fn advance(&mut self, count: usize) {
-        assert!(count <= self.places.len(), "a batch of {} has no {count} entries", self.places.len());
-        self.places.start += count;
+        assert!(count <= self.range.len(), "a batch of {} has no {count} entries", self.range.len());
+        self.range.start += count;
     }
 
-    /// Takes `next` in if both were cut from one batch, side by side. False otherwise.
+    /// Extends this batch with `next` if the two are adjacent slices of the same allocation.
+    /// Returns whether the batch was extended.
     pub(super) fn rejoin(&mut self, next: &Self) -> bool {
         let is_same = self.shared.as_ref().zip(next.shared.as_ref()).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
-        let fits = is_same && self.places.end == next.places.start;
-        if fits {
-            self.places.end = next.places.end;
+        let is_adjacent = is_same && self.range.end == next.range.start;
+        if is_adjacent {
+            self.range.end = next.range.end;
         }
-        fits
+        is_adjacent
     }
 }
 
@@ -67,7 +66,7 @@ impl Deref for Batch {
     #[inline]
     fn deref(&self) -> &[Entry] {
         match &self.shared {
-            Some(shared) => &shared[self.places.start..self.places.end],
+            Some(shared) => &shared[self.range.start..self.range.end],
             None => &[],
         }
     }
@@ -80,7 +79,7 @@ impl FromIterator<Entry> for Batch {
             return Self::default();
         }
         let shared: Arc<[Entry]> = entries.collect();
-        Self { places: 0..shared.len(), shared: Some(shared) }
+        Self { range: 0..shared.len(), shared: Some(shared) }
     }
 }
 
@@ -114,19 +113,19 @@ impl fmt::Debug for Batch {
 }
 
 impl Serialize for Batch {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        (**self).serialize(to)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (**self).serialize(serializer)
     }
 }
 
-/// The commands share one allocation too.
+/// Deserializes a batch so that all its commands share one allocation.
 impl<'de> Deserialize<'de> for Batch {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        // Text has no bytes to borrow.
-        if from.is_human_readable() {
-            return Vec::deserialize(from).map(Self::from);
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // Human-readable formats cannot be deserialized into borrowed byte slices.
+        if deserializer.is_human_readable() {
+            return Vec::deserialize(deserializer).map(Self::from);
         }
-        let fields = Vec::<(Term, Index, EntryKind, u64, &[u8], Digest)>::deserialize(from)?;
+        let fields = Vec::<(Term, Index, EntryKind, u64, &[u8], Digest)>::deserialize(deserializer)?;
         let mut commands = Vec::with_capacity(fields.iter().map(|(.., command, _)| command.len()).sum());
         for (.., command, _) in &fields {
             commands.extend_from_slice(command);

@@ -1,12 +1,12 @@
-//! A snapshot on its way, in chunks (paper §7, Figure 13): what the leader keeps of it, and what the follower keeps.
+//! Sender and receiver state for a chunked snapshot transfer (paper §7, Figure 13).
 //!
-//! The leader has several chunks in flight, as with AppendEntries (thesis §10.2.1). Each has a number of its own, `stream`, that
-//! its answer repeats; the answer also says up to where the follower has the snapshot. So the leader sees which chunk was lost,
-//! goes back to it, and sends single chunks until one is answered. Neither side holds more in memory than what is in flight: the
-//! leader reads each chunk from its file, and the follower writes each to its own before it answers.
+//! The leader pipelines chunks, as it does AppendEntries (thesis §10.2.1). Each chunk has its own
+//! `stream` number. The reply echoes that number and reports how many bytes the follower has. From
+//! this the leader detects a lost chunk, rewinds to it, and sends one chunk at a time until a reply
+//! arrives. The follower accepts a chunk only if it starts where the previous one ended.
 //!
-//! Kept true: a chunk is taken only where the last one ended.
-//! Not here: the messages (`snapshot.rs`), how much may be in flight (`flow.rs`).
+//! Only in-flight chunks are held in memory: the leader reads each chunk from the snapshot file,
+//! and the follower writes each chunk to disk before replying.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -20,21 +20,22 @@ use super::types::{Digest, Ticks};
 #[derive(Clone, Debug)]
 pub(super) struct Sending {
     pub(super) meta: SnapshotMeta,
-    /// The follower has everything before it.
+    /// The number of snapshot bytes that the follower has acknowledged.
     pub(super) acked: u64,
-    /// Offset of the next chunk.
+    /// The byte offset of the next chunk to send.
     next_offset: u64,
-    /// Offset of the chunk that is being read.
+    /// The byte offset of the chunk currently being read from disk, if any.
     reading: Option<u64>,
-    /// The chunk at the end was sent.
+    /// Whether the final chunk has been sent.
     is_all_sent: bool,
-    /// One chunk at a time, until one is answered.
+    /// Whether only one chunk may be in flight. Cleared when a chunk is acknowledged.
     is_probing: bool,
-    /// Number and offset of each chunk that is on its way.
+    /// The stream number and byte offset of each unacknowledged chunk.
     in_flight: VecDeque<(u64, u64)>,
-    /// When a chunk was last asked for, sent or answered.
+    /// The tick at which a chunk was last requested from disk, sent or acknowledged.
     active_at: Ticks,
-    /// The round of heartbeats in which that was. Once a later one is answered, no chunk is on its way any more.
+    /// The heartbeat round at `active_at`. Once the follower acknowledges a later round, no chunk
+    /// can still be in flight.
     active_in: u64,
 }
 
@@ -53,8 +54,9 @@ impl Sending {
         }
     }
 
-    /// The offset of the next chunk if it is to be read now; `most` bytes may be in flight.
-    pub(super) fn next_read(&mut self, length: u64, most: u64) -> NextRead {
+    /// Decides whether to read the next chunk of `length` bytes now, given that at most
+    /// `window_bytes` may be in flight.
+    pub(super) fn next_read(&mut self, length: u64, window_bytes: u64) -> NextRead {
         if self.is_all_sent || self.reading == Some(self.next_offset) {
             return NextRead::Nothing;
         }
@@ -62,85 +64,93 @@ impl Sending {
         if in_flight > 0 && self.is_probing {
             return NextRead::Nothing;
         }
-        if in_flight > 0 && in_flight + length > most {
+        if in_flight > 0 && in_flight + length > window_bytes {
             return NextRead::WindowIsFull;
         }
         self.reading = Some(self.next_offset);
         NextRead::At(self.next_offset)
     }
 
-    /// The chunk at `offset` was read. False if it is not needed any more.
+    /// Records that the chunk at `offset` was read from disk. Returns `false` if the chunk is no
+    /// longer needed.
     pub(super) fn was_read(&mut self, offset: u64) -> bool {
         self.reading.take_if(|reading| *reading == offset && offset == self.next_offset).is_some()
     }
 
-    /// Nothing that was asked for will be read.
+    /// Records that the pending chunk read failed.
     pub(super) fn read_failed(&mut self) {
         self.reading = None;
     }
 
-    /// The next chunk leaves, with this number.
+    /// Records that the next chunk was sent with the given stream number.
     pub(super) fn sent(&mut self, stream: u64, length: u64) {
         self.in_flight.push_back((stream, self.next_offset));
         self.next_offset += length;
         self.is_all_sent = self.next_offset >= self.meta.size_bytes;
     }
 
-    /// The follower has answered chunk `stream`: it has everything before `next_offset`. False if that says nothing new.
+    /// Handles the reply to chunk `stream`, in which the follower reports having all bytes before
+    /// `next_offset`. Returns `false` if the reply carries no new information.
     pub(super) fn answered(&mut self, stream: u64, next_offset: u64) -> bool {
-        let place = self.in_flight.iter().position(|(sent, _)| *sent == stream);
-        let answers = place.and_then(|place| self.in_flight.drain(..=place).next_back());
-        if answers.is_some_and(|(_, offset)| next_offset < offset) {
+        let position = self.in_flight.iter().position(|(sent, _)| *sent == stream);
+        let acked_chunk = position.and_then(|position| self.in_flight.drain(..=position).next_back());
+        if acked_chunk.is_some_and(|(_, offset)| next_offset < offset) {
             self.go_back(next_offset);
             return true;
         }
-        let is_more = next_offset > self.acked;
-        if is_more {
+        let advanced = next_offset > self.acked;
+        if advanced {
             self.acked = next_offset;
             if self.next_offset < next_offset {
                 self.next_offset = next_offset;
                 self.is_all_sent = false;
             }
         }
-        self.is_probing &= answers.is_none();
-        is_more || answers.is_some()
+        self.is_probing &= acked_chunk.is_none();
+        advanced || acked_chunk.is_some()
     }
 
-    /// What was sent after `offset` is lost.
+    /// Restarts sending at `offset`, treating all later chunks as lost.
     pub(super) fn go_back(&mut self, offset: u64) {
-        (self.acked, self.next_offset) = (offset, offset);
-        (self.reading, self.is_all_sent, self.is_probing) = (None, false, true);
+        self.acked = offset;
+        self.next_offset = offset;
+        self.reading = None;
+        self.is_all_sent = false;
+        self.is_probing = true;
         self.in_flight.clear();
     }
 
     pub(super) const fn is_active(&mut self, now: Ticks, round: u64) {
-        (self.active_at, self.active_in) = (now, round);
+        self.active_at = now;
+        self.active_in = round;
     }
 
-    /// Whether the follower should have answered; `answered` is the newest round that it has.
-    pub(super) fn is_overdue(&self, now: Ticks, timeout: Ticks, answered: u64) -> bool {
-        self.reading.is_none() && now - self.active_at >= timeout && answered > self.active_in
+    /// Returns whether a chunk's reply is overdue. `acked_round` is the latest heartbeat round that
+    /// the follower has acknowledged.
+    pub(super) fn is_overdue(&self, now: Ticks, timeout: Ticks, acked_round: u64) -> bool {
+        self.reading.is_none() && now - self.active_at >= timeout && acked_round > self.active_in
     }
 }
 
-/// What a leader may do next for a follower that gets a snapshot.
+/// The leader's next step in sending a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NextRead {
     /// Read the chunk at this offset.
     At(u64),
-    /// More was to be sent than may be in flight.
+    /// Another chunk is due, but the flow control window is full.
     WindowIsFull,
     Nothing,
 }
 
-/// A partly received snapshot. What is here of it is in its file, or in writes that are not done.
+/// A partially received snapshot. The received bytes are in the snapshot file or in pending disk
+/// writes.
 #[derive(Clone, Debug)]
 pub(super) struct Receiving {
     pub(super) meta: SnapshotMeta,
-    /// Everything before this offset is here.
+    /// The number of bytes received so far.
     pub(super) next_offset: u64,
     hash: BodyHash,
-    /// Number of the write with the newest chunk.
+    /// The number of the disk write that contains the latest chunk.
     pub(super) written_by: u64,
 }
 
@@ -149,31 +159,32 @@ impl Receiving {
         Self { meta, next_offset: 0, hash: BodyHash::default(), written_by: 0 }
     }
 
-    /// Takes a chunk if it is the next one. False if not.
+    /// Accepts a chunk if it starts at the expected offset. Returns whether it was accepted.
     pub(super) fn take(&mut self, offset: u64, chunk: &[u8], write: u64) -> bool {
-        let (length, size_bytes) = (chunk.len() as u64, self.meta.size_bytes);
+        let length = chunk.len() as u64;
+        let size_bytes = self.meta.size_bytes;
         let is_next = offset == self.next_offset && length <= size_bytes - self.next_offset;
         // The only chunk of an empty snapshot has no bytes.
-        let takes = is_next && (length > 0 || size_bytes == 0);
-        if takes {
+        let accepted = is_next && (length > 0 || size_bytes == 0);
+        if accepted {
             self.hash.update(chunk);
             self.next_offset += length;
             self.written_by = write;
         }
-        takes
+        accepted
     }
 
     pub(super) fn is_complete(&self) -> bool {
         self.next_offset == self.meta.size_bytes
     }
 
-    /// Checksum of what is here.
+    /// Returns the checksum of the bytes received so far.
     pub(super) fn checksum(&self) -> Digest {
         self.hash.digest()
     }
 }
 
-/// The checksum of a snapshot, as far as it has come.
+/// An incremental checksum of a snapshot body.
 #[derive(Clone, Default)]
 pub(crate) struct BodyHash(Box<Xxh3>);
 

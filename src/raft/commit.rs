@@ -1,11 +1,10 @@
-//! Committing entries and handing them to the state machine (paper §5.3, §5.4.2, Figure 8).
+//! Committing entries and passing them to the state machine (paper §5.3, §5.4.2, Figure 8).
 //!
-//! A leader counts copies only for entries of its own term; earlier entries are committed with them. Its own copy
-//! counts when it is durable, like every other.
+//! A leader counts replicas only for entries of its own term; earlier entries are committed
+//! indirectly. Like any other replica, the leader's own copy counts only once it is durable.
 //!
-//! Kept true: the commit index does not fall while a node runs; an entry is applied only when it is committed and
-//! durable on this node.
-//! Not here: how a follower learns the commit index (`replication.rs`).
+//! The commit index never decreases while a node runs. An entry is applied only when it is both
+//! committed and durable on this node.
 
 use super::event::EventKind;
 use super::types::Index;
@@ -14,28 +13,29 @@ use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
 impl Raft {
-    /// Raises a leader's commit index to what is durable on a majority, if that entry is of its own term.
+    /// Advances the leader's commit index to the highest entry that is durable on a majority,
+    /// provided that the entry is from the current term.
     pub(super) fn advance_commit(&mut self) {
         let RoleState::Leader(leader) = &self.role else { return };
         let me = self.options.id;
         let durable = mutant!("count_self_before_sync", self.log.durable(), self.log.last().index);
-        let in_force = mutant!("commit_ignores_new_config", self.members.current(), self.members.at(self.commit));
-        let index = in_force.reached_by_majority(|voter| {
+        let configuration = mutant!("commit_ignores_new_config", self.members.current(), self.members.at(self.commit));
+        let index = configuration.reached_by_majority(|voter| {
             if voter == me {
                 durable
             } else {
                 leader.progress.get(&voter).map_or(Index::ZERO, super::Progress::counted_match)
             }
         });
-        let own_term =
+        let is_current_term =
             mutant!("commit_earlier_term", self.log.term_at(index) == Some(self.hard_state.current_term), true);
-        if index > self.commit && own_term {
+        if index > self.commit && is_current_term {
             self.commit_to(index);
             self.confirm_reads();
         }
     }
 
-    /// Commits everything up to `index`.
+    /// Commits all entries up to and including `index`.
     pub(super) fn commit_to(&mut self, index: Index) {
         assert!(index <= self.log.last().index, "{index} is not in the log and cannot be committed");
         if index <= self.commit {
@@ -53,7 +53,7 @@ impl Raft {
         self.notice_removal();
     }
 
-    /// Hands committed and durable entries to the state machine, one batch at a time.
+    /// Passes committed, durable entries to the state machine, one batch at a time.
     pub(super) fn hand_out(&mut self) {
         let limit = self.commit.min(self.log.durable());
         let must_wait = self.installing.is_some() || self.quarantine.stops_applying(self.handed);

@@ -8,7 +8,7 @@
 //! support, and the highest node ID so far. IDs are never reused, because a replacement node would
 //! not have its predecessor's votes.
 //!
-//! Invariants: any two majorities of the same or consecutive configurations overlap.
+//! Any two majorities of the same or consecutive configurations overlap.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,31 +23,31 @@ use super::types::{Index, NodeId};
 use crate::util::codec;
 use crate::util::mutants::mutant;
 
-/// Longest address of a member in bytes.
+/// The maximum length of a member's address, in bytes.
 pub(crate) const ADDRESS_BYTES_MAX: usize = 255;
 
 /// The cluster membership at a log position. Clones share their contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Configuration(Arc<Content>);
 
-/// All lists are sorted and without duplicates.
+/// The contents of a [`Configuration`]. All node lists are sorted and free of duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Content {
     voters: Vec<NodeId>,
-    /// While joint: the voters before the change. Otherwise empty.
+    /// The old voters of a joint configuration, or empty if the configuration is not joint.
     outgoing: Vec<NodeId>,
-    /// Members that are not voters. While joint, a voter that becomes one is in `outgoing` too.
+    /// The non-voting members. In a joint configuration, a demoted voter is also in `outgoing`.
     learners: Vec<NodeId>,
-    /// Index of its entry; zero for the members that a cluster started with.
+    /// The index of the configuration's log entry, or zero for the initial configuration.
     index: Index,
-    /// Highest id of all members up to now; zero before the first.
+    /// The highest node ID ever used in the cluster, or zero if the membership is unknown.
     last_id: u64,
-    /// Where peers reach members, as far as the log says it.
+    /// The peer addresses that have been recorded in the log.
     addresses: BTreeMap<NodeId, String>,
-    /// The newest version of entries that all members read; zero as long as no entry has said it.
+    /// The highest entry version that all members support, or zero if none is recorded.
     #[serde(skip)]
     log_version: u16,
-    /// The entry that made these the members, if this one has only raised the version.
+    /// The index of the last membership change, if this configuration only raised the log version.
     #[serde(skip)]
     members_since: Option<Index>,
 }
@@ -66,13 +66,13 @@ pub enum MemberChange {
     Promote(NodeId),
     /// Makes a voter a learner.
     Demote(NodeId),
-    /// Removes a member. Its id is never used again.
+    /// Removes a member. Node IDs are never reused.
     Remove(NodeId),
     /// Changes a member's peer address.
     Move {
-        /// The member.
+        /// The member whose address changes.
         node: NodeId,
-        /// Its new address.
+        /// The new peer address.
         address: String,
     },
 }
@@ -99,7 +99,7 @@ pub enum ChangeRefusal {
     /// The new member's id was used before.
     #[error("ids cannot be reused: a new member needs {next} or higher")]
     UsedId {
-        /// Lowest id that is free.
+        /// The lowest unused node ID.
         next: NodeId,
     },
     /// The node is not a member.
@@ -142,10 +142,10 @@ pub enum ChangeRefusal {
          it, or remove it first"
     )]
     Unread(NodeId),
-    /// A learner that is to be promoted receives the log too slowly.
+    /// A learner is catching up too slowly to be promoted.
     #[error("{node} is still behind in catch-up round {rounds}, so it cannot become a voter")]
     Behind {
-        /// The learner.
+        /// The learner that is lagging.
         node: NodeId,
         /// The number of catch-up rounds attempted (thesis 4.2.1).
         rounds: u32,
@@ -153,7 +153,8 @@ pub enum ChangeRefusal {
 }
 
 impl fmt::Display for Configuration {
-    /// `n1, n2, n3`; while joint `n1, n2, n3 → n1, n2, n4`; with learners `n1, n2, n3; learners n4`.
+    /// Formats as `n1, n2, n3`, as `n1, n2, n3 → n1, n2, n4` when joint, or as
+    /// `n1, n2, n3; learners n4` with learners.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         if self.is_joint() {
@@ -176,11 +177,13 @@ impl Configuration {
         Self(Arc::new(Content { voters, last_id, ..Content::default() }))
     }
 
-    /// The members that another Raft implementation reports. Other ids up to `last` count as removed.
+    /// Creates a configuration from the membership that another Raft implementation reports. All
+    /// other IDs up to `last` are treated as removed.
     #[doc(hidden)]
     #[must_use]
     pub fn observed(voters: Vec<NodeId>, learners: Vec<NodeId>, last: NodeId, index: Index) -> Self {
-        let (voters, learners) = (sorted(voters), sorted(learners));
+        let voters = sorted(voters);
+        let learners = sorted(learners);
         Self(Arc::new(Content { voters, learners, index, last_id: last.0, ..Content::default() }))
     }
 
@@ -256,7 +259,7 @@ impl Configuration {
         sorted(self.0.voters.iter().chain(&self.0.outgoing).chain(&self.0.learners).copied())
     }
 
-    /// All members except `node`.
+    /// Returns all members except `node`.
     pub(super) fn without(&self, node: NodeId) -> Arc<[NodeId]> {
         self.members().into_iter().filter(|member| *member != node).collect()
     }
@@ -264,13 +267,13 @@ impl Configuration {
     /// Returns `true` if `node` is in the old or the new voter set.
     #[must_use]
     pub fn is_voter(&self, node: NodeId) -> bool {
-        has(&self.0.voters, node) || has(&self.0.outgoing, node)
+        contains(&self.0.voters, node) || contains(&self.0.outgoing, node)
     }
 
     /// Returns `true` if `node` is a voter or a learner.
     #[must_use]
     pub fn is_member(&self, node: NodeId) -> bool {
-        self.is_voter(node) || has(&self.0.learners, node)
+        self.is_voter(node) || contains(&self.0.learners, node)
     }
 
     /// Returns `true` if `node` is a former member.
@@ -285,34 +288,34 @@ impl Configuration {
         majority_of(self.0.voters.len())
     }
 
-    /// Returns `true` if `says_yes` holds for a majority of each voter set.
-    pub fn is_majority(&self, says_yes: impl Fn(NodeId) -> bool) -> bool {
-        self.halves().all(|half| half.iter().filter(|voter| says_yes(**voter)).count() >= majority_of(half.len()))
+    /// Returns `true` if `predicate` holds for a majority of each voter set.
+    pub fn is_majority(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
+        self.voter_sets().all(|set| set.iter().filter(|voter| predicate(**voter)).count() >= majority_of(set.len()))
     }
 
-    /// Returns the voter set that is furthest from having a majority that satisfies `says_yes`.
-    pub fn weakest(&self, says_yes: impl Fn(NodeId) -> bool) -> &[NodeId] {
-        let spare = |half: &&[NodeId]| {
-            let yes = half.iter().filter(|voter| says_yes(**voter)).count();
-            yes.cast_signed() - majority_of(half.len()).cast_signed()
+    /// Returns the voter set that is furthest from having a majority that satisfies `predicate`.
+    pub fn weakest(&self, predicate: impl Fn(NodeId) -> bool) -> &[NodeId] {
+        let spare = |set: &&[NodeId]| {
+            let yes = set.iter().filter(|voter| predicate(**voter)).count();
+            yes.cast_signed() - majority_of(set.len()).cast_signed()
         };
-        self.halves().min_by_key(spare).unwrap_or_default()
+        self.voter_sets().min_by_key(spare).unwrap_or_default()
     }
 
     /// Returns the highest value reached by a majority of each voter set. `reached` returns the
     /// value for one voter.
     pub fn reached_by_majority<T: Copy + Default + Ord>(&self, reached: impl Fn(NodeId) -> T) -> T {
-        let reached_by_half = |half: &[NodeId]| {
-            let mut all: Vec<_> = half.iter().map(|voter| reached(*voter)).collect();
+        let reached_by_set = |set: &[NodeId]| {
+            let mut all: Vec<_> = set.iter().map(|voter| reached(*voter)).collect();
             all.sort_unstable();
-            let place = all.len().checked_sub(majority_of(all.len()))?;
-            all.get(mutant!("commit_without_quorum", place, (place + 1).min(all.len() - 1))).copied()
+            let position = all.len().checked_sub(majority_of(all.len()))?;
+            all.get(mutant!("commit_without_quorum", position, (position + 1).min(all.len() - 1))).copied()
         };
-        self.halves().map(|half| reached_by_half(half).unwrap_or_default()).min().unwrap_or_default()
+        self.voter_sets().map(|set| reached_by_set(set).unwrap_or_default()).min().unwrap_or_default()
     }
 
-    /// The sets of voters of which each needs a majority.
-    fn halves(&self) -> impl Iterator<Item = &[NodeId]> {
+    /// Returns the voter sets that each need a majority: two if joint, otherwise one.
+    fn voter_sets(&self) -> impl Iterator<Item = &[NodeId]> {
         let outgoing = (!self.0.outgoing.is_empty()).then_some(&self.0.outgoing[..]);
         std::iter::once(&self.0.voters[..]).chain(mutant!("joint_counts_new_only", outgoing, None))
     }
@@ -345,16 +348,18 @@ impl Configuration {
         Self(Arc::new(Content { outgoing: Vec::new(), members_since: None, ..Content::clone(&self.0) }))
     }
 
-    /// The same members, who all read this version of entries. `raises`: the entry does nothing else.
-    pub(super) fn with_log_version(&self, log_version: u16, raises: bool) -> Self {
-        let members_since = raises.then(|| self.members_since());
+    /// Returns a copy with the given log version. `version_only` means that the new entry changes
+    /// nothing but the version.
+    pub(super) fn with_log_version(&self, log_version: u16, version_only: bool) -> Self {
+        let members_since = version_only.then(|| self.members_since());
         Self(Arc::new(Content { log_version, members_since, ..Content::clone(&self.0) }))
     }
 
     /// Returns a configuration with `node` as its only member. The other IDs remain reserved.
     #[must_use]
     pub fn only(&self, node: NodeId) -> Self {
-        let (last_id, log_version) = (self.0.last_id.max(node.0), self.0.log_version);
+        let last_id = self.0.last_id.max(node.0);
+        let log_version = self.0.log_version;
         Self(Arc::new(Content { voters: vec![node], last_id, log_version, ..Content::default() }))
     }
 
@@ -379,13 +384,14 @@ impl Configuration {
     /// Versions without membership changes can read only these.
     #[must_use]
     pub fn is_first(&self) -> bool {
-        let (outgoing, learners) = (self.0.outgoing.is_empty(), self.0.learners.is_empty());
-        let last_id = self.0.voters.last() == Some(&NodeId(self.0.last_id));
+        let only_voters = self.0.outgoing.is_empty() && self.0.learners.is_empty();
+        let last_id_is_voter = self.0.voters.last() == Some(&NodeId(self.0.last_id));
         let is_plain = self.0.addresses.is_empty() && self.0.log_version == 0;
-        outgoing && learners && last_id && self.0.index == Index::ZERO && is_plain
+        only_voters && last_id_is_voter && self.0.index == Index::ZERO && is_plain
     }
 
-    /// Whether an encoded configuration says the log version, which older versions of this program cannot read.
+    /// Returns whether an encoded configuration includes a log version, which older releases cannot
+    /// decode.
     pub(super) fn is_versioned(encoded: &[u8]) -> bool {
         encoded.starts_with(&VERSIONED_BYTES)
     }
@@ -393,8 +399,8 @@ impl Configuration {
 
 impl Content {
     fn apply(&mut self, change: &MemberChange) -> Result<(), ChangeRefusal> {
-        let known = |node: &NodeId| {
-            let is_member = has(&self.voters, *node) || has(&self.learners, *node);
+        let require_member = |node: &NodeId| {
+            let is_member = contains(&self.voters, *node) || contains(&self.learners, *node);
             if is_member { Ok(()) } else { Err(ChangeRefusal::NotAMember(*node)) }
         };
         match change {
@@ -412,29 +418,29 @@ impl Content {
                 self.set_address(*node, address);
             }
             MemberChange::Promote(node) => {
-                known(node)?;
-                if has(&self.voters, *node) {
+                require_member(node)?;
+                if contains(&self.voters, *node) {
                     return Err(ChangeRefusal::IsVoter(*node));
                 }
                 remove(&mut self.learners, *node);
                 insert(&mut self.voters, *node);
             }
             MemberChange::Demote(node) => {
-                known(node)?;
-                if has(&self.learners, *node) {
+                require_member(node)?;
+                if contains(&self.learners, *node) {
                     return Err(ChangeRefusal::IsLearner(*node));
                 }
                 remove(&mut self.voters, *node);
                 insert(&mut self.learners, *node);
             }
             MemberChange::Remove(node) => {
-                known(node)?;
+                require_member(node)?;
                 remove(&mut self.voters, *node);
                 remove(&mut self.learners, *node);
                 self.addresses.remove(node);
             }
             MemberChange::Move { node, address } => {
-                known(node)?;
+                require_member(node)?;
                 self.set_address(*node, address);
             }
         }
@@ -457,13 +463,13 @@ fn sorted(nodes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId> {
     nodes
 }
 
-fn has(nodes: &[NodeId], node: NodeId) -> bool {
+fn contains(nodes: &[NodeId], node: NodeId) -> bool {
     nodes.binary_search(&node).is_ok()
 }
 
 fn insert(nodes: &mut Vec<NodeId>, node: NodeId) {
-    if let Err(place) = nodes.binary_search(&node) {
-        nodes.insert(place, node);
+    if let Err(position) = nodes.binary_search(&node) {
+        nodes.insert(position, node);
     }
 }
 
@@ -475,13 +481,13 @@ fn majority_of(voters: usize) -> usize {
     mutant!("half_is_majority", voters / 2 + 1, voters.div_ceil(2))
 }
 
-/// No cluster has these voters: what follows is a configuration with its log version.
+/// A sentinel voter list (node ID 0 is invalid) that marks a configuration with a log version.
 const VERSIONED: [NodeId; 1] = [NodeId(0)];
-/// The same, encoded.
+/// The encoding of [`VERSIONED`].
 const VERSIONED_BYTES: [u8; 2] = [1, 0];
 
-/// The first configuration of a cluster is encoded as the list of its voters, as it was before members could change.
-/// For others, that list is empty, or `VERSIONED`, and everything follows.
+/// For backward compatibility, an initial configuration is encoded as just its voter list. Any
+/// other configuration is encoded as an empty list or `VERSIONED`, followed by its full contents.
 impl Serialize for Configuration {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if self.is_first() {
@@ -523,18 +529,18 @@ impl<'de> Visitor<'de> for ConfigurationVisitor {
         if !first.is_empty() && !is_versioned {
             return Ok(Configuration::new(first));
         }
-        let mut found: Content = parts.next_element()?.ok_or_else(missing)?;
+        let mut content: Content = parts.next_element()?.ok_or_else(missing)?;
         if is_versioned {
-            (found.log_version, found.members_since) = parts.next_element()?.ok_or_else(missing)?;
+            (content.log_version, content.members_since) = parts.next_element()?.ok_or_else(missing)?;
         }
-        let lists = [&found.voters, &found.outgoing, &found.learners];
+        let lists = [&content.voters, &content.outgoing, &content.learners];
         let is_sorted = lists.iter().all(|list| list.is_sorted_by(|one, next| one < next));
-        let is_known = found == Content::default() || !found.voters.is_empty();
-        let is_learner_only = !found.learners.iter().any(|learner| has(&found.voters, *learner));
-        let says_version = !is_versioned || found.log_version > 0 && !found.voters.is_empty();
-        let is_below_last_id = lists.iter().all(|list| list.last().is_none_or(|highest| highest.0 <= found.last_id));
-        if is_sorted && is_known && is_learner_only && is_below_last_id && says_version {
-            Ok(Configuration(Arc::new(found)))
+        let is_known = content == Content::default() || !content.voters.is_empty();
+        let is_learner_only = !content.learners.iter().any(|learner| contains(&content.voters, *learner));
+        let has_valid_version = !is_versioned || (content.log_version > 0 && !content.voters.is_empty());
+        let is_below_last_id = lists.iter().all(|list| list.last().is_none_or(|highest| highest.0 <= content.last_id));
+        if is_sorted && is_known && is_learner_only && is_below_last_id && has_valid_version {
+            Ok(Configuration(Arc::new(content)))
         } else {
             Err(A::Error::custom("a configuration that contradicts itself"))
         }

@@ -1,12 +1,12 @@
-//! What happens when state machines differ that must be equal (paper §5.4.3, State Machine Safety).
+//! Detecting and resolving diverged state machines (paper §5.4.3, State Machine Safety).
 //!
-//! A leader tells its digest with its entries, and each follower compares it with its own. Which of the two is wrong, a
-//! follower alone cannot know. So it answers that it disagrees, and goes on storing entries. A leader that a majority of
-//! all members disagrees with stops. A follower whose leader is still there after [`PATIENCE_TIMEOUTS`] stops itself.
+//! The leader includes its state digest in AppendEntries, and each follower compares it with its
+//! own. On a mismatch, the follower cannot know which side is wrong, so it reports a dispute and
+//! keeps storing entries. A leader halts if a majority of the voters disputes its state. A follower
+//! halts if the disputed leader is still active after [`DISPUTE_TIMEOUTS`] election timeouts. So no
+//! node runs for long with a state that the majority does not share.
 //!
-//! Kept true: while it disagrees, a follower answers no reads, takes no snapshots and campaigns last; nobody goes on for long with a state
-//! that a majority does not share.
-//! Not here: keeping digests (`snapshot.rs`).
+//! During a dispute, a follower serves no reads, takes no snapshots and delays its campaigns.
 
 use super::event::EventKind;
 use super::message::AppendOutcome;
@@ -14,10 +14,11 @@ use super::types::{Digest, Index, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// How many election timeouts a majority has to find its leader wrong, before a follower that differs stops itself.
-const PATIENCE_TIMEOUTS: Ticks = 10;
+/// The number of election timeouts that a diverged follower waits for a majority to dispute the
+/// leader's state, before the follower halts itself.
+const DISPUTE_TIMEOUTS: Ticks = 10;
 
-/// Two digests after one applied index.
+/// Two different state machine digests for the same applied index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Difference {
     pub(super) index: Index,
@@ -34,17 +35,18 @@ pub(super) struct Dispute {
     since: Ticks,
 }
 
-// The follower's side.
+// Follower side.
 impl Raft {
-    pub(super) fn dispute(&mut self, difference: Difference) {
-        let (None, Some(leader)) = (self.present_dispute(), self.leader) else { return };
+    pub(super) fn start_dispute(&mut self, difference: Difference) {
+        let (None, Some(leader)) = (self.current_dispute(), self.leader) else { return };
         self.emit(EventKind::StateDisputed { index: difference.index });
-        let was_delayed_by = self.campaign_delay();
+        let old_delay = self.campaign_delay();
         self.dispute = Some(Dispute { difference, leader, term: self.hard_state.current_term, since: self.now });
-        self.election_timeout += self.campaign_delay() - was_delayed_by;
+        self.election_timeout += self.campaign_delay() - old_delay;
     }
 
-    /// How much longer than usual this node waits before it campaigns. While its state may be wrong, the others go first.
+    /// Returns the extra delay before this node campaigns. A node whose state may be wrong lets the
+    /// other nodes campaign first.
     pub(super) fn campaign_delay(&self) -> Ticks {
         if mutant!("diverged_node_campaigns_early", self.dispute.is_some(), false) {
             2 * self.options.longest_election_timeout_ticks()
@@ -53,15 +55,16 @@ impl Raft {
         }
     }
 
-    /// The disagreement with the present leader; one with an earlier leader says nothing about this one.
-    fn present_dispute(&self) -> Option<Dispute> {
+    /// Returns the dispute with the current leader, ignoring any dispute with an earlier leader.
+    fn current_dispute(&self) -> Option<Dispute> {
         self.dispute
             .filter(|dispute| (self.leader, self.hard_state.current_term) == (Some(dispute.leader), dispute.term))
     }
 
-    /// The answer to accepted entries: with the digest that differs, if one does.
+    /// Returns the reply outcome for accepted entries, which includes this node's digest during a
+    /// dispute.
     pub(super) fn accepted(&self, match_index: Index) -> AppendOutcome {
-        match self.present_dispute() {
+        match self.current_dispute() {
             Some(Dispute { difference: Difference { index, ours, .. }, .. }) => {
                 AppendOutcome::Disputed { match_index, index, digest: ours }
             }
@@ -69,20 +72,21 @@ impl Raft {
         }
     }
 
-    /// Ends a disagreement: with its leader, or by stopping this node.
+    /// Clears the dispute if the leader has changed, or halts this node if the dispute has timed
+    /// out.
     pub(super) fn end_dispute(&mut self) {
         // The dispute stays open through an election.
         if self.dispute.is_none() || self.leader.is_none() {
             return;
         }
-        let Some(Dispute { difference, since, .. }) = self.present_dispute() else {
-            // The next leader tells its digest too.
+        let Some(Dispute { difference, since, .. }) = self.current_dispute() else {
+            // The new leader's digest will be compared in turn.
             self.dispute = None;
             return self.answer_ready_reads();
         };
-        // A leader that has gone silent may have stopped because it was the one that was wrong.
-        let hears_leader = self.election_elapsed() < self.options.election_timeout_ticks;
-        if hears_leader && self.now - since >= PATIENCE_TIMEOUTS * self.options.election_timeout_ticks {
+        // A silent leader may have halted because its own state was wrong, so do not halt yet.
+        let leader_is_active = self.election_elapsed() < self.options.election_timeout_ticks;
+        if leader_is_active && self.now - since >= DISPUTE_TIMEOUTS * self.options.election_timeout_ticks {
             let Difference { index, ours, theirs } = difference;
             self.violate(format!(
                 "State Machine Safety (§5.4.3): after entry {index} the state machine has digest {ours}, but the leader's has {theirs}, and no majority contradicts the leader"
@@ -91,9 +95,9 @@ impl Raft {
     }
 }
 
-// The leader's side.
+// Leader side.
 impl Raft {
-    /// Counts whether a follower agrees with this leader's state; stops if a majority does not.
+    /// Records whether a follower disputes this leader's state, and halts if a majority does.
     pub(super) fn count_dispute(&mut self, follower: NodeId, differs_at: Option<Index>) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&follower) else { return };

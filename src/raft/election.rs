@@ -1,12 +1,13 @@
-//! Leader election (paper §5.2, §5.4.1), PreVote (thesis 9.6), CheckQuorum and stickiness (thesis 6.2, 4.2.3).
+//! Leader election (paper §5.2, §5.4.1), PreVote (thesis 9.6), CheckQuorum and leader stickiness
+//! (thesis 6.2, 4.2.3).
 //!
-//! A node that has lost contact with its leader first asks whether it could win. It raises its term only when a
-//! majority says yes. A voter answers a pre-vote without changing its own state. A node that has contact with a leader
-//! refuses candidates, so a node that was cut off cannot depose a working leader.
+//! A node that has lost contact with its leader first runs a pre-vote, and increments its term only
+//! if a majority would vote for it. Answering a pre-vote does not change the voter's state. A node
+//! in contact with a leader refuses candidates, so a partitioned node cannot depose a healthy
+//! leader.
 //!
-//! Kept true: one vote per term, durable before it is sent or counted; a vote goes only to a candidate whose log is at
-//! least as up to date.
-//! Not here: what a new leader sends (`replication.rs`).
+//! A node casts one vote per term, only for a candidate whose log is at least as up to date as its
+//! own. The vote is durable before it is sent or counted.
 
 use std::collections::BTreeMap;
 
@@ -16,36 +17,38 @@ use super::types::{Index, LogPosition, NodeId, Term, Ticks};
 use super::{Leader, Progress, Raft, RoleState, lease, read};
 use crate::util::mutants::mutant;
 
-/// An election or a pre-vote, as its candidate sees it: the first answer of each voter.
+/// The first response from each voter in an election or pre-vote.
 pub(super) type Votes = BTreeMap<NodeId, bool>;
 
-/// How long this node's campaigns take: slow disks and long round trips show here.
+/// Timing of this node's latest campaign, used to adapt timeouts to slow disks and networks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CampaignTimes {
-    /// When it first asked for pre-votes, or, without PreVote, raised its term.
+    /// The tick at which the pre-vote began, or the election if there was no pre-vote.
     began_at: Ticks,
-    /// When its own vote became durable, and its requests for votes left.
+    /// The tick at which this node's own vote became durable and its vote requests were sent.
     voted_at: Ticks,
-    /// Ticks between the two.
+    /// The number of ticks from `began_at` to `voted_at`.
     took_ticks: Ticks,
-    /// When voters were asked last.
+    /// The tick at which vote or pre-vote requests were last sent.
     asked_at: Ticks,
-    /// The leader told this node to campaign.
+    /// Whether a leadership transfer triggered the campaign.
     by_transfer: bool,
 }
 
 impl Raft {
-    /// Restarts the election timer with a random timeout from the shortest to the longest (§5.2).
+    /// Restarts the election timer with a randomized timeout (§5.2).
     pub(super) fn reset_election_timer(&mut self) {
         self.timer_reset_at = self.now;
-        let (shortest, longest) = (self.options.election_timeout_ticks, self.longest_timeout());
+        let shortest = self.options.election_timeout_ticks;
+        let longest = self.longest_timeout();
         self.election_timeout =
             mutant!("equal_election_timeouts", shortest + self.rng.below(longest - shortest + 1), shortest);
         self.election_timeout += self.campaign_delay();
     }
 
-    /// Each term without a leader widens the range of timeouts, at once to several times what a campaign takes here.
-    /// Otherwise, where answers or disks are slow, the nodes would campaign against each other for ever.
+    /// Returns the upper bound of the election timeout. Each term without a leader widens the
+    /// range, immediately to several times the measured campaign duration. Otherwise nodes with
+    /// slow disks or networks would keep interrupting each other's campaigns.
     fn longest_timeout(&self) -> Ticks {
         let longest = self.options.longest_election_timeout_after(self.terms_without_leader);
         if self.terms_without_leader == 0 {
@@ -59,8 +62,10 @@ impl Raft {
         self.now - self.timer_reset_at
     }
 
-    /// Why this node protects a leader from `candidate`: it leads, or it has heard another leader within the shortest
-    /// election timeout, or may have before its start. A lease relies on that, whatever terms were seen since.
+    /// Returns the reason to refuse `candidate` in favor of an existing leader, if any: this node
+    /// is the leader, or it received a message from another leader within the minimum election
+    /// timeout, or it may have done so before restarting. Leases rely on this refusal, even if the
+    /// term has changed since.
     pub(super) fn protects_leader_from(&self, candidate: NodeId) -> Option<VoteRefusal> {
         if !mutant!("support_candidate_despite_leader", self.options.check_quorum, false) {
             return None;
@@ -78,10 +83,11 @@ impl Raft {
 
     pub(super) fn tick_election(&mut self) {
         if self.election_elapsed() < self.election_timeout {
-            return self.ask_again();
+            return self.resend_vote_requests();
         }
         let waited_ticks = self.election_elapsed();
-        // Its vote for itself would break an earlier promise too. The tick that `votes_from` adds is spent on the pre-vote.
+        // Voting for itself would also break a lease granted before the restart. The extra tick in
+        // `votes_from` is spent on the pre-vote.
         let can_campaign = self.can_campaign() && self.now + 1 >= self.votes_from;
         self.reset_election_timer();
         if mutant!("removal_ignored_in_quarantine", self.quarantine.is_on(), false) {
@@ -94,16 +100,16 @@ impl Raft {
             return self.ask_whether_removed();
         }
         self.emit(EventKind::ElectionTimeout { waited_ticks });
-        // A pre-candidate only asks again.
+        // A pre-candidate is retrying the same campaign, so keep its start time.
         if !matches!(self.role, RoleState::PreCandidate(_)) {
             self.campaign.began_at = self.now;
         }
         if self.options.pre_vote { self.start_pre_vote() } else { self.campaign(false) }
     }
 
-    /// Asks the voters again that have not answered for a shortest election timeout: a message may have been lost (§5.5). Without
-    /// this, an election that takes every node that runs would fail with each lost message.
-    fn ask_again(&mut self) {
+    /// Resends vote requests to voters that have not replied within the minimum election timeout
+    /// (§5.5). Otherwise a single lost message would fail an election that needs every live node.
+    fn resend_vote_requests(&mut self) {
         if self.now - self.campaign.asked_at < self.options.election_timeout_ticks {
             return;
         }
@@ -112,7 +118,7 @@ impl Raft {
             |votes: &Votes| self.other_voters().into_iter().filter(|voter| !votes.contains_key(voter)).collect();
         let silent: Vec<NodeId> = match (&self.role, &self.votes) {
             (RoleState::PreCandidate(votes), _) => silent(votes),
-            // Its requests leave when its own vote is durable.
+            // A candidate sends vote requests only once its own vote is durable.
             (RoleState::Candidate, Some(votes)) if votes.contains_key(&self.options.id) => silent(votes),
             _ => return,
         };
@@ -129,9 +135,9 @@ impl Raft {
         }
     }
 
-    /// Whether this node may stand for election, and could store a new term.
+    /// Returns whether this node may stand for election and is able to persist a new term.
     pub(super) fn can_campaign(&self) -> bool {
-        // While the disk has not completed a write for that long, it would not store a new term either.
+        // A disk that has been stuck for an election timeout would not persist a new term either.
         let disk_stuck =
             self.unsynced.front().is_some_and(|(_, asked_at)| self.now - asked_at >= self.election_timeout);
         !self.quarantine.is_on()
@@ -157,8 +163,9 @@ impl Raft {
         self.decide_pre_vote();
     }
 
-    /// Raises the term, votes for itself and requests votes. The requests leave when the vote is durable (§5.2).
-    /// `by_transfer`: the leader has told this node to.
+    /// Starts an election: increments the term, votes for this node and requests votes. The
+    /// requests are sent once the vote is durable (§5.2). `by_transfer` is set for a leadership
+    /// transfer.
     pub(super) fn campaign(&mut self, by_transfer: bool) {
         if by_transfer {
             self.campaign.began_at = self.now;
@@ -172,7 +179,8 @@ impl Raft {
         self.votes = Some(Votes::new());
         self.role = RoleState::Candidate;
         self.emit(EventKind::BecameCandidate);
-        // The vote's write comes after all earlier writes, so `last` is durable too when the message leaves.
+        // The vote is written after all earlier writes, so `last` is also durable by the time the
+        // requests are sent.
         let last = self.log.last();
         for voter in self.other_voters() {
             self.send(voter, if by_transfer { Message::TransferVote { last } } else { Message::RequestVote { last } });
@@ -184,18 +192,20 @@ impl Raft {
         self.peers.iter().copied().filter(|peer| configuration.is_voter(*peer)).collect()
     }
 
-    /// Whether this node has voted in this term and its vote is not durable yet.
+    /// Returns whether this node has cast a vote in this term that is not durable yet.
     fn is_vote_pending(&self) -> bool {
         self.hard_state.voted_for.is_some() && self.promise().is_some()
     }
 
-    /// This node's vote is durable and leaves now, so the election begins now for this node.
+    /// Handles this node's vote becoming durable. Messages that depend on the vote are only sent
+    /// now, so the election timer restarts.
     pub(super) fn on_vote_durable(&mut self) {
         if self.leader.is_some() {
             return;
         }
         if self.votes.is_some() {
-            (self.campaign.voted_at, self.campaign.asked_at) = (self.now, self.now);
+            self.campaign.voted_at = self.now;
+            self.campaign.asked_at = self.now;
             self.campaign.took_ticks = self.now - self.campaign.began_at;
         }
         self.reset_election_timer();
@@ -205,7 +215,8 @@ impl Raft {
         }
     }
 
-    /// Why this node would refuse its vote to a candidate whose log ends there; `None` if it would grant it.
+    /// Returns the reason to refuse a candidate whose log ends at `last`, or `None` if that log is
+    /// acceptable.
     fn refusal_for(&self, last: LogPosition) -> Option<VoteRefusal> {
         if mutant!("vote_in_quarantine", self.quarantine.forbids_vote(last), false) {
             return Some(VoteRefusal::Quarantined);
@@ -238,19 +249,19 @@ impl Raft {
     }
 
     pub(super) fn on_pre_vote_reply(&mut self, envelope: &Envelope, campaign_term: Term, granted: bool) {
-        // A refusal has the voter's own term, so that a node in a lower term can catch up (T-17). One that comes late must
-        // not part this node from the leader that it has by now.
-        let is_news = !granted
+        // A refusal carries the voter's term, so that a node in a lower term can catch up (T-17). A
+        // late refusal must not make this node abandon a leader that it has found since.
+        let has_newer_term = !granted
             && envelope.term > self.hard_state.current_term
             && mutant!("late_pre_vote_drops_leader", self.leader.is_none(), true);
-        if mutant!("ignore_term_in_pre_vote", is_news, false) {
+        if mutant!("ignore_term_in_pre_vote", has_newer_term, false) {
             self.adopt_term(envelope.term);
             return self.step_down(StepDownReason::HigherTerm, None);
         }
         match &mut self.role {
             RoleState::PreCandidate(votes) if self.hard_state.current_term.next() == campaign_term => {
                 votes.entry(envelope.from).or_insert(granted);
-                let have = granted_in(votes);
+                let have = count_granted(votes);
                 self.report_vote(envelope.from, granted, true, have);
                 self.decide_pre_vote();
             }
@@ -282,11 +293,12 @@ impl Raft {
         self.send_after(candidate, self.hard_state.current_term, Message::RequestVoteReply { granted: true }, after);
     }
 
-    /// A vote of the current term counts until a leader is known, even if this node asks for pre-votes again by now.
+    /// Counts a vote of the current term. Votes count until a leader is known, even if this node
+    /// has since started another pre-vote.
     pub(super) fn on_request_vote_reply(&mut self, envelope: &Envelope, granted: bool) {
         let Some(votes) = &mut self.votes else { return self.ignore(envelope, IgnoreReason::LateAnswer) };
         votes.entry(envelope.from).or_insert(granted);
-        let have = granted_in(votes);
+        let have = count_granted(votes);
         self.report_vote(envelope.from, granted, false, have);
         self.decide_election();
     }
@@ -301,7 +313,7 @@ impl Raft {
         if mutant!(
             "joint_votes_pooled",
             self.members.current().is_majority(|voter| votes.get(&voter) == Some(&true)),
-            granted_in(votes) >= self.members.current().majority()
+            count_granted(votes) >= self.members.current().majority()
         ) {
             self.campaign(false);
         } else if self.members.current().is_majority(|voter| votes.get(&voter) == Some(&false)) {
@@ -314,7 +326,7 @@ impl Raft {
         if mutant!(
             "joint_votes_pooled",
             self.members.current().is_majority(|voter| votes.get(&voter) == Some(&true)),
-            granted_in(votes) >= self.members.current().majority()
+            count_granted(votes) >= self.members.current().majority()
         ) {
             self.become_leader();
         } else if self.is_candidate() && self.members.current().is_majority(|voter| votes.get(&voter) == Some(&false)) {
@@ -325,15 +337,16 @@ impl Raft {
 
     pub(super) fn become_leader(&mut self) {
         let next_index = self.log.last().index.next();
-        // CheckQuorum gives the first answers as much time as the votes took, however long a round trip is.
-        let most = self.options.longest_election_timeout_after(u32::MAX);
-        let first_answers_at = self.now + (self.now - self.campaign.voted_at).min(most);
+        // Give the first heartbeat replies as much extra time as the votes took, so that
+        // CheckQuorum tolerates long round trips.
+        let max_ticks = self.options.longest_election_timeout_after(u32::MAX);
+        let first_replies_at = self.now + (self.now - self.campaign.voted_at).min(max_ticks);
         let progress = self
             .peers()
             .iter()
             .map(|&peer| {
                 let epoch = self.epochs.get(&peer).copied().unwrap_or_default();
-                (peer, Progress::new(epoch, next_index, first_answers_at, &self.limits))
+                (peer, Progress::new(epoch, next_index, first_replies_at, &self.limits))
             })
             .collect();
         let uncommitted_bytes =
@@ -344,7 +357,8 @@ impl Raft {
         self.receiving = None;
         self.role = RoleState::Leader(Box::new(Leader {
             progress,
-            // At once: its answer waits for no disk, and then entries need not wait for that to the no-op.
+            // Send a heartbeat immediately. Its reply does not wait for a disk write, so
+            // replication can start before the no-op is acknowledged.
             heartbeat_at: self.now,
             round: 0,
             reads: read::LeaderReads::default(),
@@ -360,8 +374,8 @@ impl Raft {
         self.end_transfer();
     }
 
-    /// Steps down if no majority has answered within the longest election timeout, or if this node's disk is stalled while a
-    /// majority of the others makes progress.
+    /// Steps down if no majority has replied within the maximum election timeout, or if this node's
+    /// disk is stalled while a majority of the other nodes makes progress.
     pub(super) fn check_quorum(&mut self) {
         let RoleState::Leader(leader) = &self.role else { return };
         let me = self.options.id;
@@ -376,17 +390,17 @@ impl Raft {
         let stalled_after = self.options.disk_stall_ticks.max(2 * self.options.election_timeout_ticks);
         let stalled = self.unsynced.front().is_some_and(|(_, asked_at)| self.now - asked_at > stalled_after);
         let durable: Index = self.log.durable();
-        let others_go_on = self
+        let others_progress = self
             .members
             .current()
             .is_majority(|voter| leader.progress.get(&voter).is_some_and(|peer| peer.counted_match() > durable));
-        if mutant!("lead_with_stalled_disk", stalled && others_go_on, false) {
+        if mutant!("lead_with_stalled_disk", stalled && others_progress, false) {
             self.wait_for_disk = true;
             self.step_down(StepDownReason::DiskStalled, None);
         }
     }
 }
 
-fn granted_in(votes: &Votes) -> usize {
+fn count_granted(votes: &Votes) -> usize {
     votes.values().filter(|granted| **granted).count()
 }

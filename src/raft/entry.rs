@@ -1,7 +1,7 @@
-//! A log entry (paper §5.3), and the hash chain over all entries up to it.
+//! Log entries (paper §5.3) and the hash chain that links them.
 //!
-//! Invariants: entries with the same `chain` have identical log prefixes, so one comparison
-//! verifies Log Matching (Figure 3) and detects corruption.
+//! Entries with the same `chain` have identical log prefixes, so one comparison verifies Log
+//! Matching (Figure 3) and detects corruption.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -32,7 +32,7 @@ impl EntryKind {
 /// One entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Term of the leader that created it.
+    /// The term of the leader that created the entry.
     pub term: Term,
     /// The log index, starting at 1.
     pub index: Index,

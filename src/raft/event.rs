@@ -1,8 +1,7 @@
 //! Events that a node reports, each with its cause.
 //!
-//! `Display` produces the short form used in transcripts and traces.
-//!
-//! Invariants: events report completed actions, never requests.
+//! Events report completed actions, never requests. `Display` produces the short form used in
+//! transcripts and traces.
 
 use std::fmt;
 
@@ -23,7 +22,7 @@ pub enum Cause {
     Message {
         /// Sender of the message.
         from: NodeId,
-        /// Number of the message since the sender's start.
+        /// The message's sequence number since the sender started.
         number: u64,
         /// Kind of the message.
         kind: MessageKind,
@@ -32,7 +31,7 @@ pub enum Cause {
     Client(Ticket),
     /// The disk completed a write.
     Disk {
-        /// Number of the write.
+        /// The sequence number of the completed write.
         number: u64,
     },
     /// The state machine applied entries, or a snapshot was written, read or restored.
@@ -57,7 +56,7 @@ impl fmt::Display for Cause {
 pub struct Event {
     /// The node's term right after the event.
     pub term: Term,
-    /// The input that caused it.
+    /// The input that caused the event.
     pub cause: Cause,
     /// What happened, with the details.
     pub kind: EventKind,
@@ -70,13 +69,13 @@ pub enum StepDownReason {
     HigherTerm,
     /// No majority responded within an election timeout (`CheckQuorum`, thesis 6.2).
     LostQuorum,
-    /// Its disk is stalled while a majority of the others makes progress.
+    /// The leader's disk is stalled while a majority of the other nodes makes progress.
     DiskStalled,
     /// A candidate received a message from the leader of its term (§5.2).
     LeaderExists,
     /// The target of a leadership transfer started its election (thesis 3.10).
     HandedOver,
-    /// It has committed a configuration in which it does not vote (thesis 4.2.2).
+    /// The leader has committed a configuration in which it is not a voter (thesis 4.2.2).
     NotAVoter,
 }
 
@@ -85,7 +84,7 @@ pub enum StepDownReason {
 pub enum VoteRefusal {
     /// The candidate is in a lower term.
     OldTerm,
-    /// The voter has voted for this node in the same term.
+    /// The voter has already voted for the given node in this term.
     AlreadyVoted(NodeId),
     /// The candidate's log is less up to date than the voter's (§5.4.1).
     LogBehind,
@@ -100,21 +99,21 @@ pub enum VoteRefusal {
 /// Why a message had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IgnoreReason {
-    /// Its sender is in a lower term.
+    /// The sender is in a lower term.
     OldTerm,
-    /// Its sender has restarted since.
+    /// The sender has restarted since sending the message.
     OldEpoch,
-    /// A reply to a request that is no longer open.
+    /// The message replies to a request that is no longer outstanding.
     LateAnswer,
-    /// Its sender was removed from the cluster.
+    /// The sender was removed from the cluster.
     NotAMember,
-    /// It claims to be from this node.
+    /// The message names this node as its sender.
     WrongSender,
-    /// It is addressed to another node.
+    /// The message is addressed to another node.
     WrongReceiver,
-    /// Its content is impossible, such as entries with a gap.
+    /// The message is invalid, for example because its entries have a gap.
     Malformed,
-    /// A checksum or the chain of an entry does not match.
+    /// A checksum or an entry's hash chain does not match.
     Corrupt,
     /// The receiver was asked to campaign, but is missing entries or cannot write.
     NotReady,
@@ -123,7 +122,7 @@ pub enum IgnoreReason {
 /// How a leader sends its log to a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProgressMode {
-    /// Searching for the place where the logs agree, with one message at a time.
+    /// The leader searches for the last matching entry, one message at a time.
     Probe,
     /// The logs agree; several messages are in flight at a time.
     Replicate,
@@ -136,7 +135,7 @@ pub enum ProgressMode {
 pub enum EventKind {
     /// The node started.
     Started {
-        /// Number of starts of this node so far.
+        /// The number of times this node has started.
         epoch: Epoch,
         /// Last entry of the log found on disk.
         last: LogPosition,
@@ -159,15 +158,15 @@ pub enum EventKind {
     BecameCandidate,
     /// A candidate or pre-candidate received an answer from a voter.
     VoteCounted {
-        /// The voter.
+        /// The node that replied.
         from: NodeId,
-        /// Whether it granted the vote.
+        /// Whether the voter granted the vote.
         granted: bool,
-        /// Whether it was a pre-vote.
+        /// Whether the reply was to a pre-vote.
         pre: bool,
         /// Votes granted so far.
         have: usize,
-        /// Votes that make a majority.
+        /// The number of votes needed for a majority.
         need: usize,
     },
     /// Won an election (§5.2).
@@ -182,23 +181,23 @@ pub enum EventKind {
         /// Reason for stepping down.
         why: StepDownReason,
     },
-    /// Voted for another node. The vote is durable before the reply leaves.
+    /// Voted for another node. The vote is durable before the reply is sent.
     Voted {
         /// Node that got the vote.
         candidate: NodeId,
     },
     /// Refused a vote or pre-vote.
     VoteRefused {
-        /// Node that asked for it.
+        /// The node that requested the vote.
         candidate: NodeId,
-        /// Whether it was a pre-vote.
+        /// Whether the request was for a pre-vote.
         pre: bool,
         /// Reason for the refusal.
         why: VoteRefusal,
     },
     /// Granted a pre-vote (thesis 9.6).
     PreVoteGranted {
-        /// Node that asked for it.
+        /// The node that requested the pre-vote.
         candidate: NodeId,
     },
     /// Appended entries to the log; they are not durable yet.
@@ -232,49 +231,49 @@ pub enum EventKind {
     },
     /// A follower's log does not match, so the leader tries an earlier index.
     PeerRejected {
-        /// The follower.
+        /// The follower that rejected the entries.
         peer: NodeId,
         /// Next index that the leader will send.
         next: Index,
     },
     /// The leader changed how it sends its log to a follower.
     PeerMode {
-        /// The follower.
+        /// The follower whose replication mode changed.
         peer: NodeId,
         /// The new mode.
         mode: ProgressMode,
     },
     /// A peer has restarted.
     PeerRestarted {
-        /// The peer.
+        /// The peer that restarted.
         peer: NodeId,
-        /// Its new epoch.
+        /// The peer's new epoch.
         epoch: Epoch,
     },
-    /// A follower has less of the log than it had acknowledged.
+    /// A follower has lost entries that it had acknowledged.
     PeerLostData {
-        /// The follower.
+        /// The follower that lost entries.
         peer: NodeId,
-        /// Last index that it had acknowledged.
+        /// The last index that the follower had acknowledged.
         had: Index,
-        /// Last index that it still has.
+        /// The last index that the follower still has.
         has: Index,
     },
     /// A snapshot of this node's state machine is durable.
     SnapshotTaken {
-        /// Last entry that it covers.
+        /// The last entry that the snapshot covers.
         last: LogPosition,
         /// Size of the snapshot.
         size_bytes: u64,
     },
     /// All chunks of a snapshot from the leader have arrived.
     SnapshotReceived {
-        /// Last entry that it covers.
+        /// The last entry that the snapshot covers.
         last: LogPosition,
     },
     /// A received snapshot replaced the log and the state machine (§7).
     SnapshotInstalled {
-        /// Last entry that it covers.
+        /// The last entry that the snapshot covers.
         last: LogPosition,
     },
     /// Removed entries that a snapshot covers.
@@ -292,7 +291,7 @@ pub enum EventKind {
         from: NodeId,
         /// Kind of the message.
         message: MessageKind,
-        /// The reason it was ignored.
+        /// The reason the message was ignored.
         why: IgnoreReason,
     },
     /// This node halted because it detected a safety violation by another node.
@@ -300,9 +299,10 @@ pub enum EventKind {
         /// The violated safety property and the evidence.
         evidence: String,
     },
-    /// The file of this node's newest snapshot is damaged or gone, so a new one is taken at once.
+    /// This node's latest snapshot file is corrupt or missing, so a new snapshot is taken
+    /// immediately.
     SnapshotDamaged {
-        /// Last entry that it covers.
+        /// The last entry that the damaged snapshot covers.
         last: LogPosition,
     },
     /// A new configuration is active on this node. It may not be committed yet.
@@ -312,7 +312,7 @@ pub enum EventKind {
     },
     /// This node was permanently removed from the cluster.
     Removed {
-        /// Index of a committed configuration without it.
+        /// The index of a committed configuration that excludes this node.
         index: Index,
     },
     /// This node's state machine differs from its leader's. A majority decides who is wrong.

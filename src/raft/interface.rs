@@ -1,6 +1,6 @@
 //! The inputs and effects of the core, as plain data.
 //!
-//! Invariants: the core interacts with its environment only through [`Input`] and [`Effects`].
+//! The core interacts with its environment only through [`Input`] and [`Effects`].
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,8 @@ use super::transfer::TransferError;
 use super::types::{Digest, Epoch, HardState, Index, LogPosition, NodeId, SyncPoint, Ticket, Ticks};
 use super::versions::VERSION;
 
-/// How often the range of election timeouts doubles at most: to 5 s with the default options.
+/// The maximum number of times that the election timeout range doubles. With the default options,
+/// this caps the timeout at 5 s.
 const DOUBLINGS_MAX: u32 = 5;
 
 /// Settings of a node. The defaults are for ticks of 10 ms: heartbeats every 50 ms, election
@@ -76,8 +77,8 @@ pub struct Options {
     pub snapshot_bytes: u64,
     /// Number of entries retained after compaction for lagging followers, capped at 32 MiB.
     pub keep_entries: u64,
-    /// Bytes of applied entries that stay in memory once a snapshot is more than four times as
-    /// large. A leader keeps more while a follower lacks them.
+    /// Bytes of applied entries to keep in memory once the snapshot is more than four times this
+    /// size. A leader also keeps any entries that a follower still needs.
     pub keep_in_memory_bytes: u64,
     /// Maximum bytes of entries passed to the state machine per batch.
     pub apply_bytes_max: u64,
@@ -136,7 +137,7 @@ impl Options {
 pub struct Base {
     /// Index and term of the last removed entry; zero if there is none.
     pub position: LogPosition,
-    /// Hash chain of the log up to and including it.
+    /// The hash chain of the log up to and including `position`.
     pub chain: Digest,
 }
 
@@ -169,7 +170,7 @@ impl Recovered {
     }
 }
 
-/// A client's command that is to be appended to the log.
+/// A client's command to append to the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
     /// Identifies the request in [`Effects::replies`].
@@ -220,8 +221,8 @@ pub enum Input {
     Versions(BTreeMap<NodeId, u16>),
     /// The disk has made this write, and all before it, durable.
     Persisted(SyncPoint),
-    /// The state machine has applied entries. For each, in order: its index, and the digest of the
-    /// state after it.
+    /// The state machine has applied entries. Lists each entry's index and the resulting state
+    /// digest, in order.
     Applied(Vec<(Index, Digest)>),
     /// A snapshot of the state machine is durable in its file.
     SnapshotTaken(SnapshotMeta),
@@ -231,7 +232,7 @@ pub enum Input {
     ChunkRead {
         /// Last entry of the snapshot.
         last: LogPosition,
-        /// Follower that needs it.
+        /// The follower that the chunk is for.
         to: NodeId,
         /// Offset of the chunk in the snapshot, in bytes.
         offset: u64,
@@ -274,8 +275,8 @@ pub struct Persist {
     pub snapshot: Option<PersistSnapshot>,
     /// Last entry to remove from the start of the log; the snapshot covers it.
     pub compact_to: Option<Base>,
-    /// Parts of a snapshot from a leader, in order, for its file. They need not survive a crash
-    /// before the snapshot is recorded.
+    /// Chunks of a snapshot from the leader, to write to the snapshot file in order. They need not
+    /// survive a crash until the snapshot is recorded.
     pub pieces: Vec<SnapshotPiece>,
 }
 
@@ -286,7 +287,7 @@ pub struct SnapshotPiece {
     pub last: LogPosition,
     /// The byte offset in the body. Zero starts a new body, and any other offset continues it.
     pub offset: u64,
-    /// The bytes.
+    /// The contents of this part of the snapshot.
     pub bytes: Bytes,
 }
 
@@ -300,7 +301,8 @@ pub struct PersistSnapshot {
     pub discard_log: bool,
 }
 
-/// Longest command in bytes, with what its session adds. An entry travels as one message, which must fit into a frame on the wire.
+/// The maximum size of a command in bytes, including its session header. An entry is sent in a
+/// single message, which must fit in one wire frame.
 #[doc(hidden)]
 pub const COMMAND_BYTES_MAX: usize = 4 << 20;
 
@@ -321,12 +323,12 @@ pub enum Outcome {
     Unread,
     /// The command was not appended because it exceeds 4 MiB.
     TooLong {
-        /// Its length in bytes.
+        /// The command's length in bytes.
         bytes: usize,
     },
     /// The command was not appended because the commit or apply backlog is too large.
     Busy {
-        /// Bytes in the leader's log that are uncommitted, or that it has not applied.
+        /// Bytes in the leader's log that are not yet committed or not yet applied.
         uncommitted_bytes: u64,
     },
     /// A read of the state machine is linearizable now. Holds the applied index.
@@ -364,11 +366,11 @@ pub struct Effects {
 pub struct SnapshotRequest {
     /// The last applied entry.
     pub last: LogPosition,
-    /// Hash chain of the log up to and including that entry.
+    /// The hash chain of the log up to and including `last`.
     pub chain: Digest,
-    /// The members at that entry.
+    /// The configuration as of `last`.
     pub configuration: Configuration,
-    /// Cluster time of that entry in microseconds.
+    /// The timestamp of the entry at `last`, in microseconds of cluster time.
     pub proposed_at_us: u64,
 }
 
@@ -377,7 +379,7 @@ pub struct SnapshotRequest {
 pub struct ChunkRequest {
     /// Metadata of the snapshot.
     pub meta: SnapshotMeta,
-    /// Follower that needs it.
+    /// The follower that the chunk is for.
     pub to: NodeId,
     /// Offset in the snapshot, in bytes.
     pub offset: u64,

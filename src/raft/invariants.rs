@@ -1,13 +1,13 @@
-//! Assertions on one node after every step (paper Figures 2 and 3). They are also active in release builds.
+//! Assertions checked on a node after every step (paper Figures 2 and 3), also in release builds.
 //!
-//! Kept true: an assertion fails only because of a bug in this program, and stops the node.
-//! Not here: rules that other nodes break, which are events (`EventKind::Violated`).
+//! A failed assertion means a bug in this crate, and stops the node. Violations by other nodes are
+//! reported as `EventKind::Violated` instead.
 
 use super::event::ProgressMode;
 use super::types::{Index, LogPosition, NodeId, Term};
 use super::{Raft, RoleState};
 
-/// Values before a step that must not fall in it.
+/// The state before a step, used to check that the step does not move it backwards.
 pub(super) struct Before {
     term: Term,
     voted_for: Option<NodeId>,
@@ -70,7 +70,8 @@ pub(super) fn check(raft: &Raft, before: &Before) {
         assert!(raft.log.has(end), "a leader removed or changed its own entry {end} (Leader Append-Only)");
     }
     for (peer, progress) in &leader.progress {
-        let (matched, next) = (progress.match_index, progress.next_index);
+        let matched = progress.match_index;
+        let next = progress.next_index;
         assert!(matched < next, "{peer}: match {matched} is not below next {next}");
         assert!(next <= last.index.next(), "{peer}: next {next} is beyond the log's end {last}");
         assert!(

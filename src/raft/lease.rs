@@ -1,14 +1,16 @@
-//! Lease reads (thesis 6.4.1): a leader that a majority has just answered reads without asking again.
+//! Lease reads (thesis 6.4.1), which let a leader serve reads without a heartbeat round.
 //!
-//! A voter that hears its leader gives no other candidate a vote for one shortest election timeout, and one that has just
-//! started waits as long, because it may have heard a leader before. So nobody else can be elected for that time after a
-//! round of heartbeats was *sent* that a majority has answered: the lease. It is shorter by what clocks may differ.
+//! After a message from its leader, a voter refuses other candidates for the minimum election
+//! timeout. A restarted voter waits equally long, because it may have received such a message
+//! before the restart. So once a majority acknowledges a heartbeat round, no other leader can be
+//! elected for that long after the round was *sent*. The lease is that period, shortened by the
+//! allowed clock drift.
 //!
-//! One look at the clock is enough: a read is asked for before the look, and sees at least what was committed then.
+//! Checking the clock once per read is enough: the read arrived before the check, and sees at least
+//! the entries committed at that time.
 //!
-//! Kept true: while clocks stay within [`Options::clock_drift_permille`], no two nodes hold a lease at once, nor one a
-//! lease while another commits.
-//! Not here: what voters refuse (`election.rs`), reads by a round of heartbeats (`read.rs`).
+//! As long as drift stays within [`Options::clock_drift_permille`], no node holds a lease while
+//! another node holds one or commits entries.
 //!
 //! [`Options::clock_drift_permille`]: super::Options::clock_drift_permille
 
@@ -18,18 +20,20 @@ use super::types::{HardState, TICK_US, Term, Ticket, Ticks};
 use super::{Options, Raft, Remembered, RoleState};
 use crate::util::mutants::mutant;
 
-/// What a leader's lease depends on.
+/// The state from which a leader computes its lease.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lease {
-    /// The newest rounds of heartbeats, without gaps: number, and cluster time in microseconds when it was sent.
+    /// The number and send time (cluster microseconds) of each recent heartbeat round, without
+    /// gaps.
     sent: VecDeque<(u64, u64)>,
-    /// Another node was told to campaign. It may do so at any later time, and voters do not protect this leader from it.
+    /// Whether the leader has sent `TimeoutNow`. The target may campaign at any later time and
+    /// voters will not refuse it, so the lease is void for the rest of the term.
     given_up: bool,
 }
 
 impl Lease {
-    /// A round of heartbeats is sent. Those before `useful_from_us` are forgotten.
-    pub(super) fn sent(&mut self, round: u64, now_us: u64, useful_from_us: u64) {
+    /// Records a heartbeat round, and drops the rounds sent before `useful_from_us`.
+    pub(super) fn record_round(&mut self, round: u64, now_us: u64, useful_from_us: u64) {
         while self.sent.front().is_some_and(|(_, sent_at_us)| *sent_at_us < useful_from_us) {
             self.sent.pop_front();
         }
@@ -38,21 +42,23 @@ impl Lease {
 
     fn sent_at_us(&self, round: u64) -> Option<u64> {
         let (first, _) = self.sent.front()?;
-        let place = usize::try_from(round.checked_sub(*first)?).ok()?;
-        self.sent.get(place).map(|(_, sent_at_us)| *sent_at_us)
+        let position = usize::try_from(round.checked_sub(*first)?).ok()?;
+        self.sent.get(position).map(|(_, sent_at_us)| *sent_at_us)
     }
 }
 
-/// The tick from which on a node that starts may vote for others. Before, it may have promised a leader to protect it.
+/// Returns the first tick at which a restarted node may vote. Until then, a lease that it granted
+/// before the restart may still be valid.
 pub(super) fn votes_from(options: &Options, recovered: HardState, remembered: Remembered) -> Ticks {
     let before = mutant!("shorter_timeout_forgets_lease", remembered.lease_ticks, 0);
     let promised = before.max(if options.leases { options.election_timeout_ticks } else { 0 });
-    // One tick more, because the first may be almost over.
+    // Add one tick, because the first tick may be almost over.
     if promised > 0 && recovered.current_term > Term::ZERO { promised + 1 } else { 0 }
 }
 
 impl Raft {
-    /// How long a lease lasts, in microseconds. Voters count in ticks, of which the first may be almost over.
+    /// Returns the lease duration in microseconds. One tick is subtracted, because voters count in
+    /// ticks and their first tick may be almost over.
     pub(super) fn lease_us(&self) -> u64 {
         let promised_us = mutant!(
             "lease_of_longest_timeout",
@@ -77,15 +83,15 @@ impl Raft {
             return None;
         }
         let me = self.options.id;
-        let answered = |voter| {
+        let acked_round = |voter| {
             if voter == me { leader.round } else { leader.progress.get(&voter).map_or(0, |progress| progress.round) }
         };
-        let round = self.members.current().reached_by_majority(answered);
+        let round = self.members.current().reached_by_majority(acked_round);
         let from_us = mutant!("lease_from_reply", leader.lease.sent_at_us(round)?, self.clock.now_us);
         Some(from_us + self.lease_us()).filter(|until_us| *until_us > self.clock.now_us)
     }
 
-    /// A client wants to read, and trusts the clocks. Without a lease its read is like every other.
+    /// Serves a read from the leader's lease, or falls back to ReadIndex if there is no lease.
     pub(super) fn on_lease_read(&mut self, ticket: Ticket) {
         let is_full = mutant!("unbounded_lease_reads", self.pending_reads() >= self.limits.reads_waiting, false);
         if is_full
@@ -98,7 +104,7 @@ impl Raft {
         self.answer_ready_reads();
     }
 
-    /// The number of rounds whose time a leader keeps.
+    /// Returns the number of heartbeat rounds whose send time the leader is tracking.
     pub(crate) fn lease_rounds_kept(&self) -> usize {
         if let RoleState::Leader(leader) = &self.role { leader.lease.sent.len() } else { 0 }
     }

@@ -1,24 +1,27 @@
 //! Limits that are the same in every cluster.
 //!
-//! Real clusters reach them only under heavy load or with a large state. The simulator lowers them, so that its small clusters
-//! reach them too.
+//! Real clusters reach these limits only under heavy load or with a large state. The simulator
+//! lowers them so that its small clusters reach them too.
 
 use super::Raft;
 use super::read::READS_WAITING_MAX;
 use super::types::Ticks;
 
-/// The limits that [`Options`](super::Options) does not have.
+/// Limits that cannot be configured through [`Options`](super::Options).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FixedLimits {
-    /// Most waiting reads of a node's own clients, and most waiting reads in a leader.
+    /// The maximum number of pending reads, applied separately to local clients and to a leader's
+    /// queue.
     pub(crate) reads_waiting: usize,
-    /// Most digests of the state machine that are kept.
+    /// The maximum number of state machine digests to keep.
     pub(crate) digests: usize,
-    /// Bounds `keep_entries`: the log is in memory, and a few thousand large commands are gigabytes.
+    /// The maximum size of the entries retained by `keep_entries`. The log is in memory, and a few
+    /// thousand large commands would take gigabytes.
     pub(crate) keep_bytes: u64,
-    /// After a larger snapshot, the next one also waits for the log to grow by a quarter of its size.
+    /// If a snapshot exceeds this size, the next one also waits until the log has grown by a
+    /// quarter of the snapshot's size.
     pub(crate) large_snapshot_bytes: u64,
-    /// Bytes that may always be in flight to a follower.
+    /// The minimum size of a follower's flow control window.
     pub(crate) flow_bytes_min: u64,
     /// A promotion is refused when its learners make no progress for this long.
     pub(crate) promotion_stall_ticks: Ticks,
@@ -38,7 +41,7 @@ impl FixedLimits {
 }
 
 impl Raft {
-    /// The same node with other limits. To be called before its first step.
+    /// Overrides the limits. Must be called before the first step.
     pub(crate) fn with_limits(self, limits: FixedLimits) -> Self {
         Self { limits, ..self }
     }

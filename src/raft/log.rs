@@ -1,17 +1,18 @@
-//! The log since the last snapshot (paper §5.3, §7), in memory.
+//! The in-memory log since the last snapshot (paper §5.3, §7).
 //!
-//! It keeps entries in the batches in which they came: a message on a follower, the proposals of a turn on a leader. Whoever asks
-//! for entries of one batch shares it.
+//! Entries are stored in the batches in which they arrived: one per message on a follower, and one
+//! per group of proposals on a leader. Reading entries from a single batch shares it without
+//! copying.
 //!
-//! Applied entries can be evicted: they stay on disk, and the protocol treats them as compacted.
+//! Applied entries can be evicted from memory. They stay on disk, but the protocol treats them as
+//! compacted.
 //!
-//! The log tracks which entries are new, which are in a disk write, and which are durable. Writes are numbered. An
-//! entry is durable when its own write is complete, so the late completion of an earlier write cannot make an
-//! overwritten suffix durable.
+//! The log tracks which entries are unwritten, being written, and durable. Writes are numbered, and
+//! an entry is durable only when its own write completes. So the late completion of an earlier
+//! write cannot mark an overwritten suffix as durable.
 //!
-//! Kept true: indexes have no gaps, terms do not fall, and every entry continues the chain; truncation never removes an
-//! entry at or below the commit index.
-//! Not here: which entries are committed (`commit.rs`), when to compact (`snapshot.rs`).
+//! Indexes have no gaps, terms never decrease, and every entry extends the hash chain. Truncation
+//! never removes a committed entry.
 
 use std::collections::VecDeque;
 
@@ -23,7 +24,8 @@ use super::types::{Digest, Index, LogPosition, Term};
 use super::versions::version_of;
 use crate::util::mutants::mutant;
 
-/// Compacted entries that are freed at once, and then with each tick; a batch is freed whole.
+/// The number of compacted entries to free per compaction and per tick, rounded up to whole
+/// batches.
 const FREED_AT_ONCE: usize = 256;
 
 /// A write that is not durable yet, with the last index of the log after it.
@@ -37,19 +39,19 @@ struct PendingWrite {
 pub(super) struct Log {
     /// The entry before the first one in memory.
     base: Base,
-    /// The first entry on disk.
+    /// The index of the first entry on disk.
     first_index: Index,
-    /// The entries in memory. No batch is empty; each has its first index beside it, for the search.
+    /// The entries in memory, as non-empty batches keyed by their first index for binary search.
     batches: VecDeque<(Index, Batch)>,
-    /// The entries after those: a leader's newest, which nobody has asked for yet.
+    /// A leader's newest entries, which follow `batches` and have not been put in a batch yet.
     open: Vec<Entry>,
-    /// First index of each term, so that the search for a conflict hint need not walk through the entries.
+    /// The first index of each term, so that finding a conflict hint does not scan the entries.
     terms: Vec<TermRun>,
-    /// Size of the entries in memory.
+    /// The total size of the entries in memory.
     bytes: u64,
-    /// Lowest index that has changed since the last write.
+    /// The lowest index that has changed since the last disk write.
     changed_from: Option<Index>,
-    /// Whether entries of an earlier write have been removed since the last write.
+    /// Whether the next disk write must truncate entries from an earlier write.
     truncated: bool,
     pending: VecDeque<PendingWrite>,
     durable: Index,
@@ -58,7 +60,7 @@ pub(super) struct Log {
 }
 
 impl Log {
-    /// A log that was read from disk, so all of it is durable.
+    /// Creates a log from entries read from disk, all of which are durable.
     pub(super) fn recovered(base: Base, entries: Vec<Entry>) -> Self {
         let mut log = Self {
             base,
@@ -86,12 +88,12 @@ impl Log {
         self.base
     }
 
-    /// The base that the log has if it begins after `index`.
+    /// Returns the base that the log would have if it were compacted up to `index`.
     pub(super) fn base_at(&self, index: Index) -> Option<Base> {
         Some(Base { position: LogPosition { index, term: self.term_at(index)? }, chain: self.chain_at(index)? })
     }
 
-    /// The first entry on disk, evicted or not.
+    /// Returns the index of the first entry on disk, which may have been evicted from memory.
     pub(super) fn first_index(&self) -> Index {
         self.first_index
     }
@@ -116,20 +118,22 @@ impl Log {
         self.bytes
     }
 
-    /// The version that it takes to read its entries.
+    /// Returns the minimum version required to read the entries in memory.
     pub(super) fn version(&self) -> u16 {
         version_of(self.entries_from(Index::ZERO))
     }
 
-    /// Size of the entries after `after` and up to `last`.
+    /// Returns the total size of the entries after `after`, up to and including `last`.
     pub(super) fn bytes_between(&self, after: Index, last: Index) -> u64 {
         let count = last.0.saturating_sub(after.0) as usize;
         self.entries_from(after.next()).take(count).map(Entry::cost_bytes).sum()
     }
 
-    /// The lowest index after which the entries up to `last` are within both limits.
+    /// Returns the index just before the longest run of entries that ends at `last` and fits both
+    /// limits.
     pub(super) fn before_tail(&self, last: Index, entries_max: u64, bytes_max: u64) -> Index {
-        let (mut index, mut bytes) = (last, 0);
+        let mut index = last;
+        let mut bytes = 0;
         while let Some(entry) = self.get(index).filter(|_| last.0 - index.0 < entries_max) {
             bytes += entry.cost_bytes();
             if bytes > bytes_max {
@@ -148,35 +152,36 @@ impl Log {
         &self.terms
     }
 
-    /// The last batch that does not begin after `index`: its place, and how far `index` is from its beginning.
+    /// Finds the last batch that starts at or before `index`. Returns the batch's position and the
+    /// offset of `index` from the batch's start.
     fn locate(&self, index: Index) -> Option<(usize, usize)> {
         let is_before = |(first, _): &(Index, Batch)| *first <= index;
-        // Nearly always it is the newest.
+        // Most lookups hit the newest batch.
         let count =
             if is_before(self.batches.back()?) { self.batches.len() } else { self.batches.partition_point(is_before) };
-        let place = count.checked_sub(1)?;
-        Some((place, (index.0 - self.batches[place].0.0) as usize))
+        let slot = count.checked_sub(1)?;
+        Some((slot, (index.0 - self.batches[slot].0.0) as usize))
     }
 
     pub(super) fn get(&self, index: Index) -> Option<&Entry> {
         if let Some(offset) = self.open.first().and_then(|first| index.0.checked_sub(first.index.0)) {
             return self.open.get(offset as usize);
         }
-        let (place, offset) = self.locate(index)?;
-        self.batches[place].1.get(offset)
+        let (slot, offset) = self.locate(index)?;
+        self.batches[slot].1.get(offset)
     }
 
-    /// The entries in memory that are not before `from`.
+    /// Iterates over the entries in memory, starting at index `from`.
     fn entries_from(&self, from: Index) -> impl Iterator<Item = &Entry> {
-        let place = self.locate(from).map_or(0, |(place, _)| place);
-        let parts = self.batches.range(place..).map(|(_, batch)| &**batch).chain([&*self.open]);
+        let slot = self.locate(from).map_or(0, |(slot, _)| slot);
+        let parts = self.batches.range(slot..).map(|(_, batch)| &**batch).chain([&*self.open]);
         parts.flat_map(move |part| {
             let before = part.first().map_or(0, |first| from.0.saturating_sub(first.index.0));
             part.get(before as usize..).unwrap_or_default()
         })
     }
 
-    /// Term of the entry at `index`, or of the base.
+    /// Returns the term of the entry at `index`, which may be the base.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.position.index {
             return Some(self.base.position.term);
@@ -191,18 +196,19 @@ impl Log {
         self.get(index).map(|entry| entry.chain)
     }
 
-    /// Whether the log has the entry at this index and term.
+    /// Returns whether the log contains an entry with the given index and term.
     pub(super) fn has(&self, position: LogPosition) -> bool {
         self.term_at(position.index) == Some(position.term)
     }
 
-    /// The last entry at or below `index` whose term is at most `term`, for conflict hints (§5.3).
+    /// Returns the last entry at or below `index` whose term is at most `term`, for conflict hints
+    /// (§5.3).
     pub(super) fn last_at_most(&self, index: Index, term: Term) -> LogPosition {
         let index = index.min(self.last().index);
         if index <= self.base.position.index {
             return self.base.position;
         }
-        // Terms do not fall, so the runs with a term of at most `term` are a prefix.
+        // Terms never decrease, so the runs with a term of at most `term` form a prefix.
         let runs = self.terms.partition_point(|run| run.term <= term && run.first <= index);
         if runs == 0 {
             return self.base.position;
@@ -214,7 +220,8 @@ impl Log {
         LogPosition { index: end, term: self.terms[runs - 1].term }
     }
 
-    /// The last entry before the first that does not continue the chain; `None` if all do.
+    /// Returns the last entry before the first break in the hash chain, or `None` if the chain is
+    /// unbroken.
     pub(super) fn last_sound(&self) -> Option<LogPosition> {
         let mut last = self.base;
         for entry in self.entries_from(Index::ZERO) {
@@ -226,7 +233,8 @@ impl Log {
         None
     }
 
-    /// Puts an entry in its place in memory, if it is the one that is there, and continues the chain.
+    /// Overwrites the in-memory copy of `entry`, provided that its index and term match and it
+    /// extends the hash chain.
     pub(super) fn mend(&mut self, entry: &Entry) {
         let fits = self.has(entry.position())
             && self.chain_at(entry.index.previous()).is_some_and(|before| entry.continues(before));
@@ -235,12 +243,13 @@ impl Log {
         }
     }
 
-    /// Corrects the chain at `index` in memory.
+    /// Overwrites the chain hash of the in-memory entry at `index`.
     pub(super) fn mend_chain(&mut self, index: Index, chain: Digest) {
         self.change(index, |entry| entry.chain = chain);
     }
 
-    /// Changes the entry at `index`, if it is in memory. Whoever shares its batch keeps the old one.
+    /// Modifies the entry at `index`, if it is in memory. The batch is copied, so existing clones
+    /// of the batch are unaffected.
     fn change(&mut self, index: Index, change: impl FnOnce(&mut Entry)) {
         let Some(old) = self.get(index).cloned() else { return };
         let mut new = old.clone();
@@ -250,46 +259,49 @@ impl Log {
         }
         self.bytes = self.bytes + new.cost_bytes() - old.cost_bytes();
         self.close_batch();
-        let (place, offset) = self.locate(index).expect("the entry is in memory");
-        let mut entries = self.batches[place].1.to_vec();
+        let (slot, offset) = self.locate(index).expect("the entry is in memory");
+        let mut entries = self.batches[slot].1.to_vec();
         entries[offset] = new;
-        self.batches[place].1 = entries.into();
+        self.batches[slot].1 = entries.into();
     }
 
-    /// Entries from `from` on, within both limits. The first entry is included even if it exceeds `bytes_max`.
+    /// Returns the entries starting at `from`, within both limits. The first entry is included even
+    /// if it exceeds `bytes_max`.
     pub(super) fn slice(&mut self, from: Index, entries_max: usize, bytes_max: u64) -> Batch {
         self.close_batch();
-        let Some((place, offset)) = self.locate(from) else { return Batch::default() };
+        let Some((slot, offset)) = self.locate(from) else { return Batch::default() };
         let mut bytes = 0;
         let fitting = self.entries_from(from).take(entries_max).take_while(|entry| {
             let is_first = bytes == 0;
             bytes += entry.cost_bytes();
             is_first || bytes <= bytes_max
         });
-        let (count, batch) = (fitting.count(), &self.batches[place].1);
+        let count = fitting.count();
+        let batch = &self.batches[slot].1;
         if offset + count <= batch.len() {
             return batch.slice(offset..offset + count);
         }
         // A range has an exact length, so this allocates only once.
         let mut entries = self.entries_from(from);
-        (0..count).map(|_| entries.next().expect("they were just counted").clone()).collect()
+        (0..count).map(|_| entries.next().expect("the log should have `count` entries").clone()).collect()
     }
 
-    /// Appends an entry of this leader.
+    /// Appends an entry that this node created as leader.
     pub(super) fn append(&mut self, entry: Entry) {
         debug_assert!(entry.continues(self.last_chain()), "{} does not continue the chain", entry.position());
         self.admit(std::slice::from_ref(&entry));
         self.open.push(entry);
     }
 
-    /// Appends entries whose chain the caller has checked.
+    /// Appends entries whose hash chain the caller has verified.
     pub(super) fn append_batch(&mut self, batch: Batch) {
         self.close_batch();
         self.admit(&batch);
         self.push_batch(batch);
     }
 
-    /// Checks and counts entries that are about to be appended.
+    /// Validates entries that are about to be appended, and updates the term runs, size and change
+    /// tracking.
     fn admit(&mut self, entries: &[Entry]) {
         let mut last = self.last();
         for entry in entries {
@@ -304,7 +316,7 @@ impl Log {
         }
     }
 
-    /// Makes a batch of the newest entries, so that they can be shared.
+    /// Moves the `open` entries into a batch, so that they can be shared.
     fn close_batch(&mut self) {
         if !self.open.is_empty() {
             let batch = self.open.drain(..).collect();
@@ -315,13 +327,14 @@ impl Log {
     fn push_batch(&mut self, batch: Batch) {
         let Some(first) = batch.first().map(|entry| entry.index) else { return };
         self.free(batch.len());
-        // Within one process, a follower gets parts of its leader's batches.
+        // With an in-process transport, a follower receives slices of the leader's batches, which
+        // can be joined again.
         if !self.batches.back_mut().is_some_and(|(_, newest)| newest.rejoin(&batch)) {
             self.batches.push_back((first, batch));
         }
     }
 
-    /// Frees at least so many compacted entries, if there are so many.
+    /// Frees at least `count` compacted entries, or all of them if there are fewer.
     fn free(&mut self, mut count: usize) {
         while count > 0
             && let Some(batch) = self.unfreed.pop_front()
@@ -330,7 +343,7 @@ impl Log {
         }
     }
 
-    /// Frees some of what was compacted.
+    /// Frees a bounded number of compacted entries.
     pub(super) fn free_some(&mut self) {
         self.free(FREED_AT_ONCE);
         if self.unfreed.is_empty() {
@@ -338,15 +351,15 @@ impl Log {
         }
     }
 
-    /// Removes the entries from `from` on. Returns the last removed index.
+    /// Removes the entries at and after index `from`. Returns the last removed index.
     pub(super) fn truncate(&mut self, from: Index, commit: Index) -> Index {
         assert!(from > commit, "entry {from} is committed ({commit}) and cannot be removed");
         let last = self.last().index;
         self.close_batch();
-        let (place, keep) = self.locate(from).expect("what is removed lies above the compaction boundary");
+        let (slot, keep) = self.locate(from).expect("what is removed lies above the compaction boundary");
         self.bytes -= self.bytes_between(from.previous(), last);
-        let kept = self.batches[place].1.slice(0..keep);
-        self.batches.truncate(place);
+        let kept = self.batches[slot].1.slice(0..keep);
+        self.batches.truncate(slot);
         self.push_batch(kept);
         self.terms.truncate(self.terms.partition_point(|run| run.first < from));
         let end = from.previous();
@@ -362,7 +375,8 @@ impl Log {
         last
     }
 
-    /// Evicts entries up to `last` at most, until those up to `applied` have no more than `bytes_max`.
+    /// Evicts the oldest entries until the applied entries in memory total at most `bytes_max`.
+    /// Never evicts entries after `last`.
     pub(super) fn evict(&mut self, last: Index, applied: Index, bytes_max: u64) {
         if self.bytes > bytes_max && last > self.base.position.index {
             let bytes_max = bytes_max + self.bytes_between(applied, self.last().index);
@@ -375,14 +389,15 @@ impl Log {
             if let Some(to) = evicted.last().map(|entry| entry.index) {
                 self.evict_to(to);
             }
-            // A queue goes round all its room, so that is in memory however few batches it has.
+            // A ring buffer eventually touches its whole capacity, so unused capacity stays
+            // resident.
             if self.batches.capacity() > 4 * self.batches.len() {
                 self.batches.shrink_to(2 * self.batches.len());
             }
         }
     }
 
-    /// Evicts the entries up to and including `to`, if that is in memory.
+    /// Evicts the entries up to and including `to`. Does nothing if `to` is not in memory.
     fn evict_to(&mut self, to: Index) {
         let Some(base) = self.base_at(to) else { return };
         self.close_batch();
@@ -414,12 +429,13 @@ impl Log {
         }
     }
 
-    /// Replaces the whole log by an empty one after `base`, which is durable.
+    /// Replaces the log with an empty one that starts after `base`. The base must be durable.
     pub(super) fn reset(&mut self, base: Base) {
         *self = Self::recovered(base, Vec::new());
     }
 
-    /// The changes for write `number`: first index to remove from the disk, and entries to append.
+    /// Takes the changes for disk write `number`: the index to truncate from, and the entries to
+    /// append.
     pub(super) fn take_changes(&mut self, number: u64) -> (Option<Index>, Batch) {
         let Some(from) = self.changed_from.take() else { return (None, Batch::default()) };
         let entries = self.slice(from, usize::MAX, u64::MAX);
@@ -432,15 +448,16 @@ impl Log {
         self.changed_from.is_some()
     }
 
-    /// All writes up to `number` are durable.
+    /// Marks all writes up to and including `number` as durable.
     pub(super) fn persisted(&mut self, number: u64) {
         while self.pending.front().is_some_and(|write| write.number <= number) {
-            let write = self.pending.pop_front().expect("the front was just looked at");
+            let write = self.pending.pop_front().expect("the queue should not be empty");
             self.durable = self.durable.max(write.last);
         }
     }
 
-    /// Number of the write that makes `index` durable; `None` if it is durable, or not part of a write yet.
+    /// Returns the number of the write that will make `index` durable, or `None` if the entry is
+    /// already durable or not yet part of a write.
     pub(super) fn durable_after(&self, index: Index) -> Option<u64> {
         if index <= self.durable {
             return None;
@@ -450,7 +467,8 @@ impl Log {
 }
 
 impl super::Raft {
-    /// Flips a bit of the last entry in memory; false if there is none. The simulator checks that this is noticed.
+    /// Flips a bit in the last in-memory entry, so that the simulator can check that corruption is
+    /// detected. Returns `false` if there is no such entry.
     pub(crate) fn damage_log(&mut self) -> bool {
         let last = self.log.last_entry().map(|entry| entry.index);
         last.map(|index| self.log.change(index, |entry| entry.chain.0 ^= 1)).is_some()
@@ -463,9 +481,10 @@ mod tests {
     use crate::raft::EntryKind;
     use crate::raft::rng::Rng;
 
-    /// Entries that continue the log.
+    /// Returns four random entries that extend `log`.
     fn next_entries(log: &Log, rng: &mut Rng) -> Vec<Entry> {
-        let (mut last, mut chain) = (log.last(), log.last_chain());
+        let mut last = log.last();
+        let mut chain = log.last_chain();
         let entry = |_| {
             last = LogPosition::new(last.index.0 + 1, last.term.0 + rng.below(2));
             let entry = Entry::chained(chain, last, EntryKind::Command, 0, vec![7; last.index.0 as usize % 9].into());
@@ -475,18 +494,19 @@ mod tests {
         (0..4).map(entry).collect()
     }
 
-    /// Changes a log and a list in the same random way.
+    /// Applies the same random operation to `log` and to `list`, its reference model.
     fn change_both(log: &mut Log, list: &mut Vec<Entry>, rng: &mut Rng) {
-        let (new, cut) = (next_entries(log, rng), rng.below(5) as usize);
-        let place = rng.below(list.len().max(1) as u64) as usize;
-        match (rng.below(7), list.get(place).map(|entry| entry.index)) {
+        let new = next_entries(log, rng);
+        let cut = rng.below(5) as usize;
+        let slot = rng.below(list.len().max(1) as u64) as usize;
+        match (rng.below(7), list.get(slot).map(|entry| entry.index)) {
             (0, Some(index)) => {
                 log.truncate(index, Index::ZERO);
-                list.truncate(place);
+                list.truncate(slot);
             }
             (1, Some(index)) => {
                 log.compact(index);
-                list.drain(..=place);
+                list.drain(..=slot);
             }
             (2, Some(index)) => {
                 let bytes_max = rng.below(300);
@@ -498,8 +518,8 @@ mod tests {
             (3, Some(index)) => {
                 let shared = log.slice(index, 1, 0);
                 log.mend_chain(index, Digest(5));
-                assert_eq!(shared[0], list[place], "what was handed out stays as it was");
-                list[place].chain = Digest(5);
+                assert_eq!(shared[0], list[slot], "an existing slice should not change");
+                list[slot].chain = Digest(5);
             }
             (4, _) => {
                 list.extend_from_slice(&new[..cut]);
@@ -519,23 +539,25 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_a_list_of_entries_wherever_its_batches_end() {
+    fn log_matches_vec_model() {
         for seed in 0..100 {
-            let (mut log, mut list, mut rng) =
-                (Log::recovered(Base::default(), Vec::new()), Vec::new(), Rng::new(seed));
+            let mut log = Log::recovered(Base::default(), Vec::new());
+            let mut list = Vec::new();
+            let mut rng = Rng::new(seed);
             for _ in 0..60 {
                 change_both(&mut log, &mut list, &mut rng);
                 let base = log.base().position.index;
                 let got: Vec<_> = (0..log.last().index.0 + 3).filter_map(|index| log.get(Index(index))).collect();
                 assert_eq!(got, list.iter().collect::<Vec<_>>(), "seed {seed}");
                 assert_eq!((log.bytes(), log.last().index.0 - base.0), (bytes_of(&list), list.len() as u64));
-                let (skipped, most) = (rng.below(list.len() as u64 + 2), rng.below(12) as usize);
-                let wanted: Vec<_> = list.iter().skip(skipped as usize).take(most).cloned().collect();
+                let skipped = rng.below(list.len() as u64 + 2);
+                let count = rng.below(12) as usize;
+                let wanted: Vec<_> = list.iter().skip(skipped as usize).take(count).cloned().collect();
                 let after = Index(base.0 + skipped);
-                assert_eq!(log.bytes_between(after, Index(after.0 + most as u64)), bytes_of(&wanted), "seed {seed}");
-                // Not always: it closes the newest batch.
+                assert_eq!(log.bytes_between(after, Index(after.0 + count as u64)), bytes_of(&wanted), "seed {seed}");
+                // Slice only some of the time, because slicing closes the open batch.
                 if rng.chance(1, 2) {
-                    assert_eq!(*log.slice(after.next(), most, u64::MAX), wanted, "seed {seed}");
+                    assert_eq!(*log.slice(after.next(), count, u64::MAX), wanted, "seed {seed}");
                 }
             }
         }

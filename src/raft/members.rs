@@ -1,10 +1,8 @@
-//! Which configuration is in force (paper §6; thesis 4.1).
+//! Tracks the configurations in the log, and which one is active (paper §6; thesis 4.1).
 //!
-//! A server uses the newest configuration in its log, whether or not it is committed. So the configuration is a function of
-//! the log: it changes when an entry with a new one is appended, and goes back when that entry is truncated.
-//!
-//! Kept true: there is always one in force; the one at any applied index is known, for snapshots.
-//! Not here: majorities (`configuration.rs`), changing the members (`membership.rs`).
+//! A node uses the latest configuration in its log, whether or not it is committed. The active
+//! configuration therefore changes when a configuration entry is appended, and reverts when that
+//! entry is truncated. The configuration as of the applied index is also kept, for snapshots.
 
 use super::configuration::Configuration;
 use super::entry::Entry;
@@ -12,34 +10,35 @@ use super::message::SnapshotMeta;
 use super::types::{Index, NodeId};
 use crate::util::mutants::mutant;
 
-/// The configurations along the log, oldest first.
+/// The configurations in the log, oldest first.
 #[derive(Clone, Debug)]
 pub(super) struct Members {
-    /// The one before the first entry that may still be truncated or be part of a snapshot.
+    /// The configuration that precedes every entry that may still be truncated or snapshotted.
     oldest: Configuration,
     newer: Vec<Configuration>,
 }
 
 impl Members {
-    /// Those of a node that starts. `first` are the members of the new cluster.
+    /// Recovers the configurations at startup. `first` is the cluster's initial configuration.
     pub(super) fn recovered(first: &Configuration, snapshot: Option<&SnapshotMeta>, log: &[Entry]) -> Self {
         let covered = snapshot.map_or(Index::ZERO, |meta| meta.last.index);
         let newer = log.iter().filter(|entry| entry.index > covered).filter_map(Configuration::of).collect();
         Self { oldest: snapshot.map_or(first, |meta| &meta.configuration).clone(), newer }
     }
 
-    /// The one in force.
+    /// Returns the active configuration.
     pub(super) fn current(&self) -> &Configuration {
         self.newer.last().unwrap_or(&self.oldest)
     }
 
-    /// The one in force after the entry at `index`.
+    /// Returns the configuration that was active after the entry at `index`.
     pub(super) fn at(&self, index: Index) -> &Configuration {
         self.newer.iter().rev().find(|newer| newer.index() <= index).unwrap_or(&self.oldest)
     }
 
-    /// Whether `node` may be needed as a leader: it is a voter, or was one before changes that may not be committed. Otherwise a
-    /// node with the newest log could neither lead nor let anybody else (thesis 4.2.2).
+    /// Returns whether `node` may campaign: it is a voter in the last committed configuration or in
+    /// any later one. Otherwise a node with the most up-to-date log could block every other
+    /// candidate while being unable to lead (thesis 4.2.2).
     pub(super) fn may_lead(&self, node: NodeId, commit: Index) -> bool {
         let committed = self.at(commit);
         let later = self.newer.iter().filter(|newer| newer.index() > commit);
@@ -50,14 +49,15 @@ impl Members {
         self.newer.push(configuration);
     }
 
-    /// The entries from `from` on were removed. Returns whether another configuration is in force now.
+    /// Removes the configurations at and after index `from`. Returns whether the active
+    /// configuration changed.
     pub(super) fn truncate(&mut self, from: Index) -> bool {
         let before = self.newer.len();
         mutant!("keep_truncated_config", self.newer.retain(|newer| newer.index() < from));
         self.newer.len() != before
     }
 
-    /// Nobody will ask for configurations before `index` any more.
+    /// Drops the configurations that were superseded at or before `index`.
     pub(super) fn forget_before(&mut self, index: Index) {
         self.oldest = self.at(index).clone();
         self.newer.retain(|newer| newer.index() > index);

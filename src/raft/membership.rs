@@ -1,13 +1,13 @@
-//! Changing the members of a cluster (paper §6; thesis 4.2, 4.3).
+//! Cluster membership changes (paper §6; thesis 4.2, 4.3).
 //!
-//! A new member starts as a learner. Before learners become voters, they have to catch up, in rounds: each round
-//! replicates what the log had at its start, and the last one must be shorter than an election timeout. Then the leader
-//! appends a joint configuration, and once that is committed the new one. Whoever leads at that time does it, so a crash of
-//! the leader cannot leave the cluster in between. Changes of learners and addresses alone need one entry.
+//! A new member starts as a learner, and must catch up before it becomes a voter. Each catch-up
+//! round replicates the entries that the log had at the start of the round, and the final round
+//! must be shorter than an election timeout. The leader then appends a joint configuration. Once
+//! that commits, the current leader appends the new configuration, so a leader crash cannot leave
+//! the change half done. Changes that affect only learners or addresses need a single entry.
 //!
-//! Kept true: at most one configuration is uncommitted; a leader appends none before it has committed an entry of its own
-//! term; a node that was removed neither campaigns nor disturbs the others.
-//! Not here: majorities (`configuration.rs`), which configuration is in force (`members.rs`).
+//! At most one configuration is uncommitted at a time, and a leader appends none until it has
+//! committed an entry of its own term. A removed node neither campaigns nor disrupts the cluster.
 
 use std::collections::BTreeMap;
 
@@ -23,48 +23,52 @@ use super::{Progress, Raft, RoleState};
 use crate::util::codec;
 use crate::util::mutants::mutant;
 
-/// Rounds in which a learner has to catch up before it is promoted (thesis 4.2.1).
+/// The maximum number of catch-up rounds before a promotion is refused (thesis 4.2.1).
 const ROUNDS_MAX: u32 = 10;
 
-/// A change that waits until the learners which it promotes have caught up.
+/// A membership change that is waiting for the learners it promotes to catch up.
 #[derive(Clone, Debug)]
 pub(super) struct CatchUp {
     ticket: Ticket,
     next: Configuration,
     promoted: Vec<NodeId>,
     round: u32,
-    /// Last index of the log when the round began.
+    /// The last log index at the start of the current catch-up round.
     goal: Index,
-    /// A round of heartbeats that began after the request: who answers it is there.
-    heartbeats: u64,
+    /// A heartbeat round started after the request. A learner must acknowledge this round to prove
+    /// that it is alive.
+    heartbeat_round: u64,
     began_at: Ticks,
-    /// The furthest that the learners have come together, in entries and in bytes of a snapshot, and when they got there.
+    /// The learners' best combined progress so far, as (entries, snapshot bytes). It was reached at
+    /// `advanced_at`.
     furthest: (u64, u64),
     advanced_at: Ticks,
 }
 
 impl CatchUp {
-    /// The learner that it promotes and that `changes` remove, if there is one.
+    /// Returns a learner that is being promoted but that `changes` would remove, if any.
     fn cancelled_by(&self, changes: &[MemberChange]) -> Option<NodeId> {
         let removed = self.promoted.iter().copied().find(|learner| changes.contains(&MemberChange::Remove(*learner)));
         mutant!("promotion_blocks_removal", removed, None)
     }
 
-    /// Ticks since its learners last made progress. A snapshot that starts over is no progress.
+    /// Returns the ticks since the learners last made progress. Resending a snapshot from the start
+    /// does not count as progress.
     fn stalled_ticks(&mut self, progress: &BTreeMap<NodeId, Progress>, now: Ticks) -> Ticks {
         let learners = || self.promoted.iter().filter_map(|learner| progress.get(learner));
         let entries = learners().map(|peer| peer.match_index.min(self.goal).0).sum();
         let bytes = learners().filter_map(|peer| peer.sending.as_ref()).map(|sending| sending.acked).sum();
         if (entries, bytes) > self.furthest {
-            (self.furthest, self.advanced_at) = ((entries, bytes), now);
+            self.furthest = (entries, bytes);
+            self.advanced_at = now;
         }
         now - self.advanced_at
     }
 }
 
-// On every node.
+// All roles.
 impl Raft {
-    /// Takes up the configuration of an entry that was just appended, if it has one: it is in force at once.
+    /// Activates the configuration of a newly appended entry, without waiting for it to commit.
     pub(super) fn take_up(&mut self, configuration: Configuration) {
         self.emit(EventKind::MembersChanged { configuration: configuration.clone() });
         self.members.append(configuration);
@@ -79,7 +83,7 @@ impl Raft {
         }
     }
 
-    /// Decides anew who is sent messages.
+    /// Recomputes the peer list after a configuration change.
     pub(super) fn on_members_changed(&mut self) {
         let others = self.members.current().without(self.options.id);
         let next_index = self.log.last().index.next();
@@ -89,14 +93,15 @@ impl Raft {
                 let epoch = self.epochs.get(&member).copied().unwrap_or_default();
                 leader.progress.entry(member).or_insert_with(|| Progress::new(epoch, next_index, now, &self.limits));
             }
-            // Those that have left still get the log for a while, so that they learn of it.
+            // Removed members keep receiving entries for a while, so that they learn of their
+            // removal.
             self.peers = leader.progress.keys().copied().collect();
         } else {
             self.peers = others;
         }
     }
 
-    /// Notices that this node was removed: the entry that says so is committed.
+    /// Marks this node as removed if a committed configuration has removed it.
     pub(super) fn notice_removal(&mut self) {
         let configuration = self.members.current();
         let index = configuration.index();
@@ -106,7 +111,8 @@ impl Raft {
         }
     }
 
-    /// Tells a node that asks for votes that it was removed, if it was. It gets no vote then.
+    /// Sends `Removed` to a candidate whose removal is committed. Returns `true` in that case, and
+    /// the caller must not grant a vote.
     pub(super) fn tells_removed(&mut self, from: NodeId) -> bool {
         let is_removed = self.is_removed_for_good(from);
         if is_removed {
@@ -115,7 +121,8 @@ impl Raft {
         is_removed
     }
 
-    /// Whether a node was removed, and that is committed. Ids are never used again, so nothing that it says counts any more.
+    /// Returns whether the removal of `node` is committed. Node IDs are never reused, so the
+    /// removal is permanent.
     pub(super) fn is_removed_for_good(&self, node: NodeId) -> bool {
         let configuration = self.members.current();
         mutant!(
@@ -125,7 +132,8 @@ impl Raft {
         )
     }
 
-    /// A member says that this node was removed. Ids are never used again, so that stays true.
+    /// Handles a `Removed` message. Node IDs are never reused, so the message cannot be out of
+    /// date.
     pub(super) fn on_removed(&mut self, index: Index) {
         if !std::mem::replace(&mut self.removed, true) {
             self.emit(EventKind::Removed { index });
@@ -133,24 +141,27 @@ impl Raft {
         }
     }
 
-    /// A node that has no leader and may not campaign asks whether it was removed: a learner, a node in quarantine, or one whose log
-    /// removes it. It does not campaign, whatever the answers are.
+    /// Sends pre-votes only to find out whether this node was removed, and never campaigns on the
+    /// replies. Used by leaderless nodes that may not campaign: learners, quarantined nodes, and
+    /// nodes whose own log removes them.
     pub(super) fn ask_whether_removed(&mut self) {
-        let (configuration, id) = (self.members.current(), self.options.id);
+        let configuration = self.members.current();
+        let id = self.options.id;
         if self.removed
             || !(configuration.has_removed(id)
                 || mutant!("removed_learner_not_notified", configuration.is_member(id), false))
         {
             return;
         }
-        let (term, last) = (self.hard_state.current_term.next(), self.log.last());
+        let term = self.hard_state.current_term.next();
+        let last = self.log.last();
         for &peer in &*self.peers() {
             self.send_after(peer, term, Message::PreVote { last }, None);
         }
     }
 }
 
-// On a leader.
+// Leader side.
 impl Raft {
     pub(super) fn on_change_members(&mut self, request: ChangeMembers) {
         let ChangeMembers { ticket, changes, decided_on } = request;
@@ -164,17 +175,18 @@ impl Raft {
                     let position = self.append_configuration(&next);
                     return self.effects.replies.push((ticket, Outcome::Appended(position)));
                 }
-                let (goal, began_at) = (self.log.last().index, self.now);
+                let goal = self.log.last().index;
+                let began_at = self.now;
                 self.broadcast_heartbeats();
                 if let RoleState::Leader(leader) = &mut self.role {
-                    let heartbeats = leader.round;
+                    let heartbeat_round = leader.round;
                     leader.catch_up = Some(CatchUp {
                         ticket,
                         next,
                         promoted,
                         round: 1,
                         goal,
-                        heartbeats,
+                        heartbeat_round,
                         began_at,
                         furthest: (0, 0),
                         advanced_at: began_at,
@@ -184,12 +196,12 @@ impl Raft {
         }
     }
 
-    /// Whether a change waits for learners to catch up.
+    /// Returns whether a membership change is waiting for learners to catch up.
     pub(crate) const fn is_promoting(&self) -> bool {
         matches!(&self.role, RoleState::Leader(leader) if leader.catch_up.is_some())
     }
 
-    /// Ends the promotion of a learner that `changes` remove.
+    /// Cancels the pending promotion if `changes` remove one of its learners.
     fn cancel_catch_up(&mut self, changes: &[MemberChange]) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(catch_up) = &leader.catch_up else { return };
@@ -199,7 +211,7 @@ impl Raft {
         }
     }
 
-    /// A leader that steps down promotes nobody.
+    /// Fails the pending promotion, if any, when the leader steps down.
     pub(super) fn abort_catch_up(&mut self, catch_up: Option<&CatchUp>, leader: Option<NodeId>) {
         if let Some(CatchUp { ticket, .. }) = catch_up {
             self.effects.replies.push((*ticket, Outcome::NotLeader { leader }));
@@ -220,7 +232,8 @@ impl Raft {
         } else if self.transfer.is_some() {
             ChangeRefusal::Transfer
         } else if current.index() > self.commit && current.members_since() < current.index() {
-            // Only the log version is being raised, which takes a moment.
+            // The uncommitted configuration only raises the log version, so the caller can retry
+            // soon.
             ChangeRefusal::NotReady
         } else if mutant!("overlapping_config_changes", current.index() > self.commit, false)
             || mutant!("change_during_promotion", is_promoting, false)
@@ -241,16 +254,17 @@ impl Raft {
         self.append(EntryKind::Configuration, 0, Bytes::from(bytes))
     }
 
-    /// Ends rounds of catching up, and promotes learners when they are close enough.
+    /// Advances the catch-up rounds, and promotes the learners once they have caught up.
     pub(super) fn go_on_catching_up(&mut self) {
         let last = self.log.last().index;
-        let (now, timeout) = (self.now, self.options.longest_election_timeout_ticks());
+        let now = self.now;
+        let timeout = self.options.longest_election_timeout_ticks();
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(catch_up) = &mut leader.catch_up else { return };
         let is_stalled =
             catch_up.stalled_ticks(&leader.progress, now) >= self.limits.promotion_stall_ticks.max(10 * timeout);
         let lags = |node: &&NodeId| {
-            let has_all = |peer: &Progress| peer.match_index >= catch_up.goal && peer.round >= catch_up.heartbeats;
+            let has_all = |peer: &Progress| peer.match_index >= catch_up.goal && peer.round >= catch_up.heartbeat_round;
             !leader.progress.get(node).is_some_and(|peer| peer.counted && has_all(peer))
         };
         let is_silent = |node: &&NodeId| leader.progress.get(node).is_none_or(|peer| peer.silent_ticks(now) >= timeout);
@@ -263,11 +277,14 @@ impl Raft {
             (None, Some(node)) if mutant!("promotion_waits_forever", is_stalled, false) => {
                 Some(ChangeRefusal::Behind { node, rounds: catch_up.round })
             }
-            // A first round may take long: it can need a snapshot.
+            // Keep waiting. The first round in particular may be slow, because it can require a
+            // snapshot.
             (None, Some(_)) if is_short || !is_last => return,
             (None, None) if is_short => None,
             (None, None) if !is_last => {
-                (catch_up.round, catch_up.goal, catch_up.began_at) = (catch_up.round + 1, last, now);
+                catch_up.round += 1;
+                catch_up.goal = last;
+                catch_up.began_at = now;
                 return;
             }
             (None, behind) => {
@@ -283,8 +300,7 @@ impl Raft {
         self.effects.replies.push((ticket, outcome));
     }
 
-    /// What follows from a configuration that is committed: a joint one is left, and a leader that is no voter any more steps
-    /// down (thesis 4.2.2).
+    /// Appends the final configuration once the joint configuration is committed (§6).
     pub(super) fn finish_change(&mut self) {
         let configuration = self.members.current();
         if !self.is_leader()
@@ -296,19 +312,20 @@ impl Raft {
         if configuration.is_joint() {
             let next = configuration.after_joint();
             self.append_configuration(&next);
-            // The new voters alone may have more than both sets had.
+            // Without the old voters, a majority may already have more entries.
             self.advance_commit();
         }
     }
 
-    /// A leader that is no voter any more has led until the others can do without it.
+    /// Steps down once a configuration in which this leader is not a voter has committed (thesis
+    /// 4.2.2).
     pub(super) fn leave_office(&mut self) {
         let configuration = self.members.current();
-        let is_out = configuration.index() <= self.commit && !configuration.is_voter(self.options.id);
-        if !self.is_leader() || !is_out {
+        let is_non_voter = configuration.index() <= self.commit && !configuration.is_voter(self.options.id);
+        if !self.is_leader() || !is_non_voter {
             return;
         }
-        // Nobody has to wait for an election timeout.
+        // Transfer leadership, so that the cluster need not wait for an election timeout.
         if let Ok((to, _)) = self.transfer_target(None) {
             let last = self.log.last();
             self.send(to, Message::TimeoutNow { last });
@@ -316,10 +333,10 @@ impl Raft {
         self.step_down(StepDownReason::NotAVoter, None);
     }
 
-    /// Forgets the followers that were removed, once they have had the time to learn of it.
+    /// Stops replicating to removed followers once they have had time to learn of their removal.
     pub(super) fn forget_removed(&mut self) {
         let configuration = self.members.current();
-        let told_for = self.options.longest_election_timeout_ticks();
+        let grace_ticks = self.options.longest_election_timeout_ticks();
         let is_committed = configuration.index() <= self.commit;
         let now = self.now;
         let RoleState::Leader(leader) = &mut self.role else { return };
@@ -327,7 +344,7 @@ impl Raft {
         leader.members_committed_at = is_committed.then(|| earlier.unwrap_or_else(|| (configuration.index(), now)));
         let since = leader.members_committed_at.map_or(now, |(_, at)| at);
         let before = leader.progress.len();
-        leader.progress.retain(|peer, _| configuration.is_member(*peer) || now - since < told_for);
+        leader.progress.retain(|peer, _| configuration.is_member(*peer) || now - since < grace_ticks);
         if leader.progress.len() != before {
             self.on_members_changed();
         }

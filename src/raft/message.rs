@@ -4,8 +4,7 @@
 //! A request and its reply are two messages; the names of replies end in `Reply`. Every message is
 //! sent in an [`Envelope`].
 //!
-//! Invariants: a message carries everything needed to detect that it is stale: term, epoch, stream
-//! and round.
+//! A message carries everything needed to detect that it is stale: term, epoch, stream and round.
 
 use std::fmt;
 
@@ -27,7 +26,7 @@ pub struct Envelope {
     /// Epoch of the sender. Receivers ignore messages from an earlier epoch than the newest they
     /// know.
     pub epoch: Epoch,
-    /// Number of the message in that epoch. Events and messages that it causes refer to it.
+    /// The message's sequence number within the sender's epoch, used to trace what it causes.
     pub number: u64,
     /// The sender's current term. In a [`Message::PreVote`] and in a granted
     /// [`Message::PreVoteReply`] it is the term of the election that would follow.
@@ -55,12 +54,12 @@ pub enum Message {
     },
     /// A candidate asks for a vote (§5.2, §5.4.1).
     RequestVote {
-        /// Last entry of the candidate's log, which is durable when the message leaves.
+        /// The last entry of the candidate's log. It is durable before the message is sent.
         last: LogPosition,
     },
     /// Reply to [`Message::RequestVote`].
     RequestVoteReply {
-        /// Whether the candidate got the vote, which is durable when the message leaves.
+        /// Whether the vote was granted. The vote is durable before the message is sent.
         granted: bool,
     },
     /// New entries for a follower; without entries it is a heartbeat (§5.2, §5.3).
@@ -88,7 +87,7 @@ pub enum Message {
     /// Notifies a restarted follower that it has lost acknowledged entries. There is no reply.
     /// Requires peer protocol version 2.
     LostEntries {
-        /// The follower had acknowledged entries up to here.
+        /// The last index that the follower had acknowledged.
         had: Index,
         /// The follower's epoch, as the leader knows it.
         your_epoch: Epoch,
@@ -108,7 +107,7 @@ pub enum Message {
     /// Notifies a candidate that it was removed from the cluster. There is no reply. Requires peer
     /// protocol version 3.
     Removed {
-        /// Index of a committed configuration without it.
+        /// The index of a committed configuration that excludes the receiver.
         index: Index,
     },
 }
@@ -120,18 +119,19 @@ pub struct AppendEntries {
     pub prev: LogPosition,
     /// Hash chain of the leader's log at `prev`; `None` if the leader no longer has it.
     pub prev_chain: Option<Digest>,
-    /// Entries from `prev.index + 1` on, without gaps.
+    /// Consecutive entries, starting at `prev.index + 1`.
     pub entries: Batch,
     /// The leader's commit index.
     pub commit: Index,
-    /// Number of the stream to this follower. Each change of mode starts a new one. Stream zero is
-    /// for keep-alives, whose replies say nothing about the logs.
+    /// The replication stream number, which increases with each change of
+    /// [`ProgressMode`](super::event::ProgressMode). Stream zero is for keep-alives, whose replies
+    /// carry no log information.
     pub stream: u64,
     /// The leader's newest round of heartbeats. A reply confirms its leadership up to this round.
     pub round: u64,
     /// The receiver's epoch, as far as the leader knows.
     pub your_epoch: Epoch,
-    /// An applied index of the leader, with the digest of its state machine after it.
+    /// An index that the leader has applied, and the leader's state digest at that index.
     pub applied: Option<(Index, Digest)>,
 }
 
@@ -153,7 +153,7 @@ pub struct AppendEntriesReply {
 pub enum AppendOutcome {
     /// The follower's log is equal to the leader's up to `match_index`, and durable.
     Accepted {
-        /// At most the last index of the request.
+        /// The last matching index, which never exceeds the last index of the request.
         match_index: Index,
     },
     /// The log has no entry `prev` (§5.3).
@@ -169,11 +169,11 @@ pub enum AppendOutcome {
     /// Like [`Self::Accepted`], but the follower's state machine differs from the leader's.
     /// Requires peer protocol version 2.
     Disputed {
-        /// At most the last index of the request.
+        /// The last matching index, which never exceeds the last index of the request.
         match_index: Index,
         /// An applied index after which the digests differ.
         index: Index,
-        /// The follower's digest after it.
+        /// The follower's state digest at `index`.
         digest: Digest,
     },
 }
@@ -181,13 +181,13 @@ pub enum AppendOutcome {
 /// Metadata of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotMeta {
-    /// The last entry that it covers.
+    /// The last entry that the snapshot covers.
     pub last: LogPosition,
-    /// Hash chain of the log up to and including that entry.
+    /// The hash chain of the log up to and including `last`.
     pub chain: Digest,
-    /// The members at that entry.
+    /// The configuration as of `last`.
     pub configuration: Configuration,
-    /// Cluster time of that entry in microseconds.
+    /// The timestamp of the entry at `last`, in microseconds of cluster time.
     pub proposed_at_us: u64,
     /// Digest of the state machine.
     pub digest: Digest,
@@ -232,7 +232,7 @@ pub struct InstallSnapshotReply {
 /// A follower's progress with a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotOutcome {
-    /// More chunks are missing.
+    /// The follower needs more chunks.
     Continue {
         /// Offset of the next chunk in bytes; zero if the follower has to start again.
         next_offset: u64,
@@ -427,10 +427,10 @@ impl fmt::Display for Message {
 }
 
 impl Message {
-    /// The version of the wire that is needed to read it.
+    /// Returns the minimum peer protocol version required to decode this message.
     fn needed_version(&self) -> u16 {
         match self {
-            // They are in the log only if all members read them (`versions.rs`).
+            // Entries are appended only if all members support them (see `versions.rs`).
             Self::AppendEntries(append) => append.entries.iter().map(Entry::version).max().unwrap_or(1),
             Self::InstallSnapshot(piece) => piece.meta.configuration.version(),
             Self::TimeoutNow { .. } | Self::TransferVote { .. } | Self::Removed { .. } => 3,
@@ -472,21 +472,22 @@ const fn grant(granted: bool) -> &'static str {
     if granted { "granted" } else { "refused" }
 }
 
-/// Largest index and term that a message may have. No cluster gets that far, and counting on from it cannot overflow.
+/// The largest index or term accepted in a message. No real cluster reaches this value, and it
+/// leaves enough headroom to rule out overflow.
 const COUNT_MAX: u64 = 1 << 62;
 
 impl Envelope {
-    /// Whether its indexes and terms are within bounds.
+    /// Returns whether the message's indexes and terms are at most [`COUNT_MAX`].
     pub(super) fn is_plausible(&self) -> bool {
-        let counts = |position: LogPosition| position.index.0 <= COUNT_MAX && position.term.0 <= COUNT_MAX;
+        let in_bounds = |position: LogPosition| position.index.0 <= COUNT_MAX && position.term.0 <= COUNT_MAX;
         self.term.0 <= COUNT_MAX
             && match &self.message {
                 Message::PreVote { last }
                 | Message::RequestVote { last }
                 | Message::TimeoutNow { last }
-                | Message::TransferVote { last } => counts(*last),
-                Message::AppendEntries(append) => counts(append.prev),
-                Message::InstallSnapshot(piece) => counts(piece.meta.last),
+                | Message::TransferVote { last } => in_bounds(*last),
+                Message::AppendEntries(append) => in_bounds(append.prev),
+                Message::InstallSnapshot(piece) => in_bounds(piece.meta.last),
                 Message::LostEntries { had, .. } => had.0 <= COUNT_MAX,
                 Message::Removed { index } => index.0 <= COUNT_MAX,
                 Message::PreVoteReply { .. }

@@ -113,31 +113,7 @@
 //!
 //! Disk writes are asynchronous: the core emits a [`Persist`], and the caller returns its
 //! [`SyncPoint`] once it is durable. A message that depends on a write carries the sync point it
-//! must wait for.
-//!
-//! # Files
-//!
-//! | section | file |
-//! | --- | --- |
-//! | Figure 2, persistent state | `types.rs`, `entry.rs` |
-//! | Figure 2 and 13, RPCs | `message.rs` |
-//! | thesis 3.9, 6.4.1 time | `clock.rs` |
-//! | §5.1 terms, checking the sender of a message | `receive.rs` |
-//! | §5.2, §5.4.1, thesis 6.2, 9.6 elections | `election.rs` |
-//! | §5.3 log matching | `log.rs`, `batch.rs` |
-//! | §5.3, thesis 10.2.1 replication | `replication.rs`, `progress.rs`, `flow.rs` |
-//! | §5.3, §5.4.2 commitment | `commit.rs` |
-//! | §6, thesis 4 members | `configuration.rs`, `members.rs`, `membership.rs` |
-//! | rolling upgrades | `versions.rs` |
-//! | §7 snapshots | `snapshot.rs`, `chunks.rs` |
-//! | thesis 3.10 leadership transfer | `transfer.rs` |
-//! | §5.4.3 comparing state machines, lost entries | `dispute.rs`, `quarantine.rs` |
-//! | §8, thesis 6.4 reads | `read.rs`, `lease.rs` |
-//! | restored disks and changed settings | `remembered.rs` |
-//! | limits that are not options | `limits.rs` |
-//! | Figure 3 properties | `invariants.rs` |
-//!
-//! Invariants: no message is sent before the state it depends on is durable.
+//! must wait for, so no message is sent before the state it depends on is durable.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -215,19 +191,20 @@ pub struct Raft {
     epoch: Epoch,
     remembered: Remembered,
     members: Members,
-    /// Everybody who is sent messages: the other members, and on a leader those that have just left.
+    /// The nodes that this node sends messages to: the other members and, on a leader, recently
+    /// removed members.
     peers: Arc<[NodeId]>,
-    /// This node is not a member any more, and the entry that says so is committed.
+    /// Whether this node's removal from the cluster is committed.
     removed: bool,
-    /// A peer refuses this node's store.
+    /// Whether a peer rejects this node's store, which bars the node from leading or campaigning.
     is_excluded: bool,
     hard_state: HardState,
     hard_state_changed: bool,
-    /// Number of the newest write with term and vote, until it is durable.
+    /// The number of the latest write that contains the term and vote, until that write is durable.
     hard_state_write: Option<u64>,
     log: Log,
     commit: Index,
-    /// Last index handed to the state machine.
+    /// The last index passed to the state machine.
     handed: Index,
     /// Last index that the state machine has applied.
     applied: Index,
@@ -237,25 +214,26 @@ pub struct Raft {
     leader: Option<NodeId>,
     /// Votes for this node in the current term, until a leader of that term is known.
     votes: Option<election::Votes>,
-    /// Terms that began since this node last had a leader.
+    /// The number of terms that have started since this node last had a leader.
     terms_without_leader: u32,
     campaign: election::CampaignTimes,
     clock: clock::Clock,
-    /// Ticks during which this node was awake.
+    /// The current tick. Most of the time spent suspended is not counted.
     now: Ticks,
     /// When the election timer was reset.
     timer_reset_at: Ticks,
     election_timeout: Ticks,
-    /// Who led when a leader's last message arrived, and when that was.
+    /// The sender and arrival tick of the last message from a leader.
     heard_leader: Option<(NodeId, Ticks)>,
-    /// Before this, no vote for others: this node may have promised a leader that before it was restarted.
+    /// The first tick at which this node may vote. Until then, a lease that it granted before
+    /// restarting may still be valid.
     votes_from: Ticks,
     writes: u64,
-    /// Writes that are not durable yet: number, and tick of the request.
+    /// The number and request tick of each write that is not durable yet.
     unsynced: VecDeque<(u64, Ticks)>,
     /// How long the last write took, up to [`Options::disk_stall_ticks`].
     write_ticks: Ticks,
-    /// The disk has stalled: no campaign until it completes a write.
+    /// Whether the disk has stalled. The node does not campaign until a write completes.
     wait_for_disk: bool,
     epochs: BTreeMap<NodeId, Epoch>,
     receiving: Option<chunks::Receiving>,
@@ -288,9 +266,9 @@ impl PendingWrite {
 #[derive(Clone, Debug)]
 enum RoleState {
     Follower,
-    /// With the answers to its pre-votes.
+    /// A pre-candidate, with the pre-vote responses received so far.
     PreCandidate(election::Votes),
-    /// The votes are in [`Raft::votes`].
+    /// A candidate. The votes received so far are in [`Raft::votes`].
     Candidate,
     Leader(Box<Leader>),
 }
@@ -300,16 +278,16 @@ enum RoleState {
 struct Leader {
     progress: BTreeMap<NodeId, Progress>,
     heartbeat_at: Ticks,
-    /// Number of the last round of heartbeats.
+    /// The number of the latest heartbeat round.
     round: u64,
     reads: read::LeaderReads,
     lease: lease::Lease,
     uncommitted_bytes: u64,
-    /// The log's time and this node's clock at the first command of its term.
+    /// The log timestamp and the local clock reading at the first command of this term.
     time_origin_us: Option<(u64, u64)>,
-    /// A change of the members that waits for learners.
+    /// A membership change that is waiting for learners to catch up.
     catch_up: Option<membership::CatchUp>,
-    /// The index of the newest configuration, and since when it has been committed.
+    /// The index of the latest configuration, and the tick at which it was first seen committed.
     members_committed_at: Option<(Index, Ticks)>,
 }
 
@@ -320,7 +298,7 @@ impl Raft {
         Self::resume(options, recovered, Remembered::default(), seed)
     }
 
-    /// Like [`Raft::new`], with what the node remembers of its earlier runs.
+    /// Like [`Raft::new`], but also takes the extra state that was saved by earlier runs.
     #[doc(hidden)]
     #[must_use]
     pub fn resume(options: Options, recovered: Recovered, remembered: Remembered, seed: u64) -> Self {
@@ -390,14 +368,13 @@ impl Raft {
             options,
         };
         raft.reset_election_timer();
-        raft.tell_start();
+        raft.emit_started();
         raft
     }
 
-    fn tell_start(&mut self) {
+    fn emit_started(&mut self) {
         let quarantined = self.quarantine.is_on();
-        let (epoch, last, snapshot) = (self.epoch, self.log.last(), self.commit);
-        self.emit(EventKind::Started { epoch, last, snapshot, quarantined });
+        self.emit(EventKind::Started { epoch: self.epoch, last: self.log.last(), snapshot: self.commit, quarantined });
         if quarantined {
             self.emit(EventKind::Quarantined);
             if self.members.current().voters() == [self.options.id] && !self.remembered.has_met_peers {
@@ -426,7 +403,7 @@ impl Raft {
             Input::Propose(proposal) => self.on_propose(proposal),
             Input::ChangeMembers(request) => self.on_change_members(request),
             Input::Transfer { ticket, to } => self.on_transfer(ticket, to),
-            Input::Versions(heard) => self.on_versions(heard),
+            Input::Versions(versions) => self.on_versions(versions),
             Input::Read(ticket) => self.on_read(ticket),
             Input::LeaseRead(ticket) => self.on_lease_read(ticket),
             Input::Persisted(point) => self.on_persisted(point),
@@ -468,12 +445,13 @@ impl Raft {
             Some(Persist { point, hard_state, truncate_from, entries, snapshot, compact_to, pieces });
     }
 
-    /// The write that a message must wait for, so that term and vote are durable when it leaves.
+    /// Returns the write that must complete for the current term and vote to be durable, if any.
+    /// Outgoing messages wait for this write.
     fn promise(&self) -> Option<u64> {
         if self.hard_state_changed { Some(self.writes + 1) } else { self.hard_state_write }
     }
 
-    /// The write that a message must wait for if it says that the log is durable up to `index`.
+    /// Returns the write that a message must wait for if it acknowledges the log up to `index`.
     fn promise_log(&self, index: Index) -> Option<u64> {
         let log = if index <= self.log.durable() {
             None
@@ -488,10 +466,10 @@ impl Raft {
         while self
             .unsynced
             .front()
-            .is_some_and(|(asked, _)| mutant!("one_completion_per_write", *asked <= number, *asked == number))
+            .is_some_and(|(write, _)| mutant!("one_completion_per_write", *write <= number, *write == number))
         {
-            let asked_at = self.unsynced.pop_front().map_or(self.now, |(_, asked_at)| asked_at);
-            self.write_ticks = (self.now - asked_at).min(self.options.disk_stall_ticks);
+            let requested_at = self.unsynced.pop_front().map_or(self.now, |(_, requested_at)| requested_at);
+            self.write_ticks = (self.now - requested_at).min(self.options.disk_stall_ticks);
         }
         let is_hard_state_durable = self.hard_state_write.take_if(|write| *write <= number).is_some();
         self.wait_for_disk = false;
@@ -515,7 +493,7 @@ impl Raft {
         self.emit(EventKind::Ignored { from: envelope.from, message: envelope.message.kind(), why });
     }
 
-    /// Another node broke a rule of Raft. Reports it and stops this node.
+    /// Reports a safety violation and halts this node.
     fn violate(&mut self, evidence: String) {
         self.emit(EventKind::Violated { evidence: evidence.clone() });
         self.effects.sends.clear();
@@ -528,13 +506,14 @@ impl Raft {
         self.effects.sends.push(Send { after, envelope, cause: self.cause });
     }
 
-    /// Sends a message in the current term that promises nothing about the log.
+    /// Sends a message in the current term. The message waits for the term and vote to be durable,
+    /// but not for log entries.
     fn send(&mut self, to: NodeId, message: Message) {
         let after = self.promise();
         self.send_after(to, self.hard_state.current_term, message, after);
     }
 
-    /// Everybody who is sent messages. The list is shared, so that iterating over it does not borrow `self`.
+    /// Returns a shared copy of the peer list, so that iterating over it does not borrow `self`.
     fn peers(&self) -> Arc<[NodeId]> {
         Arc::clone(&self.peers)
     }
@@ -568,7 +547,7 @@ impl Raft {
         }
     }
 
-    /// Stops leading or campaigning.
+    /// Stops leading or campaigning, and becomes a follower.
     fn step_down(&mut self, why: StepDownReason, leader: Option<NodeId>) {
         if matches!(self.role, RoleState::Leader(_) | RoleState::Candidate) {
             self.emit(EventKind::SteppedDown { why });
@@ -601,7 +580,8 @@ impl Raft {
         let RoleState::Leader(leader) = &self.role else {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: leader_id }));
         };
-        // A leader that is leaving appends nothing more, so that its successor has the whole log when the change commits.
+        // An outgoing leader appends no more commands, so that its successor has the whole log when
+        // the membership change commits.
         if mutant!("leaving_leader_appends", !self.members.current().is_voter(self.options.id), false) {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: None }));
         }
@@ -609,7 +589,8 @@ impl Raft {
             return self.effects.replies.push((proposal.ticket, Outcome::Unread));
         }
         let uncommitted_bytes = leader.uncommitted_bytes + self.machine.unapplied_bytes;
-        // What is not durable here yet does not wait for the machine.
+        // Entries that are not yet durable locally are waiting for the disk, so they do not count
+        // as apply backlog.
         let unapplied = self.commit.min(self.log.durable()).0.saturating_sub(self.applied.0);
         let is_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
         if mutant!("unbounded_proposals", is_full, false) || unapplied >= self.options.unapplied_entries_max {

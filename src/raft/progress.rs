@@ -1,12 +1,12 @@
-//! What a leader knows of one follower's log (Figure 2 `nextIndex`, `matchIndex`; thesis 10.2.1 pipelining).
+//! A leader's view of one follower's log (Figure 2 `nextIndex` and `matchIndex`; thesis 10.2.1).
 //!
-//! There are three modes. *Probe* searches for the place where the logs agree, with one message at a time. *Replicate*
-//! keeps a window of messages in flight. *Snapshot* sends a snapshot, because the leader's log no longer has the
-//! entries. Each change of mode starts a new stream, so late replies to an earlier one can be recognised.
+//! There are three modes. *Probe* searches for the last matching entry, one message at a time.
+//! *Replicate* keeps a window of messages in flight. *Snapshot* sends a snapshot, because the
+//! leader no longer has the entries. Each mode change empties the window and starts a new stream,
+//! so that late replies to an earlier stream can be recognized.
 //!
-//! Kept true: `match_index` never exceeds what the follower has reported as durable, and does not fall until the
-//! follower restarts; `next_index` is above it; the window is empty after each change of mode.
-//! Not here: what is sent and when (`replication.rs`).
+//! `match_index` never exceeds what the follower has reported as durable, and `next_index` is
+//! always above it. It decreases only if the follower restarts or is quarantined.
 
 use std::collections::VecDeque;
 
@@ -24,24 +24,25 @@ pub(super) struct Progress {
     pub(super) match_index: Index,
     /// Last index that the follower had acknowledged before it restarted.
     pub(super) former_match: Index,
-    /// It came back with less than that, and has not shown yet that it knows: what it had. Zero: nothing is missing.
+    /// The last index that the follower had acknowledged, if it restarted with a shorter log and
+    /// has not yet confirmed the loss. Otherwise zero.
     pub(super) lost: Index,
     pub(super) next_index: Index,
     pub(super) mode: ProgressMode,
     pub(super) stream: u64,
-    /// In probe mode: a message is in flight.
+    /// Whether a probe is in flight. Only meaningful in probe mode.
     pub(super) probing: bool,
-    /// Its state machine differs from the leader's, by its last answer.
+    /// Whether the follower's last reply reported a state digest different from the leader's.
     pub(super) disputes: bool,
     in_flight: VecDeque<(Index, u64)>,
     in_flight_bytes: u64,
     /// Tick of the last message from the follower.
     pub(super) last_contact_at: Ticks,
-    /// Newest round of heartbeats that it has answered.
+    /// The latest heartbeat round that the follower has acknowledged.
     pub(super) round: u64,
-    /// Commit index that was last sent to it.
+    /// The commit index last sent to the follower.
     pub(super) sent_commit: Index,
-    /// Whether its log counts towards a commit; false while it is in quarantine.
+    /// Whether the follower's log counts towards a commit. False while the follower is quarantined.
     pub(super) counted: bool,
     pub(super) sending: Option<Sending>,
     pub(super) flow: Flow,
@@ -70,12 +71,12 @@ impl Progress {
         }
     }
 
-    /// `match_index` as it counts towards a commit.
+    /// Returns `match_index`, or zero if the follower does not count towards a commit.
     pub(super) fn counted_match(&self) -> Index {
         if mutant!("count_quarantined_acks", self.counted, true) { self.match_index } else { Index::ZERO }
     }
 
-    fn change(&mut self, mode: ProgressMode) {
+    fn set_mode(&mut self, mode: ProgressMode) {
         self.mode = mode;
         self.stream += 1;
         self.probing = false;
@@ -86,19 +87,20 @@ impl Progress {
 
     pub(super) fn probe(&mut self, next_index: Index) {
         self.next_index = next_index.max(self.match_index.next());
-        self.change(ProgressMode::Probe);
+        self.set_mode(ProgressMode::Probe);
     }
 
     pub(super) fn replicate(&mut self) {
-        self.change(ProgressMode::Replicate);
+        self.set_mode(ProgressMode::Replicate);
     }
 
     pub(super) fn send_snapshot(&mut self, meta: SnapshotMeta) {
-        self.change(ProgressMode::Snapshot);
+        self.set_mode(ProgressMode::Snapshot);
         self.sending = Some(Sending::new(meta));
     }
 
-    /// The follower has restarted: what it acknowledged before no longer counts.
+    /// Resets the progress after the follower restarts. Its earlier acknowledgements no longer
+    /// count.
     pub(super) fn restarted(&mut self, epoch: Epoch) {
         self.epoch = epoch;
         self.former_match = self.former_match.max(self.match_index).max(self.lost);
@@ -111,7 +113,8 @@ impl Progress {
         self.probe(next_index);
     }
 
-    /// The follower's log is equal to the leader's up to `index`, and durable. Returns whether `match_index` has risen.
+    /// Records that the follower's log matches and is durable up to `index`. Returns whether
+    /// `match_index` advanced.
     pub(super) fn matched(&mut self, index: Index) -> bool {
         if index <= self.match_index {
             return false;
@@ -143,9 +146,10 @@ impl Progress {
         mutant!("unbounded_window", has_room, true)
     }
 
-    /// Most bytes of entries in the next message.
-    pub(super) fn message_bytes_max(&self, most: u64) -> u64 {
-        most.min(self.flow.bytes_max().saturating_sub(self.in_flight_bytes))
+    /// Returns the maximum bytes of entries for the next message: the free window, capped at
+    /// `limit`.
+    pub(super) fn message_bytes_max(&self, limit: u64) -> u64 {
+        limit.min(self.flow.bytes_max().saturating_sub(self.in_flight_bytes))
     }
 
     pub(super) fn in_flight(&self) -> (usize, u64) {

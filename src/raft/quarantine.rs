@@ -1,16 +1,14 @@
-//! Quarantine: a node that may have lost a part of its log.
+//! Quarantine for a node that may have lost part of its log.
 //!
-//! The proof of Leader Completeness (§5.4.3) needs voters that still have what they have acknowledged. A node in quarantine
-//! may not, so it does not campaign, its log does not count towards a commit, and it votes only if it knows exactly how far
-//! its log went: for candidates to whom its whole log would have given the vote. A leader makes it whole again. Why that is
-//! safe is in `docs/internals/quarantine.md`.
+//! The proof of Leader Completeness (§5.4.3) assumes that voters keep the entries they have
+//! acknowledged. A quarantined node may not have, so it does not campaign and its log does not
+//! count towards a commit. It votes only if it knows exactly where its log ended, and only for
+//! candidates that it would have voted for with the complete log. The quarantine ends once a leader
+//! has restored every entry that was committed with this node's help. See
+//! `docs/internals/quarantine.md` for the safety argument.
 //!
-//! An entry that has changed in memory is a quarantine too. The disk still has it, so nothing is removed: the leader sends
-//! the entry again.
-//!
-//! Kept true: a vote from quarantine is one that the whole log would have given; the log counts again only when it has all
-//! that was committed with its help.
-//! Not here: how a store notices a loss (`storage/judge.rs`), and knows how far its log went (`storage/mark.rs`).
+//! A node is also quarantined if an entry is corrupted in memory. The copy on disk is intact, so
+//! nothing is truncated, and the leader resends the entry.
 
 use super::entry::Entry;
 use super::event::EventKind;
@@ -19,19 +17,19 @@ use super::types::{Index, LogPosition, NodeId};
 use super::{Epoch, Raft, Recovered};
 use crate::util::mutants::mutant;
 
-/// What a node knows of its own losses.
+/// What a node knows about lost or corrupt entries in its own log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Quarantine {
-    /// Entries may be missing that were acknowledged.
+    /// Whether acknowledged entries may be missing.
     has_lost: bool,
-    /// Entries have changed in memory: the last one before the first of them.
-    sound: Option<LogPosition>,
-    /// The last entry that the log had, if that is known exactly.
+    /// The last entry before the first one that is corrupt in memory, if any entry is corrupt.
+    last_intact: Option<LogPosition>,
+    /// The last entry of the log before the loss, if known exactly.
     promised: Option<LogPosition>,
-    /// Nothing is missing any more when the log is durable up to this index.
+    /// The loss is repaired once the log is durable up to this index.
     ends_at: Option<Index>,
-    /// A leader has reported that the log once reached this index, and the store has not been told yet.
-    unstored: Option<Index>,
+    /// The former last index according to a `LostEntries` message, until it is passed to the store.
+    reported_loss: Option<Index>,
 }
 
 impl Quarantine {
@@ -43,17 +41,19 @@ impl Quarantine {
         self.has_lost || self.is_rotten()
     }
 
-    /// Whether entries have changed in memory.
+    /// Returns whether any entry is corrupt in memory.
     pub(super) const fn is_rotten(&self) -> bool {
-        self.sound.is_some()
+        self.last_intact.is_some()
     }
 
-    /// Whether entries after `handed` have changed in memory, and must not be applied.
-    pub(super) fn stops_applying(&self, handed: Index) -> bool {
-        self.sound.is_some_and(|sound| sound.index >= handed)
+    /// Returns whether an entry after `dispatched` is corrupt in memory, so that applying must
+    /// pause.
+    pub(super) fn stops_applying(&self, dispatched: Index) -> bool {
+        self.last_intact.is_some_and(|last_intact| last_intact.index >= dispatched)
     }
 
-    /// Whether the whole log might refuse its vote to a candidate whose log ends at `last`.
+    /// Returns whether this node might have refused a candidate whose log ends at `last`, had its
+    /// own log been intact.
     pub(super) fn forbids_vote(&self, last: LogPosition) -> bool {
         self.is_rotten()
             || (self.has_lost
@@ -70,36 +70,42 @@ impl Raft {
         }
     }
 
-    /// The leader remembers more of this log than there is: the node has forgotten what it promised.
+    /// Handles a leader's report that this node has lost acknowledged entries, up to index `had`.
     pub(super) fn on_lost_entries(&mut self, from: NodeId, had: Index, your_epoch: Epoch) {
         let has_less = self.leader == Some(from) && your_epoch == self.epoch && self.log.last().index < had;
-        // A store that had more than it knows is an older copy, and so is what it says of its end.
+        // If the log once extended past the end that the store recorded, the store is an old copy
+        // and its recorded end cannot be trusted.
         let is_older_copy = self.quarantine.promised.is_some_and(|promised| promised.index < had);
         if has_less && (!self.quarantine.has_lost || is_older_copy) {
             self.enter_quarantine(|quarantine| {
                 *quarantine = Quarantine {
                     has_lost: true,
-                    sound: quarantine.sound,
-                    unstored: mutant!("ordered_quarantine_not_stored", Some(had), None),
+                    last_intact: quarantine.last_intact,
+                    reported_loss: mutant!("ordered_quarantine_not_stored", Some(had), None),
                     ..Quarantine::default()
                 };
             });
-            // The leader forgets the loss once this node confirms it. Replies wait for this write, which follows the store's note.
+            // The leader forgets the loss once this node confirms it. Force a write that replies
+            // must wait for, so that the store records the quarantine first.
             self.hard_state_changed = true;
         }
     }
 
-    /// The index that a leader has just reported as lost. The store must record the quarantine before the next write.
+    /// Takes the index that a leader has just reported as lost. The store must record the
+    /// quarantine before the next write.
     pub(crate) fn take_reported_loss(&mut self) -> Option<Index> {
-        self.quarantine.unstored.take()
+        self.quarantine.reported_loss.take()
     }
 
-    /// The log is the leader's up to `verified`, by a message that this node has accepted.
+    /// Checks whether an accepted AppendEntries repairs the loss. The log is known to match the
+    /// leader's up to `verified`.
     pub(super) fn heal(&mut self, append: &AppendEntries, verified: Index) {
         if !self.quarantine.has_lost {
             return;
         }
-        // The leader has counted out this incarnation's copies, and has then committed an entry of its own term.
+        // The log has every committed entry if the leader knows this node's current epoch (and so
+        // has discarded its old acknowledgements) and the log reaches a commit in the leader's
+        // term.
         let has_all_committed = mutant!("leave_quarantine_by_stale_epoch", append.your_epoch == self.epoch, true)
             && append.commit <= verified
             && self.log.term_at(append.commit) == Some(self.hard_state.current_term);
@@ -122,42 +128,44 @@ impl Raft {
             .ends_at
             .is_some_and(|index| mutant!("leave_quarantine_before_sync", index <= self.log.durable(), true))
         {
-            self.quarantine = Quarantine { sound: self.quarantine.sound, ..Quarantine::default() };
+            self.quarantine = Quarantine { last_intact: self.quarantine.last_intact, ..Quarantine::default() };
             if !self.quarantine.is_on() {
                 self.emit(EventKind::QuarantineLeft);
             }
         }
     }
 
-    /// An entry has the same index and term as the leader's, but another chain. If that is because entries have changed in
-    /// memory, returns the last one before them. Otherwise a rule of Raft was broken.
+    /// Looks for in-memory corruption after a hash chain mismatch with the leader. If there is any,
+    /// enters quarantine and returns the last intact entry. `None` means that the mismatch is a
+    /// safety violation.
     pub(super) fn find_rot(&mut self) -> Option<LogPosition> {
-        let sound = self.log.last_sound()?;
-        self.enter_quarantine(|quarantine| quarantine.sound = Some(sound));
-        Some(sound)
+        let last_intact = self.log.last_sound()?;
+        self.enter_quarantine(|quarantine| quarantine.last_intact = Some(last_intact));
+        Some(last_intact)
     }
 
-    /// Replaces entries that have changed in memory by the leader's. An index and a term name one entry (Log Matching), so
-    /// these are what the entries were, and what the disk has.
+    /// Replaces entries that are corrupt in memory with the leader's copies. An index and term
+    /// identify one entry (Log Matching), so the copies equal the originals on disk.
     pub(super) fn mend(&mut self, entries: &[Entry]) {
         if self.quarantine.is_rotten() {
             for entry in entries {
                 self.log.mend(entry);
             }
-            self.note_rot();
+            self.recheck_corruption();
         }
     }
 
-    /// The leader has compacted what it was asked for, and sends a snapshot that ends within this log.
+    /// Repairs the hash chain from a snapshot that ends within this log. The leader sends a
+    /// snapshot if it has compacted the entries needed for the repair.
     pub(super) fn mend_by_snapshot(&mut self, meta: &SnapshotMeta) {
         if self.quarantine.is_rotten() && self.log.has(meta.last) {
             self.log.mend_chain(meta.last.index, meta.chain);
-            self.note_rot();
+            self.recheck_corruption();
         }
     }
 
-    fn note_rot(&mut self) {
-        self.quarantine.sound = self.log.last_sound();
+    fn recheck_corruption(&mut self) {
+        self.quarantine.last_intact = self.log.last_sound();
         if !self.quarantine.is_on() {
             self.emit(EventKind::QuarantineLeft);
         }

@@ -1,11 +1,9 @@
-//! Linearizable reads without a log entry (paper §8; thesis 6.4): ReadIndex, from any node.
+//! Linearizable reads on any node without a log entry, using ReadIndex (paper §8; thesis 6.4).
 //!
-//! A leader remembers its commit index, confirms with a round of heartbeats that it still leads, and lets the read wait
-//! until that index is applied. The leader numbers the rounds. One round confirms all reads that arrived before it.
-//!
-//! Kept true: a leader confirms no read before it has committed an entry of its own term; only replies to a round that
-//! started after the read confirm it.
-//! Not here: reading the state machine (`node/`).
+//! The leader records its commit index and confirms its leadership with a numbered heartbeat round.
+//! The read then waits until that index is applied. One round confirms all reads that arrived
+//! before the round started, and no others. A leader confirms no read until it has committed an
+//! entry of its own term.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,12 +17,13 @@ use crate::util::mutants::mutant;
 /// Maximum number of pending reads. It applies separately to local clients and to a leader's queue.
 pub const READS_WAITING_MAX: usize = 65_536;
 
-/// Ticks after which a forwarded read is given up, at least: it takes two round trips, and those may be long.
-const FORWARDED_FOR_MIN: Ticks = 100;
+/// The minimum timeout for a forwarded read, in ticks. Such a read takes two round trips, which may
+/// be slow.
+const FORWARD_TIMEOUT_MIN: Ticks = 100;
 
 #[derive(Clone, Debug)]
 struct WaitingRead {
-    /// The follower that has forwarded the read, with its epoch; `None` for a client of the leader itself.
+    /// The ID and epoch of the follower that forwarded the read, or `None` for a local client.
     follower: Option<(NodeId, Epoch)>,
     ticket: Ticket,
 }
@@ -32,14 +31,14 @@ struct WaitingRead {
 /// Reads that a leader must confirm.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderReads {
-    /// Reads that are not part of a round yet.
+    /// Reads that have not been assigned to a heartbeat round yet.
     unstarted: Vec<WaitingRead>,
-    /// Reads that wait for a round: number of the round, index to read at, the reads.
+    /// Reads waiting for a heartbeat round, as (round, read index, reads).
     rounds: VecDeque<(u64, Index, Vec<WaitingRead>)>,
 }
 
 impl FollowerReads {
-    /// The read is confirmed: it is answered when this index is applied.
+    /// Queues a confirmed read, to be answered once `index` is applied.
     pub(super) fn wait_for(&mut self, index: Index, ticket: Ticket) {
         self.ready.insert((index, ticket));
     }
@@ -47,16 +46,16 @@ impl FollowerReads {
 
 impl LeaderReads {
     fn waiting(&self) -> usize {
-        self.unstarted.len() + self.rounds.iter().map(|(_, _, asked)| asked.len()).sum::<usize>()
+        self.unstarted.len() + self.rounds.iter().map(|(_, _, batch)| batch.len()).sum::<usize>()
     }
 }
 
-/// Waiting reads of this node's own clients.
+/// Pending reads from this node's own clients.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FollowerReads {
-    /// Forwarded to the leader, with the tick, oldest first.
+    /// Reads forwarded to the leader and the tick at which each was sent, oldest first.
     forwarded: VecDeque<(Ticket, Ticks)>,
-    /// Confirmed; they wait until the index is applied.
+    /// Confirmed reads that are waiting for their index to be applied.
     ready: BTreeSet<(Index, Ticket)>,
 }
 
@@ -86,7 +85,7 @@ impl Raft {
         leader + self.reads.forwarded.len() + self.reads.ready.len()
     }
 
-    /// A follower forwards a read of its client.
+    /// Handles a read forwarded by a follower.
     pub(super) fn on_read_index(&mut self, from: NodeId, ticket: Ticket) {
         let Some(epoch) = self.epochs.get(&from).copied() else { return };
         mutant!("follower_read_without_quorum", (), {
@@ -102,12 +101,14 @@ impl Raft {
         }
     }
 
-    /// Whether the commit index covers all that earlier leaders have committed (§8).
+    /// Returns whether an entry of the current term is committed, which implies that the commit
+    /// index covers everything committed by earlier leaders (§8).
     pub(super) fn has_committed_own_term(&self) -> bool {
         mutant!("skip_leader_noop", self.log.term_at(self.commit) == Some(self.hard_state.current_term), true)
     }
 
-    /// Starts a round of heartbeats for all new reads, once an entry of this leader's term is committed.
+    /// Starts a round of heartbeats for all new reads, once an entry of this leader's term is
+    /// committed.
     pub(super) fn start_read_round(&mut self) {
         let committed_own_term = self.has_committed_own_term();
         let commit = self.commit;
@@ -115,35 +116,35 @@ impl Raft {
         if leader.reads.unstarted.is_empty() || !committed_own_term {
             return;
         }
-        let asked = std::mem::take(&mut leader.reads.unstarted);
+        let batch = std::mem::take(&mut leader.reads.unstarted);
         let next = mutant!("read_by_running_round", leader.round + 1, leader.round);
         let round = mutant!("read_by_earlier_round", next, leader.round.saturating_sub(8));
-        leader.reads.rounds.push_back((round, commit, asked));
+        leader.reads.rounds.push_back((round, commit, batch));
         self.broadcast_heartbeats();
         self.confirm_reads();
     }
 
-    /// Confirms the reads of each round that a majority has answered.
+    /// Confirms the reads of each heartbeat round that a majority has acknowledged.
     pub(super) fn confirm_reads(&mut self) {
         let me = self.options.id;
         let mut confirmed = Vec::new();
         let RoleState::Leader(leader) = &mut self.role else { return };
         while let Some((round, _, _)) = leader.reads.rounds.front() {
-            let answered = |voter: NodeId| {
+            let has_acked = |voter: NodeId| {
                 voter == me || leader.progress.get(&voter).is_some_and(|progress| progress.round >= *round)
             };
             let majority = mutant!(
                 "read_by_one_reply",
-                self.members.current().is_majority(answered),
-                self.peers.iter().any(|peer| answered(*peer))
+                self.members.current().is_majority(has_acked),
+                self.peers.iter().any(|peer| has_acked(*peer))
             );
             if mutant!("read_without_quorum", !majority, false) {
                 break;
             }
             confirmed.extend(leader.reads.rounds.pop_front());
         }
-        for (_, index, asked) in confirmed {
-            for WaitingRead { follower, ticket } in asked {
+        for (_, index, batch) in confirmed {
+            for WaitingRead { follower, ticket } in batch {
                 match follower {
                     Some((node, your_epoch)) => {
                         self.send(node, Message::ReadIndexReply { ticket, your_epoch, index });
@@ -156,12 +157,13 @@ impl Raft {
     }
 
     pub(super) fn on_read_index_reply(&mut self, envelope: &Envelope, ticket: Ticket, your_epoch: Epoch, index: Index) {
-        // Replies are mostly in order, so the search ends after a few.
-        let asked = self.reads.forwarded.iter().position(|(asked, _)| *asked == ticket);
-        let (Some(place), true) = (asked, mutant!("accept_stale_read_reply", your_epoch == self.epoch, true)) else {
+        // Replies mostly arrive in order, so this search is short.
+        let position = self.reads.forwarded.iter().position(|(forwarded, _)| *forwarded == ticket);
+        let (Some(position), true) = (position, mutant!("accept_stale_read_reply", your_epoch == self.epoch, true))
+        else {
             return self.ignore(envelope, IgnoreReason::LateAnswer);
         };
-        self.reads.forwarded.remove(place);
+        self.reads.forwarded.remove(position);
         self.reads.wait_for(index, ticket);
         self.answer_ready_reads();
     }
@@ -180,17 +182,17 @@ impl Raft {
         }
     }
 
-    /// A leader that steps down cannot confirm its reads. Followers abort the reads they have forwarded themselves.
+    /// Aborts local reads when the leader steps down. Followers abort their own forwarded reads.
     pub(super) fn abort_leader_reads(&mut self, reads: LeaderReads, leader: Option<NodeId>) {
         mutant!("serve_reads_on_step_down", (), {
-            for (_, index, asked) in &reads.rounds {
-                for read in asked.iter().filter(|read| read.follower.is_none()) {
+            for (_, index, batch) in &reads.rounds {
+                for read in batch.iter().filter(|read| read.follower.is_none()) {
                     self.reads.wait_for(*index, read.ticket);
                 }
             }
             self.answer_ready_reads();
         });
-        let started = reads.rounds.into_iter().flat_map(|(_, _, asked)| asked);
+        let started = reads.rounds.into_iter().flat_map(|(_, _, batch)| batch);
         for WaitingRead { follower, ticket } in started.chain(reads.unstarted) {
             if follower.is_none() {
                 self.effects.replies.push((ticket, Outcome::ReadAborted { leader }));
@@ -207,10 +209,10 @@ impl Raft {
 
     /// Aborts forwarded reads whose request or reply was lost.
     pub(super) fn expire_follower_reads(&mut self) {
-        let timeout = FORWARDED_FOR_MIN.max(4 * self.options.election_timeout_ticks);
+        let timeout = FORWARD_TIMEOUT_MIN.max(4 * self.options.election_timeout_ticks);
         let leader = self.leader;
-        while let Some(&(ticket, asked_at)) = self.reads.forwarded.front() {
-            if self.now - asked_at < timeout {
+        while let Some(&(ticket, sent_at)) = self.reads.forwarded.front() {
+            if self.now - sent_at < timeout {
                 break;
             }
             self.reads.forwarded.pop_front();

@@ -1,8 +1,7 @@
-//! What a node does with a message before it handles its content (paper §5.1).
+//! Validation and dispatch of incoming messages (paper §5.1).
 //!
-//! Kept true: nothing from an earlier term or an earlier start of its sender has an effect; a higher term is taken up, but
-//! not from late answers to an election that is over.
-//! Not here: the contents (`election.rs`, `replication.rs`, `snapshot.rs`, `read.rs`, `membership.rs`).
+//! Messages from an earlier term or an earlier epoch of the sender have no effect. A higher term is
+//! adopted, unless it comes from a late reply to an election that is already decided.
 
 use super::event::{EventKind, IgnoreReason, VoteRefusal};
 use super::message::{AppendEntries, Envelope, InstallSnapshot, Message};
@@ -25,23 +24,24 @@ impl Raft {
         if !self.note_epoch(envelope.from, envelope.epoch) {
             return self.ignore(&envelope, IgnoreReason::OldEpoch);
         }
-        // A sender that is not known may be a member by now: only who was removed is told so.
-        let asks_for_vote = matches!(
+        // An unknown sender may have joined recently, so only known former members are rejected.
+        let is_vote_request = matches!(
             envelope.message,
             Message::PreVote { .. } | Message::RequestVote { .. } | Message::TransferVote { .. }
         );
-        if asks_for_vote && self.tells_removed(envelope.from) {
+        if is_vote_request && self.tells_removed(envelope.from) {
             return self.ignore(&envelope, IgnoreReason::NotAMember);
         }
-        // The term of a pre-vote is one that its sender has not entered yet.
+        // A pre-vote carries a term that its sender has not entered yet, so it is handled before
+        // the term check.
         match &envelope.message {
             Message::Removed { index } => return self.on_removed(*index),
             Message::PreVote { last } => return self.on_pre_vote(envelope.from, envelope.term, *last),
             Message::PreVoteReply { campaign_term, granted } => {
-                let (campaign_term, granted) = (*campaign_term, *granted);
-                return self.on_pre_vote_reply(&envelope, campaign_term, granted);
+                return self.on_pre_vote_reply(&envelope, *campaign_term, *granted);
             }
-            // Without adopting its term, because there is a leader (thesis 4.2.3).
+            // While there is a leader, refuse the vote without adopting the candidate's term
+            // (thesis 4.2.3).
             Message::RequestVote { .. } => {
                 if let Some(why) =
                     mutant!("vote_request_deposes_leader", self.protects_leader_from(envelope.from), None)
@@ -60,17 +60,19 @@ impl Raft {
             | Message::TimeoutNow { .. }
             | Message::TransferVote { .. } => {}
         }
-        let answer = matches!(envelope.message, Message::AppendEntriesReply(_) | Message::RequestVoteReply { .. });
+        let is_reply = matches!(envelope.message, Message::AppendEntriesReply(_) | Message::RequestVoteReply { .. });
         let term = self.hard_state.current_term;
         if envelope.term > term {
-            if mutant!("ignore_term_in_reply", false, answer) {
+            if mutant!("ignore_term_in_reply", false, is_reply) {
                 return self.ignore(&envelope, IgnoreReason::LateAnswer);
             }
-            // It may have campaigned before it learned of its removal; a late answer of it must not depose a leader.
+            // A removed node may have campaigned before learning of its removal. Its higher term
+            // must not depose the leader.
             if self.is_removed_for_good(envelope.from) {
                 return self.ignore(&envelope, IgnoreReason::NotAMember);
             }
-            // Nor must a refusal that comes when the election is over. A leader that reaches its sender hears the term from it.
+            // A vote refusal that arrives after the election must not depose the leader either. The
+            // leader learns the higher term when it next contacts the sender.
             let is_vote = matches!(envelope.message, Message::RequestVoteReply { .. });
             if is_vote && mutant!("late_rejection_deposes_leader", self.leader.is_some(), false) {
                 return self.ignore(&envelope, IgnoreReason::LateAnswer);
@@ -78,7 +80,7 @@ impl Raft {
             let why = self.reason_of_higher_term(envelope.from);
             self.adopt_term(envelope.term);
             self.step_down(why, None);
-        } else if mutant!("count_stale_reply", envelope.term < term, envelope.term < term && !answer) {
+        } else if mutant!("count_stale_reply", envelope.term < term, envelope.term < term && !is_reply) {
             mutant!(
                 "adopt_lower_term",
                 return self.on_old_term(&envelope),
@@ -114,13 +116,14 @@ impl Raft {
         }
     }
 
-    /// Answers a sender in a lower term with our term, so that it can catch up (etcd's rule for PreVote and
-    /// CheckQuorum).
+    /// Replies to a sender in a lower term with the current term, so that the sender can catch up.
+    /// etcd does the same for PreVote and CheckQuorum.
     fn on_old_term(&mut self, envelope: &Envelope) {
         match &envelope.message {
             Message::AppendEntries(AppendEntries { stream, round, .. })
             | Message::InstallSnapshot(InstallSnapshot { stream, round, .. }) => {
-                // Rounds restart in every term. If the sender leads our term by now, its old round would confirm a newer read.
+                // Do not echo the round. Rounds restart in every term, so if the sender now leads
+                // the current term, its old round number could confirm a newer read.
                 let message = self.not_checked(*stream, mutant!("stale_heartbeat_echoes_round", 0, *round));
                 self.send(envelope.from, message);
             }
@@ -142,7 +145,7 @@ impl Raft {
         self.ignore(envelope, IgnoreReason::OldTerm);
     }
 
-    /// Records the epoch of a peer. False if the message is from an earlier epoch than the newest known.
+    /// Records a peer's epoch. Returns `false` if a later epoch of that peer is already known.
     fn note_epoch(&mut self, from: NodeId, epoch: Epoch) -> bool {
         let known = self.epochs.insert(from, epoch);
         match known {

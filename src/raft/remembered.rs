@@ -1,7 +1,8 @@
-//! What a node remembers of its earlier runs, in addition to the persistent state of the paper.
+//! State that a node keeps across restarts in addition to the paper's persistent state.
 //!
-//! Raft assumes that no node forgets and that settings never change. Operators break both assumptions: they restore a volume from
-//! a snapshot, or restart a node with a shorter election timeout. None of this is needed while the assumptions hold.
+//! Raft assumes that nodes never lose data and that settings never change. Operators break both
+//! assumptions, by restoring a volume from a backup or restarting a node with a shorter election
+//! timeout. This state is only needed in such cases.
 
 use super::Raft;
 use super::event::StepDownReason;
@@ -9,20 +10,23 @@ use super::interface::Base;
 use super::types::{Index, Ticks};
 use crate::util::mutants::mutant;
 
-/// See the module.
+/// State from a node's earlier runs that guards against restored disks and changed settings.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Remembered {
-    /// An entry that this node knew to be committed. It halts if a leader contradicts the log up to there.
+    /// An entry known to be committed. The node halts if a leader contradicts the log up to this
+    /// entry.
     pub committed: Option<Base>,
-    /// The longest election timeout under which this node may have granted a lease that is still running.
+    /// The longest election timeout under which this node may have granted a lease that is still
+    /// running.
     pub lease_ticks: Ticks,
-    /// The cluster has had other members, even if a damaged log no longer shows them.
+    /// Whether the cluster has ever had other members, even if a damaged log no longer shows them.
     pub has_met_peers: bool,
 }
 
 impl Raft {
-    /// Sets whether a peer refuses this node's store. While one does, the node neither leads nor campaigns, even as the only voter.
+    /// Sets whether a peer rejects this node's store. An excluded node neither leads nor campaigns,
+    /// even as the only voter.
     pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
         if !std::mem::replace(&mut self.is_excluded, is_excluded) && is_excluded {
             self.votes = None;
@@ -30,7 +34,7 @@ impl Raft {
         }
     }
 
-    /// The index up to which this log is known to be committed, in this run or an earlier one.
+    /// Returns the highest index known to be committed, from this run or an earlier one.
     pub(super) fn known_commit(&self) -> Index {
         let is_in_log =
             |known: &Base| self.log.has(known.position) && self.log.chain_at(known.position.index) == Some(known.chain);
@@ -39,10 +43,12 @@ impl Raft {
         earlier.map_or(self.commit, |known| known.position.index)
     }
 
-    /// The last entry that is both committed and durable here: the next [`Remembered::committed`].
+    /// Returns the last entry that is both committed and durable on this node, to be saved as
+    /// [`Remembered::committed`].
     ///
-    /// Returns `None` until the current term is durable. A commit binds only the leaders of its own and later terms, so a node
-    /// that restarted in an earlier term could halt on a legitimate leader (Figure 8).
+    /// Returns `None` until the current term is durable. A commit binds only the leaders of its own
+    /// and later terms, so a node that restarted in an earlier term could halt on a legitimate
+    /// leader (Figure 8).
     pub(crate) fn durable_commit(&self) -> Option<Base> {
         if mutant!("record_commit_before_term", self.promise().is_some(), false) {
             return None;

@@ -1,12 +1,12 @@
 //! Log replication (paper §5.3; thesis §10.2.1), on the leader and on the follower.
 //!
-//! The leader copies its log to followers with AppendEntries. A follower accepts entries only after an entry that both
-//! logs have, and acknowledges them only when they are durable. A heartbeat is an AppendEntries without entries. Its
-//! `prev` is the last entry that was sent, so lost messages and lost logs are noticed within one heartbeat.
+//! The leader copies its log to followers with AppendEntries. A follower accepts entries only if
+//! its log contains the preceding entry, and acknowledges them only once they are durable. A
+//! heartbeat is an AppendEntries without entries. Its `prev` is the last entry sent, so lost
+//! messages and lost logs are detected within one heartbeat.
 //!
-//! Kept true: an acknowledgement covers `prev` and the entries of its own request, and nothing else (Log Matching,
-//! Figure 3); entries at or below the commit index are never removed.
-//! Not here: when an entry is committed (`commit.rs`), sending snapshots (`snapshot.rs`).
+//! An acknowledgement covers only `prev` and the entries of the request that it replies to (Log
+//! Matching, Figure 3). Committed entries are never truncated.
 
 use bytes::Bytes;
 
@@ -19,10 +19,10 @@ use super::types::{Index, LogPosition, NodeId, Term};
 use super::{Progress, Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The stream of keep-alives: heartbeats that say nothing about the log.
+/// The stream number of keep-alives, which are heartbeats that carry no log information.
 const KEEP_ALIVE: u64 = 0;
 
-// The leader's side.
+// Leader side.
 impl Raft {
     /// Appends an entry of the current term to the leader's log.
     pub(super) fn append(&mut self, kind: EntryKind, proposed_at_us: u64, command: Bytes) -> LogPosition {
@@ -67,13 +67,15 @@ impl Raft {
         }
     }
 
-    /// Starts a round of heartbeats. A reply to it confirms that this node was leader when the round started.
+    /// Starts a round of heartbeats. A reply to it confirms that this node was leader when the
+    /// round started.
     pub(super) fn broadcast_heartbeats(&mut self) {
         let next_heartbeat = self.now + self.options.heartbeat_ticks;
-        let (now_us, lease_us) = (self.clock.now_us, self.lease_us());
+        let now_us = self.clock.now_us;
+        let lease_us = self.lease_us();
         let RoleState::Leader(leader) = &mut self.role else { return };
         leader.round += 1;
-        leader.lease.sent(leader.round, now_us, now_us.saturating_sub(lease_us));
+        leader.lease.record_round(leader.round, now_us, now_us.saturating_sub(lease_us));
         leader.heartbeat_at = next_heartbeat;
         for &peer in &*self.peers() {
             self.send_heartbeat(peer);
@@ -81,7 +83,7 @@ impl Raft {
     }
 
     fn send_heartbeat(&mut self, peer: NodeId) {
-        self.tell_what_was_lost(peer);
+        self.send_lost_entries(peer);
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
         let prev = progress.next_index.previous();
@@ -147,12 +149,12 @@ impl Raft {
             let Some(progress) = leader.progress.get_mut(&peer) else { return };
             let next = progress.next_index;
             let prev = next.previous();
-            // This comes before the check of the window: messages in flight may be lost, and the log no longer has
-            // their entries (T-67).
+            // Check for compacted entries before checking the window: in-flight messages may have
+            // been lost, and their entries can no longer be resent (T-67).
             if progress.mode != ProgressMode::Snapshot && self.log.term_at(prev).is_none() {
                 return self.start_snapshot(peer);
             }
-            let room = match progress.mode {
+            let can_send = match progress.mode {
                 ProgressMode::Probe => !progress.probing,
                 ProgressMode::Replicate => {
                     next <= self.log.last().index
@@ -160,7 +162,7 @@ impl Raft {
                 }
                 ProgressMode::Snapshot => false,
             };
-            if !room {
+            if !can_send {
                 return;
             }
             let bytes_max = progress.message_bytes_max(self.options.append_bytes_max);
@@ -175,7 +177,8 @@ impl Raft {
         }
     }
 
-    /// Sends what has accumulated on a leader during a turn.
+    /// Sends the entries, read confirmations and commit index that the leader has accumulated since
+    /// the last `take_effects`.
     pub(super) fn flush_leader(&mut self) {
         if !self.is_leader() {
             return;
@@ -190,7 +193,7 @@ impl Raft {
         self.leave_office();
     }
 
-    /// Sends a new commit index to a follower that is idle. Others get it with their next entries.
+    /// Sends a new commit index to an idle follower. Busy followers get it with their next entries.
     fn send_commit(&mut self, peer: NodeId) {
         let commit = self.commit;
         let RoleState::Leader(leader) = &self.role else { return };
@@ -247,7 +250,8 @@ impl Raft {
         progress.matched(mutant!("ack_covers_all_sent", match_index, {
             if stream == progress.stream { progress.next_index.previous() } else { match_index }
         }));
-        // The reply to a probe shows that the logs agree, even if not all of the log is durable there yet.
+        // An accepted probe shows that the logs match, even if the follower's copy is not fully
+        // durable yet.
         if progress.mode == ProgressMode::Probe && stream == progress.stream && progress.probing {
             progress.replicate();
             self.emit(EventKind::PeerMode { peer, mode: ProgressMode::Replicate });
@@ -258,11 +262,13 @@ impl Raft {
     fn on_rejected(&mut self, envelope: &Envelope, stream: u64, prev: Index, hint: LogPosition) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&envelope.from) else { return };
-        // In quarantine a follower may ask again for what it has acknowledged: it has changed in its memory.
+        // A quarantined follower may reject entries that it had acknowledged, because they were
+        // corrupted in its memory.
         if stream == progress.stream && !progress.counted {
             progress.match_index = progress.match_index.min(hint.index);
         }
-        // Otherwise one that has not restarted never loses acknowledged entries, so such a reply is old.
+        // Any other follower keeps its acknowledged entries until it restarts, so a rejection at or
+        // below `match_index` is stale.
         let late = stream != progress.stream
             || prev <= progress.match_index
             || (progress.mode == ProgressMode::Probe && prev != progress.next_index.previous());
@@ -273,36 +279,38 @@ impl Raft {
         let lost = (hint.index < progress.former_match).then_some(progress.former_match);
         if let Some(had) = lost {
             progress.former_match = Index::ZERO;
-            // One that is in quarantine knows it.
+            // A quarantined follower already knows about the loss.
             progress.lost = if progress.counted { had } else { Index::ZERO };
         }
-        // This needs at most one probe for each term: the follower has skipped its terms above `prev.term`, and the
-        // leader skips its own above `hint.term`.
+        // Backtracking takes at most one probe per term: the follower has skipped its terms above
+        // `prev.term`, and the leader skips its own terms above `hint.term`.
         let base = self.log.base().position.index;
-        let agree = if prev <= base || hint.index < base {
+        let last_match = if prev <= base || hint.index < base {
             // The log no longer has these entries, so the follower needs a snapshot.
             mutant!("probe_instead_of_snapshot", base.previous(), base)
         } else {
             self.log.last_at_most(hint.index.min(prev.previous()), hint.term).index
         };
-        let was = progress.mode;
-        progress.probe(agree.next());
+        let old_mode = progress.mode;
+        progress.probe(last_match.next());
         let next = progress.next_index;
         self.emit(EventKind::PeerRejected { peer: envelope.from, next });
-        if was != ProgressMode::Probe {
+        if old_mode != ProgressMode::Probe {
             self.emit(EventKind::PeerMode { peer: envelope.from, mode: ProgressMode::Probe });
         }
         if let Some(had) = lost {
             self.emit(EventKind::PeerLostData { peer: envelope.from, had, has: hint.index });
-            self.tell_what_was_lost(envelope.from);
+            self.send_lost_entries(envelope.from);
         }
     }
 
-    /// Tells a follower that it had more entries before its last start, until it is in quarantine or has them again. Its own
-    /// disk may not show it: a folder that was restored from a backup is whole.
-    fn tell_what_was_lost(&mut self, peer: NodeId) {
+    /// Notifies a follower that it lost entries across a restart, until it enters quarantine or has
+    /// the entries again. The follower may be unable to detect this itself, because a directory
+    /// restored from a backup looks intact.
+    fn send_lost_entries(&mut self, peer: NodeId) {
         let Some(progress) = self.progress_of(peer) else { return };
-        let (had, your_epoch) = (progress.lost, progress.epoch);
+        let had = progress.lost;
+        let your_epoch = progress.epoch;
         if had > progress.match_index {
             self.send(peer, Message::LostEntries { had, your_epoch });
         }
@@ -316,7 +324,7 @@ impl Raft {
     }
 }
 
-// The follower's side.
+// Follower side.
 impl Raft {
     pub(super) fn not_checked(&self, stream: u64, round: u64) -> Message {
         self.append_reply(stream, round, AppendOutcome::NotChecked)
@@ -326,7 +334,8 @@ impl Raft {
         Message::AppendEntriesReply(AppendEntriesReply { stream, round, counted: !self.quarantine.is_on(), outcome })
     }
 
-    /// Follows the sender of a leader's message in the current term (§5.2). False if there cannot be such a leader.
+    /// Accepts `leader` as the leader of the current term (§5.2). Halts and returns `false` if the
+    /// term already has a different leader.
     pub(super) fn follow(&mut self, leader: NodeId) -> bool {
         match (&self.role, self.leader) {
             (RoleState::Leader(_), _) => {
@@ -355,7 +364,8 @@ impl Raft {
         self.reset_election_timer();
         self.heard_leader = Some((leader, self.now));
         if self.options.leases {
-            // The promise to this leader begins now. Ticks that were missed before must not shorten it.
+            // The lease granted to this leader starts now. Ticks missed earlier must not shorten
+            // it.
             self.clock.forget_gap();
         }
         self.end_transfer();
@@ -381,20 +391,20 @@ impl Raft {
         let heartbeat = entries.is_empty();
         match self.store_entries(&append, entries) {
             Ok(verified) => self.accept(from, &append, verified, heartbeat),
-            Err(NotStored::Mismatch) => {
+            Err(AppendError::Mismatch) => {
                 let hint = self.log.last_at_most(append.prev.index, append.prev.term);
                 self.reject(from, &append, hint);
             }
-            // The leader sends them again.
-            Err(NotStored::Rotten { sound }) => self.reject(from, &append, sound),
-            Err(NotStored::Corrupt) => {
+            // Rejecting makes the leader resend the corrupt entries.
+            Err(AppendError::CorruptInMemory { last_intact }) => self.reject(from, &append, last_intact),
+            Err(AppendError::Corrupt) => {
                 self.emit(EventKind::Ignored {
                     from,
                     message: if heartbeat { MessageKind::Heartbeat } else { MessageKind::AppendEntries },
                     why: IgnoreReason::Corrupt,
                 });
             }
-            Err(NotStored::Violated(evidence)) => self.violate(evidence),
+            Err(AppendError::Violated(evidence)) => self.violate(evidence),
         }
     }
 
@@ -405,14 +415,14 @@ impl Raft {
     }
 
     fn accept(&mut self, from: NodeId, append: &AppendEntries, verified: Index, heartbeat: bool) {
-        // Only up to what this message has verified: the rest of the log may differ from the leader's (§5.3; Figure 2,
-        // rule 5).
-        let most = mutant!("commit_beyond_verified", verified, self.log.last().index);
-        self.commit_to(append.commit.min(most));
+        // Commit only as far as this message has verified, because the rest of the log may differ
+        // from the leader's (§5.3; Figure 2, rule 5).
+        let commit_max = mutant!("commit_beyond_verified", verified, self.log.last().index);
+        self.commit_to(append.commit.min(commit_max));
         if let Some((index, digest)) = append.applied
             && let Some(evidence) = mutant!("skip_digest_check", self.machine.expect_digest(index, digest), None)
         {
-            self.dispute(evidence);
+            self.start_dispute(evidence);
         }
         self.heal(append, verified);
         let verified = mutant!("ack_whole_log", verified, self.log.last().index);
@@ -426,8 +436,9 @@ impl Raft {
         self.send_after(from, self.hard_state.current_term, message, after);
     }
 
-    /// The receiver's rules 2 to 4 for AppendEntries (Figure 2). Returns up to where the log agrees with the leader's.
-    fn store_entries(&mut self, append: &AppendEntries, mut entries: Batch) -> Result<Index, NotStored> {
+    /// Applies receiver rules 2 to 4 for AppendEntries (Figure 2). Returns the last index known to
+    /// match the leader's log.
+    fn store_entries(&mut self, append: &AppendEntries, mut entries: Batch) -> Result<Index, AppendError> {
         self.check_previous(append)?;
         let verified = entries.last().map_or(append.prev.index, |entry| entry.index);
         self.mend(&entries);
@@ -437,29 +448,29 @@ impl Raft {
                 self.log.truncate(verified.next(), self.commit);
             }
         });
-        if let Some(place) = new {
-            entries.advance(place);
+        if let Some(position) = new {
+            entries.advance(position);
             self.append_received(entries)?;
         }
         Ok(verified)
     }
 
-    /// The consistency check: the entry before the new ones must be the leader's.
-    fn check_previous(&mut self, append: &AppendEntries) -> Result<(), NotStored> {
+    /// Runs the AppendEntries consistency check: the entry at `prev` must match the leader's.
+    fn check_previous(&mut self, append: &AppendEntries) -> Result<(), AppendError> {
         let prev = append.prev;
-        // Everything up to the base is committed here, so it cannot conflict.
+        // Entries up to the log's base are committed, so they cannot conflict.
         if prev.index < self.log.base().position.index {
             return Ok(());
         }
         match self.log.term_at(prev.index) {
             Some(term) if term == prev.term => {}
             Some(term) if prev.index <= self.known_commit() => {
-                return Err(NotStored::Violated(format!(
+                return Err(AppendError::Violated(format!(
                     "Leader Completeness (§5.4): entry {} is committed here in term {term}, but the leader has term {}",
                     prev.index, prev.term
                 )));
             }
-            Some(_) | None => return Err(NotStored::Mismatch),
+            Some(_) | None => return Err(AppendError::Mismatch),
         }
         match (append.prev_chain, self.log.chain_at(prev.index)) {
             (Some(theirs), Some(ours)) if mutant!("skip_previous_chain", theirs != ours, false) => {
@@ -469,10 +480,11 @@ impl Raft {
         }
     }
 
-    /// Position in `entries` of the first one that the log does not have, or has with another term.
-    fn first_new(&mut self, entries: &[Entry]) -> Result<Option<usize>, NotStored> {
+    /// Returns the position of the first of `entries` that is missing from the log or has a
+    /// different term there.
+    fn first_new(&mut self, entries: &[Entry]) -> Result<Option<usize>, AppendError> {
         let base = self.log.base().position.index;
-        for (place, entry) in entries.iter().enumerate().filter(|(_, entry)| entry.index > base) {
+        for (position, entry) in entries.iter().enumerate().filter(|(_, entry)| entry.index > base) {
             match self.log.term_at(entry.index) {
                 Some(term) if term == entry.term => {
                     if self.log.chain_at(entry.index) != Some(entry.chain) {
@@ -480,30 +492,31 @@ impl Raft {
                     }
                 }
                 Some(term) if entry.index <= self.known_commit() => {
-                    return Err(NotStored::Violated(format!(
+                    return Err(AppendError::Violated(format!(
                         "State Machine Safety (§5.4): entry {} is committed here in term {term}, but the leader has {}",
                         entry.index,
                         entry.position()
                     )));
                 }
-                Some(_) | None => return Ok(Some(place)),
+                Some(_) | None => return Ok(Some(position)),
             }
         }
         Ok(None)
     }
 
     /// Appends new entries, after removing a conflicting suffix.
-    fn append_received(&mut self, entries: Batch) -> Result<(), NotStored> {
+    fn append_received(&mut self, entries: Batch) -> Result<(), AppendError> {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return Ok(()) };
-        let (first, last) = (first.position(), last.position());
+        let first = first.position();
+        let last = last.position();
         let mut chain = self.log.chain_at(first.index.previous()).unwrap_or_default();
         let mut configurations = Vec::new();
         for entry in &entries {
             if mutant!("skip_entry_chain", !entry.continues(chain), false) {
-                return Err(NotStored::Corrupt);
+                return Err(AppendError::Corrupt);
             }
             if entry.kind == EntryKind::Configuration {
-                configurations.push(Configuration::of(entry).ok_or(NotStored::Corrupt)?);
+                configurations.push(Configuration::of(entry).ok_or(AppendError::Corrupt)?);
             }
             chain = entry.chain;
         }
@@ -524,12 +537,12 @@ impl Raft {
         Ok(())
     }
 
-    /// An entry has the same index and term as the leader's, but another chain. Either this log is damaged in memory,
-    /// or a rule of Raft was broken.
-    fn broken_chain(&mut self, at: LogPosition) -> NotStored {
+    /// Classifies an entry that has the leader's index and term but a different hash chain. Either
+    /// this log is corrupt in memory, or Log Matching was violated.
+    fn broken_chain(&mut self, at: LogPosition) -> AppendError {
         match self.find_rot() {
-            Some(sound) => NotStored::Rotten { sound },
-            None => NotStored::Violated(format!(
+            Some(last_intact) => AppendError::CorruptInMemory { last_intact },
+            None => AppendError::Violated(format!(
                 "Log Matching (§5.3): the logs differ before entry {at}, which both have, and this log is undamaged"
             )),
         }
@@ -537,18 +550,19 @@ impl Raft {
 }
 
 /// Why a follower did not store the entries of an AppendEntries.
-enum NotStored {
+enum AppendError {
     /// The log has no entry `prev`.
     Mismatch,
-    /// The chain of an entry does not match its content.
+    /// A received entry's hash chain does not match its content.
     Corrupt,
-    /// Entries of this log after `sound` have changed in memory.
-    Rotten { sound: LogPosition },
-    /// A rule of Raft was broken; the evidence.
+    /// The local entries after `last_intact` are corrupt in memory.
+    CorruptInMemory { last_intact: LogPosition },
+    /// A safety property was violated. Holds the evidence.
     Violated(String),
 }
 
-/// Whether entries follow `prev` without gaps, with terms that do not fall and are at most the sender's (T-41).
+/// Returns whether the entries follow `prev` without gaps, with non-decreasing terms that do not
+/// exceed the sender's term (T-41).
 fn well_formed(append: &AppendEntries, term: Term) -> bool {
     let mut before = append.prev;
     if before.term > term || (before.index == Index::ZERO) != (before.term == Term::ZERO) {

@@ -1,8 +1,7 @@
 //! A small seeded random number generator (xoshiro256++, seeded by splitmix64).
 //!
-//! It is not cryptographically secure.
-//!
-//! Invariants: a seed produces the same sequence in every version of this crate.
+//! It is not cryptographically secure. A seed produces the same sequence in every version of this
+//! crate.
 
 /// A stream of random numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]

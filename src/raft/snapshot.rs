@@ -1,16 +1,16 @@
 //! Log compaction and InstallSnapshot (paper §7, Figure 13).
 //!
-//! A node takes a snapshot of its state machine when it has applied enough entries since the last one. When the
-//! snapshot is durable, the node removes the entries that it covers, except for some that followers may still need. A
-//! leader sends its newest snapshot in chunks to a follower whose next entry is removed. The follower verifies the
-//! checksum of the whole before it installs the snapshot.
+//! A node snapshots its state machine once it has applied enough entries since the last snapshot.
+//! When the snapshot is durable, the node removes the entries that it covers, except for a tail
+//! that followers may still need. If a follower needs a removed entry, the leader sends its latest
+//! snapshot in chunks. The follower verifies the checksum before installing the snapshot.
 //!
-//! Snapshots of a large state are rare, so its log gets long. Entries that no follower needs are then evicted from memory before a
-//! snapshot covers them. If one is needed after all, the leader takes a new snapshot and sends that.
+//! A large state is snapshotted rarely, so its log grows long. Entries that no follower needs are
+//! then evicted from memory before a snapshot covers them. If an evicted entry is needed after all,
+//! the leader takes and sends a new snapshot.
 //!
-//! Kept true: a snapshot never replaces committed entries by older state; it is acknowledged when it is durable and
-//! installed; nothing is applied while a snapshot is being installed.
-//! Not here: which chunk is next (`chunks.rs`), the content of a snapshot (`machine/`), its file (`storage/`).
+//! A snapshot never replaces committed entries with older state, and is acknowledged only once it
+//! is durable and installed. No entries are applied during an installation.
 
 use std::collections::VecDeque;
 
@@ -26,23 +26,23 @@ use super::types::{Digest, Index, LogPosition, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// After a large snapshot, the next one waits for the log to grow by a quarter of its size. The log is in memory, so waiting longer
-/// would cost more than it saves.
+/// After a large snapshot, the next one waits until the log has grown by the snapshot's size
+/// divided by this ratio. The log is in memory, so waiting longer would cost more than it saves.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
 
 /// What the core knows of the state machine.
 #[derive(Clone, Debug)]
 pub(super) struct MachineState {
-    /// Digests after the last applied indexes.
+    /// The state digest after each recently applied index.
     digests: VecDeque<(Index, Digest)>,
-    /// The leader's digest after an index that is not applied here yet.
+    /// The leader's digest for an index that this node has not applied yet.
     expected: Option<(Index, Digest)>,
     pub(super) bytes_since_snapshot: u64,
     /// Size of the entries that are committed and not applied.
     pub(super) unapplied_bytes: u64,
-    /// A snapshot is being taken.
+    /// Whether a snapshot is being taken.
     taking: bool,
-    /// The file of the newest snapshot is damaged, so the next one is due.
+    /// Whether the latest snapshot file is damaged, which makes a new snapshot due.
     damaged: bool,
 }
 
@@ -56,12 +56,12 @@ impl MachineState {
         self.digests.back().copied()
     }
 
-    /// Compares the leader's digest after `index` with this node's, now or when `index` is applied. Returns how they
-    /// differ.
+    /// Compares the leader's digest at `index` with this node's, and returns the mismatch, if any.
+    /// If `index` is not applied yet, the comparison is deferred until it is.
     pub(super) fn expect_digest(&mut self, index: Index, digest: Digest) -> Option<Difference> {
         match self.digests.binary_search_by_key(&index, |(at, _)| *at) {
             Ok(found) => differing(index, self.digests[found].1, digest),
-            Err(place) if place == self.digests.len() => {
+            Err(position) if position == self.digests.len() => {
                 self.expected.get_or_insert((index, digest));
                 None
             }
@@ -84,7 +84,7 @@ fn differing(index: Index, ours: Digest, theirs: Digest) -> Option<Difference> {
     (ours != theirs).then_some(Difference { index, ours, theirs })
 }
 
-// Taking one.
+// Taking snapshots.
 impl Raft {
     pub(super) fn on_applied(&mut self, applied: &[(Index, Digest)]) {
         let Some((index, _)) = applied.last().copied() else { return };
@@ -94,19 +94,20 @@ impl Raft {
         self.applied = index;
         self.emit(EventKind::Applied { index });
         if let Some(difference) = self.machine.applied(applied, self.limits.digests) {
-            self.dispute(difference);
+            self.start_dispute(difference);
         }
         self.answer_ready_reads();
         self.take_snapshot_if_due();
         self.evict();
     }
 
-    /// The number of digests of the state machine that are kept.
+    /// Returns the number of state machine digests in memory.
     pub(crate) fn digests_kept(&self) -> usize {
         self.machine.digests.len()
     }
 
-    /// Evicts applied entries if the state is large. A leader keeps what any follower lacks, even one that is silent.
+    /// Evicts applied entries from memory if the state is large. A leader keeps the entries that
+    /// any follower lacks, even an unresponsive one.
     fn evict(&mut self) {
         let bytes_max = self.options.keep_in_memory_bytes;
         if self.snapshot.as_ref().is_none_or(|meta| meta.size_bytes / 4 <= bytes_max) || self.quarantine.is_on() {
@@ -120,8 +121,9 @@ impl Raft {
         self.log.evict(last, self.applied, bytes_max);
     }
 
-    /// Whether the newest snapshot is of no use to a follower: its file is damaged, or the entries after it are evicted.
-    fn is_snapshot_useless(&self) -> bool {
+    /// Returns whether the latest snapshot cannot be sent to a follower, because its file is
+    /// damaged or the entries after it were evicted.
+    fn is_snapshot_unusable(&self) -> bool {
         let is_behind = self.snapshot.as_ref().is_some_and(|meta| meta.last.index < self.log.base().position.index);
         self.machine.damaged || is_behind
     }
@@ -129,22 +131,23 @@ impl Raft {
     fn take_snapshot_if_due(&mut self) {
         let covered = self.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
         let entries = self.applied.0 - covered.0;
-        let is_urgent = self.machine.damaged || (self.is_snapshot_useless() && self.is_sending_snapshot());
+        let is_urgent = self.machine.damaged || (self.is_snapshot_unusable() && self.is_sending_snapshot());
         let last_bytes = self.snapshot.as_ref().map_or(0, |meta| meta.size_bytes);
         let applied_bytes = self.machine.bytes_since_snapshot;
         let is_long =
             entries >= self.options.snapshot_entries || (entries > 0 && applied_bytes >= self.options.snapshot_bytes);
         // A large state is written again only when the log has grown in proportion (thesis §5.1.2).
-        let is_worth =
+        let is_worthwhile =
             last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
-        let due = is_urgent || (is_long && is_worth);
-        // A new snapshot would force a follower that is receiving the current one to start again, so it has to wait.
-        // The wait ends when the log exceeds either limit and is larger than the snapshot: the follower is too slow.
+        let due = is_urgent || (is_long && is_worthwhile);
+        // Postpone the snapshot while a follower is receiving the current one, because that
+        // follower would have to start over. Stop waiting for a slow follower once the log exceeds
+        // either limit and is larger than the snapshot.
         let is_within_limits = entries < self.options.snapshot_entries.saturating_mul(4)
             && mutant!("unbounded_log_during_snapshot", applied_bytes < self.options.snapshot_bytes, true);
-        let few = is_within_limits || self.log.bytes() < last_bytes;
-        let wanted = few && !is_urgent && self.is_sending_snapshot();
-        if !due || wanted || self.machine.taking {
+        let can_wait = is_within_limits || self.log.bytes() < last_bytes;
+        let postpone = can_wait && !is_urgent && self.is_sending_snapshot();
+        if !due || postpone || self.machine.taking {
             return;
         }
         let Some(request) = self.snapshot_request() else { return };
@@ -161,11 +164,12 @@ impl Raft {
     /// being replaced or differs from that of other nodes.
     #[must_use]
     pub fn snapshot_request(&self) -> Option<SnapshotRequest> {
-        if self.installing.is_some() || self.dispute.is_some() || self.is_new() {
+        if self.installing.is_some() || self.dispute.is_some() || self.is_membership_unknown() {
             return None;
         }
-        let (term, chain) = (self.log.term_at(self.applied)?, self.log.chain_at(self.applied)?);
-        // An entry that is compacted is the last one of the newest snapshot.
+        let term = self.log.term_at(self.applied)?;
+        let chain = self.log.chain_at(self.applied)?;
+        // If the applied entry was compacted, it is the last entry of the latest snapshot.
         let compacted = || self.snapshot.as_ref().map_or(0, |meta| meta.proposed_at_us);
         Some(SnapshotRequest {
             last: LogPosition { index: mutant!("snapshot_index_too_low", self.applied, self.applied.previous()), term },
@@ -176,17 +180,19 @@ impl Raft {
         })
     }
 
-    /// Whether this node does not know the members at its applied index. A new one learns them from the entry that added it.
-    fn is_new(&self) -> bool {
+    /// Returns whether the configuration at the applied index is unknown. A joining node learns it
+    /// from the entry that added the node.
+    fn is_membership_unknown(&self) -> bool {
         self.members.at(self.applied).voters().is_empty()
     }
 
-    /// The last index that all followers have which respond and are sent entries.
-    fn common_match(&self) -> Index {
+    /// Returns the lowest match index among the responsive followers that are not receiving a
+    /// snapshot.
+    fn min_active_match(&self) -> Index {
         let RoleState::Leader(leader) = &self.role else { return self.applied };
         let timeout = self.options.election_timeout_ticks;
-        let served = leader.progress.values().filter(|peer| peer.silent_ticks(self.now) < timeout);
-        served
+        let responsive = leader.progress.values().filter(|peer| peer.silent_ticks(self.now) < timeout);
+        responsive
             .filter(|peer| peer.mode != ProgressMode::Snapshot)
             .map(|peer| peer.match_index)
             .min()
@@ -200,13 +206,13 @@ impl Raft {
         }
     }
 
-    /// A new snapshot is in its file. Records it as the newest, and compacts the log.
+    /// Records a newly written snapshot as the latest, and compacts the log.
     pub(super) fn on_snapshot_taken(&mut self, meta: SnapshotMeta) {
         self.machine.taking = false;
-        let was_useless = self.is_snapshot_useless();
+        let was_unusable = self.is_snapshot_unusable();
         let damaged = self.installing.is_none() && std::mem::take(&mut self.machine.damaged);
         if damaged {
-            // The new one may end at the same entry.
+            // Forget the damaged snapshot, because its replacement may end at the same index.
             self.snapshot = None;
         }
         let newest = self.snapshot.as_ref().map_or(Index::ZERO, |newest| newest.last.index);
@@ -215,17 +221,19 @@ impl Raft {
         }
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
         let mut keep_from = self.log.before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
-        // If a follower lacks entries, sending them is cheaper than the snapshot, as long as the log is smaller.
+        // Keep the entries that a follower lacks while the log is smaller than the snapshot, and
+        // therefore cheaper to send.
         if mutant!("retain_log_for_any_follower", self.log.bytes() < meta.size_bytes, true) {
-            keep_from = keep_from.min(self.common_match());
+            keep_from = keep_from.min(self.min_active_match());
         }
-        // Of the evicted entries, only the last one of the snapshot is still known.
+        // An evicted entry can become the new base only if the snapshot ends at it, because the
+        // snapshot supplies its term and hash chain.
         let covered = (keep_from == meta.last.index).then_some(Base { position: meta.last, chain: meta.chain });
         let base = self.log.base_at(keep_from).or(covered).filter(|_| keep_from >= self.log.first_index());
         self.pending_write.snapshot = Some(PersistSnapshot { meta: meta.clone(), discard_log: false });
         self.snapshot = Some(meta);
-        if was_useless {
-            self.send_snapshots_again();
+        if was_unusable {
+            self.restart_snapshot_transfers();
         }
         if base.is_some() {
             self.log.compact(keep_from);
@@ -233,14 +241,14 @@ impl Raft {
             self.pending_write.compact_to = base;
             self.emit(EventKind::Compacted { first: self.log.first_index() });
         }
-        // Enough may have been applied in the meantime, and nothing may come for long.
+        // Another snapshot may already be due, and the next apply could be a long way off.
         self.take_snapshot_if_due();
     }
 }
 
-// Sending one.
+// Sending snapshots.
 impl Raft {
-    /// Starts to send the newest snapshot to a follower, if it responds.
+    /// Starts sending the latest snapshot to a follower, unless the follower is unresponsive.
     pub(super) fn start_snapshot(&mut self, peer: NodeId) {
         let now = self.now;
         let timeout = self.options.election_timeout_ticks;
@@ -251,12 +259,13 @@ impl Raft {
         }
         progress.send_snapshot(meta);
         self.emit(EventKind::PeerMode { peer, mode: ProgressMode::Snapshot });
-        self.ask_for_chunk(peer);
+        self.request_chunk(peer);
     }
 
-    /// Reads the next chunk for a follower, if it may be sent. One is read at a time, so that they leave in order.
-    fn ask_for_chunk(&mut self, peer: NodeId) {
-        if self.is_snapshot_useless() {
+    /// Requests the next chunk for a follower from disk, if the window allows. Chunks are read one
+    /// at a time, so that they are sent in order.
+    fn request_chunk(&mut self, peer: NodeId) {
+        if self.is_snapshot_unusable() {
             return self.take_snapshot_if_due();
         }
         let now = self.now;
@@ -264,14 +273,14 @@ impl Raft {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let round = leader.round;
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
-        let most = progress.flow.bytes_max().min(self.options.window_bytes);
-        let length = most.min(self.options.chunk_bytes as u64);
+        let window_bytes = progress.flow.bytes_max().min(self.options.window_bytes);
+        let length = window_bytes.min(self.options.chunk_bytes as u64);
         let Some(sending) = &mut progress.sending else { return };
-        // The file of the older snapshot is deleted.
+        // Start over if there is a newer snapshot, because the old snapshot's file is deleted.
         if sending.meta != newest {
             *sending = Sending::new(newest);
         }
-        match sending.next_read(length, most) {
+        match sending.next_read(length, window_bytes) {
             NextRead::At(offset) => {
                 sending.is_active(now, round);
                 let request = ChunkRequest { meta: sending.meta.clone(), to: peer, offset, length: length as usize };
@@ -282,20 +291,21 @@ impl Raft {
         }
     }
 
-    /// Goes on from what was acknowledged if an answer is overdue.
+    /// Resends a snapshot from the last acknowledged offset if a chunk's reply is overdue.
     pub(super) fn resume_snapshot(&mut self, peer: NodeId) {
         let now = self.now;
         let timeout: Ticks = 2 * self.options.heartbeat_ticks + self.options.election_timeout_ticks;
         let Some(progress) = self.progress_of(peer) else { return };
-        let answered = progress.round;
+        let acked_round = progress.round;
         let Some(sending) = &mut progress.sending else { return };
-        if sending.is_overdue(now, timeout, answered) {
+        if sending.is_overdue(now, timeout, acked_round) {
             sending.go_back(sending.acked);
-            self.ask_for_chunk(peer);
+            self.request_chunk(peer);
         }
     }
 
-    /// The file of a snapshot is not what was written, or gone. The state is in memory, so a new one is taken at once.
+    /// Handles a corrupt or missing snapshot file. The state is in memory, so a new snapshot is
+    /// taken immediately.
     pub(super) fn on_snapshot_damaged(&mut self, last: LogPosition) {
         for &peer in &*self.peers() {
             let sending = self.progress_of(peer).and_then(|progress| progress.sending.as_mut());
@@ -310,12 +320,12 @@ impl Raft {
         }
     }
 
-    /// The newest snapshot has a new file: followers get it from the start.
-    fn send_snapshots_again(&mut self) {
+    /// Restarts all snapshot transfers from offset zero, after the snapshot file was replaced.
+    fn restart_snapshot_transfers(&mut self) {
         for &peer in &*self.peers() {
             if let Some(sending) = self.progress_of(peer).and_then(|progress| progress.sending.as_mut()) {
                 sending.go_back(0);
-                self.ask_for_chunk(peer);
+                self.request_chunk(peer);
             }
         }
     }
@@ -334,13 +344,13 @@ impl Raft {
         if chunk.is_empty() && offset < meta.size_bytes {
             return self.on_snapshot_damaged(last);
         }
-        // Its answer shows by this number which chunk it is to.
+        // Each chunk gets its own stream number, which identifies the chunk in the reply.
         progress.stream += 1;
         let stream = progress.stream;
         sending.sent(stream, chunk.len() as u64);
         sending.is_active(now, round);
         self.send(to, Message::InstallSnapshot(InstallSnapshot { meta, offset, chunk, stream, round, your_epoch }));
-        self.ask_for_chunk(to);
+        self.request_chunk(to);
     }
 
     pub(super) fn on_install_snapshot_reply(&mut self, envelope: &Envelope, reply: &InstallSnapshotReply) {
@@ -380,15 +390,15 @@ impl Raft {
                     return self.ignore(envelope, IgnoreReason::LateAnswer);
                 }
                 sending.is_active(now, newest_round);
-                self.ask_for_chunk(peer);
+                self.request_chunk(peer);
             }
             (SnapshotOutcome::Installing, Some(sending)) if reply.last == sending.meta.last => {
                 sending.is_active(now, newest_round);
             }
             (SnapshotOutcome::Corrupt, Some(sending)) if reply.last == sending.meta.last => {
-                // The file is checked before it is sent from its start.
+                // Restarting at offset zero makes the leader verify its snapshot file again.
                 sending.go_back(0);
-                self.ask_for_chunk(peer);
+                self.request_chunk(peer);
             }
             (SnapshotOutcome::Continue { .. } | SnapshotOutcome::Installing | SnapshotOutcome::Corrupt, _) => {
                 self.ignore(envelope, IgnoreReason::LateAnswer);
@@ -398,14 +408,14 @@ impl Raft {
     }
 }
 
-// Receiving one.
+// Receiving snapshots.
 impl Raft {
     pub(super) fn on_install_snapshot(&mut self, from: NodeId, piece: &InstallSnapshot) {
         if !self.follow(from) {
             return;
         }
         if self.installing.is_some() {
-            return self.answer_piece(from, piece, SnapshotOutcome::Installing, None);
+            return self.reply_to_chunk(from, piece, SnapshotOutcome::Installing, None);
         }
         let last = piece.meta.last;
         if last.term > self.hard_state.current_term || (last.index == Index::ZERO) != (last.term == Term::ZERO) {
@@ -424,25 +434,27 @@ impl Raft {
         if mutant!("install_older_snapshot", last.index <= self.commit, false) {
             let match_index = self.commit.min(self.log.durable());
             let outcome = SnapshotOutcome::Installed { match_index };
-            return self.answer_piece(from, piece, outcome, self.promise());
+            return self.reply_to_chunk(from, piece, outcome, self.promise());
         }
-        // Figure 13, rule 6: the log has everything that the snapshot covers, and keeps the entries after it.
-        let here = mutant!(
+        // Figure 13, rule 6: the log has everything that the snapshot covers, and keeps the entries
+        // after it.
+        let is_in_log = mutant!(
             "keep_log_of_snapshot_length",
             self.log.has(last)
                 && (self.quarantine.is_rotten() || self.log.chain_at(last.index) == Some(piece.meta.chain)),
             self.log.last().index >= last.index
         );
-        if mutant!("install_older_snapshot", here, false) {
+        if mutant!("install_older_snapshot", is_in_log, false) {
             self.commit_to(last.index);
             let outcome = SnapshotOutcome::Installed { match_index: last.index };
-            return self.answer_piece(from, piece, outcome, self.promise_log(last.index));
+            return self.reply_to_chunk(from, piece, outcome, self.promise_log(last.index));
         }
-        if !self.take_piece(piece) {
+        if !self.store_chunk(piece) {
             let (next_offset, written_by) =
                 self.receiving.as_ref().map_or((0, 0), |receiving| (receiving.next_offset, receiving.written_by));
-            // The leader sends more only when this is written, so that no more than its window is in memory.
-            return self.answer_piece(from, piece, SnapshotOutcome::Continue { next_offset }, Some(written_by));
+            // Reply only once the chunk is written, so that the follower buffers at most one window
+            // of chunks.
+            return self.reply_to_chunk(from, piece, SnapshotOutcome::Continue { next_offset }, Some(written_by));
         }
         let Some(receiving) = self.receiving.take() else { return };
         if mutant!("mix_snapshot_chunks", receiving.checksum() != receiving.meta.checksum, false) {
@@ -451,16 +463,16 @@ impl Raft {
                 message: super::MessageKind::InstallSnapshot,
                 why: IgnoreReason::Corrupt,
             });
-            return self.answer_piece(from, piece, SnapshotOutcome::Corrupt, None);
+            return self.reply_to_chunk(from, piece, SnapshotOutcome::Corrupt, None);
         }
         self.emit(EventKind::SnapshotReceived { last });
         let meta = receiving.meta;
         self.pending_write.snapshot = Some(PersistSnapshot { meta: meta.clone(), discard_log: true });
         self.installing = Some(meta);
-        self.answer_piece(from, piece, SnapshotOutcome::Installing, None);
+        self.reply_to_chunk(from, piece, SnapshotOutcome::Installing, None);
     }
 
-    /// A committed entry of this log that cannot be part of a log that ends at `last`.
+    /// Returns a committed local entry that conflicts with a log ending at `last`, if any.
     fn contradicted_by(&self, last: LogPosition) -> Option<LogPosition> {
         let index = last.index.min(self.known_commit());
         let term = self.log.term_at(index)?;
@@ -468,8 +480,8 @@ impl Raft {
         contradicts.then_some(LogPosition { index, term })
     }
 
-    /// Adds a chunk if it is the next one. True when the snapshot is complete.
-    fn take_piece(&mut self, piece: &InstallSnapshot) -> bool {
+    /// Stores a chunk if it is the next one expected. Returns whether the snapshot is complete.
+    fn store_chunk(&mut self, piece: &InstallSnapshot) -> bool {
         let write = self.writes + 1;
         if self
             .receiving
@@ -480,13 +492,16 @@ impl Raft {
         }
         let Some(receiving) = &mut self.receiving else { return false };
         if receiving.take(piece.offset, &piece.chunk, write) {
-            let (last, offset, bytes) = (receiving.meta.last, piece.offset, piece.chunk.clone());
-            self.pending_write.pieces.push(SnapshotPiece { last, offset, bytes });
+            self.pending_write.pieces.push(SnapshotPiece {
+                last: receiving.meta.last,
+                offset: piece.offset,
+                bytes: piece.chunk.clone(),
+            });
         }
         receiving.is_complete()
     }
 
-    fn answer_piece(&mut self, to: NodeId, piece: &InstallSnapshot, outcome: SnapshotOutcome, after: Option<u64>) {
+    fn reply_to_chunk(&mut self, to: NodeId, piece: &InstallSnapshot, outcome: SnapshotOutcome, after: Option<u64>) {
         let message = Message::InstallSnapshotReply(InstallSnapshotReply {
             last: piece.meta.last,
             stream: piece.stream,
@@ -498,8 +513,8 @@ impl Raft {
         self.send_after(to, self.hard_state.current_term, message, after);
     }
 
-    /// A received snapshot is durable and restored. The base of the log, the commit index and the applied index move in
-    /// one step (T-63).
+    /// Finishes installing a received snapshot, once it is durable and restored. The log base,
+    /// commit index and applied index all move in one step (T-63).
     pub(super) fn on_snapshot_installed(&mut self, meta: SnapshotMeta) {
         if self.installing.as_ref() != Some(&meta) {
             return;

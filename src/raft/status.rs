@@ -38,7 +38,7 @@ impl Role {
 /// Consecutive entries of one term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TermRun {
-    /// Index of the first of them; the last is just before the next run.
+    /// The index of the run's first entry. The run ends just before the next run.
     pub first: Index,
     /// Term of all entries in the run.
     pub term: Term,
@@ -47,9 +47,9 @@ pub struct TermRun {
 /// A follower's replication progress, as tracked by the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerStatus {
-    /// The follower.
+    /// The follower's ID.
     pub id: NodeId,
-    /// Last index up to which its log is known to be equal and durable.
+    /// The last index at which the follower's log is known to match and be durable.
     pub match_index: Index,
     /// Index of the next entry to send.
     pub next_index: Index,
@@ -57,13 +57,13 @@ pub struct PeerStatus {
     pub mode: ProgressMode,
     /// Number of messages with unacknowledged entries.
     pub in_flight_messages: usize,
-    /// Bytes of the entries in these messages.
+    /// The total size of the unacknowledged entries, in bytes.
     pub in_flight_bytes: u64,
-    /// Ticks since its last message.
+    /// Ticks since the follower's last message.
     pub silent_ticks: Ticks,
     /// Snapshot that is being sent: acknowledged bytes, total bytes.
     pub snapshot: Option<(u64, u64)>,
-    /// Whether its log counts towards a commit; false in quarantine.
+    /// Whether the follower's log counts towards a commit. False while the follower is quarantined.
     pub counted: bool,
 }
 
@@ -72,11 +72,11 @@ pub struct PeerStatus {
 pub struct Status {
     /// Id of the node.
     pub id: NodeId,
-    /// Number of starts of the node so far.
+    /// The number of times the node has started.
     pub epoch: Epoch,
     /// Current role.
     pub role: Role,
-    /// Current term, and the vote in it. They may not be durable yet.
+    /// The current term and vote, which may not be durable yet.
     pub hard_state: HardState,
     /// The latest configuration in the log.
     pub configuration: Configuration,

@@ -1,12 +1,12 @@
 //! Leadership transfer (thesis 3.10).
 //!
-//! A leader that is to hand over appends no more commands. Once the other node has the whole log, the leader tells it to
-//! campaign at once. That campaign needs no pre-vote, and voters do not protect the old leader from it. Commands that
-//! arrive meanwhile wait here: they go into the log if the transfer fails, and to the new leader otherwise.
+//! During a transfer, the leader appends no more commands. Once the target has the whole log, the
+//! leader sends it `TimeoutNow`. The target campaigns without a pre-vote, and voters may vote for
+//! it even while in contact with the old leader. All other voting rules still apply.
 //!
-//! Kept true: each transfer ends, by its deadline at the latest, and then nothing waits any more; a node that is told to
-//! campaign gets no vote that it would not get otherwise, except from those that hear the old leader.
-//! Not here: the campaign (`election.rs`), when a node hands over by itself (`server/host/`).
+//! Commands that arrive during the transfer are queued. They are appended if the transfer fails,
+//! and redirected to the new leader if it succeeds. Every transfer ends by its deadline, and then
+//! the queue is drained.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,9 +17,10 @@ use super::types::{LogPosition, NodeId, Ticket, Ticks};
 use super::{Progress, Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// Round trips that a transfer may take, if that is longer than an election timeout.
+/// The number of round trips allowed for a transfer, if they take longer than an election timeout.
 const ROUND_TRIPS: Ticks = 10;
-/// Disk writes in a row that a transfer also waits for: the last entries, the candidate's vote, the others' votes, and one spare.
+/// The number of sequential disk writes added to a transfer's deadline: the last entries, the
+/// candidate's vote, the other nodes' votes, and one spare.
 const WRITES: Ticks = 4;
 
 /// An error from a leadership transfer.
@@ -60,35 +61,42 @@ pub enum TransferError {
     TookTooLong(NodeId),
 }
 
-/// A transfer that is under way, until a new leader is known.
+/// A leadership transfer in progress. It lasts until a new leader is known or `ends_at` passes.
 #[derive(Clone, Debug)]
 pub(super) struct Transfer {
     ticket: Ticket,
     to: NodeId,
     ends_at: Ticks,
-    /// When the other node was last told to campaign.
-    told_at: Option<Ticks>,
-    /// Commands that have arrived since.
+    /// The tick at which `TimeoutNow` was last sent to the target.
+    timeout_now_sent_at: Option<Ticks>,
+    /// Commands received during the transfer.
     waiting: Vec<Proposal>,
     waiting_bytes: u64,
 }
 
-// The leader's side.
+// Leader side.
 impl Raft {
     pub(super) fn on_transfer(&mut self, ticket: Ticket, to: Option<NodeId>) {
         match self.transfer_target(to) {
             Ok((to, round_trip)) => {
-                let takes = self.options.election_timeout_ticks.max(ROUND_TRIPS * round_trip);
-                let ends_at = self.now + takes + WRITES * self.write_ticks;
-                let (told_at, waiting, waiting_bytes) = Default::default();
-                self.transfer = Some(Transfer { ticket, to, ends_at, told_at, waiting, waiting_bytes });
+                let timeout = self.options.election_timeout_ticks.max(ROUND_TRIPS * round_trip);
+                let ends_at = self.now + timeout + WRITES * self.write_ticks;
+                self.transfer = Some(Transfer {
+                    ticket,
+                    to,
+                    ends_at,
+                    timeout_now_sent_at: None,
+                    waiting: Vec::new(),
+                    waiting_bytes: 0,
+                });
                 self.emit(EventKind::TransferStarted { to });
             }
             Err(why) => self.effects.replies.push((ticket, Outcome::Transferred(Err(why)))),
         }
     }
 
-    /// Who is to lead, and the round trip to it.
+    /// Validates the transfer target, or picks the best one if `to` is `None`. Returns the target
+    /// and its round-trip time.
     pub(super) fn transfer_target(&self, to: Option<NodeId>) -> Result<(NodeId, Ticks), TransferError> {
         let RoleState::Leader(leader) = &self.role else {
             return Err(TransferError::NotLeader { leader: self.leader });
@@ -103,15 +111,15 @@ impl Raft {
             }
             let progress = leader.progress.get(&to).filter(|_| self.members.current().is_voter(to));
             let progress = progress.ok_or(TransferError::NotAVoter(to))?;
-            return self.is_prepared(to, progress).map(|()| (to, round_trip(progress)));
+            return self.check_eligible(to, progress).map(|()| (to, round_trip(progress)));
         }
         let voters = leader.progress.iter().filter(|(peer, _)| self.members.current().is_voter(**peer));
-        let prepared = voters.filter(|(peer, progress)| self.is_prepared(**peer, progress).is_ok());
-        let best = prepared.max_by_key(|(_, progress)| (progress.match_index, std::cmp::Reverse(round_trip(progress))));
+        let eligible = voters.filter(|(peer, progress)| self.check_eligible(**peer, progress).is_ok());
+        let best = eligible.max_by_key(|(_, progress)| (progress.match_index, std::cmp::Reverse(round_trip(progress))));
         best.map(|(peer, progress)| (*peer, round_trip(progress))).ok_or(TransferError::Nobody)
     }
 
-    fn is_prepared(&self, peer: NodeId, progress: &Progress) -> Result<(), TransferError> {
+    fn check_eligible(&self, peer: NodeId, progress: &Progress) -> Result<(), TransferError> {
         if progress.silent_ticks(self.now) >= self.options.election_timeout_ticks {
             return Err(TransferError::NotInContact(peer));
         }
@@ -121,19 +129,20 @@ impl Raft {
         if progress.mode == ProgressMode::Snapshot {
             return Err(TransferError::NeedsSnapshot(peer));
         }
-        let mut lacks_bytes = 0;
+        let mut missing_bytes = 0;
         let mut index = progress.match_index.next();
-        while lacks_bytes <= self.options.window_bytes {
+        while missing_bytes <= self.options.window_bytes {
             let Some(entry) = self.log.get(index) else { break };
-            lacks_bytes += entry.cost_bytes();
+            missing_bytes += entry.cost_bytes();
             index = index.next();
         }
         let is_behind =
-            lacks_bytes > self.options.window_bytes || progress.match_index < self.log.base().position.index;
+            missing_bytes > self.options.window_bytes || progress.match_index < self.log.base().position.index;
         if is_behind { Err(TransferError::Behind(peer)) } else { Ok(()) }
     }
 
-    /// Keeps a command while a transfer is under way. Returns it if none is.
+    /// Queues a proposal during a transfer, or rejects it if the queue is full. Returns the
+    /// proposal if no transfer is in progress.
     pub(super) fn hold_back(&mut self, proposal: Proposal) -> Option<Proposal> {
         let uncommitted_bytes = match &self.role {
             RoleState::Leader(leader) => leader.uncommitted_bytes,
@@ -150,24 +159,27 @@ impl Raft {
         None
     }
 
-    /// Tells the other node to campaign once it has the whole log, and again with each heartbeat: a message may be lost.
+    /// Sends `TimeoutNow` once the target has the whole log, and repeats it every heartbeat
+    /// interval in case it is lost.
     pub(super) fn advance_transfer(&mut self) {
         let last = self.log.last();
         let RoleState::Leader(leader) = &self.role else { return };
         let Some(transfer) = &mut self.transfer else { return };
         let has_all = leader.progress.get(&transfer.to).is_some_and(|progress| progress.match_index == last.index);
-        let is_due = transfer.told_at.is_none_or(|told_at| self.now - told_at >= self.options.heartbeat_ticks);
+        let is_due = transfer
+            .timeout_now_sent_at
+            .is_none_or(|timeout_now_sent_at| self.now - timeout_now_sent_at >= self.options.heartbeat_ticks);
         if has_all && is_due {
-            transfer.told_at = Some(self.now);
+            transfer.timeout_now_sent_at = Some(self.now);
             let to = transfer.to;
             self.give_up_lease();
             self.send(to, Message::TimeoutNow { last });
         }
     }
 
-    /// Why this node stops leading when it sees a higher term.
+    /// Returns the step-down reason to report for a higher term received from `from`.
     pub(super) fn reason_of_higher_term(&self, from: NodeId) -> StepDownReason {
-        let is_handed_over = |transfer: &Transfer| transfer.to == from && transfer.told_at.is_some();
+        let is_handed_over = |transfer: &Transfer| transfer.to == from && transfer.timeout_now_sent_at.is_some();
         if self.is_leader() && self.transfer.as_ref().is_some_and(is_handed_over) {
             StepDownReason::HandedOver
         } else {
@@ -175,15 +187,16 @@ impl Raft {
         }
     }
 
-    /// Ends a transfer whose time is up.
+    /// Ends the transfer if its deadline has passed.
     pub(super) fn expire_transfer(&mut self) {
-        let is_over = self.transfer.as_ref().is_some_and(|transfer| self.now >= transfer.ends_at);
-        if mutant!("transfer_without_deadline", is_over, false) {
+        let is_expired = self.transfer.as_ref().is_some_and(|transfer| self.now >= transfer.ends_at);
+        if mutant!("transfer_without_deadline", is_expired, false) {
             self.end_transfer();
         }
     }
 
-    /// A leader is known, or the time is up: whoever waits for the transfer is answered.
+    /// Ends the transfer, reports its result and resubmits the queued proposals. Called when a
+    /// leader is known or the deadline passes.
     pub(super) fn end_transfer(&mut self) {
         let Some(Transfer { ticket, to, waiting, .. }) = self.transfer.take() else { return };
         let leader = self.leader;
@@ -203,14 +216,14 @@ impl Raft {
     }
 }
 
-// The other node's side.
+// Target side.
 impl Raft {
-    /// The leader hands over to this node.
+    /// Campaigns immediately at the leader's request, if this node is eligible and up to date.
     pub(super) fn on_timeout_now(&mut self, envelope: &Envelope, last: LogPosition) {
         let is_voter = self.members.current().is_voter(self.options.id);
-        let is_whole = self.log.last() == last && self.log.durable() == last.index;
+        let is_up_to_date = self.log.last() == last && self.log.durable() == last.index;
         if self.leader != Some(envelope.from)
-            || !is_whole
+            || !is_up_to_date
             || !self.can_campaign()
             || !is_voter
             || self.dispute.is_some()

@@ -24,7 +24,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Nodes one after another, for a sentence: `n1 n3`.
+/// Formats node IDs as a space-separated list, such as `n1 n3`.
 #[doc(hidden)]
 #[must_use]
 pub fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
@@ -88,7 +88,8 @@ counter! {
     Index
 }
 counter! {
-    /// Number of starts of a node. The new number is durable before the node sends its first message.
+    /// Number of starts of a node. The new number is durable before the node sends its first
+    /// message.
     Epoch
 }
 
@@ -188,7 +189,7 @@ impl fmt::Display for Digest {
 }
 
 impl Index {
-    /// The number, unless it is zero, which no entry has.
+    /// Returns the index as a number, or `None` for zero, which is not the index of any entry.
     pub(crate) fn of_entry(self) -> Option<u64> {
         (self != Self::ZERO).then_some(self.0)
     }

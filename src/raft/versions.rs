@@ -1,15 +1,12 @@
-//! Which kinds of entries may be in the log while members run different versions of this program (rolling upgrades).
+//! Log versioning, which limits the kinds of entries in the log during a rolling upgrade.
 //!
-//! A node that finds an entry of a kind that it does not know has to stop. So a newer kind gets into the log only after an
-//! entry has said that every member reads it. That entry raises the *log version*, the newest version of entries that all
-//! members read. It is a part of the configuration: so snapshots have it, and every later leader goes by it.
+//! A node must stop if it finds an entry of an unknown kind. So a newer kind is appended only after
+//! an entry has raised the *log version*, the highest entry version that all members support. The
+//! log version is part of the configuration, so snapshots include it and later leaders respect it.
+//! It never decreases.
 //!
-//! Versions are those of the wire between nodes: whoever speaks one reads its entries. The wire may have newer ones, which
-//! add nothing to the log.
-//!
-//! Kept true: the log version never falls; no member reads less.
-//! Not here: how nodes tell each other what they read (`transport/tcp/handshake.rs`), what an older peer is sent
-//! (`message.rs`).
+//! Log versions share their numbering with the peer protocol: a node that speaks a protocol version
+//! can read that version's entries. The protocol may have newer versions that add no entry kinds.
 
 use std::collections::BTreeMap;
 
@@ -40,26 +37,27 @@ pub struct LogVersion {
     pub waits_for: Option<NodeId>,
 }
 
-/// What a node knows of versions besides what its configuration says.
+/// Version information that is not part of the configuration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Versions {
-    /// What the others read, those that are connected.
-    heard: BTreeMap<NodeId, u16>,
-    /// What it takes to read the entries in the log. Whoever appended them knew that every member reads them.
+    /// The entry version that each connected peer supports.
+    peers: BTreeMap<NodeId, u16>,
+    /// The minimum version required to read the log. The leader that appended the entries knew that
+    /// every member supports them.
     log: u16,
-    /// What it takes to read the state, and all that was committed.
+    /// The minimum version required to read the state machine's state and all committed entries.
     state: u16,
 }
 
 impl Versions {
-    /// Those of a node that starts.
+    /// Computes the required versions from the log and snapshot recovered at startup.
     pub(super) fn recovered(log: &[Entry], snapshot: Option<&SnapshotMeta>) -> Self {
         let state = snapshot.map_or(1, |meta| meta.configuration.version());
-        Self { heard: BTreeMap::new(), log: version_of(log), state }
+        Self { peers: BTreeMap::new(), log: version_of(log), state }
     }
 }
 
-/// The version that it takes to read these entries.
+/// Returns the minimum version required to read `entries`.
 pub(super) fn version_of<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> u16 {
     entries.into_iter().map(Entry::version).max().unwrap_or(1)
 }
@@ -111,19 +109,21 @@ impl Raft {
         self.versions.state = self.versions.state.max(version);
     }
 
-    /// Entries were received. Their leader knew that every member reads them.
+    /// Records the version of entries received from a leader, which knew that every member supports
+    /// them.
     pub(super) fn note_version(&mut self, entries: &[Entry]) {
         self.versions.log = self.versions.log.max(version_of(entries));
     }
 
-    /// Entries were removed from the end of the log: perhaps all of a newer kind.
+    /// Recomputes the log's required version after a truncation, which may have removed all newer
+    /// entries.
     pub(super) fn recount_version(&mut self) {
         self.versions.log = self.log.version();
     }
 
-    /// What the others read, those that are connected.
-    pub(super) fn on_versions(&mut self, heard: BTreeMap<NodeId, u16>) {
-        self.versions.heard = heard;
+    /// Updates the entry versions that connected peers support.
+    pub(super) fn on_versions(&mut self, peers: BTreeMap<NodeId, u16>) {
+        self.versions.peers = peers;
         self.raise_log_version();
     }
 
@@ -133,34 +133,37 @@ impl Raft {
         self.is_leader() && self.log_version() < self.options.reads
     }
 
-    /// Whether every member reads entries of this kind.
+    /// Returns whether every member supports entries of this kind.
     pub(super) fn may_append(&self, kind: EntryKind) -> bool {
         kind != EntryKind::Session || mutant!("append_unsupported_entry", self.log_version() >= SESSIONS_SINCE, true)
     }
 
-    /// Which of these members reads least, and how much that is; one that is not connected may read nothing.
-    fn least(&self, members: &[NodeId]) -> Option<(NodeId, u16)> {
+    /// Returns the member with the lowest supported version, and that version. A disconnected
+    /// member counts as version zero.
+    fn oldest_member(&self, members: &[NodeId]) -> Option<(NodeId, u16)> {
         let reads = |node: &NodeId| {
             if *node == self.options.id {
                 self.options.reads
             } else {
-                self.versions.heard.get(node).copied().unwrap_or_default()
+                self.versions.peers.get(node).copied().unwrap_or_default()
             }
         };
-        // What another one and this node speak together says nothing of the other one if this node is the older.
+        // On a tie, report this node: a peer's negotiated version is capped by this node's own, so
+        // the peer may support more.
         members.iter().map(|node| (*node, reads(node))).min_by_key(|(node, reads)| (*reads, *node != self.options.id))
     }
 
-    /// On a leader: appends the entry that raises the log version, once all members read a newer one.
+    /// On a leader, appends an entry that raises the log version once all members support a newer
+    /// one.
     pub(super) fn raise_log_version(&mut self) {
         let RoleState::Leader(leader) = &self.role else { return };
         if !self.wants_versions() {
             return;
         }
         let current = self.members.current();
-        let changes = current.is_joint() || current.index() > self.commit || leader.catch_up.is_some();
-        let reads = self.least(&current.members()).map_or(0, |(_, reads)| reads);
-        if changes
+        let is_changing = current.is_joint() || current.index() > self.commit || leader.catch_up.is_some();
+        let reads = self.oldest_member(&current.members()).map_or(0, |(_, reads)| reads);
+        if is_changing
             || self.transfer.is_some()
             || !self.has_committed_own_term()
             || reads < LOG_VERSION_SINCE
@@ -172,8 +175,9 @@ impl Raft {
         self.append_configuration(&next);
     }
 
-    /// A configuration as the members can read it. Where the log version is too old for it, it raises that itself: whoever
-    /// leaves with it need not read it.
+    /// Checks that the members can read configuration `next`. If the log version predates
+    /// membership changes, `next` also raises the log version. Members that `next` removes need not
+    /// support the new version.
     pub(super) fn readable(&self, next: Configuration) -> Result<Configuration, ChangeRefusal> {
         if self.log_version() >= MEMBERS_SINCE {
             return Ok(next);
@@ -181,10 +185,10 @@ impl Raft {
         let current = self.members.current();
         let mut staying = next.after_joint().members();
         staying.retain(|node| current.is_member(*node));
-        match self.least(&staying) {
+        match self.oldest_member(&staying) {
             Some((node, reads)) if reads < LOG_VERSION_SINCE => Err(ChangeRefusal::Unread(node)),
-            least => {
-                let reads = least.map_or(self.options.reads, |(_, reads)| reads);
+            oldest_member => {
+                let reads = oldest_member.map_or(self.options.reads, |(_, reads)| reads);
                 Ok(next.with_log_version(reads, false))
             }
         }
@@ -193,8 +197,8 @@ impl Raft {
     pub(super) fn log_version_status(&self) -> LogVersion {
         let version = self.log_version();
         let is_behind = self.is_leader() && version < VERSION;
-        let least = is_behind.then(|| self.least(&self.members.current().members())).flatten();
-        let waits_for = least.filter(|(_, reads)| *reads < VERSION).map(|(node, _)| node);
+        let oldest_member = is_behind.then(|| self.oldest_member(&self.members.current().members())).flatten();
+        let waits_for = oldest_member.filter(|(_, reads)| *reads < VERSION).map(|(node, _)| node);
         LogVersion { version, waits_for }
     }
 }

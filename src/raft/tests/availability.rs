@@ -1,7 +1,8 @@
-//! How long a cluster takes no writes when links break (paper §5.2, §9.3; thesis 6.2, 9.6): bounds, in election timeouts.
+//! Tests that bound write unavailability after link failures (paper §5.2, §9.3; thesis 6.2, 9.6).
 //!
-//! Every node is asked to take a command in every tick in which it leads; a tick in which nothing new is committed anywhere
-//! is one without writes. Messages are under way for a tick. A timeout is the longest that a node may draw.
+//! On every tick, each leader is given a command. The cluster counts as unavailable for a tick if
+//! no node commits a new entry. Messages take one tick. Bounds are multiples of the maximum
+//! election timeout.
 
 use std::collections::BTreeSet;
 
@@ -19,9 +20,9 @@ fn timeout() -> u64 {
     2 * Options::new(n(1), crate::raft::Configuration::first(1)).election_timeout_ticks
 }
 
-/// What became of the writes.
+/// The availability measured during a run.
 #[derive(Debug)]
-struct Seen {
+struct Availability {
     longest_gap: u64,
     leaders: usize,
     campaigns: usize,
@@ -32,15 +33,15 @@ fn tick(cores: &mut Cores) {
     cores.deliver_where(|_| true);
 }
 
-fn count(cores: &Cores, what: &EventKind) -> usize {
-    cores.nodes.values().flat_map(|node| &node.events).filter(|event| *event == what).count()
+fn count(cores: &Cores, kind: &EventKind) -> usize {
+    cores.nodes.values().flat_map(|node| &node.events).filter(|event| *event == kind).count()
 }
 
 fn committed(cores: &Cores) -> u64 {
     cores.ids().into_iter().map(|id| cores.status(id).commit.0).max().unwrap_or(0)
 }
 
-/// n1 leads and everybody is level, at some moment between two heartbeats.
+/// Returns a caught-up cluster led by n1, at a random point between two heartbeats.
 fn led_by_n1(count: u64, seed: u64) -> Cores {
     led_with(count, seed, |_| {})
 }
@@ -57,11 +58,13 @@ fn led_with(count: u64, seed: u64, change: impl Fn(&mut Options)) -> Cores {
     cores
 }
 
-/// Time passes with these links cut, each one way.
-fn watch(cores: &mut Cores, cuts: impl IntoIterator<Item = Cut>, ticks: u64) -> Seen {
+/// Cuts the given one-way links, and measures availability over `ticks` ticks.
+fn measure(cores: &mut Cores, cuts: impl IntoIterator<Item = Cut>, ticks: u64) -> Availability {
     cores.cuts.extend(cuts.into_iter().map(|(from, to)| (n(from), n(to))));
-    let before = [EventKind::BecameLeader, EventKind::BecameCandidate].map(|what| count(cores, &what));
-    let (mut best, mut gap, mut longest_gap) = (committed(cores), 0, 0);
+    let before = [EventKind::BecameLeader, EventKind::BecameCandidate].map(|kind| count(cores, &kind));
+    let mut best = committed(cores);
+    let mut gap = 0;
+    let mut longest_gap = 0;
     for _ in 0..ticks {
         let leading: Vec<NodeId> = cores.ids().into_iter().filter(|id| cores.raft(*id).is_leader()).collect();
         for id in leading {
@@ -75,54 +78,62 @@ fn watch(cores: &mut Cores, cuts: impl IntoIterator<Item = Cut>, ticks: u64) -> 
     }
     let leaders = count(cores, &EventKind::BecameLeader) - before[0];
     let campaigns = count(cores, &EventKind::BecameCandidate) - before[1];
-    Seen { longest_gap, leaders, campaigns }
+    Availability { longest_gap, leaders, campaigns }
 }
 
 fn both_ways(links: impl IntoIterator<Item = Cut>) -> Vec<Cut> {
     links.into_iter().flat_map(|(one, other)| [(one, other), (other, one)]).collect()
 }
 
-/// All links between different nodes, one way each.
+/// Returns all one-way links between different nodes.
 fn links(count: u64) -> impl Iterator<Item = Cut> {
     (1..=count).flat_map(move |from| (1..=count).filter(move |to| *to != from).map(move |to| (from, to)))
 }
 
-/// The leader is with the minority. Two nodes that campaign at the same time may split the votes, which costs another
-/// timeout: that happens, seldom, and no oftener than is said here.
+/// The leader is partitioned into the minority. A split vote costs one more timeout, which may
+/// happen in at most 2 % of the runs.
 #[test]
 #[ignore = "slow"]
-fn after_a_partition_the_majority_writes_within_two_timeouts_and_the_old_leader_gives_up_within_one() {
-    let (mut runs, mut split, mut worst) = (0, 0, 0);
+fn majority_recovers_within_two_timeouts_of_partition() {
+    let mut runs = 0;
+    let mut split = 0;
+    let mut worst = 0;
     for count in [3, 4, 5, 7] {
         for seed in 0..60 {
             let mut cores = led_by_n1(count, seed);
             let minority = (count - 1) / 2;
             let cuts: Vec<Cut> = links(count).filter(|(from, to)| (*from <= minority) != (*to <= minority)).collect();
-            watch(&mut cores, cuts.clone(), timeout());
-            assert!(!cores.raft(n(1)).is_leader(), "{count} nodes, seed {seed}: the old leader leads on");
+            measure(&mut cores, cuts.clone(), timeout());
+            assert!(
+                !cores.raft(n(1)).is_leader(),
+                "{count} nodes, seed {seed}: the old leader should have stepped down"
+            );
             let ticket = cores.propose(n(1), "late");
             assert!(
                 matches!(cores.answer(n(1), ticket), Some(Outcome::NotLeader { .. })),
                 "{count} nodes, seed {seed}"
             );
             let mut cores = led_by_n1(count, seed);
-            let seen = watch(&mut cores, cuts, 8 * timeout());
-            let most = if seen.campaigns > 1 { 3 } else { 2 };
-            assert!(seen.longest_gap <= most * timeout(), "{count} nodes, seed {seed}: {seen:?}");
+            let availability = measure(&mut cores, cuts, 8 * timeout());
+            let max_timeouts = if availability.campaigns > 1 { 3 } else { 2 };
+            assert!(
+                availability.longest_gap <= max_timeouts * timeout(),
+                "{count} nodes, seed {seed}: {availability:?}"
+            );
             runs += 1;
-            split += u64::from(seen.longest_gap > 2 * timeout());
-            worst = worst.max(seen.longest_gap);
+            split += u64::from(availability.longest_gap > 2 * timeout());
+            worst = worst.max(availability.longest_gap);
         }
     }
     assert!(split * 50 <= runs, "{split} of {runs} took longer than two timeouts");
-    assert!(worst > timeout() / 2, "a leader that is cut off is missed: {worst}");
+    assert!(worst > timeout() / 2, "losing the leader should cause a noticeable gap: {worst}");
 }
 
-/// One link, or all links of one node in one direction; the Cloudflare shape is among them. A split vote costs a fourth
-/// timeout.
+/// Cuts a single link, or all links of one node in one direction. The cases include the partial
+/// partition from the Cloudflare outage. A split vote costs a fourth timeout.
 #[test]
 #[ignore = "slow"]
-fn links_cut_one_way_cost_at_most_three_timeouts_and_one_change_of_leader() {
+fn one_way_cuts_recover_within_three_timeouts() {
     let mut changed = BTreeSet::new();
     for count in [3, 5] {
         let mut shapes: Vec<Vec<Cut>> =
@@ -131,56 +142,63 @@ fn links_cut_one_way_cost_at_most_three_timeouts_and_one_change_of_leader() {
             shapes.push(links(count).filter(|(from, _)| *from == id).collect());
             shapes.push(links(count).filter(|(_, to)| *to == id).collect());
         }
-        // A follower and the leader do not hear each other, all others hear both.
+        // Disconnect one follower from the leader, while all other nodes can reach both.
         shapes.push(both_ways([(1, 2)]));
         for shape in shapes {
             for seed in 0..12 {
                 let mut cores = led_by_n1(count, seed);
-                let seen = watch(&mut cores, shape.iter().copied(), 12 * timeout());
-                let most = if seen.campaigns > 1 { 4 } else { 3 };
+                let availability = measure(&mut cores, shape.iter().copied(), 12 * timeout());
+                let max_timeouts = if availability.campaigns > 1 { 4 } else { 3 };
                 assert!(
-                    seen.longest_gap <= most * timeout() && seen.leaders <= 1,
-                    "{count} nodes, seed {seed}, {shape:?}: {seen:?}"
+                    availability.longest_gap <= max_timeouts * timeout() && availability.leaders <= 1,
+                    "{count} nodes, seed {seed}, {shape:?}: {availability:?}"
                 );
-                changed.insert(seen.leaders);
+                changed.insert(availability.leaders);
             }
         }
     }
     assert_eq!(changed, BTreeSet::from([0, 1]));
 }
 
-/// What the bounds rest on: a leader that hears nobody is followed for ever where it need not hear a majority.
+/// The availability bounds depend on CheckQuorum: without it, a leader that can send but not
+/// receive keeps its followers forever.
 #[test]
-fn without_check_quorum_a_leader_that_hears_nobody_ends_all_writes() {
+fn unreachable_leader_blocks_writes_without_check_quorum() {
     for seed in 0..12 {
         let mut cores = led_with(3, seed, |options| options.check_quorum = false);
-        let seen = watch(&mut cores, links(3).filter(|(_, to)| *to == 1), 12 * timeout());
-        assert!(seen.longest_gap > 11 * timeout() && seen.leaders == 0, "seed {seed}: {seen:?}");
+        let availability = measure(&mut cores, links(3).filter(|(_, to)| *to == 1), 12 * timeout());
+        assert!(
+            availability.longest_gap > 11 * timeout() && availability.leaders == 0,
+            "seed {seed}: {availability:?}"
+        );
     }
 }
 
-/// The leader hears a hub alone, and all hear the hub; or all hear their neighbours in a chain.
+/// Covers a star topology around a node other than the leader, and a chain topology.
 #[test]
-fn where_each_hears_only_some_writes_go_on_within_four_timeouts() {
+fn star_and_chain_topologies_recover_within_four_timeouts() {
     let mut elected = 0;
     for (count, hub) in [(5, Some(3)), (7, Some(2)), (3, None), (5, None)] {
-        let heard = |one: u64, other: u64| match hub {
+        let connected = |one: u64, other: u64| match hub {
             Some(hub) => one == hub || other == hub,
             None => one.abs_diff(other) == 1,
         };
-        let cuts: Vec<Cut> = links(count).filter(|(from, to)| !heard(*from, *to)).collect();
+        let cuts: Vec<Cut> = links(count).filter(|(from, to)| !connected(*from, *to)).collect();
         for seed in 0..sweep(2, 40) {
             let mut cores = led_by_n1(count, seed);
-            let seen = watch(&mut cores, cuts.iter().copied(), 12 * timeout());
-            assert!(seen.longest_gap <= 4 * timeout(), "{count} nodes, hub {hub:?}, seed {seed}: {seen:?}");
-            elected += seen.leaders;
+            let availability = measure(&mut cores, cuts.iter().copied(), 12 * timeout());
+            assert!(
+                availability.longest_gap <= 4 * timeout(),
+                "{count} nodes, hub {hub:?}, seed {seed}: {availability:?}"
+            );
+            elected += availability.leaders;
         }
     }
     assert!(elected > sweep(4, 100), "{elected}");
 }
 
 #[test]
-fn nothing_is_due_in_the_ticks_that_a_core_calls_idle() {
+fn idle_ticks_produce_no_effects() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     let mut longest = [0; 3];

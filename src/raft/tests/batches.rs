@@ -1,4 +1,4 @@
-//! Entries are shared, not copied, on their way through the core.
+//! Tests that entries pass through the core without being copied.
 
 use crate::raft::{
     Batch, Configuration, EntryKind, Envelope, Epoch, Input, Message, Options, Proposal, Raft, Recovered, Term, Ticket,
@@ -16,13 +16,13 @@ fn propose(raft: &mut Raft, count: u64) {
 }
 
 #[test]
-fn a_leader_sends_and_writes_the_entries_of_a_turn_without_a_copy() {
+fn leader_shares_batch_between_disk_and_followers() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     let mut leader = cores.raft(n(1)).clone();
     propose(&mut leader, 10);
     let effects = leader.take_effects();
-    let written = effects.persist.expect("they are written").entries;
+    let written = effects.persist.unwrap().entries;
     let is_shared = |message: &Message| match message {
         Message::AppendEntries(append) => append.entries.as_ptr_range() == written.as_ptr_range(),
         _ => false,
@@ -32,15 +32,15 @@ fn a_leader_sends_and_writes_the_entries_of_a_turn_without_a_copy() {
 }
 
 #[test]
-fn a_follower_writes_and_applies_the_entries_of_a_message_without_a_copy() {
+fn follower_writes_and_applies_received_batch_without_copying() {
     let options = Options::new(n(2), Configuration::first(3));
     let mut follower = Raft::new(options, Recovered::default(), 1);
     let append = append(&[1; 5], 0, 5, 5);
     let sent = append.entries.clone();
-    let (from, to, message) = (n(1), n(2), Message::AppendEntries(append));
-    let (epoch, term) = (Epoch(1), Term(1));
-    follower.step(0, Input::Receive(Envelope { from, to, epoch, number: 1, term, message }));
-    let write = follower.take_effects().persist.expect("they are written");
+    let message = Message::AppendEntries(append);
+    follower
+        .step(0, Input::Receive(Envelope { from: n(1), to: n(2), epoch: Epoch(1), number: 1, term: Term(1), message }));
+    let write = follower.take_effects().persist.unwrap();
     assert_eq!((write.entries.as_ptr(), write.entries.len()), (sent.as_ptr(), 5));
     follower.step(0, Input::Persisted(write.point));
     let apply = follower.take_effects().apply;
@@ -48,11 +48,11 @@ fn a_follower_writes_and_applies_the_entries_of_a_message_without_a_copy() {
 }
 
 #[test]
-fn a_part_of_a_batch_is_encoded_as_the_list_of_its_entries() {
+fn batch_slice_encodes_as_entry_list() {
     let entries = log_of(&[1, 1, 2, 2, 3]).entries;
     let mut part = Batch::from(entries.clone()).slice(1..4);
     part.advance(1);
-    let bytes = codec::encode(&part).expect("it is small");
-    assert_eq!(bytes, codec::encode(&entries[2..4].to_vec()).expect("it is small"));
-    assert_eq!(codec::decode::<Batch>(&bytes).expect("it is whole"), part);
+    let bytes = codec::encode(&part).unwrap();
+    assert_eq!(bytes, codec::encode(&entries[2..4].to_vec()).unwrap());
+    assert_eq!(codec::decode::<Batch>(&bytes).unwrap(), part);
 }

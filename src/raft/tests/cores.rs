@@ -1,7 +1,7 @@
-//! Cores that are moved by hand (`crate::cores`), watched: what must hold between nodes is checked at every step
-//! ([`Laws`]), and what happens is written down, one line a fact ([`Cores::take_transcript`]).
+//! A manually driven test cluster, built on `crate::cores`.
 //!
-//! Not here: commands and files of golden transcripts (`script.rs`).
+//! [`SafetyChecker`] checks the cross-node safety properties after every step. All activity is
+//! recorded in a transcript, which [`Cores::take_transcript`] returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
@@ -10,25 +10,26 @@ use crate::cores::{self, Activity, Core, Observer, Stored};
 use crate::raft::event::EventKind;
 use crate::raft::{Configuration, Envelope, HardState, Index, Input, MessageKind, NodeId, Options, Term};
 
-use super::laws::Laws;
-use super::telling::{dropped, what_is_written, words};
+use super::laws::SafetyChecker;
+use super::telling::{format_dropped, format_outcome, format_write};
 
-/// Node `n{id}`.
+/// Returns the node ID `n{id}`.
 pub(crate) const fn n(id: u64) -> NodeId {
     NodeId(id)
 }
 
-/// A disk with one entry for each of `terms`; equal prefixes of terms are equal histories.
+/// Returns a stored log with one entry for each of `terms`. Logs with the same prefix of terms have
+/// identical entries in that prefix.
 pub(crate) fn log_of(terms: &[u64]) -> Stored {
     Stored::from_terms(terms, &[])
 }
 
-/// A watched cluster. What it can do besides is in [`cores::Cores`].
+/// A cluster with safety checks and a transcript. Dereferences to [`cores::Cores`].
 #[derive(Clone)]
-pub(crate) struct Cores(cores::Cores<Watcher>);
+pub(crate) struct Cores(cores::Cores<Recorder>);
 
 impl Deref for Cores {
-    type Target = cores::Cores<Watcher>;
+    type Target = cores::Cores<Recorder>;
 
     fn deref(&self) -> &Self::Target {
         &self.0
@@ -42,12 +43,12 @@ impl DerefMut for Cores {
 }
 
 impl Cores {
-    /// Nodes n1 to n{count} that have just started for the first time.
+    /// Creates a cluster of fresh nodes `n1` to `n{count}`.
     pub(crate) fn new(count: u64) -> Self {
         Self::with(count, |_| {})
     }
 
-    /// The same, with other options.
+    /// Like [`Cores::new`], but `change` adjusts each node's options.
     pub(crate) fn with(count: u64, change: impl Fn(&mut Options)) -> Self {
         Self::seeded(count, 1, change)
     }
@@ -58,51 +59,53 @@ impl Cores {
             change(&mut options);
             options
         });
-        let mut cores = Self(cores::Cores::observed(options, seed, Watcher::default()));
+        let mut cores = Self(cores::Cores::observed(options, seed, Recorder::default()));
         cores.take_transcript();
         cores
     }
 
-    /// Terms of a node's log in memory, from its first entry on.
+    /// Returns the term of each entry in a node's in-memory log.
     pub(crate) fn terms(&self, id: NodeId) -> Vec<u64> {
         self.node(id).log().into_iter().map(|position| position.term.0).collect()
     }
 
-    /// Lets one node's time pass until its election timeout fires.
+    /// Ticks one node until its election timeout fires.
     pub(crate) fn campaign(&mut self, id: NodeId) {
         let ticks = self.0.campaign(id);
         assert!(ticks.is_some(), "{id} does not time out: {:?}", self.status(id));
     }
 
-    /// Makes `id` the leader; panics when it cannot be.
+    /// Makes `id` the leader, and panics if it loses the election.
     pub(crate) fn elect(&mut self, id: NodeId) {
         self.campaign(id);
         self.stabilize();
         assert!(self.raft(id).is_leader(), "{id} did not win:\n{}", self.take_transcript());
     }
 
-    /// Everything that was not synced is lost.
+    /// Crashes a node, discarding its unsynced writes.
     pub(crate) fn crash(&mut self, id: NodeId) {
         self.0.crash(id);
         self.line("crash", || format!("{id} crashes"));
     }
 
-    /// Gives a node a disk with entries of these terms, and the term of the last of them, and starts it again.
+    /// Restarts a node with a log of the given terms. Its current term becomes that of the last
+    /// entry.
     pub(crate) fn set_log(&mut self, id: NodeId, terms: &[u64]) {
         let stored = log_of(terms);
         for entry in &stored.entries {
-            self.observer.laws.appended(entry);
+            self.observer.checker.appended(entry);
         }
         self.start_from(id, stored);
     }
 
-    /// Gives a node's disk a term without a vote, and starts it again.
+    /// Restarts a node in the given term, with no vote.
     pub(crate) fn set_term(&mut self, id: NodeId, term: Term) {
         self.node_mut(id).disk.synced.hard_state = HardState { current_term: term, voted_for: None };
         self.restart(id);
     }
 
-    /// What the disk has from here on rots away, and the node starts again; `known`: its store noticed.
+    /// Deletes a node's stored entries starting at `from`, and restarts the node. `known` says
+    /// whether the store detects the loss.
     pub(crate) fn lose_from(&mut self, id: NodeId, from: Index, known: bool) {
         self.crash(id);
         let disk = &mut self.node_mut(id).disk;
@@ -111,7 +114,8 @@ impl Cores {
         self.restart(id);
     }
 
-    /// The same, and its store also knows exactly how far the log went.
+    /// Like [`Cores::lose_from`], but the store detects the loss and knows exactly where its log
+    /// ended.
     pub(crate) fn lose_exactly_from(&mut self, id: NodeId, from: Index) {
         let disk = &mut self.node_mut(id).disk;
         if !disk.lost {
@@ -120,23 +124,24 @@ impl Cores {
         self.lose_from(id, from, true);
     }
 
-    /// Takes a snapshot of what is applied, whatever the policy says.
+    /// Takes a snapshot at the applied index, regardless of the snapshot policy.
     pub(crate) fn snapshot(&mut self, id: NodeId) {
         let applied = self.node(id).machine.applied;
         self.0.snapshot(id, applied);
     }
 
-    /// Lines of these sorts are left out: sync, apply, mode, drop, heartbeat, reply, timeout, vote, start.
-    pub(crate) fn hide(&mut self, sort: &str) {
-        self.observer.hidden.insert(sort.to_owned());
+    /// Omits a category of lines from the transcript: sync, apply, mode, drop, heartbeat, reply,
+    /// timeout, vote or start.
+    pub(crate) fn hide(&mut self, category: &str) {
+        self.observer.hidden.insert(category.to_owned());
     }
 
-    pub(crate) fn show(&mut self, sort: &str) {
-        self.observer.hidden.remove(sort);
+    pub(crate) fn show(&mut self, category: &str) {
+        self.observer.hidden.remove(category);
     }
 
-    pub(crate) fn line(&mut self, sort: &str, line: impl FnOnce() -> String) {
-        self.observer.line(sort, line);
+    pub(crate) fn line(&mut self, category: &str, line: impl FnOnce() -> String) {
+        self.observer.line(category, line);
     }
 
     pub(crate) fn take_transcript(&mut self) -> String {
@@ -146,31 +151,37 @@ impl Cores {
     }
 }
 
-/// Checks the laws and writes the transcript.
+/// An observer that checks the safety properties and records the transcript.
 #[derive(Clone)]
-pub(crate) struct Watcher {
-    pub laws: Laws,
-    /// Whether anything is written down at all.
+pub(crate) struct Recorder {
+    pub checker: SafetyChecker,
+    /// Whether the transcript is recorded.
     pub recording: bool,
     lines: Vec<String>,
     hidden: BTreeSet<String>,
-    /// While a message is handled: the line at which it is written down.
+    /// The transcript line number of the message currently being handled, if any.
     handling: Option<usize>,
-    /// Whether that line goes when nothing follows from the message.
+    /// Whether to drop the current message's transcript line if the message has no effect.
     quiet: bool,
 }
 
-impl Default for Watcher {
+impl Default for Recorder {
     fn default() -> Self {
-        let (lines, hidden) = (Vec::new(), BTreeSet::new());
-        Self { laws: Laws::default(), recording: true, lines, hidden, handling: None, quiet: false }
+        Self {
+            checker: SafetyChecker::default(),
+            recording: true,
+            lines: Vec::new(),
+            hidden: BTreeSet::new(),
+            handling: None,
+            quiet: false,
+        }
     }
 }
 
-impl Watcher {
-    #[expect(clippy::print_stderr, reason = "only when a walk is repeated aloud")]
-    fn line(&mut self, sort: &str, line: impl FnOnce() -> String) {
-        if self.recording && !self.hidden.contains(sort) {
+impl Recorder {
+    #[expect(clippy::print_stderr, reason = "prints only when replaying a failed seed")]
+    fn line(&mut self, category: &str, line: impl FnOnce() -> String) {
+        if self.recording && !self.hidden.contains(category) {
             let indent = if self.handling.is_some() { "  " } else { "" };
             self.lines.push(format!("{indent}{}", line()));
             if TEE.get() {
@@ -180,8 +191,8 @@ impl Watcher {
     }
 
     fn event(&mut self, id: NodeId, term: Term, event: &EventKind) {
-        let sort = match event {
-            // Syncs are told by the disk.
+        let category = match event {
+            // Syncs are already recorded from `Activity::Synced`.
             EventKind::Durable { .. } => return,
             EventKind::Applied { .. } => "apply",
             EventKind::PeerMode { .. } => "mode",
@@ -190,54 +201,54 @@ impl Watcher {
             EventKind::Started { .. } => "start",
             _ => "event",
         };
-        self.line(sort, || format!("{id}@{term} {event}"));
+        self.line(category, || format!("{id}@{term} {event}"));
     }
 
     fn arrived(&mut self, envelope: &Envelope) {
-        let place = self.lines.len();
+        let position = self.lines.len();
         self.quiet = match envelope.message.kind() {
             MessageKind::Heartbeat => self.hidden.contains("heartbeat"),
             MessageKind::AppendEntriesReply => self.hidden.contains("reply"),
             _ => false,
         };
         self.line("message", || envelope.to_string());
-        self.handling = Some(place);
+        self.handling = Some(position);
     }
 
     fn settled(&mut self) {
-        let place = self.handling.take();
-        if self.quiet && place.is_some_and(|place| self.lines.len() == place + 1) {
+        let position = self.handling.take();
+        if self.quiet && position.is_some_and(|position| self.lines.len() == position + 1) {
             self.lines.pop();
         }
     }
 }
 
-impl Observer for Watcher {
+impl Observer for Recorder {
     fn observe(&mut self, id: NodeId, activity: Activity<'_>, nodes: &BTreeMap<NodeId, Core>) {
         match activity {
             Activity::Input(Input::Receive(envelope)) => self.arrived(envelope),
-            Activity::Input(Input::Read(ticket) | Input::LeaseRead(ticket)) => self.laws.asked(*ticket),
+            Activity::Input(Input::Read(ticket) | Input::LeaseRead(ticket)) => self.checker.read_requested(*ticket),
             Activity::Input(Input::Applied(applied)) => {
                 for (index, digest) in applied {
-                    self.laws.applied(id, *index, *digest);
+                    self.checker.applied(id, *index, *digest);
                 }
             }
             Activity::Input(_) => {}
             Activity::Settled => self.settled(),
             Activity::Event(event) => {
                 self.event(id, event.term, &event.kind);
-                self.laws.event(id, event.term, &event.kind, nodes);
+                self.checker.event(id, event.term, &event.kind, nodes);
             }
             Activity::Answer(ticket, outcome) => {
-                self.line("answer", || format!("{id} tells {ticket}: {}", words(outcome)));
-                self.laws.answered(id, ticket, outcome);
+                self.line("answer", || format!("{id} tells {ticket}: {}", format_outcome(outcome)));
+                self.checker.check_reply(id, ticket, outcome);
             }
-            Activity::Write(write) => write.entries.iter().for_each(|entry| self.laws.appended(entry)),
+            Activity::Write(write) => write.entries.iter().for_each(|entry| self.checker.appended(entry)),
             Activity::Synced(write) => {
-                self.line("sync", || format!("{id}@{} ⤓ {}", write.point.term, what_is_written(write)));
+                self.line("sync", || format!("{id}@{} ⤓ {}", write.point.term, format_write(write)));
             }
-            Activity::Sent(send) => self.laws.leaves(&send.envelope, &nodes[&id].disk.synced),
-            Activity::Lost(envelope, _) => self.line("drop", || dropped(envelope)),
+            Activity::Sent(send) => self.checker.check_send(&send.envelope, &nodes[&id].disk.synced),
+            Activity::Lost(envelope, _) => self.line("drop", || format_dropped(envelope)),
         }
     }
 }
@@ -246,7 +257,7 @@ thread_local! {
     static TEE: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
-/// Also prints each line when it is written down: a transcript that survives a panic.
+/// Also prints each transcript line as it is recorded, so that the transcript survives a panic.
 pub(crate) fn tee(on: bool) {
     TEE.set(on);
 }

@@ -1,4 +1,4 @@
-//! The checklist of `docs/internals/checklist.md`, T-01 to T-15: durability and hard state.
+//! Tests of durability and hard state: items T-01 to T-15 of `docs/internals/checklist.md`.
 
 use crate::raft::event::{EventKind, StepDownReason};
 use crate::raft::message::AppendOutcome;
@@ -21,10 +21,10 @@ fn three(terms: &[u64]) -> Cores {
 }
 
 #[test]
-fn t01_a_vote_is_durable_before_it_leaves() {
+fn t01_vote_is_durable_before_reply() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
+    cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
     assert!(cores.wire.is_empty(), "the vote of term 2 is not durable yet");
     cores.sync(n(1), 1);
     assert!(cores.granted(n(1), n(2)));
@@ -32,20 +32,20 @@ fn t01_a_vote_is_durable_before_it_leaves() {
 }
 
 #[test]
-fn t01_the_second_yes_to_the_same_candidate_waits_too() {
+fn t01_repeated_vote_reply_waits_for_sync() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
     for _ in 0..2 {
-        cores.hear(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
+        cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
     }
-    assert!(cores.wire.is_empty(), "the first request has not been answered by the disk, so the second cannot be");
+    assert!(cores.wire.is_empty(), "both replies should wait for the vote to be durable");
 }
 
 #[test]
-fn t02_term_and_vote_are_one_record() {
+fn t02_term_and_vote_share_one_write() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
+    cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
     let writes: Vec<_> = cores.node(n(1)).disk.queue.iter().map(|write| write.hard_state).collect();
     assert_eq!(writes, [Some(HardState { current_term: Term(2), voted_for: Some(n(2)) })], "one write holds both");
     cores.campaign(n(3));
@@ -54,7 +54,7 @@ fn t02_term_and_vote_are_one_record() {
 }
 
 #[test]
-fn t03_the_own_vote_counts_when_it_is_durable_and_only_then_others_are_asked() {
+fn t03_candidate_syncs_own_vote_before_requesting_votes() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
     cores.campaign(n(1));
@@ -66,7 +66,7 @@ fn t03_the_own_vote_counts_when_it_is_durable_and_only_then_others_are_asked() {
 }
 
 #[test]
-fn t03_one_voter_leads_when_its_own_vote_is_durable() {
+fn t03_single_voter_leads_after_vote_sync() {
     let mut cores = Cores::new(1);
     cores.hold_disk(n(1));
     cores.campaign(n(1));
@@ -76,78 +76,79 @@ fn t03_one_voter_leads_when_its_own_vote_is_durable() {
 }
 
 #[test]
-fn t04_a_vote_request_waits_for_the_entries_it_names() {
+fn t04_vote_request_waits_for_log_sync() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
-    // The write with the entries is stuck; nothing can be promised on top of it.
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
+    // The write with the entries is stuck, so no later write can complete.
     cores.tick(n(1), 14);
     cores.sync(n(1), 1);
     cores.campaign(n(1));
-    assert_eq!(cores.said(n(1), n(3)).len(), 0);
+    assert_eq!(cores.take_sent(n(1), n(3)).len(), 0);
     cores.sync(n(1), 1);
-    assert_eq!(cores.said_once(n(1), n(3)).message, request_vote(LogPosition::new(3, 1)));
+    assert_eq!(cores.take_one_sent(n(1), n(3)).message, request_vote(LogPosition::new(3, 1)));
     assert_eq!(cores.node(n(1)).disk.synced.last(), LogPosition::new(3, 1));
 }
 
 #[test]
-fn t05_entries_are_acknowledged_after_their_sync() {
+fn t05_entries_are_acknowledged_after_sync() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
     assert!(cores.wire.is_empty());
-    // Sent again, it is in memory already, and still not durable.
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
+    // The resent entries are already in memory, but still not durable.
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
     assert!(cores.wire.is_empty(), "entry 3 is in memory, not on disk");
     cores.sync(n(1), 1);
-    assert_eq!(cores.said(n(1), n(2)).len(), 2);
+    assert_eq!(cores.take_sent(n(1), n(2)).len(), 2);
 }
 
 #[test]
-fn t05_a_heartbeat_is_answered_at_once_and_names_only_what_is_durable() {
+fn t05_heartbeat_reply_reports_only_durable_entries() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 3, 3, 0));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 3, 3, 0));
     assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(1) });
 }
 
 #[test]
-fn t06_a_term_is_durable_with_or_before_its_first_entry() {
+fn t06_term_is_durable_before_its_entries() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear_append(n(2), n(1), 5, append(&[1, 5], 1, 2, 0));
+    cores.inject_append(n(2), n(1), 5, append(&[1, 5], 1, 2, 0));
     let writes = &cores.node(n(1)).disk.queue;
     assert_eq!(writes.len(), 1);
     assert_eq!(writes[0].hard_state.unwrap().current_term, Term(5));
-    // The harness refuses a disk that holds an entry above its term.
+    // The harness panics if a disk holds an entry from a term above its stored term.
     cores.release_disk(n(1));
     assert_eq!(cores.node(n(1)).disk.synced.last(), LogPosition::new(2, 5));
 }
 
 #[test]
-fn t07_a_late_completion_does_not_bless_what_was_overwritten_since() {
+fn t07_late_sync_does_not_cover_overwritten_entries() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
-    cores.hear_append(n(3), n(1), 2, append(&[1, 2, 2], 1, 3, 0));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
+    cores.inject_append(n(3), n(1), 2, append(&[1, 2, 2], 1, 3, 0));
     // Write 1 carried 2@1 and 3@1; the log has 2@2 and 3@2 now.
     cores.sync(n(1), 1);
     assert_eq!(cores.status(n(1)).durable, Index(1));
-    assert!(cores.said(n(1), n(3)).is_empty());
+    assert!(cores.take_sent(n(1), n(3)).is_empty());
     cores.sync(n(1), 1);
     assert_eq!(cores.status(n(1)).durable, Index(3));
     assert_eq!(cores.outcome(n(1), n(3)), AppendOutcome::Accepted { match_index: Index(3) });
 }
 
 #[test]
-fn t07_the_same_entries_again_after_an_overwriting_are_new() {
-    // A, then B over it, then A again: the completion of the first A says nothing about the last.
+fn t07_rewritten_entries_need_their_own_sync() {
+    // Entry A is overwritten by B, then by A again. The first write of A must not make the second
+    // one durable.
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear_append(n(2), n(1), 2, append(&[1, 2], 1, 2, 0));
-    cores.hear_append(n(3), n(1), 3, append(&[1, 3], 1, 2, 0));
-    cores.hear_append(n(2), n(1), 4, append(&[1, 2, 4], 1, 3, 0));
+    cores.inject_append(n(2), n(1), 2, append(&[1, 2], 1, 2, 0));
+    cores.inject_append(n(3), n(1), 3, append(&[1, 3], 1, 2, 0));
+    cores.inject_append(n(2), n(1), 4, append(&[1, 2, 4], 1, 3, 0));
     assert_eq!(cores.terms(n(1)), [1, 2, 4]);
     cores.sync(n(1), 1);
     assert_eq!(cores.status(n(1)).durable, Index(1));
@@ -158,11 +159,11 @@ fn t07_the_same_entries_again_after_an_overwriting_are_new() {
 }
 
 #[test]
-fn t08_a_completion_covers_all_before_it_and_an_older_one_takes_nothing_back() {
+fn t08_sync_completions_may_arrive_out_of_order() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
     for last in 2..=4 {
-        cores.hear_append(n(2), n(1), 1, append(&[1; 4], last - 1, last, 0));
+        cores.inject_append(n(2), n(1), 1, append(&[1; 4], last - 1, last, 0));
     }
     let points: Vec<SyncPoint> = cores.node(n(1)).disk.queue.iter().map(|write| write.point).collect();
     cores.step(n(1), Input::Persisted(points[2]));
@@ -173,12 +174,12 @@ fn t08_a_completion_covers_all_before_it_and_an_older_one_takes_nothing_back() {
 }
 
 #[test]
-fn t09_a_leader_counts_itself_when_its_own_write_is_durable() {
+fn t09_leader_counts_itself_only_after_sync() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
-    // One follower and the leader's memory are no majority.
-    let to_n2 = cores.said_once(n(1), n(2));
+    // One follower plus the leader's unsynced copy is not a majority.
+    let to_n2 = cores.take_one_sent(n(1), n(2));
     cores.wire.clear();
     cores.deliver_message(to_n2);
     cores.stabilize();
@@ -188,7 +189,7 @@ fn t09_a_leader_counts_itself_when_its_own_write_is_durable() {
 }
 
 #[test]
-fn t09_others_may_commit_while_the_leaders_disk_lags_but_it_applies_only_what_it_has() {
+fn t09_leader_commits_but_delays_apply_until_sync() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
@@ -201,7 +202,7 @@ fn t09_others_may_commit_while_the_leaders_disk_lags_but_it_applies_only_what_it
 }
 
 #[test]
-fn t09_one_voter_commits_nothing_before_its_sync() {
+fn t09_single_voter_commits_after_sync() {
     let mut cores = Cores::new(1);
     cores.campaign(n(1));
     cores.hold_disk(n(1));
@@ -212,7 +213,7 @@ fn t09_one_voter_commits_nothing_before_its_sync() {
 }
 
 #[test]
-fn t10_a_leader_that_lost_its_unsynced_entries_never_uses_their_index_and_term_again() {
+fn t10_leader_never_reuses_lost_index_and_term() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
@@ -220,8 +221,9 @@ fn t10_a_leader_that_lost_its_unsynced_entries_never_uses_their_index_and_term_a
     cores.crash(n(1));
     cores.wire.clear();
     cores.restart(n(1));
-    assert_eq!(cores.terms(n(1)), [1, 2], "3@2 went, but n2 has it");
-    // It has to win a new term before it writes index 3 again. (The laws compare all entries ever written.)
+    assert_eq!(cores.terms(n(1)), [1, 2], "n1 should have lost 3@2, which n2 still has");
+    // n1 must win a new term before it writes index 3 again. The safety checker compares all
+    // entries ever written.
     let refused = cores.propose(n(1), "y");
     assert!(matches!(cores.answer(n(1), refused), Some(Outcome::NotLeader { .. })));
     cores.campaign(n(1));
@@ -234,23 +236,24 @@ fn t10_a_leader_that_lost_its_unsynced_entries_never_uses_their_index_and_term_a
 }
 
 #[test]
-fn t11_after_a_failed_sync_nothing_that_waited_for_it_ever_leaves() {
-    // The store is poisoned and the node halts (storage, node); of the core it asks that all hangs on the completion.
+fn t11_failed_sync_blocks_dependent_messages() {
+    // After a failed sync, the store is poisoned and the node halts. The core only has to hold back
+    // everything that depends on the write.
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.hear(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
-    cores.hear_append(n(3), n(1), 3, append(&[1, 3], 1, 2, 0));
+    cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
+    cores.inject_append(n(3), n(1), 3, append(&[1, 3], 1, 2, 0));
     cores.tick(n(1), 100);
     assert!(cores.wire.is_empty(), "{:?}", cores.wire);
     assert_eq!(
         cores.status(n(1)).hard_state.current_term,
         Term(3),
-        "and it does not campaign for a term it cannot keep"
+        "the node should not campaign for a term that it cannot persist"
     );
 }
 
 #[test]
-fn t12_the_no_op_of_a_new_leader_is_written_like_any_entry() {
+fn t12_leader_no_op_waits_for_sync() {
     let mut cores = three(&[1]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
@@ -259,12 +262,12 @@ fn t12_the_no_op_of_a_new_leader_is_written_like_any_entry() {
     let write = &cores.node(n(1)).disk.queue[0];
     assert_eq!(write.entries.iter().map(crate::raft::Entry::position).collect::<Vec<_>>(), [LogPosition::new(2, 2)]);
     cores.wire.clear();
-    cores.hear(n(2), n(1), 2, accepted(1, 0, 1));
+    cores.inject(n(2), n(1), 2, accepted(1, 0, 1));
     assert_eq!(cores.status(n(1)).commit, Index(0));
 }
 
 #[test]
-fn t13_a_peer_that_comes_back_with_less_than_it_acknowledged_is_reported() {
+fn t13_leader_reports_follower_data_loss() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.propose(n(1), "x");
     cores.stabilize();
@@ -273,42 +276,43 @@ fn t13_a_peer_that_comes_back_with_less_than_it_acknowledged_is_reported() {
     cores.run(10);
     let lost = EventKind::PeerLostData { peer: n(2), had: Index(5), has: Index(2) };
     assert!(cores.node(n(1)).events.contains(&lost));
-    assert!(cores.node(n(2)).events.contains(&EventKind::QuarantineLeft), "and healed");
+    assert!(cores.node(n(2)).events.contains(&EventKind::QuarantineLeft), "n2 should have left quarantine");
 }
 
-/// A folder that was restored from a backup looks whole: only the leader knows that there was more.
+/// A directory restored from a backup looks intact, so only the leader knows that entries are
+/// missing.
 #[test]
-fn t13_a_peer_whose_disk_does_not_know_what_it_lost_is_told_and_does_not_vote() {
+fn t13_leader_quarantines_follower_with_undetected_loss() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.propose(n(1), "x");
     cores.stabilize();
     cores.lose_from(n(2), Index(3), false);
     assert!(!cores.status(n(2)).quarantined);
-    // It is told until it knows; the first message is lost.
-    let told = |message: &Envelope| message.message.kind() == MessageKind::LostEntries;
+    // Drop the first `LostEntries` message, to check that the leader resends it.
+    let is_lost_entries = |message: &Envelope| message.message.kind() == MessageKind::LostEntries;
     let mut is_first = true;
     for _ in 0..100 {
         cores.tick(n(1), 1);
-        if is_first && cores.wire.iter().any(told) {
+        if is_first && cores.wire.iter().any(is_lost_entries) {
             is_first = false;
             cores.wire.clear();
         }
-        // Entries would make it whole at once.
+        // Hold back entries, which would repair the log immediately.
         cores.deliver_where(|message| message.message.kind() != MessageKind::AppendEntries);
         if cores.status(n(2)).quarantined {
             break;
         }
     }
     assert!(cores.status(n(2)).quarantined && !is_first);
-    cores.hear(n(3), n(2), 2, Message::PreVote { last: LogPosition::new(9, 2) });
+    cores.inject(n(3), n(2), 2, Message::PreVote { last: LogPosition::new(9, 2) });
     assert!(!cores.granted(n(2), n(3)));
     cores.run(20);
-    assert!(!cores.status(n(2)).quarantined, "its leader has made it whole");
+    assert!(!cores.status(n(2)).quarantined, "the leader should have repaired the log");
     assert!(cores.node(n(2)).events.contains(&EventKind::QuarantineLeft));
 }
 
 #[test]
-fn t13_a_quarantined_node_gives_no_vote_and_does_not_stand() {
+fn t13_quarantined_node_neither_votes_nor_campaigns() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.isolate(n(1));
@@ -316,49 +320,54 @@ fn t13_a_quarantined_node_gives_no_vote_and_does_not_stand() {
     cores.tick(n(2), 200);
     assert_eq!(cores.status(n(2)).role, Role::Follower);
     let sent = cores.take_where(|envelope| envelope.from == n(2));
-    assert!(sent.iter().all(|it| matches!(it.message, Message::PreVote { .. })), "it only asks whether it was removed");
-    cores.hear(n(3), n(2), 2, Message::PreVote { last: LogPosition::new(9, 1) });
+    assert!(
+        sent.iter().all(|it| matches!(it.message, Message::PreVote { .. })),
+        "n2 should only probe for its removal"
+    );
+    cores.inject(n(3), n(2), 2, Message::PreVote { last: LogPosition::new(9, 1) });
     assert!(!cores.granted(n(2), n(3)));
-    cores.hear(n(3), n(2), 2, request_vote(LogPosition::new(9, 1)));
+    cores.inject(n(3), n(2), 2, request_vote(LogPosition::new(9, 1)));
     assert!(!cores.granted(n(2), n(3)));
 }
 
-/// Its whole log would have given the vote to whoever has everything up to its end, and to nobody else.
+/// A quarantined node that knows where its log ended grants exactly the votes that it would have
+/// granted with its complete log.
 #[test]
-fn t13_a_quarantined_node_that_knows_how_far_its_log_went_votes_for_who_has_as_much() {
+fn t13_quarantined_node_votes_by_former_log_end() {
     for ((index, term), grants) in [((4, 2), true), ((1, 3), true), ((3, 2), false), ((9, 1), false)] {
         let mut cores = Cores::new(3);
         cores.set_log(n(2), &[1, 1, 2, 2]);
         cores.lose_exactly_from(n(2), Index(3));
         let last = LogPosition::new(index, term);
-        cores.hear(n(3), n(2), 4, Message::PreVote { last });
+        cores.inject(n(3), n(2), 4, Message::PreVote { last });
         assert_eq!(cores.granted(n(2), n(3)), grants, "{last}");
         cores.wire.clear();
-        cores.hear(n(3), n(2), 4, request_vote(last));
+        cores.inject(n(3), n(2), 4, request_vote(last));
         assert_eq!(cores.granted(n(2), n(3)), grants, "{last}");
         cores.tick(n(2), 200);
-        assert_eq!(cores.status(n(2)).role, Role::Follower, "and it does not stand");
+        assert_eq!(cores.status(n(2)).role, Role::Follower, "a quarantined node should not campaign");
     }
 }
 
 #[test]
-fn t13_quarantine_ends_when_the_log_is_as_long_as_it_was_and_durable() {
+fn t13_quarantine_ends_when_restored_log_is_durable() {
     let mut cores = Cores::new(3);
     cores.set_log(n(2), &[1, 1, 2, 2]);
     cores.lose_exactly_from(n(2), Index(2));
     // Nothing is committed in the leader's term.
-    cores.hear_append(n(1), n(2), 4, append(&[1, 1, 2, 2], 1, 3, 0));
-    assert!(cores.status(n(2)).quarantined, "there was one more");
+    cores.inject_append(n(1), n(2), 4, append(&[1, 1, 2, 2], 1, 3, 0));
+    assert!(cores.status(n(2)).quarantined, "one entry is still missing");
     cores.hold_disk(n(2));
-    cores.hear_append(n(1), n(2), 4, append(&[1, 1, 2, 2], 3, 4, 0));
-    assert!(cores.status(n(2)).quarantined, "it is not durable");
+    cores.inject_append(n(1), n(2), 4, append(&[1, 1, 2, 2], 3, 4, 0));
+    assert!(cores.status(n(2)).quarantined, "the last entry is not durable yet");
     cores.release_disk(n(2));
     assert!(!cores.status(n(2)).quarantined);
 }
 
-/// One of two voters has lost entries, and the other has everything: they go on without help.
+/// One of two voters has lost entries and the other has the full log. The cluster recovers without
+/// an operator.
 #[test]
-fn t13_of_two_voters_the_whole_one_leads_and_heals_the_other() {
+fn t13_intact_voter_of_two_repairs_the_other() {
     for restarts in 0..3 {
         let mut cores = Cores::new(2);
         cores.elect(n(1));
@@ -379,14 +388,14 @@ fn t13_of_two_voters_the_whole_one_leads_and_heals_the_other() {
 }
 
 #[test]
-fn t13_a_quarantined_copy_does_not_count_for_commit_until_it_is_whole() {
+fn t13_quarantined_follower_does_not_count_for_commit() {
     let mut cores = Cores::led_by_n1(3, &[1, 1]);
     cores.isolate(n(3));
     cores.lose_from(n(2), Index(2), true);
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
     cores.run(10);
-    assert_eq!(cores.status(n(1)).commit, Index(3), "n2 has nothing durable to show");
+    assert_eq!(cores.status(n(1)).commit, Index(3), "n2 has not synced the entries yet");
     assert!(!cores.status(n(1)).peers[0].counted);
     cores.release_disk(n(2));
     cores.run(10);
@@ -395,16 +404,16 @@ fn t13_a_quarantined_copy_does_not_count_for_commit_until_it_is_whole() {
 }
 
 #[test]
-fn t13_the_only_voter_cannot_heal_and_halts() {
+fn t13_single_voter_halts_after_data_loss() {
     let mut cores = Cores::new(1);
     cores.campaign(n(1));
-    cores.observer.laws.violations_are_expected = true;
+    cores.observer.checker.violations_are_expected = true;
     cores.lose_from(n(1), Index(1), true);
     assert!(cores.status(n(1)).halted.unwrap_or_default().contains("only voter"));
 }
 
 #[test]
-fn t15_after_a_restart_commit_starts_at_the_snapshot_and_grows_with_what_the_leader_says() {
+fn t15_commit_index_restarts_at_snapshot() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.snapshot(n(2));
     cores.propose(n(1), "x");
@@ -413,47 +422,47 @@ fn t15_after_a_restart_commit_starts_at_the_snapshot_and_grows_with_what_the_lea
     cores.restart(n(2));
     assert_eq!((cores.status(n(2)).commit, cores.status(n(2)).applied), (Index(4), Index(4)));
     let early = cores.read(n(2));
-    assert!(matches!(cores.answer(n(2), early), Some(Outcome::ReadAborted { .. })), "it knows no leader yet");
+    assert!(matches!(cores.answer(n(2), early), Some(Outcome::ReadAborted { .. })), "n2 does not know the leader yet");
     cores.run(10);
     assert_eq!(cores.status(n(2)).applied, Index(5));
 }
 
 #[test]
-fn t79_a_leader_whose_disk_stalls_steps_down_while_a_majority_goes_on_without_it() {
+fn t79_leader_steps_down_on_stalled_disk() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
     cores.run(100);
-    assert!(cores.raft(n(1)).is_leader(), "not within the bound");
+    assert!(cores.raft(n(1)).is_leader(), "the stall is still within the limit");
     cores.run(60);
     assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::DiskStalled }));
-    assert_eq!(cores.leader().filter(|leader| *leader != n(1)), cores.leader(), "another one leads");
+    assert_eq!(cores.leader().filter(|leader| *leader != n(1)), cores.leader(), "n1 should no longer lead");
     let candidacies = |cores: &Cores| {
         cores.node(n(1)).events.iter().filter(|event| matches!(event, EventKind::BecamePreCandidate { .. })).count()
     };
     let before = candidacies(&cores);
     cores.isolate(n(1));
     cores.run(100);
-    assert_eq!(candidacies(&cores), before, "it does not stand before its disk has answered");
+    assert_eq!(candidacies(&cores), before, "n1 should not campaign until its disk responds");
     cores.release_disk(n(1));
     cores.run(100);
     assert!(candidacies(&cores) > before);
 }
 
 #[test]
-fn t79_a_leader_does_not_step_down_for_the_disk_of_a_follower() {
+fn t79_leader_stays_when_follower_disk_stalls() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
     cores.run(400);
     assert!(cores.raft(n(1)).is_leader());
-    assert_eq!(cores.status(n(1)).commit, Index(2), "and T-80: commits go on");
+    assert_eq!(cores.status(n(1)).commit, Index(2), "commits should continue (T-80)");
 }
 
 #[test]
-fn t79_when_every_disk_stalls_nobody_gains_by_a_new_leader() {
+fn t79_leader_stays_when_all_disks_stall() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     for id in cores.ids() {

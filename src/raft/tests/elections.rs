@@ -1,4 +1,5 @@
-//! The checklist of `docs/internals/checklist.md`, T-16 to T-32: elections, PreVote, CheckQuorum, timers.
+//! Tests of elections, PreVote, CheckQuorum and timers: items T-16 to T-32 of
+//! `docs/internals/checklist.md`.
 
 use std::collections::BTreeSet;
 
@@ -22,32 +23,32 @@ fn kinds(cores: &Cores, from: NodeId) -> Vec<MessageKind> {
 }
 
 #[test]
-fn t16_a_pre_vote_changes_nothing_at_the_voter() {
+fn t16_pre_vote_leaves_voter_unchanged() {
     let mut cores = Cores::new(3);
     cores.tick(n(1), 10);
     let before = cores.status(n(1));
     let disk = cores.node(n(1)).disk.synced.hard_state;
     for term in [1, 5] {
-        cores.hear(n(2), n(1), term, pre_vote(LogPosition::new(4, 3)));
+        cores.inject(n(2), n(1), term, pre_vote(LogPosition::new(4, 3)));
         assert!(cores.granted(n(1), n(2)));
     }
-    assert_eq!(cores.status(n(1)), before, "no term, no vote, no timer");
+    assert_eq!(cores.status(n(1)), before, "the term, vote and timer should be unchanged");
     assert_eq!(cores.node(n(1)).disk.synced.hard_state, disk);
 }
 
 #[test]
-fn t16_a_pre_vote_does_not_clear_a_vote() {
+fn t16_pre_vote_does_not_clear_vote() {
     let mut cores = Cores::new(3);
-    cores.hear(n(2), n(1), 1, request_vote(LogPosition::ZERO));
+    cores.inject(n(2), n(1), 1, request_vote(LogPosition::ZERO));
     assert!(cores.granted(n(1), n(2)));
-    cores.hear(n(3), n(1), 2, pre_vote(LogPosition::ZERO));
+    cores.inject(n(3), n(1), 2, pre_vote(LogPosition::ZERO));
     assert!(cores.granted(n(1), n(3)));
-    cores.hear(n(3), n(1), 1, request_vote(LogPosition::ZERO));
+    cores.inject(n(3), n(1), 1, request_vote(LogPosition::ZERO));
     assert!(!cores.granted(n(1), n(3)));
 }
 
 #[test]
-fn t17_a_refused_pre_vote_carries_the_voters_term_and_the_asker_adopts_it() {
+fn t17_pre_candidate_adopts_term_from_refusal() {
     let mut cores = Cores::new(3);
     cores.set_term(n(2), Term(9));
     cores.campaign(n(1));
@@ -56,7 +57,7 @@ fn t17_a_refused_pre_vote_carries_the_voters_term_and_the_asker_adopts_it() {
     cores.deliver_where(|message| message.from == n(2));
     let status = cores.status(n(1));
     assert_eq!((status.role, status.hard_state.current_term), (Role::Follower, Term(9)));
-    // With it, it can win.
+    // Having adopted the higher term, n1 can win.
     cores.campaign(n(1));
     cores.stabilize();
     assert_eq!(cores.leader(), Some(n(1)));
@@ -64,51 +65,52 @@ fn t17_a_refused_pre_vote_carries_the_voters_term_and_the_asker_adopts_it() {
 }
 
 #[test]
-fn t17_a_late_refusal_parts_nobody_from_a_leader() {
+fn t17_late_refusal_does_not_depose_leader() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.stabilize();
     let late = [Message::PreVoteReply { campaign_term: Term(1), granted: false }, vote(false)];
-    for (node, answer) in [n(1), n(2)].into_iter().flat_map(|node| late.clone().map(|answer| (node, answer))) {
-        cores.hear(n(3), node, 9, answer);
+    for (node, reply) in [n(1), n(2)].into_iter().flat_map(|node| late.clone().map(|reply| (node, reply))) {
+        cores.inject(n(3), node, 9, reply);
         assert_eq!(cores.raft(node).current_term(), Term(1), "{node}");
     }
     assert_eq!(cores.leader(), Some(n(1)));
-    // The leader learns of the higher term when it reaches that node.
+    // The leader learns the higher term when it next contacts n3.
     cores.set_term(n(3), Term(9));
     cores.run(60);
     assert!(cores.leader().is_some_and(|leader| cores.raft(leader).current_term() > Term(9)));
 }
 
 #[test]
-fn t18_a_grant_speaks_for_the_requested_term_a_refusal_for_the_own() {
+fn t18_pre_vote_reply_term_depends_on_grant() {
     let mut cores = Cores::new(3);
     cores.set_term(n(1), Term(4));
-    for (asked, term, granted) in [(7, 7, true), (5, 5, true), (4, 4, false), (2, 4, false)] {
-        cores.hear(n(2), n(1), asked, pre_vote(LogPosition::ZERO));
-        let answer = cores.said_once(n(1), n(2));
-        assert_eq!(answer.term, Term(term));
-        assert_eq!(answer.message, Message::PreVoteReply { campaign_term: Term(asked), granted });
+    for (requested, term, granted) in [(7, 7, true), (5, 5, true), (4, 4, false), (2, 4, false)] {
+        cores.inject(n(2), n(1), requested, pre_vote(LogPosition::ZERO));
+        let reply = cores.take_one_sent(n(1), n(2));
+        assert_eq!(reply.term, Term(term));
+        assert_eq!(reply.message, Message::PreVoteReply { campaign_term: Term(requested), granted });
     }
 }
 
 #[test]
-fn t19_a_pre_candidate_forgets_its_leader_and_its_earlier_votes() {
+fn t19_pre_candidate_clears_leader_and_votes() {
     let mut cores = led();
     cores.isolate(n(2));
     cores.campaign(n(2));
     let status = cores.status(n(2));
     assert_eq!((status.role, status.leader, status.votes), (Role::PreCandidate, None, vec![n(2)]));
     cores.heal();
-    cores.hear(n(3), n(2), 1, Message::PreVoteReply { campaign_term: Term(2), granted: false });
+    cores.inject(n(3), n(2), 1, Message::PreVoteReply { campaign_term: Term(2), granted: false });
     assert_eq!(cores.status(n(2)).refusals, [n(3)]);
     cores.campaign(n(2));
-    assert_eq!(cores.status(n(2)).refusals, [], "a new asking starts with no answers");
+    assert_eq!(cores.status(n(2)).refusals, [], "a new pre-vote should start with no replies");
 }
 
 #[test]
-fn t19_two_that_lost_their_leader_do_not_keep_each_other_from_winning() {
-    // etcd#8334: a pre-candidate that still believes in the dead leader would refuse everybody for ever.
+fn t19_pre_candidates_do_not_block_each_other() {
+    // A pre-candidate that still trusted the dead leader would refuse every other candidate forever
+    // (etcd#8334).
     let mut cores = led();
     cores.run(20);
     cores.crash(n(1));
@@ -117,7 +119,7 @@ fn t19_two_that_lost_their_leader_do_not_keep_each_other_from_winning() {
 }
 
 #[test]
-fn t19_late_pre_votes_are_ignored_by_who_has_won() {
+fn t19_leader_ignores_late_pre_vote_replies() {
     let mut cores = Cores::new(5);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::PreVote);
@@ -131,44 +133,45 @@ fn t19_late_pre_votes_are_ignored_by_who_has_won() {
 }
 
 #[test]
-fn t19_the_leaders_own_pre_vote_is_not_refused_for_the_leader() {
-    // The leader restarted and wants to lead again: those who follow it are not disturbed by it.
+fn t19_follower_grants_pre_vote_to_own_leader() {
+    // The leader restarts and campaigns again. Its followers have no reason to protect it from
+    // itself.
     let mut cores = led();
     cores.run(10);
     cores.crash(n(1));
     cores.restart(n(1));
-    cores.hear(n(1), n(2), 2, pre_vote(LogPosition::new(1, 1)));
+    cores.inject(n(1), n(2), 2, pre_vote(LogPosition::new(1, 1)));
     assert!(cores.granted(n(2), n(1)));
 }
 
 #[test]
-fn t20_a_leader_of_an_earlier_term_hears_the_newer_one() {
+fn t20_stale_leader_learns_newer_term() {
     let mut cores = led();
-    // n3 got a higher term on the other side of a one-way link, and refuses its leader.
+    // n3 reached a higher term behind a one-way link, and rejects its leader.
     cores.set_term(n(3), Term(6));
     cores.tick(n(1), 5);
     cores.deliver_where(|message| message.to == n(3));
-    let answer = cores.said_once(n(3), n(1));
-    assert_eq!(answer.term, Term(6));
-    cores.deliver_message(answer);
+    let reply = cores.take_one_sent(n(3), n(1));
+    assert_eq!(reply.term, Term(6));
+    cores.deliver_message(reply);
     assert_eq!((cores.status(n(1)).role, cores.raft(n(1)).current_term()), (Role::Follower, Term(6)));
     cores.run(100);
-    assert!(cores.leader().is_some(), "nobody is stuck");
+    assert!(cores.leader().is_some(), "the cluster should elect a new leader");
     assert!(cores.ids().into_iter().all(|id| cores.raft(id).current_term() >= Term(7)));
 }
 
 #[test]
-fn t20_a_snapshot_of_an_earlier_term_is_answered_with_the_newer_one() {
+fn t20_stale_snapshot_gets_newer_term_in_reply() {
     let mut cores = led();
     cores.set_term(n(3), Term(6));
     cores.wire.clear();
     let snapshot = snapshot(&[1], 3);
-    cores.hear(n(1), n(3), 1, piece(&snapshot, 0, snapshot.1.len()));
-    assert_eq!(cores.said_once(n(3), n(1)).term, Term(6));
+    cores.inject(n(1), n(3), 1, piece(&snapshot, 0, snapshot.1.len()));
+    assert_eq!(cores.take_one_sent(n(3), n(1)).term, Term(6));
 }
 
-/// Lets a cluster of five live with these links cut, and gives who leads at the end.
-fn live_with(cores: &mut Cores, keep: &[(u64, u64)]) -> Option<NodeId> {
+/// Cuts every link except those in `keep`, runs the cluster for 300 ticks, and returns the leader.
+fn run_with_links(cores: &mut Cores, keep: &[(u64, u64)]) -> Option<NodeId> {
     for a in cores.ids() {
         for b in cores.ids() {
             if a != b && !keep.contains(&(a.0, b.0)) && !keep.contains(&(b.0, a.0)) {
@@ -181,31 +184,32 @@ fn live_with(cores: &mut Cores, keep: &[(u64, u64)]) -> Option<NodeId> {
 }
 
 #[test]
-fn t22_two_leaves_on_different_hubs_and_a_leader_out_of_reach() {
-    // n1 leads and loses everybody but n2. n2, n3, n4 see each other; n5 hangs on n4 alone.
+fn t22_partial_partition_elects_well_connected_node() {
+    // The leader n1 can reach only n2. Nodes n2, n3 and n4 reach each other, and n5 reaches only
+    // n4.
     let mut cores = Cores::new(5);
     cores.elect(n(1));
-    let leader = live_with(&mut cores, &[(1, 2), (2, 3), (3, 4), (2, 4), (4, 5)]);
-    assert!(!cores.raft(n(1)).is_leader(), "it has only n2");
-    let leader = leader.expect("somebody with three who hear it leads");
+    let leader = run_with_links(&mut cores, &[(1, 2), (2, 3), (3, 4), (2, 4), (4, 5)]);
+    assert!(!cores.raft(n(1)).is_leader(), "n1 can reach only n2");
+    let leader = leader.expect("a node that reaches a majority should lead");
     assert!([n(2), n(3), n(4)].contains(&leader));
     cores.propose(leader, "x");
     cores.run(10);
-    assert!(cores.status(leader).uncommitted_bytes == 0, "and can commit");
+    assert!(cores.status(leader).uncommitted_bytes == 0, "the new leader should be able to commit");
 }
 
 #[test]
-fn t22_a_bridge_does_not_keep_a_leader_without_a_majority_alive() {
+fn t22_bridge_node_replaces_leader_without_quorum() {
     let mut cores = Cores::new(5);
     cores.elect(n(1));
     // Only n3 sees both sides.
-    let leader = live_with(&mut cores, &[(1, 3), (2, 3), (3, 4), (3, 5)]);
+    let leader = run_with_links(&mut cores, &[(1, 3), (2, 3), (3, 4), (3, 5)]);
     assert_eq!(leader, Some(n(3)));
     assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::LostQuorum }));
 }
 
 #[test]
-fn t22_a_leader_that_can_send_but_not_hear_steps_down() {
+fn t22_send_only_leader_steps_down() {
     let mut cores = led();
     cores.cuts.extend([(n(2), n(1)), (n(3), n(1))]);
     cores.run(100);
@@ -214,7 +218,7 @@ fn t22_a_leader_that_can_send_but_not_hear_steps_down() {
 }
 
 #[test]
-fn t22_a_follower_that_can_send_but_not_hear_disturbs_nobody() {
+fn t22_send_only_follower_does_not_disrupt_leader() {
     let mut cores = led();
     cores.cuts.insert((n(1), n(3)));
     cores.run(300);
@@ -223,35 +227,35 @@ fn t22_a_follower_that_can_send_but_not_hear_disturbs_nobody() {
 }
 
 #[test]
-fn t23_a_leader_without_a_majority_steps_down_and_falls_silent() {
+fn t23_leader_without_quorum_stops_sending() {
     let mut cores = led();
     let read = cores.read(n(1));
     cores.wire.clear();
     cores.isolate(n(1));
     cores.tick(n(1), 29);
     assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::LostQuorum }));
-    assert!(cores.answer(n(1), read).is_some(), "the read is given up");
+    assert!(cores.reply(n(1), read).is_some(), "the read should be aborted");
     cores.heal();
     cores.wire.clear();
     cores.tick(n(1), 14);
-    assert!(cores.wire.is_empty(), "not a heartbeat, not a snapshot, not a round of reads: {:?}", cores.wire);
+    assert!(cores.wire.is_empty(), "the former leader should send nothing: {:?}", cores.wire);
 }
 
 #[test]
-fn t24_the_quorum_of_a_leader_counts_itself() {
+fn t24_check_quorum_counts_the_leader() {
     let mut cores = Cores::new(5);
     cores.elect(n(1));
     cores.crash(n(4));
     cores.crash(n(5));
     cores.run(200);
-    assert!(cores.raft(n(1)).is_leader(), "it and two others are three of five");
+    assert!(cores.raft(n(1)).is_leader(), "the leader and two followers are a majority of five");
     cores.crash(n(3));
     cores.run(40);
     assert!(!cores.raft(n(1)).is_leader());
 }
 
 #[test]
-fn t25_majorities_of_all_sizes() {
+fn t25_majority_size_for_each_cluster_size() {
     for (count, majority) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (6, 4), (7, 4), (8, 5), (9, 5)] {
         let configuration = Configuration::first(count);
         assert_eq!(configuration.majority(), majority);
@@ -263,7 +267,7 @@ fn t25_majorities_of_all_sizes() {
 }
 
 #[test]
-fn t25_clusters_of_one_two_and_four_elect_and_commit() {
+fn t25_one_two_and_four_node_clusters_commit() {
     for count in [1, 2, 4] {
         let mut cores = Cores::new(count);
         cores.elect(n(1));
@@ -277,48 +281,52 @@ fn t25_clusters_of_one_two_and_four_elect_and_commit() {
     cores.crash(n(3));
     cores.crash(n(4));
     cores.run(100);
-    assert_eq!(cores.leader(), None, "two of four are no majority");
+    assert_eq!(cores.leader(), None, "two of four are not a majority");
 }
 
 #[test]
-fn t26_a_voter_counts_once_and_only_for_this_term_and_phase() {
+fn t26_votes_count_once_per_term_and_phase() {
     let mut cores = Cores::new(5);
     cores.campaign(n(1));
     let yes = |term| Message::PreVoteReply { campaign_term: Term(term), granted: true };
-    cores.hear(n(2), n(1), 1, yes(1));
-    cores.hear(n(2), n(1), 1, yes(1));
-    cores.hear(n(3), n(1), 1, vote(true));
-    assert_eq!(cores.status(n(1)).role, Role::Follower, "a vote for term 1 shows that somebody is in term 1");
+    cores.inject(n(2), n(1), 1, yes(1));
+    cores.inject(n(2), n(1), 1, yes(1));
+    cores.inject(n(3), n(1), 1, vote(true));
+    assert_eq!(
+        cores.status(n(1)).role,
+        Role::Follower,
+        "a vote reply in term 1 should move n1 to term 1 as a follower"
+    );
     let mut cores = Cores::new(5);
     cores.campaign(n(1));
     for _ in 0..3 {
-        cores.hear(n(2), n(1), 1, yes(1));
+        cores.inject(n(2), n(1), 1, yes(1));
     }
     assert_eq!(cores.status(n(1)).role, Role::PreCandidate);
-    cores.hear(n(3), n(1), 1, yes(1));
+    cores.inject(n(3), n(1), 1, yes(1));
     assert_eq!(cores.status(n(1)).role, Role::Candidate);
-    cores.hear(n(4), n(1), 1, yes(1));
-    cores.hear(n(5), n(1), 1, yes(1));
-    assert_eq!(cores.status(n(1)).votes, [n(1)], "pre-votes are no votes");
+    cores.inject(n(4), n(1), 1, yes(1));
+    cores.inject(n(5), n(1), 1, yes(1));
+    assert_eq!(cores.status(n(1)).votes, [n(1)], "pre-votes should not count as votes");
     for _ in 0..3 {
-        cores.hear(n(2), n(1), 1, vote(true));
+        cores.inject(n(2), n(1), 1, vote(true));
     }
     assert_eq!(cores.status(n(1)).role, Role::Candidate);
-    // An answer that was a no stays one.
-    cores.hear(n(3), n(1), 1, vote(false));
-    cores.hear(n(3), n(1), 1, vote(true));
+    // A voter's first reply stands, even if it was a refusal.
+    cores.inject(n(3), n(1), 1, vote(false));
+    cores.inject(n(3), n(1), 1, vote(true));
     assert_eq!((cores.status(n(1)).votes, cores.status(n(1)).refusals), (vec![n(1), n(2)], vec![n(3)]));
 }
 
 #[test]
-fn t26_votes_of_an_earlier_incarnation_do_not_count() {
+fn t26_votes_from_old_epoch_are_ignored() {
     let mut cores = Cores::new(3);
     cores.campaign(n(1));
     cores.deliver_where(|_| true);
     cores.crash(n(2));
     cores.restart(n(2));
     cores.tick(n(2), 1);
-    cores.hear(n(2), n(1), 0, Message::ReadIndex { ticket: crate::raft::Ticket(1) });
+    cores.inject(n(2), n(1), 0, Message::ReadIndex { ticket: crate::raft::Ticket(1) });
     let old = Envelope {
         from: n(2),
         to: n(1),
@@ -333,7 +341,7 @@ fn t26_votes_of_an_earlier_incarnation_do_not_count() {
 }
 
 #[test]
-fn t27_every_word_of_the_leader_resets_the_timer_even_one_that_is_refused() {
+fn t27_any_leader_message_resets_election_timer() {
     let snapshot = snapshot(&[1, 1, 1, 1, 1, 1], 3);
     for message in [
         Message::AppendEntries(append(&[1, 1], 2, 2, 0)),
@@ -344,29 +352,29 @@ fn t27_every_word_of_the_leader_resets_the_timer_even_one_that_is_refused() {
         let mut cores = Cores::new(3);
         cores.set_log(n(1), &[1, 1]);
         cores.tick(n(1), 10);
-        cores.hear(n(2), n(1), 1, message.clone());
+        cores.inject(n(2), n(1), 1, message.clone());
         assert_eq!(cores.status(n(1)).election_elapsed, 0, "{message}");
     }
 }
 
 #[test]
-fn t27_a_refused_vote_and_a_higher_term_do_not_reset_the_timer() {
+fn t27_refused_vote_does_not_reset_election_timer() {
     let mut cores = Cores::new(3);
     cores.set_log(n(1), &[1, 1]);
     cores.tick(n(1), 10);
-    cores.hear(n(2), n(1), 5, request_vote(LogPosition::new(1, 1)));
+    cores.inject(n(2), n(1), 5, request_vote(LogPosition::new(1, 1)));
     assert!(!cores.granted(n(1), n(2)));
     assert_eq!(cores.status(n(1)).election_elapsed, 10);
     assert_eq!(cores.raft(n(1)).current_term(), Term(5));
 }
 
 #[test]
-fn t28_who_is_installing_a_snapshot_does_not_stand() {
+fn t28_no_campaign_during_snapshot_install() {
     let snapshot = snapshot(&[1, 1, 1], 3);
     let mut cores = Cores::new(3);
-    // It is durable, and the machine is still being rebuilt.
+    // The snapshot becomes durable, but the state machine is still being restored.
     cores.node_mut(n(1)).installs_held = true;
-    cores.hear(n(2), n(1), 1, piece(&snapshot, 0, snapshot.1.len()));
+    cores.inject(n(2), n(1), 1, piece(&snapshot, 0, snapshot.1.len()));
     cores.wire.clear();
     cores.tick(n(1), 100);
     assert_eq!((cores.status(n(1)).role, cores.wire.len()), (Role::Follower, 0));
@@ -378,21 +386,21 @@ fn t28_who_is_installing_a_snapshot_does_not_stand() {
 }
 
 #[test]
-fn t30_a_node_that_was_cut_off_does_not_depose_a_leader_that_works() {
+fn t30_rejoining_node_does_not_depose_leader() {
     let mut cores = led();
     cores.isolate(n(3));
     cores.run(200);
     cores.heal();
     cores.run(200);
     assert_eq!((cores.leader(), cores.raft(n(1)).current_term()), (Some(n(1)), Term(1)));
-    // Nor with a vote request for a high term (one that does not ask before).
-    cores.hear(n(3), n(2), 40, request_vote(LogPosition::new(9, 9)));
+    // A high-term vote request without a pre-vote does not disrupt the cluster either.
+    cores.inject(n(3), n(2), 40, request_vote(LogPosition::new(9, 9)));
     assert_eq!(cores.raft(n(2)).current_term(), Term(1));
-    assert!(cores.said(n(2), n(3)).is_empty());
+    assert!(cores.take_sent(n(2), n(3)).is_empty());
 }
 
 #[test]
-fn t31_timeouts_are_spread_differ_between_nodes_and_repeat_with_the_seed() {
+fn t31_election_timeouts_are_random_but_seeded() {
     let draw = |seed| {
         let mut cores = Cores::seeded(5, seed, |options| options.pre_vote = false);
         let ids = cores.ids();
@@ -409,11 +417,11 @@ fn t31_timeouts_are_spread_differ_between_nodes_and_repeat_with_the_seed() {
     assert_ne!(draw(7), draw(8));
     let drawn = draw(7);
     assert!(drawn.iter().collect::<BTreeSet<_>>().len() >= 8, "{drawn:?}");
-    assert_ne!(drawn[..5], drawn[5..10], "n1 and n2 draw from streams of their own");
+    assert_ne!(drawn[..5], drawn[5..10], "n1 and n2 should use different random streams");
 }
 
 #[test]
-fn t31_a_jump_of_the_clock_is_only_many_ticks() {
+fn t31_cluster_survives_a_clock_jump() {
     let mut cores = led();
     cores.tick(n(2), 100_000);
     cores.stabilize();
@@ -422,16 +430,16 @@ fn t31_a_jump_of_the_clock_is_only_many_ticks() {
 }
 
 #[test]
-fn t32_two_leaders_in_one_term_stop_the_node_with_the_evidence() {
+fn t32_two_leaders_in_one_term_halt_node() {
     let mut cores = Cores::new(3);
-    cores.observer.laws.violations_are_expected = true;
-    cores.hear_append(n(2), n(1), 1, append(&[1], 0, 1, 0));
+    cores.observer.checker.violations_are_expected = true;
+    cores.inject_append(n(2), n(1), 1, append(&[1], 0, 1, 0));
     assert!(matches!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { .. }));
-    cores.hear_append(n(3), n(1), 1, append(&[1], 0, 1, 0));
+    cores.inject_append(n(3), n(1), 1, append(&[1], 0, 1, 0));
     let halted = cores.status(n(1)).halted.unwrap_or_default();
     assert!(halted.contains("n2 and n3 both claim to lead term 1"), "{halted}");
     cores.tick(n(1), 100);
-    cores.hear(n(2), n(1), 9, request_vote(LogPosition::new(9, 8)));
-    assert!(cores.wire.is_empty(), "silent for good");
+    cores.inject(n(2), n(1), 9, request_vote(LogPosition::new(9, 8)));
+    assert!(cores.wire.is_empty(), "a halted node should send nothing");
     assert_eq!(cores.status(n(1)).hard_state, HardState { current_term: Term(1), voted_for: None });
 }

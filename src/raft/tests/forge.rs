@@ -1,4 +1,4 @@
-//! Messages made by hand, as any node might send them, and what comes back.
+//! Builders for synthetic Raft messages, and helpers to inject them and inspect the replies.
 
 use crate::raft::message::{AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply};
 use crate::raft::{
@@ -7,10 +7,11 @@ use crate::raft::{
 
 use super::cores::{Cores, log_of};
 
-/// AppendEntries of a leader whose log has these terms: entries after `prev` up to `last`.
+/// Builds an AppendEntries with the entries after `prev` up to `last`, from a leader whose log has
+/// the given terms.
 pub(crate) fn append(terms: &[u64], prev: u64, last: u64, commit: u64) -> AppendEntries {
     let log = log_of(terms);
-    let before = prev.checked_sub(1).map(|place| &log.entries[place as usize]);
+    let before = prev.checked_sub(1).map(|position| &log.entries[position as usize]);
     AppendEntries {
         prev: before.map_or(LogPosition::ZERO, Entry::position),
         prev_chain: Some(before.map_or_else(Digest::default, |entry| entry.chain)),
@@ -23,8 +24,8 @@ pub(crate) fn append(terms: &[u64], prev: u64, last: u64, commit: u64) -> Append
     }
 }
 
-/// The same message with other entries.
-pub(crate) fn changed(append: &AppendEntries, change: impl FnOnce(&mut Vec<Entry>)) -> AppendEntries {
+/// Returns a copy of `append` whose entries are modified by `change`.
+pub(crate) fn with_entries(append: &AppendEntries, change: impl FnOnce(&mut Vec<Entry>)) -> AppendEntries {
     let mut entries = append.entries.to_vec();
     change(&mut entries);
     AppendEntries { entries: entries.into(), ..append.clone() }
@@ -52,14 +53,14 @@ pub(crate) fn rejected(stream: u64, prev: u64, hint: LogPosition) -> Message {
     Message::AppendEntriesReply(AppendEntriesReply { stream, round: 0, counted: true, outcome })
 }
 
-/// A snapshot at the end of a log with these terms, and its body.
+/// Returns the metadata and body of a snapshot that covers a log with the given terms.
 pub(crate) fn snapshot(terms: &[u64], members: u64) -> (SnapshotMeta, Vec<u8>) {
     let log = log_of(terms).with_snapshot(terms.len(), Configuration::first(members));
-    let (meta, body) = log.snapshot.expect("the log has entries");
+    let (meta, body) = log.snapshot.unwrap();
     (meta, body.to_vec())
 }
 
-/// The bytes `from..to` of a snapshot, as a message.
+/// Builds an InstallSnapshot message with the bytes `from..to` of a snapshot.
 pub(crate) fn piece(snapshot: &(SnapshotMeta, Vec<u8>), from: usize, to: usize) -> Message {
     Message::InstallSnapshot(InstallSnapshot {
         meta: snapshot.0.clone(),
@@ -76,53 +77,55 @@ pub(crate) fn read_index(ticket: u64) -> Message {
 }
 
 impl Cores {
-    /// `to` hears what `from` says for `term`.
-    pub(crate) fn hear(&mut self, from: NodeId, to: NodeId, term: u64, message: Message) {
+    /// Delivers `message` to `to`, as if `from` had sent it in `term`.
+    pub(crate) fn inject(&mut self, from: NodeId, to: NodeId, term: u64, message: Message) {
         let epoch = self.node(from).disk.synced.epoch;
         self.deliver_message(Envelope { from, to, epoch, number: 0, term: Term(term), message });
     }
 
-    pub(crate) fn hear_append(&mut self, from: NodeId, to: NodeId, term: u64, append: AppendEntries) {
-        self.hear(from, to, term, Message::AppendEntries(append));
+    pub(crate) fn inject_append(&mut self, from: NodeId, to: NodeId, term: u64, append: AppendEntries) {
+        self.inject(from, to, term, Message::AppendEntries(append));
     }
 
-    /// Takes what `from` has said to `to`.
-    pub(crate) fn said(&mut self, from: NodeId, to: NodeId) -> Vec<Envelope> {
+    /// Removes and returns the in-flight messages from `from` to `to`.
+    pub(crate) fn take_sent(&mut self, from: NodeId, to: NodeId) -> Vec<Envelope> {
         self.take_where(|envelope| envelope.from == from && envelope.to == to)
     }
 
-    /// Takes the one thing that `from` has said to `to`.
-    pub(crate) fn said_once(&mut self, from: NodeId, to: NodeId) -> Envelope {
-        let mut said = self.said(from, to);
-        assert_eq!(said.len(), 1, "{from} said to {to}: {said:#?}");
-        said.remove(0)
+    /// Removes and returns the only in-flight message from `from` to `to`.
+    pub(crate) fn take_one_sent(&mut self, from: NodeId, to: NodeId) -> Envelope {
+        let mut sent = self.take_sent(from, to);
+        assert_eq!(sent.len(), 1, "{from} sent to {to}: {sent:#?}");
+        sent.remove(0)
     }
 
-    /// What `from` answered to the one AppendEntries of `to`.
+    /// Takes the only message from `from` to `to`, an AppendEntries reply, and returns its outcome.
     pub(crate) fn outcome(&mut self, from: NodeId, to: NodeId) -> AppendOutcome {
-        match self.said_once(from, to).message {
+        match self.take_one_sent(from, to).message {
             Message::AppendEntriesReply(reply) => reply.outcome,
             other => panic!("{from} answered {other}"),
         }
     }
 
-    /// What `from` answered to the one InstallSnapshot of `to`.
+    /// Takes the only message from `from` to `to`, which must be an InstallSnapshot reply.
     pub(crate) fn snapshot_reply(&mut self, from: NodeId, to: NodeId) -> InstallSnapshotReply {
-        match self.said_once(from, to).message {
+        match self.take_one_sent(from, to).message {
             Message::InstallSnapshotReply(reply) => reply,
             other => panic!("{from} answered {other}"),
         }
     }
 
-    /// Whether the answer of `from` to the one vote request of `to` was yes.
+    /// Takes the only message from `from` to `to`, a vote or pre-vote reply, and returns whether
+    /// the vote was granted.
     pub(crate) fn granted(&mut self, from: NodeId, to: NodeId) -> bool {
-        match self.said_once(from, to).message {
+        match self.take_one_sent(from, to).message {
             Message::RequestVoteReply { granted } | Message::PreVoteReply { granted, .. } => granted,
             other => panic!("{from} answered {other}"),
         }
     }
 
-    /// Makes n1 of a cluster, all of whose logs have these terms, the leader of the next term, and forgets how.
+    /// Creates a cluster whose logs all have the given terms, elects n1 in the next term, and
+    /// clears the transcript.
     pub(crate) fn led_by_n1(count: u64, terms: &[u64]) -> Self {
         let mut cores = Self::with(count, |options| {
             options.pre_vote = false;

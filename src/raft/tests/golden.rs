@@ -1,4 +1,5 @@
-//! The golden transcripts in `tests/golden/raft/`; see `support/script.rs` for how to read, write and bless them.
+//! Runs the golden transcripts in `tests/golden/raft/`. See `script.rs` for their format and how to
+//! update them.
 
 use std::path::Path;
 
@@ -9,7 +10,7 @@ macro_rules! transcripts {
         $(
             #[test]
             fn $name() {
-                script::check(&folder().join(concat!(stringify!($name), ".txt")));
+                script::check(&golden_dir().join(concat!(stringify!($name), ".txt")));
             }
         )*
 
@@ -17,7 +18,7 @@ macro_rules! transcripts {
         fn every_transcript_is_checked() {
             let mut known = vec![$(concat!(stringify!($name), ".txt")),*];
             known.sort_unstable();
-            let mut found: Vec<_> = std::fs::read_dir(folder())
+            let mut found: Vec<_> = std::fs::read_dir(golden_dir())
                 .unwrap()
                 .map(|file| file.unwrap().file_name().into_string().unwrap())
                 .collect();
@@ -27,7 +28,7 @@ macro_rules! transcripts {
     };
 }
 
-fn folder() -> &'static Path {
+fn golden_dir() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/raft"))
 }
 

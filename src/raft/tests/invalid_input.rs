@@ -1,5 +1,4 @@
-//! What a node does when somebody breaks a rule or asks for more than there may be: it stops, refuses or ignores, and
-//! never goes on as if nothing were wrong.
+//! Tests that a node halts on, refuses or ignores input that violates Raft's rules or a limit.
 
 use crate::raft::event::{EventKind, IgnoreReason};
 use crate::raft::message::{AppendEntries, AppendOutcome, InstallSnapshotReply, SnapshotOutcome};
@@ -9,7 +8,7 @@ use crate::raft::{
 };
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{append, changed, snapshot};
+use crate::raft::tests::forge::{append, snapshot, with_entries};
 
 fn three(terms: &[u64]) -> Cores {
     let mut cores = Cores::with(3, |options| {
@@ -22,29 +21,31 @@ fn three(terms: &[u64]) -> Cores {
     cores
 }
 
-/// State Machine Safety (§5.4.3): the leader tells the digest of its machine, and each node compares.
+/// State Machine Safety (§5.4.3): the leader sends its state digest, and each follower compares it
+/// with its own.
 #[test]
-fn a_machine_that_differs_from_the_leaders_stops_its_node() {
-    let told = Some((Index(2), Digest(7)));
-    // The leader's digest comes before this machine has applied the entry, or after it.
+fn follower_with_diverged_state_halts() {
+    let sent = Some((Index(2), Digest(7)));
+    // The leader's digest arrives either before or after the follower applies the entry.
     for later in [false, true] {
         let mut cores = three(&[]);
-        cores.observer.laws.violations_are_expected = true;
+        cores.observer.checker.violations_are_expected = true;
         if later {
-            cores.hear_append(n(2), n(1), 1, append(&[1; 3], 0, 3, 3));
+            cores.inject_append(n(2), n(1), 1, append(&[1; 3], 0, 3, 3));
             assert_eq!((cores.status(n(1)).applied, cores.status(n(1)).halted), (Index(3), None));
-            cores.hear_append(n(2), n(1), 1, AppendEntries { applied: told, ..append(&[1; 3], 3, 3, 3) });
+            cores.inject_append(n(2), n(1), 1, AppendEntries { applied: sent, ..append(&[1; 3], 3, 3, 3) });
         } else {
             let early = append(&[1; 3], 0, 3, 0);
-            cores.hear_append(n(2), n(1), 1, AppendEntries { applied: told, ..early });
+            cores.inject_append(n(2), n(1), 1, AppendEntries { applied: sent, ..early });
             assert_eq!((cores.status(n(1)).applied, cores.status(n(1)).halted), (Index(0), None));
-            cores.hear_append(n(2), n(1), 1, append(&[1; 3], 3, 3, 3));
+            cores.inject_append(n(2), n(1), 1, append(&[1; 3], 3, 3, 3));
         }
-        // It disagrees first, and takes no snapshot of a state that may be wrong; a majority may find the leader wrong.
+        // The follower first disputes the state without halting, because a majority may find that
+        // the leader is wrong.
         assert!(cores.node(n(1)).events.contains(&EventKind::StateDisputed { index: Index(2) }), "{later}");
         assert_eq!(cores.status(n(1)).halted, None);
         for _ in 0..30 {
-            cores.hear_append(n(2), n(1), 1, append(&[1; 3], 3, 3, 3));
+            cores.inject_append(n(2), n(1), 1, append(&[1; 3], 3, 3, 3));
             cores.tick(n(1), 5);
         }
         let halted = cores.status(n(1)).halted.unwrap_or_default();
@@ -52,12 +53,12 @@ fn a_machine_that_differs_from_the_leaders_stops_its_node() {
     }
 }
 
-/// Whoever is wrong stops, be it the leader, and the others go on.
+/// The node with the diverged state halts, even if it is the leader, and the other nodes continue.
 #[test]
-fn a_state_that_a_majority_does_not_share_stops_its_node_and_no_other() {
+fn only_the_diverged_node_halts() {
     for wrong in 1..=5 {
         let mut cores = Cores::led_by_n1(5, &[]);
-        cores.observer.laws.violations_are_expected = true;
+        cores.observer.checker.violations_are_expected = true;
         let before = cores.propose(n(1), "before");
         cores.run(20);
         cores.node_mut(n(wrong)).machine.digest.0 ^= 1;
@@ -68,7 +69,7 @@ fn a_state_that_a_majority_does_not_share_stops_its_node_and_no_other() {
             assert_eq!(halted.is_some(), id == n(wrong), "n{wrong} is wrong, {id}: {halted:?}");
         }
         assert!(cores.answer(n(1), before).is_some());
-        let leader = cores.leader().expect("the others elect one of them");
+        let leader = cores.leader().expect("the remaining nodes should have a leader");
         cores.propose(leader, "later");
         cores.run(20);
         let applied = cores.ids().into_iter().filter(|id| *id != n(wrong)).map(|id| cores.status(id).applied);
@@ -77,18 +78,18 @@ fn a_state_that_a_majority_does_not_share_stops_its_node_and_no_other() {
 }
 
 #[test]
-fn a_machine_that_agrees_with_the_leaders_goes_on() {
+fn follower_with_matching_state_keeps_running() {
     let mut cores = three(&[]);
     let (meta, _) = snapshot(&[1; 2], 3);
-    let told = AppendEntries { applied: Some((Index(2), meta.digest)), ..append(&[1; 3], 0, 3, 3) };
-    cores.hear_append(n(2), n(1), 1, told.clone());
-    cores.hear_append(n(2), n(1), 1, told);
+    let sent = AppendEntries { applied: Some((Index(2), meta.digest)), ..append(&[1; 3], 0, 3, 3) };
+    cores.inject_append(n(2), n(1), 1, sent.clone());
+    cores.inject_append(n(2), n(1), 1, sent);
     assert_eq!((cores.status(n(1)).applied, cores.status(n(1)).halted), (Index(3), None));
 }
 
-/// A crash may come after the snapshot was written and before the log was thrown away (§7).
+/// A node may crash after writing a snapshot but before discarding its old log (§7).
 #[test]
-fn a_log_without_the_end_of_its_snapshot_is_replaced_by_it() {
+fn recovery_discards_log_that_misses_snapshot_end() {
     let (meta, _) = snapshot(&[1, 1, 2], 3);
     let cores = three(&[1, 1]);
     let mut recovered = cores.node(n(1)).disk.synced.recovered(None);
@@ -100,11 +101,12 @@ fn a_log_without_the_end_of_its_snapshot_is_replaced_by_it() {
     assert_eq!(status.last, LogPosition::new(3, 2));
 }
 
-/// Log Matching (§5.3): one place of one term has one history. Here two leaders of one term gave it two.
+/// Log Matching (§5.3): an index and term identify one log prefix. This test simulates two leaders
+/// of the same term that wrote different entries.
 #[test]
-fn another_history_of_the_same_place_stops_a_node_whose_log_is_whole() {
-    let others = |append: AppendEntries| {
-        changed(&append, |entries| {
+fn log_matching_violation_halts_intact_node() {
+    let rewrite = |append: AppendEntries| {
+        with_entries(&append, |entries| {
             let mut before = Digest::default();
             for entry in entries {
                 *entry = Entry::chained(before, entry.position(), entry.kind, 0, "another".into());
@@ -112,52 +114,53 @@ fn another_history_of_the_same_place_stops_a_node_whose_log_is_whole() {
             }
         })
     };
-    let theirs = others(append(&[1; 2], 0, 2, 0));
+    let theirs = rewrite(append(&[1; 2], 0, 2, 0));
     let after = AppendEntries {
         prev: LogPosition::new(2, 1),
         prev_chain: theirs.entries.last().map(|entry| entry.chain),
         entries: Batch::default(),
         ..theirs.clone()
     };
-    for told in [theirs, after] {
+    for sent in [theirs, after] {
         let mut cores = three(&[1; 2]);
-        cores.observer.laws.violations_are_expected = true;
-        cores.hear_append(n(2), n(1), 1, told);
+        cores.observer.checker.violations_are_expected = true;
+        cores.inject_append(n(2), n(1), 1, sent);
         let halted = cores.status(n(1)).halted.unwrap_or_default();
         assert!(halted.contains("Log Matching") && halted.contains("this log is undamaged"), "{halted}");
     }
 }
 
-/// The same, but it is this node whose bytes have changed since they were read: it promises nothing, and asks for them again.
+/// If a hash chain mismatch is caused by corruption in the node's own memory, the node acknowledges
+/// nothing and asks for the entries again.
 #[test]
-fn a_node_that_finds_its_own_log_rotten_is_in_quarantine() {
+fn in_memory_corruption_triggers_quarantine() {
     let mut cores = three(&[1; 3]);
     let mut recovered = cores.node(n(1)).disk.synced.recovered(None);
     recovered.entries[1].chain.0 ^= 1;
     let node = cores.node_mut(n(1));
     node.raft = Some(Raft::new(node.options.clone(), recovered, 1));
-    cores.hear_append(n(2), n(1), 1, append(&[1; 3], 1, 3, 0));
+    cores.inject_append(n(2), n(1), 1, append(&[1; 3], 1, 3, 0));
     let status = cores.status(n(1));
     assert!(status.quarantined && status.halted.is_none(), "{status:?}");
     let events = &cores.node(n(1)).events;
     assert_eq!(events.iter().filter(|event| **event == EventKind::Quarantined).count(), 1);
-    let asks_again = AppendOutcome::Rejected { prev: Index(1), hint: LogPosition::new(1, 1) };
-    let said = cores.said(n(1), n(2));
-    let [Envelope { message: Message::AppendEntriesReply(reply), .. }] = &said[..] else { panic!("{said:?}") };
-    assert_eq!((reply.counted, reply.outcome), (false, asks_again));
+    let rejection = AppendOutcome::Rejected { prev: Index(1), hint: LogPosition::new(1, 1) };
+    let sent = cores.take_sent(n(1), n(2));
+    let [Envelope { message: Message::AppendEntriesReply(reply), .. }] = &sent[..] else { panic!("{sent:?}") };
+    assert_eq!((reply.counted, reply.outcome), (false, rejection));
 }
 
-/// What was acknowledged stays on the disk all the while, and in memory the leader's entries take the place of the rotten ones.
+/// Acknowledged entries stay on disk while the leader's copies replace the corrupt ones in memory.
 #[test]
-fn a_log_that_has_changed_in_memory_is_mended_by_its_leader() {
-    // It shows when the leader names the entry before new ones.
-    for rotten in [&[3][..], &[2, 3], &[0, 3]] {
+fn leader_repairs_in_memory_corruption() {
+    // The corruption is detected when the leader sends the chain hash of the entry before new ones.
+    for corrupt in [&[3][..], &[2, 3], &[0, 3]] {
         let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
         cores.run(5);
         let stored = cores.node(n(2)).disk.synced.clone();
         let mut recovered = stored.recovered(None);
-        for place in rotten {
-            recovered.entries[*place].chain.0 ^= 1;
+        for i in corrupt {
+            recovered.entries[*i].chain.0 ^= 1;
         }
         cores.crash(n(2));
         let node = cores.node_mut(n(2));
@@ -166,9 +169,9 @@ fn a_log_that_has_changed_in_memory_is_mended_by_its_leader() {
         cores.propose(n(1), "x");
         cores.run(60);
         let events = &cores.node(n(2)).events;
-        assert!(events.contains(&EventKind::Quarantined) && events.contains(&EventKind::QuarantineLeft), "{rotten:?}");
+        assert!(events.contains(&EventKind::Quarantined) && events.contains(&EventKind::QuarantineLeft), "{corrupt:?}");
         assert!(!cores.status(n(2)).quarantined);
-        assert_eq!(cores.status(n(1)).commit, Index(5), "its copies count again");
+        assert_eq!(cores.status(n(1)).commit, Index(5), "n2 should count towards commits again");
         let log: Vec<_> = (1..=5).map(|index| cores.raft(n(2)).entry(Index(index)).cloned()).collect();
         let theirs: Vec<_> = (1..=5).map(|index| cores.raft(n(1)).entry(Index(index)).cloned()).collect();
         assert_eq!(log, theirs);
@@ -176,20 +179,20 @@ fn a_log_that_has_changed_in_memory_is_mended_by_its_leader() {
 }
 
 #[test]
-fn a_round_that_the_leader_never_began_is_malformed() {
+fn reply_for_future_round_is_malformed() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     let (meta, _) = snapshot(&[1], 3);
     let outcome = SnapshotOutcome::Installed { match_index: Index(1) };
     let reply = InstallSnapshotReply { last: meta.last, stream: 1, round: 1_000, counted: true, outcome };
-    cores.hear(n(2), n(1), 2, Message::InstallSnapshotReply(reply));
+    cores.inject(n(2), n(1), 2, Message::InstallSnapshotReply(reply));
     let malformed = |event: &EventKind| matches!(event, EventKind::Ignored { why: IgnoreReason::Malformed, .. });
     assert!(cores.node(n(1)).events.iter().any(malformed));
 }
 
 #[test]
-fn a_node_with_too_many_reads_waiting_aborts_the_next() {
+fn read_is_aborted_when_queue_is_full() {
     let mut cores = three(&[1]);
-    let mut raft = cores.node_mut(n(1)).raft.take().expect("it runs");
+    let mut raft = cores.node_mut(n(1)).raft.take().unwrap();
     for ticket in 1..=65_537 {
         raft.step(0, Input::Read(Ticket(ticket)));
     }
@@ -198,15 +201,15 @@ fn a_node_with_too_many_reads_waiting_aborts_the_next() {
 }
 
 #[test]
-fn causes_have_words() {
+fn disk_cause_displays_write_number() {
     assert_eq!(Cause::Disk { number: 7 }.to_string(), "disk 7");
 }
 
 #[test]
-fn a_node_that_disputes_its_leaders_state_is_neither_elected_first_nor_handed_leadership() {
+fn disputing_follower_does_not_become_leader() {
     for seed in 0..20 {
         let mut cores = Cores::seeded(3, seed, |_| {});
-        cores.observer.laws.violations_are_expected = true;
+        cores.observer.checker.violations_are_expected = true;
         cores.elect(n(1));
         cores.node_mut(n(2)).machine.digest.0 ^= 1;
         cores.propose(n(1), "a");
@@ -222,10 +225,10 @@ fn a_node_that_disputes_its_leaders_state_is_neither_elected_first_nor_handed_le
 
 /// Rounds restart in every term, so a round of an old term could confirm a read of a new one.
 #[test]
-fn the_reply_to_a_leader_of_an_old_term_confirms_no_round() {
+fn reply_to_stale_leader_confirms_no_round() {
     let mut cores = three(&[1]);
     cores.set_term(n(1), Term(2));
-    cores.hear_append(n(2), n(1), 1, AppendEntries { round: 7, ..append(&[1], 1, 1, 0) });
+    cores.inject_append(n(2), n(1), 1, AppendEntries { round: 7, ..append(&[1], 1, 1, 0) });
     let rounds = cores.take_where(|_| true).into_iter().filter_map(|envelope| match envelope.message {
         Message::AppendEntriesReply(reply) => Some((envelope.term, reply.round)),
         _ => None,

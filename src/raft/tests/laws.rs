@@ -1,6 +1,6 @@
-//! What must hold between nodes at all times (paper Figure 3), checked after every step of a cluster of cores.
+//! Cross-node safety properties (paper Figure 3), checked after every step of a test cluster.
 //!
-//! Kept true: a broken law panics with its name, at the step that broke it.
+//! A violation panics at the step that caused it, and names the property.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,17 @@ use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{Configuration, Digest, Entry, Envelope, Index, LogPosition, Message, NodeId, Outcome, Term, Ticket};
 
 #[derive(Clone, Default)]
-pub(crate) struct Laws {
+pub(crate) struct SafetyChecker {
     leaders: BTreeMap<Term, NodeId>,
     votes: BTreeMap<(NodeId, Term), NodeId>,
     chains: BTreeMap<LogPositionKey, Digest>,
-    /// Chain of each committed entry.
+    /// The chain hash and term of each committed entry.
     pub committed: BTreeMap<Index, (Digest, Term)>,
-    told: BTreeMap<NodeId, Index>,
+    commit_indexes: BTreeMap<NodeId, Index>,
     digests: BTreeMap<Index, Digest>,
-    /// What was committed anywhere when a read was asked for.
+    /// The highest commit index in the cluster at the time each read was requested.
     reads: BTreeMap<Ticket, Index>,
-    /// For tests in which somebody breaks the rules of Raft.
+    /// Set by tests that violate Raft's rules on purpose.
     pub violations_are_expected: bool,
 }
 
@@ -30,8 +30,9 @@ fn key(position: LogPosition) -> LogPositionKey {
     (position.index.0, position.term.0)
 }
 
-impl Laws {
-    /// Log Matching: an index and a term name one entry with one history, in the whole cluster, for ever (T-10).
+impl SafetyChecker {
+    /// Checks Log Matching: an index and term always identify the same entry and log prefix, on
+    /// every node (T-10).
     pub(crate) fn appended(&mut self, entry: &Entry) {
         let known = *self.chains.entry(key(entry.position())).or_insert(entry.chain);
         assert_eq!(known, entry.chain, "Log Matching: two entries are {} (T-10)", entry.position());
@@ -45,12 +46,12 @@ impl Laws {
         );
     }
 
-    pub(crate) fn asked(&mut self, read: Ticket) {
+    pub(crate) fn read_requested(&mut self, read: Ticket) {
         self.reads.insert(read, self.committed.last_key_value().map_or(Index::ZERO, |(index, _)| *index));
     }
 
-    /// Linearizability of reads: a read sees everything that was committed before it was asked for.
-    pub(crate) fn answered(&mut self, id: NodeId, ticket: Ticket, outcome: &Outcome) {
+    /// Checks that a read sees every entry that was committed before the read was requested.
+    pub(crate) fn check_reply(&mut self, id: NodeId, ticket: Ticket, outcome: &Outcome) {
         if let Outcome::ReadReady(index) = outcome {
             let floor = self.reads.remove(&ticket).unwrap_or_else(|| panic!("read {ticket} is answered twice"));
             assert!(*index >= floor, "{id} reads at {index}; {floor} was committed when {ticket} was asked for");
@@ -60,25 +61,25 @@ impl Laws {
     pub(crate) fn event(&mut self, id: NodeId, term: Term, event: &EventKind, nodes: &BTreeMap<NodeId, Core>) {
         match event {
             EventKind::Started { snapshot, .. } => {
-                self.told.insert(id, *snapshot);
+                self.commit_indexes.insert(id, *snapshot);
             }
             EventKind::BecameLeader => {
                 let known = *self.leaders.entry(term).or_insert(id);
                 assert_eq!(known, id, "Election Safety: {known} and {id} lead term {term}");
-                self.leader_has_all_that_is_committed(id, &nodes[&id]);
+                self.check_leader_completeness(id, &nodes[&id]);
             }
             EventKind::Violated { evidence } => {
                 assert!(self.violations_are_expected, "{id} halts: {evidence}");
             }
             EventKind::Committed { index } => self.commit(id, term, *index, nodes),
             EventKind::SnapshotInstalled { last } => {
-                self.told.insert(id, last.index);
+                self.commit_indexes.insert(id, last.index);
             }
             _ => {}
         }
     }
 
-    fn leader_has_all_that_is_committed(&self, id: NodeId, node: &Core) {
+    fn check_leader_completeness(&self, id: NodeId, node: &Core) {
         let (Some((index, (chain, _))), Some(raft)) = (self.committed.last_key_value(), &node.raft) else { return };
         let has = match raft.entry(*index) {
             Some(entry) => entry.chain == *chain,
@@ -89,27 +90,29 @@ impl Laws {
 
     fn commit(&mut self, id: NodeId, term: Term, index: Index, nodes: &BTreeMap<NodeId, Core>) {
         let Some(raft) = &nodes[&id].raft else { return };
-        let told = self.told.get(&id).copied().unwrap_or_default();
-        assert!(index > told, "{id} commits {index} again, it was at {told}");
-        self.told.insert(id, index);
-        for at in told.next().0..=index.0 {
+        let previous = self.commit_indexes.get(&id).copied().unwrap_or_default();
+        assert!(index > previous, "{id} commits {index} again, it was at {previous}");
+        self.commit_indexes.insert(id, index);
+        for at in previous.next().0..=index.0 {
             let Some(entry) = raft.entry(Index(at)) else { continue };
             let this = (entry.chain, entry.term);
             let known = *self.committed.entry(Index(at)).or_insert(this);
             assert_eq!(known, this, "State Machine Safety: {id} commits another entry {at}");
         }
-        // The event may be told after the leader was deposed in the same turn; its term tells.
+        // The leader may have been deposed between the commit and this event, so compare terms.
         if raft.is_leader() && raft.current_term() == term {
             let Some(entry) = raft.entry(index) else { return };
-            // Who lost it since it acknowledged it cannot vote before it has it again (quarantine).
+            // A node that lost an acknowledged entry still counts, because quarantine stops it from
+            // voting as if it never had the entry.
             let holds = |id: &&NodeId| {
                 nodes.get(id).is_some_and(|node| node.disk.synced.holds(index, entry.chain) || node.disk.lost)
             };
             let is_on_majority = |members: &Configuration| {
-                let halves = [members.voters(), members.outgoing()].into_iter().filter(|half| !half.is_empty());
-                halves.into_iter().all(|half| 2 * half.iter().filter(holds).count() > half.len())
+                let voter_sets = [members.voters(), members.outgoing()].into_iter().filter(|set| !set.is_empty());
+                voter_sets.into_iter().all(|set| 2 * set.iter().filter(holds).count() > set.len())
             };
-            // Once a joint configuration is committed, the next one decides, also on the entries between them.
+            // Once a joint configuration commits, its successor also decides on the entries between
+            // the two.
             let then = raft.configuration_at(index);
             let now = raft.status().configuration;
             let is_durable = is_on_majority(then) || (then.index() < index && is_on_majority(&now));
@@ -118,15 +121,16 @@ impl Laws {
         }
     }
 
-    /// No promise before persistence: what a message says must be durable at its sender when it leaves.
-    pub(crate) fn leaves(&mut self, envelope: &Envelope, disk: &Stored) {
+    /// Checks that the term, vote and entries that a message depends on are durable when the
+    /// message is sent.
+    pub(crate) fn check_send(&mut self, envelope: &Envelope, disk: &Stored) {
         let Envelope { from, to, term, message, .. } = envelope;
         let durable = disk.hard_state;
         match message {
             Message::PreVote { .. } | Message::PreVoteReply { granted: true, .. } => {}
             _ => assert!(
                 durable.current_term >= *term,
-                "{from} speaks for term {term}, only {} is durable: {envelope}",
+                "{from} sends in term {term}, but only {} is durable: {envelope}",
                 durable.current_term
             ),
         }
@@ -149,13 +153,13 @@ impl Laws {
             Message::RequestVoteReply { granted: true } => Some(*to),
             _ => None,
         };
-        if let Some(whom) = vote {
+        if let Some(candidate) = vote {
             assert!(
-                durable.current_term > *term || durable.voted_for == Some(whom),
-                "T-01: {from} votes for {whom} in term {term}, durable is {durable:?}"
+                durable.current_term > *term || durable.voted_for == Some(candidate),
+                "T-01: {from} votes for {candidate} in term {term}, durable is {durable:?}"
             );
-            let known = *self.votes.entry((*from, *term)).or_insert(whom);
-            assert_eq!(known, whom, "{from} votes twice in term {term}");
+            let known = *self.votes.entry((*from, *term)).or_insert(candidate);
+            assert_eq!(known, candidate, "{from} votes twice in term {term}");
         }
         let acknowledged = match message {
             Message::AppendEntriesReply(reply) => match reply.outcome {

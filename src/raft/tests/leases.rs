@@ -1,4 +1,5 @@
-//! The checklist (`docs/internals/checklist.md`), T-51 and F21: lease reads (thesis 6.4.1), and nodes that were suspended.
+//! Tests of lease reads (thesis 6.4.1) and suspended nodes: items T-51 and F21 of
+//! `docs/internals/checklist.md`.
 
 use crate::raft::event::{EventKind, VoteRefusal};
 use crate::raft::{Index, Input, Outcome, TICK_US, Ticket, Ticks};
@@ -8,7 +9,7 @@ use crate::support::mutants;
 
 const ELECTION_TIMEOUT: Ticks = 15;
 
-/// n1 leads three nodes with leases, and a majority has just answered it.
+/// Returns a three-node cluster in which n1 leads and holds a fresh lease.
 fn led() -> Cores {
     mutants::activate_from_env();
     let mut cores = Cores::with(3, |options| options.leases = true);
@@ -18,7 +19,7 @@ fn led() -> Cores {
     cores
 }
 
-/// Asks n1, whose messages go nowhere.
+/// Submits a lease read to n1 and returns the immediate outcome, without delivering any messages.
 fn read_alone(cores: &mut Cores) -> Option<Outcome> {
     let ticket = Ticket(900);
     cores.step(n(1), Input::LeaseRead(ticket));
@@ -26,12 +27,12 @@ fn read_alone(cores: &mut Cores) -> Option<Outcome> {
 }
 
 #[test]
-fn t51_a_leader_reads_by_its_lease_until_it_ends() {
+fn t51_leader_serves_reads_until_lease_expires() {
     let mut cores = led();
     cores.isolate(n(1));
     assert_eq!(read_alone(&mut cores), Some(Outcome::ReadReady(Index(2))));
-    // Four fifths of the promise, which is a tick shorter than the timeout.
-    let until_us = cores.raft(n(1)).lease_until_us().expect("it has one");
+    // The lease lasts four fifths of the election timeout less one tick.
+    let until_us = cores.raft(n(1)).lease_until_us().unwrap();
     let left = until_us - cores.node(n(1)).clock_us;
     assert!(left <= (ELECTION_TIMEOUT - 1) * TICK_US * 4 / 5, "{left}");
     cores.node_mut(n(1)).clock_us = until_us;
@@ -40,27 +41,27 @@ fn t51_a_leader_reads_by_its_lease_until_it_ends() {
     cores.heal();
     let ticket = Ticket(901);
     cores.step(n(1), Input::LeaseRead(ticket));
-    assert_eq!(cores.answer(n(1), ticket), None, "it asks a majority");
+    assert_eq!(cores.answer(n(1), ticket), None, "the read should wait for a majority");
     cores.stabilize();
     assert_eq!(cores.answer(n(1), ticket), Some(&Outcome::ReadReady(Index(2))));
 }
 
 #[test]
-fn t51_a_leader_that_was_suspended_does_not_trust_its_lease() {
+fn t51_suspended_leader_loses_its_lease() {
     let mut cores = led();
     cores.isolate(n(1));
-    // No tick has told it: the read itself comes with the time.
+    // Advance the clock without a tick, so that the read is the first input with the new time.
     cores.node_mut(n(1)).clock_us += 1_000_000;
     assert_eq!(read_alone(&mut cores), None);
 }
 
 #[test]
-fn t51_a_lease_counts_from_when_the_heartbeat_was_sent() {
+fn t51_lease_starts_when_heartbeat_is_sent() {
     let mut cores = led();
     let before = cores.raft(n(1)).lease_until_us();
     cores.tick(n(1), 5);
     let sent_us = cores.node(n(1)).clock_us;
-    // The answers take a while.
+    // Delay the heartbeat replies.
     cores.node_mut(n(1)).clock_us += 50_000;
     cores.stabilize();
     let until_us = cores.raft(n(1)).lease_until_us();
@@ -68,28 +69,28 @@ fn t51_a_lease_counts_from_when_the_heartbeat_was_sent() {
 }
 
 #[test]
-fn t51_a_lease_does_not_survive_that_another_node_was_told_to_campaign() {
+fn t51_leadership_transfer_voids_lease() {
     let mut cores = led();
     cores.cuts.insert((n(1), n(2)));
     cores.transfer(n(1), Some(n(2)));
     cores.tick(n(1), 1);
     assert_eq!(cores.raft(n(1)).lease_until_us(), None);
-    // The transfer fails, but its message may still arrive.
+    // The transfer fails, but its `TimeoutNow` message could still arrive.
     cores.run(ELECTION_TIMEOUT);
     cores.heal();
     cores.run(10);
     assert!(cores.raft(n(1)).is_leader());
-    assert_eq!(cores.raft(n(1)).lease_until_us(), None, "for the rest of the term");
+    assert_eq!(cores.raft(n(1)).lease_until_us(), None, "the lease should stay void for the rest of the term");
 }
 
 #[test]
-fn t51_a_voter_that_was_restarted_keeps_what_it_may_have_promised() {
+fn t51_restarted_voter_honors_earlier_lease() {
     let mut cores = led();
     cores.isolate(n(1));
     cores.crash(n(2));
     cores.restart(n(2));
     let before = cores.node(n(2)).events.len();
-    // n3 has heard nothing for long enough, and asks.
+    // n3's election timeout expires, and it starts a pre-vote.
     cores.campaign(n(3));
     cores.stabilize();
     let refused = EventKind::VoteRefused { candidate: n(3), pre: true, why: VoteRefusal::JustStarted };
@@ -101,15 +102,15 @@ fn t51_a_voter_that_was_restarted_keeps_what_it_may_have_promised() {
 }
 
 #[test]
-fn t51_ticks_that_a_voter_missed_before_a_heartbeat_do_not_shorten_its_promise() {
+fn t51_missed_ticks_do_not_shorten_granted_lease() {
     let mut cores = led();
-    // n2 was paused. When it runs again, it takes a new heartbeat first and its tick second.
+    // n2 was paused. On resuming, it handles a new heartbeat before its overdue tick.
     cores.node_mut(n(2)).clock_us += 5 * TICK_US;
     cores.tick(n(1), 5);
     cores.stabilize();
     cores.step(n(2), Input::Tick);
     cores.isolate(n(1));
-    // The last tick within the lease.
+    // Advance n2 to the last tick within the lease.
     cores.tick(n(2), (ELECTION_TIMEOUT - 1) * 4 / 5);
     cores.campaign(n(3));
     cores.stabilize();
@@ -117,7 +118,7 @@ fn t51_ticks_that_a_voter_missed_before_a_heartbeat_do_not_shorten_its_promise()
 }
 
 #[test]
-fn f21_a_follower_that_was_suspended_hears_its_leader_before_it_campaigns() {
+fn f21_resumed_follower_does_not_campaign_immediately() {
     let mut cores = led();
     let before = cores.node(n(2)).events.len();
     cores.node_mut(n(2)).clock_us += 60_000_000;

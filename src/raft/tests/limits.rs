@@ -1,4 +1,5 @@
-//! The size of a leader's log, and the time of its entries, stay within bounds whatever its followers and its clock do.
+//! Tests that a leader's log size and entry timestamps stay bounded despite slow followers and
+//! skewed clocks.
 
 use crate::raft::event::ProgressMode;
 use crate::raft::{EntryKind, Input, MessageKind, NodeId, Proposal, Ticket};
@@ -6,7 +7,7 @@ use crate::raft::{EntryKind, Input, MessageKind, NodeId, Proposal, Ticket};
 use crate::raft::tests::cores::{Cores, n};
 
 #[test]
-fn a_follower_that_never_finishes_its_snapshot_does_not_delay_the_next_one_beyond_the_byte_limit() {
+fn stuck_follower_cannot_postpone_snapshot_past_byte_limit() {
     let mut cores = Cores::with(3, |options| (options.snapshot_bytes, options.keep_entries) = (10_000, 0));
     let write = |cores: &mut Cores, count: usize| {
         for _ in 0..count {
@@ -33,16 +34,16 @@ fn a_follower_that_never_finishes_its_snapshot_does_not_delay_the_next_one_beyon
 
 const HOUR_US: u64 = 3_600_000_000;
 
-/// Proposes a command at this time of the leader's clock, and returns the time of its entry.
+/// Proposes a command at the given leader clock time, and returns the entry's timestamp.
 fn propose_at(cores: &mut Cores, id: NodeId, proposed_at_us: u64) -> u64 {
     let proposal = Proposal { ticket: Ticket(900), kind: EntryKind::Command, command: "x".into(), proposed_at_us };
     cores.step(id, Input::Propose(proposal));
     cores.stabilize();
-    cores.raft(id).entry(cores.status(id).last.index).expect("the entry was appended").proposed_at_us
+    cores.raft(id).entry(cores.status(id).last.index).unwrap().proposed_at_us
 }
 
 #[test]
-fn a_new_leader_continues_from_the_time_of_the_last_entry_whatever_its_clock_says() {
+fn new_leader_continues_from_last_entry_timestamp() {
     for clock_us in [5, 3 * HOUR_US] {
         let mut cores = Cores::new(3);
         cores.elect(n(1));
@@ -55,7 +56,7 @@ fn a_new_leader_continues_from_the_time_of_the_last_entry_whatever_its_clock_say
 }
 
 #[test]
-fn a_new_leader_does_not_add_the_time_that_it_was_away_before_a_snapshot() {
+fn log_time_excludes_absence_before_snapshot_install() {
     let mut cores = Cores::with(3, |options| options.keep_entries = 0);
     cores.elect(n(1));
     propose_at(&mut cores, n(1), HOUR_US);

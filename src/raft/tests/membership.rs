@@ -1,5 +1,5 @@
-//! The checklist of `docs/internals/checklist.md`, T-53 to T-61: changes of the members, with what they add to T-14, T-24, T-29, T-30
-//! and T-67.
+//! Tests of membership changes: items T-53 to T-61 of `docs/internals/checklist.md`, and the
+//! membership cases of T-14, T-24, T-29, T-30 and T-67.
 
 use crate::raft::event::{EventKind, StepDownReason};
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, Message, NodeId, Options, Outcome, Role, Ticket};
@@ -28,8 +28,8 @@ fn led(count: u64) -> Cores {
     cores
 }
 
-/// A new node, which the leader n1 knows as a learner that has everything.
-fn with_learner(cores: &mut Cores, id: u64) {
+/// Starts node `id`, adds it as a learner through the leader n1, and lets it catch up.
+fn add_learner(cores: &mut Cores, id: u64) {
     cores.join(&Options::new(n(id), Configuration::unknown()));
     let ticket = cores.change_members(n(1), [add(id)]);
     cores.run(5);
@@ -49,25 +49,25 @@ fn voters(cores: &Cores, id: u64) -> Vec<NodeId> {
 }
 
 #[test]
-fn a_learner_gets_the_log_and_decides_nothing() {
+fn learner_replicates_but_does_not_count() {
     let mut cores = led(2);
-    with_learner(&mut cores, 3);
-    // T-24, T-59: with one of two voters gone, the learner does not make up for it.
+    add_learner(&mut cores, 3);
+    // T-24, T-59: the learner cannot stand in for one of the two voters.
     cores.isolate(n(2));
     let ticket = cores.propose(n(1), "a");
     cores.run(5);
     assert!(matches!(cores.answer(n(1), ticket), Some(Outcome::Appended(at)) if cores.status(n(1)).commit < at.index));
-    assert_eq!(cores.status(n(3)).last, cores.status(n(1)).last, "it has the entry all the same");
+    assert_eq!(cores.status(n(3)).last, cores.status(n(1)).last, "the learner should still receive the entry");
     cores.run(60);
-    assert_eq!(cores.leader(), None, "a learner does not keep a leader in office");
-    // T-29: it never campaigns.
+    assert_eq!(cores.leader(), None, "a learner should not count towards CheckQuorum");
+    // T-29: a learner never campaigns.
     assert!(!cores.node(n(3)).events.iter().any(|event| matches!(event, EventKind::BecamePreCandidate { .. })));
 }
 
 #[test]
-fn voters_are_replaced_through_a_joint_configuration() {
+fn voters_change_through_joint_configuration() {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     let ticket = cores.change_members(n(1), [promote(4), remove(3)]);
     cores.run(20);
     assert!(matches!(cores.answer(n(1), ticket), Some(Outcome::Appended(_))));
@@ -79,11 +79,11 @@ fn voters_are_replaced_through_a_joint_configuration() {
         assert_eq!((configuration.voters(), configuration.is_joint()), (&ids([1, 2, 4])[..], false), "n{id}");
     }
     let removed = cores.node(n(3)).events.iter().filter(|event| matches!(event, EventKind::Removed { .. })).count();
-    assert_eq!(removed, 1, "it learns once that it was removed");
+    assert_eq!(removed, 1, "n3 should report its removal once");
 }
 
 #[test]
-fn t53_a_new_leader_changes_nothing_before_it_has_committed_an_entry() {
+fn t53_new_leader_refuses_changes_before_first_commit() {
     let mut cores = Cores::new(3);
     cores.campaign(n(1));
     cores.deliver_where(|message| matches!(message.message, Message::PreVote { .. }));
@@ -99,14 +99,14 @@ fn t53_a_new_leader_changes_nothing_before_it_has_committed_an_entry() {
 }
 
 #[test]
-fn t54_one_configuration_at_a_time_is_uncommitted() {
+fn t54_only_one_uncommitted_configuration() {
     let mut cores = led(3);
     cores.isolate(n(1));
     let first = cores.change_members(n(1), [add(4)]);
     assert_eq!(refusal(&cores, first), None);
     let second = cores.change_members(n(1), [add(5)]);
     assert_eq!(refusal(&cores, second), Some(&ChangeRefusal::UnderWay));
-    // A new leader that finds one uncommitted waits too.
+    // The next change is accepted once the first one has committed.
     cores.heal();
     cores.run(20);
     let third = cores.change_members(n(1), [add(5)]);
@@ -114,47 +114,52 @@ fn t54_one_configuration_at_a_time_is_uncommitted() {
 }
 
 #[test]
-fn t55_while_joint_both_majorities_are_needed() {
+fn t55_joint_configuration_needs_both_majorities() {
     let mut cores = led(3);
     for id in [4, 5, 6] {
-        with_learner(&mut cores, id);
+        add_learner(&mut cores, id);
     }
     let before = cores.status(n(1)).commit;
-    // n1 and all new voters are three of the four new ones, and one of the three old ones.
+    // n1's side of the partition has a majority of the new voters, but only one of the three old
+    // ones.
     cores.partition(&[ids([2, 3]), ids([1, 4, 5, 6])]);
     let ticket = cores.change_members(n(1), [promote(4), promote(5), promote(6), remove(2)]);
     cores.run(8);
-    let Some(Outcome::Appended(joint)) = cores.answer(n(1), ticket).cloned() else { panic!("it is not refused") };
+    let Some(Outcome::Appended(joint)) = cores.answer(n(1), ticket).cloned() else {
+        panic!("the change should be accepted")
+    };
     assert_eq!(cores.status(n(1)).commit, before, "the old voters have not agreed");
-    assert!(cores.status(n(6)).last.index >= joint.index, "the new ones have it");
+    assert!(cores.status(n(6)).last.index >= joint.index, "the new voters should have the joint configuration");
     cores.heal();
     cores.run(40);
-    let status = cores.status(cores.leader().expect("a leader"));
-    assert!(!status.configuration.is_joint(), "whoever leads ends it");
+    let status = cores.status(cores.leader().unwrap());
+    assert!(!status.configuration.is_joint(), "the leader should leave the joint configuration");
     assert!(status.commit > joint.index);
 }
 
 #[test]
-fn t55_the_next_leader_ends_the_joint_phase() {
+fn t55_next_leader_leaves_joint_configuration() {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     cores.change_members(n(1), [promote(4), remove(1)]);
-    // A heartbeat, its answer, the entry: the others have the joint configuration, and nobody knows that it is committed.
+    // Deliver a heartbeat, its reply and the entry. The followers then have the joint
+    // configuration, but no node knows that it is committed.
     for _ in 0..3 {
         cores.deliver_where(|_| true);
     }
     assert!(cores.status(n(2)).configuration.is_joint());
     cores.crash(n(1));
     cores.drop_where(|_| true);
-    // T-61: it is elected without knowing, with both majorities.
+    // T-61: the next leader needs both majorities, since it does not know that the joint
+    // configuration is committed.
     cores.run(80);
-    let leader = cores.leader().expect("a leader");
+    let leader = cores.leader().unwrap();
     let configuration = cores.status(leader).configuration;
     assert_eq!((configuration.voters(), configuration.is_joint()), (&ids([2, 3, 4])[..], false));
 }
 
 #[test]
-fn t56_truncation_brings_the_former_configuration_back() {
+fn t56_truncation_restores_previous_configuration() {
     let mut cores = led(3);
     cores.isolate(n(1));
     cores.change_members(n(1), [remove(2)]);
@@ -168,24 +173,24 @@ fn t56_truncation_brings_the_former_configuration_back() {
 }
 
 #[test]
-fn t56_a_snapshot_has_the_configuration_of_its_own_index() {
+fn t56_snapshot_has_configuration_of_its_index() {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     cores.isolate(n(1));
     let applied = cores.status(n(1)).applied;
     cores.change_members(n(1), [remove(2)]);
     cores.snapshot(n(1));
-    let (meta, _) = cores.node(n(1)).disk.synced.snapshot.clone().expect("one was taken");
+    let (meta, _) = cores.node(n(1)).disk.synced.snapshot.clone().unwrap();
     assert_eq!((meta.last.index, meta.configuration.is_joint()), (applied, false));
     assert_eq!(meta.configuration.learners(), ids([4]));
     cores.restart(n(1));
-    assert!(cores.status(n(1)).configuration.is_joint(), "its log says so");
+    assert!(cores.status(n(1)).configuration.is_joint(), "the joint configuration should be recovered from the log");
 }
 
 #[test]
-fn t57_a_new_node_learns_the_members_from_a_snapshot() {
+fn t57_new_node_learns_members_from_snapshot() {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     cores.change_members(n(1), [remove(3)]);
     cores.run(10);
     for _ in 0..3 {
@@ -202,10 +207,10 @@ fn t57_a_new_node_learns_the_members_from_a_snapshot() {
 }
 
 #[test]
-fn t58_a_leader_that_removes_itself_leads_until_that_is_committed() {
+fn t58_self_removing_leader_leads_until_commit() {
     let mut cores = led(3);
     let ticket = cores.change_members(n(1), [remove(1)]);
-    assert!(cores.raft(n(1)).is_leader(), "the others do not have it yet");
+    assert!(cores.raft(n(1)).is_leader(), "the removal is not committed yet");
     cores.stabilize();
     assert!(matches!(cores.answer(n(1), ticket), Some(Outcome::Appended(_))));
     let why = cores.node(n(1)).events.iter().find_map(|event| match event {
@@ -217,7 +222,7 @@ fn t58_a_leader_that_removes_itself_leads_until_that_is_committed() {
     cores.run(80);
     let (leader, other) = if cores.raft(n(2)).is_leader() { (n(2), n(3)) } else { (n(3), n(2)) };
     assert_eq!((cores.leader(), voters(&cores, 2)), (Some(leader), ids([2, 3])));
-    // One of two is not enough, whatever the removed one says.
+    // One of the two remaining voters is not a majority, and the removed node does not count.
     cores.crash(other);
     let commit = cores.status(leader).commit;
     cores.propose(leader, "a");
@@ -226,15 +231,15 @@ fn t58_a_leader_that_removes_itself_leads_until_that_is_committed() {
 }
 
 #[test]
-fn t59_a_learner_catches_up_before_it_votes() {
+fn t59_promotion_waits_for_learner_catch_up() {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     cores.cuts.insert((n(1), n(4)));
     cores.propose(n(1), "a");
     cores.run(3);
     let ticket = cores.change_members(n(1), [promote(4)]);
     cores.run(3);
-    assert_eq!(cores.answer(n(1), ticket), None, "it waits for the learner");
+    assert_eq!(cores.answer(n(1), ticket), None, "the promotion should wait for the learner");
     assert!(!cores.status(n(1)).configuration.is_joint());
     let other = cores.change_members(n(1), [add(5)]);
     assert_eq!(refusal(&cores, other), Some(&ChangeRefusal::UnderWay));
@@ -245,9 +250,9 @@ fn t59_a_learner_catches_up_before_it_votes() {
 }
 
 #[test]
-fn t59_a_learner_that_is_down_holds_nothing_back() {
+fn t59_crashed_learner_does_not_block_changes() {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     cores.crash(n(4));
     let ticket = cores.change_members(n(1), [promote(4)]);
     cores.run(60);
@@ -258,7 +263,7 @@ fn t59_a_learner_that_is_down_holds_nothing_back() {
 }
 
 #[test]
-fn t60_removing_a_voter_that_is_down_commits_what_waited_for_it() {
+fn t60_removing_crashed_voter_shrinks_quorum() {
     let mut cores = led(4);
     cores.crash(n(4));
     cores.change_members(n(1), [remove(4)]);
@@ -267,12 +272,14 @@ fn t60_removing_a_voter_that_is_down_commits_what_waited_for_it() {
     cores.crash(n(3));
     let ticket = cores.propose(n(1), "a");
     cores.run(5);
-    let Some(Outcome::Appended(at)) = cores.answer(n(1), ticket).cloned() else { panic!("it leads") };
+    let Some(Outcome::Appended(at)) = cores.answer(n(1), ticket).cloned() else {
+        panic!("the proposal should be appended")
+    };
     assert!(cores.status(n(1)).commit >= at.index, "two of three are a majority");
 }
 
 #[test]
-fn t14_an_id_is_never_used_again() {
+fn t14_node_ids_are_never_reused() {
     let mut cores = led(3);
     let ticket = cores.change_members(n(1), [add(3)]);
     assert_eq!(refusal(&cores, ticket), Some(&ChangeRefusal::UsedId { next: n(4) }));
@@ -283,14 +290,14 @@ fn t14_an_id_is_never_used_again() {
 }
 
 #[test]
-fn t29_a_voter_follows_and_elects_members_that_it_does_not_know() {
+fn t29_voter_elects_member_unknown_to_it() {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     cores.isolate(n(3));
     cores.change_members(n(1), [promote(4), remove(1)]);
     cores.run(5);
     cores.heal();
-    // n3 has never heard of n4, and has the second vote that it needs.
+    // n3 does not know about n4, but n4 needs n3's vote to win.
     cores.isolate(n(2));
     cores.crash(n(1));
     cores.run(80);
@@ -299,7 +306,7 @@ fn t29_a_voter_follows_and_elects_members_that_it_does_not_know() {
 }
 
 #[test]
-fn t30_a_removed_node_disturbs_nobody_and_learns_of_it() {
+fn t30_removed_node_is_notified_and_stays_quiet() {
     let mut cores = led(3);
     cores.isolate(n(3));
     cores.change_members(n(1), [remove(3)]);
@@ -313,25 +320,26 @@ fn t30_a_removed_node_disturbs_nobody_and_learns_of_it() {
     assert_eq!(cores.node(n(3)).events.iter().filter(|event| removed(event)).count(), 1);
     let campaigns = cores.node(n(3)).events.len();
     cores.run(200);
-    assert_eq!(cores.node(n(3)).events.len(), campaigns, "it is silent from then on");
+    assert_eq!(cores.node(n(3)).events.len(), campaigns, "the removed node should stay inactive");
     assert_eq!(cores.status(n(3)).role, Role::Follower);
 }
 
-/// It had campaigned before it learned of its removal, and answers what its leader of then had sent.
+/// The removed node reached a higher term before learning of its removal, and replies to an old
+/// message from the leader.
 #[test]
-fn a_late_answer_of_a_removed_node_deposes_nobody() {
+fn late_reply_from_removed_node_is_ignored() {
     let mut cores = led(3);
     cores.isolate(n(3));
     cores.change_members(n(1), [remove(3)]);
     cores.run(80);
     let term = cores.status(n(1)).hard_state.current_term;
-    cores.hear(n(3), n(1), term.0 + 1, Message::RequestVoteReply { granted: false });
+    cores.inject(n(3), n(1), term.0 + 1, Message::RequestVoteReply { granted: false });
     assert_eq!(cores.status(n(1)).hard_state.current_term, term);
     assert_eq!(cores.leader(), Some(n(1)));
 }
 
 #[test]
-fn a_removed_node_that_has_the_entry_asks_whether_it_is_committed() {
+fn restarted_removed_node_confirms_its_removal() {
     let mut cores = led(3);
     cores.change_members(n(1), [remove(3)]);
     cores.stabilize();
@@ -344,7 +352,7 @@ fn a_removed_node_that_has_the_entry_asks_whether_it_is_committed() {
 }
 
 #[test]
-fn a_change_that_is_repeated_acts_once() {
+fn change_based_on_stale_configuration_is_refused() {
     let mut cores = led(3);
     let decided_on = cores.status(n(1)).configuration.index();
     cores.change_members(n(1), [add(4)]);
@@ -358,9 +366,9 @@ fn a_change_that_is_repeated_acts_once() {
 }
 
 #[test]
-fn impossible_changes_are_refused_with_a_reason() {
+fn invalid_changes_are_refused_with_reason() {
     let three = Configuration::first(3);
-    let refused = |changes: &[MemberChange]| three.changed(changes).expect_err("refused");
+    let refused = |changes: &[MemberChange]| three.changed(changes).expect_err("the change should be refused");
     assert_eq!(refused(&[]), ChangeRefusal::Nothing);
     assert_eq!(refused(&[remove(1), remove(2), remove(3)]), ChangeRefusal::NoVoters);
     assert_eq!(refused(&[remove(4)]), ChangeRefusal::NotAMember(n(4)));
@@ -370,10 +378,11 @@ fn impossible_changes_are_refused_with_a_reason() {
     assert_eq!(refused(&[far]), ChangeRefusal::Address);
 }
 
-/// n1 leads and promotes n4, which answers heartbeats but writes nothing.
+/// Starts promoting n4, which replies to heartbeats but whose disk is stalled. Returns the cluster
+/// and the promotion's ticket.
 fn stalled_promotion() -> (Cores, Ticket) {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     cores.hold_disk(n(4));
     cores.propose(n(1), "a");
     cores.run(3);
@@ -384,7 +393,7 @@ fn stalled_promotion() -> (Cores, Ticket) {
 }
 
 #[test]
-fn a_promotion_is_refused_when_the_learner_makes_no_progress() {
+fn stalled_promotion_is_refused() {
     let (mut cores, ticket) = stalled_promotion();
     cores.run(3_000);
     assert_eq!(refusal(&cores, ticket), Some(&ChangeRefusal::Behind { node: n(4), rounds: 1 }));
@@ -399,10 +408,10 @@ fn removing_a_learner_cancels_its_promotion() {
 }
 
 #[test]
-fn a_leader_that_is_removed_under_load_hands_over_without_an_election_timeout() {
+fn removed_leader_hands_over_under_load() {
     let mut cores = led(3);
     cores.change_members(n(1), [remove(1)]);
-    // No tick passes. The followers are always one command behind.
+    // No ticks pass, and the followers are always one command behind.
     for _ in 0..20 {
         if cores.raft(n(1)).is_leader() {
             cores.propose(n(1), "load");
@@ -415,9 +424,9 @@ fn a_leader_that_is_removed_under_load_hands_over_without_an_election_timeout() 
 }
 
 #[test]
-fn a_learner_that_was_down_during_its_removal_learns_of_it() {
+fn offline_learner_discovers_its_removal() {
     let mut cores = led(3);
-    with_learner(&mut cores, 4);
+    add_learner(&mut cores, 4);
     cores.crash(n(4));
     cores.change_members(n(1), [remove(4)]);
     cores.run(100);
@@ -428,7 +437,7 @@ fn a_learner_that_was_down_during_its_removal_learns_of_it() {
 }
 
 #[test]
-fn a_node_in_quarantine_that_was_down_during_its_removal_learns_of_it() {
+fn offline_quarantined_node_discovers_its_removal() {
     let mut cores = led(3);
     cores.crash(n(3));
     cores.change_members(n(1), [remove(3)]);
@@ -440,7 +449,7 @@ fn a_node_in_quarantine_that_was_down_during_its_removal_learns_of_it() {
 }
 
 #[test]
-fn a_leader_keeps_sending_to_a_node_whose_removal_commits_between_two_ticks() {
+fn leader_keeps_replicating_to_just_removed_node() {
     let mut cores = led(3);
     cores.run(100);
     cores.change_members(n(1), [remove(3)]);

@@ -1,9 +1,12 @@
-//! Random walks over a cluster of cores: messages are lost, doubled and reordered, nodes crash and lose what was not
-//! synced, disks and machines stall, links break; the laws of `support/laws.rs` hold after every step. Then everything
-//! heals, and the cluster must elect, take a command, and come to rest with equal machines.
+//! Randomized fault injection on a cluster of cores.
 //!
-//! `RAFT_SEEDS=20000 cargo test --release --test it pure::raft_random` walks more; `RAFT_SEED=7 …` repeats one walk and
-//! prints its transcript when it fails.
+//! Each run drops, duplicates and reorders messages, crashes nodes, stalls disks and state
+//! machines, and cuts links. The safety properties are checked after every step. Then all faults
+//! are healed, and the cluster must elect a leader, commit a command and converge.
+//!
+//! `RAFT_SEEDS=20000 cargo test --release --lib
+//! raft::tests::random` runs more seeds. Set `RAFT_SEED=7` to repeat one seed and print its
+//! transcript if it fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,45 +16,45 @@ use crate::raft::rng::Rng;
 use crate::raft::{Index, NodeId, Outcome, Role};
 
 use crate::raft::tests::cores::Cores;
-use crate::raft::tests::telling::picture;
+use crate::raft::tests::telling::format_logs;
 use crate::util::sweep::sweep;
 
 const STEPS: u64 = 2_500;
 
-/// How often each kind of trouble comes, in 10,000 steps; a walk has about half of the kinds.
-struct Troubles {
+/// The rate of each kind of fault, per 10,000 steps. Each run enables about half of the kinds.
+struct FaultRates {
     drop: u64,
-    double: u64,
+    duplicate: u64,
     reorder: u64,
     crash: u64,
     hold_disk: u64,
     hold_machine: u64,
     cut: u64,
-    rot: u64,
+    data_loss: u64,
     skew: u64,
-    /// Of 100 steps, so many are ticks; the fewer, the faster is the network.
+    /// The percentage of steps that are ticks. Fewer ticks mean a faster network.
     ticks: u64,
-    /// Links that broke heal once in so many steps.
+    /// The mean number of steps until cut links heal.
     heal: u64,
-    /// A disk that is held syncs once in so many steps of its node.
+    /// The mean number of a node's steps between syncs of its stalled disk.
     sync: u64,
 }
 
-impl Troubles {
+impl FaultRates {
     fn draw(rng: &mut Rng) -> Self {
         let ticks = 10 + rng.below(50);
         let heal = 50 + rng.below(400);
         let sync = [3, 12, 60, 400][rng.below(4) as usize];
-        let mut rate = |most: u64| if rng.chance(1, 2) { rng.below(most) } else { 0 };
+        let mut rate = |max: u64| if rng.chance(1, 2) { rng.below(max) } else { 0 };
         Self {
             drop: rate(1_000),
-            double: rate(800),
+            duplicate: rate(800),
             reorder: rate(6_000),
             crash: rate(150),
             hold_disk: rate(200),
             hold_machine: rate(120),
             cut: rate(150),
-            rot: rate(30),
+            data_loss: rate(30),
             skew: rate(4_000),
             ticks,
             heal,
@@ -93,22 +96,22 @@ fn cluster(seed: u64, rng: &mut Rng) -> Cores {
     })
 }
 
-/// One walk. Panics where a law is broken.
-fn walk(seed: u64, recording: bool) -> Cores {
+/// Runs one seed, and panics if a safety or liveness property is violated.
+fn run_seed(seed: u64, recording: bool) -> Cores {
     let mut rng = Rng::new(seed);
     let mut cores = cluster(seed, &mut rng);
     cores.observer.recording = recording;
-    let troubles = Troubles::draw(&mut rng);
+    let rates = FaultRates::draw(&mut rng);
     let ids = cores.ids();
     for step in 0..STEPS {
         let id = ids[rng.below(ids.len() as u64) as usize];
-        trouble(&mut cores, &troubles, &mut rng, id);
-        let dice = rng.below(100);
-        match dice {
-            dice if dice < 85 - troubles.ticks => message(&mut cores, &troubles, &mut rng),
+        inject_faults(&mut cores, &rates, &mut rng, id);
+        let roll = rng.below(100);
+        match roll {
+            roll if roll < 85 - rates.ticks => message(&mut cores, &rates, &mut rng),
             0..85 => {
-                // Clocks that run apart.
-                let slow = rng.chance(troubles.skew, 10_000);
+                // Simulate clock skew by giving the first node extra ticks.
+                let slow = rng.chance(rates.skew, 10_000);
                 cores.tick(if slow { ids[0] } else { id }, 1);
             }
             85..93 => {
@@ -129,28 +132,28 @@ fn walk(seed: u64, recording: bool) -> Cores {
     cores
 }
 
-fn trouble(cores: &mut Cores, troubles: &Troubles, rng: &mut Rng, id: NodeId) {
+fn inject_faults(cores: &mut Cores, rates: &FaultRates, rng: &mut Rng, id: NodeId) {
     let ids = cores.ids();
     let other = ids[rng.below(ids.len() as u64) as usize];
-    if rng.chance(troubles.crash, 10_000) && cores.is_up(id) {
+    if rng.chance(rates.crash, 10_000) && cores.is_up(id) {
         cores.crash(id);
     } else if !cores.is_up(id) && rng.chance(1, 40) {
         cores.restart(id);
     }
-    if rng.chance(troubles.hold_disk, 10_000) {
+    if rng.chance(rates.hold_disk, 10_000) {
         cores.hold_disk(id);
-    } else if cores.node(id).disk.held && rng.chance(1, troubles.sync) {
+    } else if cores.node(id).disk.held && rng.chance(1, rates.sync) {
         match rng.below(3) {
             0 => cores.release_disk(id),
             _ => cores.sync(id, 1 + rng.below(3) as usize),
         }
     }
-    if rng.chance(troubles.hold_machine, 10_000) {
+    if rng.chance(rates.hold_machine, 10_000) {
         cores.hold_machine(id);
     } else if cores.node(id).machine.held && rng.chance(1, 40) {
         cores.release_machine(id);
     }
-    if rng.chance(troubles.cut, 10_000) {
+    if rng.chance(rates.cut, 10_000) {
         match rng.below(3) {
             0 => cores.isolate(id),
             1 => {
@@ -158,14 +161,15 @@ fn trouble(cores: &mut Cores, troubles: &Troubles, rng: &mut Rng, id: NodeId) {
             }
             _ => cores.partition(&[vec![id, other], ids.into_iter().filter(|n| *n != id && *n != other).collect()]),
         }
-    } else if !cores.cuts.is_empty() && rng.chance(1, troubles.heal) {
+    } else if !cores.cuts.is_empty() && rng.chance(1, rates.heal) {
         cores.heal();
     }
-    // Never two at a time: what a majority promised is on a disk that is whole.
-    let whole = cores.nodes.values().all(|node| !node.disk.lost);
-    if whole && cores.nodes.len() > 2 && rng.chance(troubles.rot, 10_000) {
+    // Damage at most one disk at a time, so that every committed entry survives on an intact disk.
+    let all_intact = cores.nodes.values().all(|node| !node.disk.lost);
+    if all_intact && cores.nodes.len() > 2 && rng.chance(rates.data_loss, 10_000) {
         let stored = &cores.node(id).disk.synced;
-        let (base, last) = (stored.base.position.index, stored.last().index);
+        let base = stored.base.position.index;
+        let last = stored.last().index;
         let snapshot = stored.snapshot.as_ref().map_or(Index::ZERO, |(meta, _)| meta.last.index);
         let from = Index(base.max(snapshot).0 + 1 + rng.below(last.0 - base.0 + 1));
         if from <= last {
@@ -174,23 +178,24 @@ fn trouble(cores: &mut Cores, troubles: &Troubles, rng: &mut Rng, id: NodeId) {
     }
 }
 
-fn message(cores: &mut Cores, troubles: &Troubles, rng: &mut Rng) {
+fn message(cores: &mut Cores, rates: &FaultRates, rng: &mut Rng) {
     if cores.wire.is_empty() {
         return;
     }
-    let newest = rng.chance(troubles.reorder, 10_000);
-    let place = if newest { rng.below(cores.wire.len() as u64) as usize } else { 0 };
-    if rng.chance(troubles.drop, 10_000) {
-        cores.drop_at(place);
-    } else if rng.chance(troubles.double, 10_000) {
-        let copy = cores.wire[place].clone();
+    let newest = rng.chance(rates.reorder, 10_000);
+    let position = if newest { rng.below(cores.wire.len() as u64) as usize } else { 0 };
+    if rng.chance(rates.drop, 10_000) {
+        cores.drop_at(position);
+    } else if rng.chance(rates.duplicate, 10_000) {
+        let copy = cores.wire[position].clone();
         cores.deliver_message(copy);
     } else {
-        cores.deliver_at(place);
+        cores.deliver_at(position);
     }
 }
 
-/// Everything works again: a leader, a fresh command applied everywhere, equal machines.
+/// Heals all faults, then checks that a leader is elected, a new command is applied everywhere, and
+/// all state machines agree.
 fn heal(cores: &mut Cores) {
     cores.line("event", || "—— everything heals ——".to_owned());
     cores.heal();
@@ -216,7 +221,7 @@ fn heal(cores: &mut Cores) {
         assert!(!status.quarantined, "liveness: {id} is still in quarantine: {status:?}");
         assert!(status.role == Role::Leader || status.leader == Some(leader), "liveness: {status:?}");
         assert_eq!(status.uncommitted_bytes, 0, "T-46: {status:?}");
-        assert_eq!(status.pending_reads, 0, "liveness: reads wait for ever: {status:?}");
+        assert_eq!(status.pending_reads, 0, "liveness: reads wait forever: {status:?}");
         for peer in status.peers {
             assert_eq!((peer.in_flight_messages, peer.in_flight_bytes), (0, 0), "T-40: {peer:?}");
         }
@@ -225,22 +230,24 @@ fn heal(cores: &mut Cores) {
     assert_eq!(states.len(), 1, "the machines are not equal: {states:?}");
 }
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
+fn env_number(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "what was met, for who looks")]
-fn no_walk_breaks_a_law_and_every_walk_ends_well() {
-    let (first, count) = match number("RAFT_SEED") {
+#[expect(clippy::print_stdout, reason = "prints the event coverage for `--nocapture`")]
+fn random_faults_preserve_safety_and_liveness() {
+    let (first, count) = match env_number("RAFT_SEED") {
         Some(seed) => (seed, 1),
-        None => (number("RAFT_FIRST").unwrap_or(1), number("RAFT_SEEDS").unwrap_or_else(|| sweep(50, 300))),
+        None => (env_number("RAFT_FIRST").unwrap_or(1), env_number("RAFT_SEEDS").unwrap_or_else(|| sweep(50, 300))),
     };
     let mut failed = Vec::new();
     let mut seen = BTreeMap::new();
     for seed in first..first + count {
-        match catch_unwind(AssertUnwindSafe(|| walk(seed, false))) {
-            Ok(cores) => cores.nodes.values().flat_map(|node| &node.events).for_each(|event| mark(&mut seen, event)),
+        match catch_unwind(AssertUnwindSafe(|| run_seed(seed, false))) {
+            Ok(cores) => {
+                cores.nodes.values().flat_map(|node| &node.events).for_each(|event| count_event(&mut seen, event))
+            }
             Err(_) => failed.push(seed),
         }
         if failed.len() >= 20 {
@@ -248,22 +255,22 @@ fn no_walk_breaks_a_law_and_every_walk_ends_well() {
         }
     }
     if count == 1 && !failed.is_empty() {
-        walk_aloud(first);
+        replay_with_transcript(first);
     }
     assert!(
         failed.is_empty(),
-        "seeds {failed:?} fail; to repeat one with its transcript: RAFT_SEED={} cargo test --test it pure::raft_random",
+        "seeds {failed:?} fail; to repeat one with its transcript: RAFT_SEED={} cargo test --lib raft::tests::random",
         failed[0]
     );
     if count > 1 {
-        println!("{count} walks met: {seen:#?}");
-        let never: Vec<_> = SOMETIMES.iter().filter(|what| !seen.contains_key(**what)).collect();
-        assert!(never.is_empty(), "{count} walks never met {never:?}; they met {seen:#?}");
+        println!("events in {count} runs: {seen:#?}");
+        let never: Vec<_> = REQUIRED_EVENTS.iter().filter(|what| !seen.contains_key(**what)).collect();
+        assert!(never.is_empty(), "{count} runs never produced {never:?}; they produced {seen:#?}");
     }
 }
 
-/// What the walks must meet at times, or they prove little.
-const SOMETIMES: [&str; 16] = [
+/// Events that must each occur in at least one run, to show that the runs have enough coverage.
+const REQUIRED_EVENTS: [&str; 16] = [
     "Truncated",
     "SnapshotTaken",
     "SnapshotReceived",
@@ -282,7 +289,7 @@ const SOMETIMES: [&str; 16] = [
     "VoteRefused Quarantined",
 ];
 
-fn mark(seen: &mut BTreeMap<String, u64>, event: &EventKind) {
+fn count_event(seen: &mut BTreeMap<String, u64>, event: &EventKind) {
     let text = format!("{event:?}");
     let name = text.split([' ', '{']).next().unwrap_or_default();
     let why = match event {
@@ -295,11 +302,11 @@ fn mark(seen: &mut BTreeMap<String, u64>, event: &EventKind) {
     *seen.entry(format!("{name}{why}")).or_default() += 1;
 }
 
-/// Repeats a walk and prints what happened; the transcript survives the panic in a thread-local.
-fn walk_aloud(seed: u64) {
+/// Replays a failing seed, printing each transcript line as it is recorded.
+fn replay_with_transcript(seed: u64) {
     crate::raft::tests::cores::tee(true);
-    let ended = catch_unwind(AssertUnwindSafe(|| walk(seed, true)));
+    let ended = catch_unwind(AssertUnwindSafe(|| run_seed(seed, true)));
     crate::raft::tests::cores::tee(false);
     let cores = ended.unwrap_or_else(|_| panic!("seed {seed} fails, see the transcript above"));
-    panic!("seed {seed} fails only now and then?\n{}", picture(&cores));
+    panic!("seed {seed} did not fail when replayed\n{}", format_logs(&cores));
 }

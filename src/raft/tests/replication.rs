@@ -1,4 +1,4 @@
-//! The checklist of `docs/internals/checklist.md`, T-33 to T-47: replication and commit.
+//! Tests of replication and commit: items T-33 to T-47 of `docs/internals/checklist.md`.
 
 use crate::raft::event::{EventKind, IgnoreReason, ProgressMode};
 use crate::raft::message::{AppendEntriesReply, AppendOutcome};
@@ -6,7 +6,7 @@ use crate::raft::{Configuration, Index, LogPosition, Message, MessageKind, NodeI
 use proptest::prelude::*;
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{accepted, append, changed, rejected, request_vote};
+use crate::raft::tests::forge::{accepted, append, rejected, request_vote, with_entries};
 
 fn logs(logs: &[&[u64]]) -> Cores {
     let mut cores = Cores::with(logs.len() as u64, |options| {
@@ -14,8 +14,8 @@ fn logs(logs: &[&[u64]]) -> Cores {
         options.check_quorum = false;
         options.keep_entries = 0;
     });
-    for (place, terms) in logs.iter().enumerate() {
-        cores.set_log(n(place as u64 + 1), terms);
+    for (i, terms) in logs.iter().enumerate() {
+        cores.set_log(n(i as u64 + 1), terms);
     }
     cores
 }
@@ -24,7 +24,7 @@ fn three(terms: &[u64]) -> Cores {
     logs(&[terms, &[1], &[1]])
 }
 
-/// n1 has just won term 2 and its first messages are lost.
+/// Returns a cluster in which n1 has just won term 2 and its first messages were dropped.
 fn just_elected(count: usize, terms: &[u64]) -> Cores {
     let mut cores = logs(&vec![terms; count]);
     cores.campaign(n(1));
@@ -35,11 +35,11 @@ fn just_elected(count: usize, terms: &[u64]) -> Cores {
 }
 
 fn peer(cores: &Cores, id: NodeId) -> PeerStatus {
-    cores.status(n(1)).peers.into_iter().find(|peer| peer.id == id).expect("the leader knows all peers")
+    cores.status(n(1)).peers.into_iter().find(|peer| peer.id == id).unwrap()
 }
 
 fn sent(cores: &mut Cores, to: NodeId) -> crate::raft::message::AppendEntries {
-    match cores.said_once(n(1), to).message {
+    match cores.take_one_sent(n(1), to).message {
         Message::AppendEntries(append) => append,
         other => panic!("{other}"),
     }
@@ -51,10 +51,10 @@ fn ignored(cores: &Cores, why: IgnoreReason) -> usize {
 }
 
 #[test]
-fn t33_only_entries_of_the_own_term_are_committed_by_counting() {
+fn t33_only_current_term_entries_commit_by_count() {
     let mut cores = just_elected(3, &[1, 1]);
     for follower in [2, 3] {
-        cores.hear(n(follower), n(1), 2, accepted(1, 0, 2));
+        cores.inject(n(follower), n(1), 2, accepted(1, 0, 2));
     }
     assert_eq!((peer(&cores, n(2)).match_index, peer(&cores, n(3)).match_index), (Index(2), Index(2)));
     assert_eq!(cores.status(n(1)).commit, Index(0), "entry 2 of term 1 is everywhere and not committed");
@@ -64,50 +64,51 @@ fn t33_only_entries_of_the_own_term_are_committed_by_counting() {
 }
 
 #[test]
-fn t34_follower_commit_stops_at_what_this_message_verified() {
+fn t34_follower_commits_only_verified_entries() {
     let mut cores = three(&[1, 1, 1]);
-    // Entries 2 and 3 are an earlier leader's; the new one has committed 3 others.
-    cores.hear_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 1, 3));
+    // Entries 2 and 3 are from an earlier leader. The new leader has committed different entries at
+    // those indexes.
+    cores.inject_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 1, 3));
     assert_eq!(cores.status(n(1)).commit, Index(1));
     assert_eq!(cores.terms(n(1)), [1, 1, 1]);
-    cores.hear_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 2, 3));
+    cores.inject_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 2, 3));
     assert_eq!(cores.status(n(1)).commit, Index(2));
 }
 
 #[test]
-fn t35_an_answer_covers_what_its_message_covered_and_not_the_rest_of_the_log() {
+fn t35_acknowledgement_covers_only_its_request() {
     let mut cores = three(&[1, 1, 1]);
-    cores.hear_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 1, 0));
+    cores.inject_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 1, 0));
     assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(1) });
     let mut cores = three(&[1, 1, 1]);
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 2, 0));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 2, 0));
     assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(2) });
 }
 
 #[test]
-fn t36_an_old_short_message_does_not_shorten_the_log() {
+fn t36_delayed_append_does_not_truncate_log() {
     let mut cores = three(&[1]);
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1, 1], 1, 4, 0));
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1], 1, 2, 0));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1, 1], 1, 4, 0));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1], 1, 2, 0));
     assert_eq!(cores.terms(n(1)), [1; 4]);
     assert!(!cores.node(n(1)).events.iter().any(|event| matches!(event, EventKind::Truncated { .. })));
 }
 
 #[test]
-fn t36_only_what_conflicts_is_deleted() {
+fn t36_only_conflicting_entries_are_truncated() {
     let mut cores = three(&[1, 1, 2, 2, 2]);
-    cores.hear_append(n(2), n(1), 3, append(&[1, 1, 2, 3], 1, 4, 0));
+    cores.inject_append(n(2), n(1), 3, append(&[1, 1, 2, 3], 1, 4, 0));
     assert_eq!(cores.terms(n(1)), [1, 1, 2, 3]);
     assert!(cores.node(n(1)).events.contains(&EventKind::Truncated { from: Index(4), to: Index(5) }));
 }
 
 #[test]
-fn t36_a_leader_that_would_take_back_a_committed_entry_stops_the_node() {
+fn t36_conflict_with_committed_entry_halts_node() {
     for (terms, prev, last) in [(&[1, 2, 2][..], 1, 3), (&[1, 2, 2], 2, 3)] {
         let mut cores = three(&[1]);
-        cores.observer.laws.violations_are_expected = true;
-        cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 3));
-        cores.hear_append(n(3), n(1), 2, append(terms, prev, last, 0));
+        cores.observer.checker.violations_are_expected = true;
+        cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 3));
+        cores.inject_append(n(3), n(1), 2, append(terms, prev, last, 0));
         let halted = cores.status(n(1)).halted.unwrap_or_default();
         assert!(halted.contains("is committed here in term 1"), "{halted}");
         assert_eq!(cores.terms(n(1)), [1, 1, 1]);
@@ -115,10 +116,10 @@ fn t36_a_leader_that_would_take_back_a_committed_entry_stops_the_node() {
 }
 
 #[test]
-fn t37_a_heartbeat_checks_the_log_and_heals_an_idle_cluster() {
+fn t37_heartbeat_detects_and_repairs_lost_entries() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.run(10);
-    // n3 loses entries, and its store does not notice: the next heartbeat does.
+    // n3 loses entries without its store noticing. The next heartbeat detects the loss.
     cores.lose_from(n(3), Index(2), false);
     cores.tick(n(1), 5);
     let heartbeat = sent(&mut cores, n(3));
@@ -129,21 +130,21 @@ fn t37_a_heartbeat_checks_the_log_and_heals_an_idle_cluster() {
 }
 
 #[test]
-fn t37_a_heartbeat_does_not_commit_what_its_receiver_does_not_have() {
+fn t37_heartbeat_does_not_commit_missing_entries() {
     let mut cores = three(&[1]);
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 3, 3, 3));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 3, 3, 3));
     assert_eq!(cores.status(n(1)).commit, Index(0));
     assert!(matches!(cores.outcome(n(1), n(2)), AppendOutcome::Rejected { .. }));
 }
 
 #[test]
-fn t38_match_index_never_falls_whatever_order_answers_come_in() {
+fn t38_reordered_replies_never_lower_match_index() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..4 {
         cores.propose(n(1), "x");
     }
     cores.deliver_where(|message| message.to == n(2));
-    let mut answers = cores.said(n(2), n(1));
+    let mut answers = cores.take_sent(n(2), n(1));
     assert_eq!(answers.len(), 4);
     answers.reverse();
     let doubled: Vec<_> = answers.iter().chain(&answers).cloned().collect();
@@ -156,14 +157,15 @@ fn t38_match_index_never_falls_whatever_order_answers_come_in() {
 }
 
 #[test]
-fn t38_a_late_refusal_of_an_earlier_stream_changes_nothing() {
+fn t38_stale_rejection_is_ignored() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.propose(n(1), "x");
     cores.stabilize();
-    let (before, late) = (peer(&cores, n(2)), ignored(&cores, IgnoreReason::LateAnswer));
+    let before = peer(&cores, n(2));
+    let late = ignored(&cores, IgnoreReason::LateAnswer);
     for stream in 0..4 {
         for prev in [1, 4, 5] {
-            cores.hear(n(2), n(1), 2, rejected(stream, prev, LogPosition::new(1, 1)));
+            cores.inject(n(2), n(1), 2, rejected(stream, prev, LogPosition::new(1, 1)));
         }
     }
     let after = peer(&cores, n(2));
@@ -172,17 +174,17 @@ fn t38_a_late_refusal_of_an_earlier_stream_changes_nothing() {
 }
 
 #[test]
-fn t38_one_lost_message_of_many_makes_one_step_back_not_many() {
+fn t38_lost_message_causes_a_single_backtrack() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..6 {
         cores.propose(n(1), "x");
     }
-    let mut to_n2 = cores.said(n(1), n(2));
+    let mut to_n2 = cores.take_sent(n(1), n(2));
     to_n2.remove(0);
     for message in to_n2 {
         cores.deliver_message(message);
     }
-    // Five refusals of one stream.
+    // All five rejections belong to the same stream.
     assert_eq!(cores.deliver_where(|message| message.from == n(2)), 5);
     let refused = |event: &&EventKind| matches!(event, EventKind::PeerRejected { .. });
     assert_eq!(cores.node(n(1)).events.iter().filter(refused).count(), 1);
@@ -191,16 +193,16 @@ fn t38_one_lost_message_of_many_makes_one_step_back_not_many() {
 }
 
 #[test]
-fn t38_answers_that_cannot_be_right_are_ignored() {
+fn t38_impossible_replies_are_ignored() {
     let mut cores = Cores::led_by_n1(3, &[1]);
-    cores.hear(n(2), n(1), 2, accepted(2, 0, 77));
-    cores.hear(n(2), n(1), 2, accepted(2, 999, 2));
+    cores.inject(n(2), n(1), 2, accepted(2, 0, 77));
+    cores.inject(n(2), n(1), 2, accepted(2, 999, 2));
     assert_eq!(ignored(&cores, IgnoreReason::Malformed), 2);
     assert_eq!(peer(&cores, n(2)).match_index, Index(2));
 }
 
-/// Two logs with a common beginning that then went apart, as elections may leave them behind: every term belongs to
-/// one history.
+/// Generates a leader log and a follower log that diverge after a common prefix. After the
+/// divergence, no new term appears in both logs.
 fn two_logs() -> impl Strategy<Value = (Vec<u64>, Vec<u64>)> {
     let runs = || prop::collection::vec((1_u64..3, 1_usize..5), 0..7);
     (runs(), runs(), runs(), any::<bool>()).prop_map(|(common, leaders, followers, leader_goes_on)| {
@@ -216,7 +218,8 @@ fn two_logs() -> impl Strategy<Value = (Vec<u64>, Vec<u64>)> {
             }
         };
         extend(&mut log, &mut term, common, None);
-        let (mut leader, mut follower) = (log.clone(), log);
+        let mut leader = log.clone();
+        let mut follower = log;
         if leader_goes_on {
             leader.push(term);
         } else {
@@ -238,7 +241,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn t39_at_most_one_probe_a_term_of_either_log((leader, follower) in two_logs()) {
+    fn t39_at_most_one_probe_per_term((leader, follower) in two_logs()) {
         let mut cores = logs(&[&leader, &follower, &leader]);
         let seen = leader.last().max(follower.last()).copied().unwrap_or(0);
         cores.set_term(n(1), Term(seen));
@@ -259,7 +262,7 @@ proptest! {
     }
 
     #[test]
-    fn t43_the_reached_by_majority_is_the_middle_of_the_sorted_indexes(reached in prop::collection::vec(0_u64..20, 1..10)) {
+    fn t43_majority_index_matches_brute_force(reached in prop::collection::vec(0_u64..20, 1..10)) {
         let configuration = Configuration::first(reached.len() as u64);
         let index = configuration.reached_by_majority(|voter| Index(reached[voter.0 as usize - 1]));
         let best = (0..=20).rev().find(|index| 2 * reached.iter().filter(|at| *at >= index).count() > reached.len());
@@ -268,7 +271,7 @@ proptest! {
 }
 
 #[test]
-fn t39_an_empty_log_is_found_with_one_probe() {
+fn t39_empty_log_takes_one_probe() {
     let mut cores = logs(&[&[1, 2, 3, 4, 5, 6], &[], &[1]]);
     cores.elect(n(1));
     let probes = |cores: &Cores, id| {
@@ -280,7 +283,7 @@ fn t39_an_empty_log_is_found_with_one_probe() {
 }
 
 #[test]
-fn t39_a_compacted_log_is_not_searched_but_replaced_by_a_snapshot() {
+fn t39_compacted_leader_stops_probing_and_sends_snapshot() {
     let mut cores = logs(&[&[1, 2, 3, 4], &[], &[1]]);
     cores.isolate(n(2));
     cores.elect(n(1));
@@ -293,24 +296,24 @@ fn t39_a_compacted_log_is_not_searched_but_replaced_by_a_snapshot() {
 }
 
 #[test]
-fn t40_the_window_is_empty_after_each_change_of_mode() {
+fn t40_mode_change_clears_window() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..5 {
         cores.propose(n(1), "0123456789");
     }
     assert_eq!((peer(&cores, n(2)).in_flight_messages, peer(&cores, n(2)).in_flight_bytes), (5, 5 * 58));
     cores.wire.clear();
-    // A refusal: to Probe.
+    // A rejection switches the follower to probe mode.
     cores.tick(n(1), 5);
     cores.deliver_where(|message| message.to == n(2));
     cores.deliver_where(|message| message.from == n(2));
     assert_eq!(peer(&cores, n(2)).mode, ProgressMode::Probe);
     assert_eq!((peer(&cores, n(2)).in_flight_messages, peer(&cores, n(2)).in_flight_bytes), (0, 0));
-    // A new incarnation: to Probe.
+    // A restart also switches the follower to probe mode.
     assert_eq!(peer(&cores, n(3)).in_flight_messages, 5);
     cores.crash(n(3));
     cores.restart(n(3));
-    cores.hear(n(3), n(1), 2, accepted(0, 0, 0));
+    cores.inject(n(3), n(1), 2, accepted(0, 0, 0));
     assert_eq!((peer(&cores, n(3)).in_flight_messages, peer(&cores, n(3)).in_flight_bytes), (0, 0));
     cores.stabilize();
     cores.run(10);
@@ -319,7 +322,7 @@ fn t40_the_window_is_empty_after_each_change_of_mode() {
 }
 
 #[test]
-fn t40_a_follower_with_a_full_window_still_gets_heartbeats_and_goes_on_after_losses() {
+fn t40_full_window_does_not_block_heartbeats() {
     let mut cores = Cores::with(3, |options| options.window_messages = 2);
     cores.elect(n(1));
     cores.hold_disk(n(2));
@@ -329,14 +332,14 @@ fn t40_a_follower_with_a_full_window_still_gets_heartbeats_and_goes_on_after_los
     cores.stabilize();
     assert_eq!(peer(&cores, n(2)).in_flight_messages, 2);
     cores.tick(n(1), 5);
-    assert_eq!(cores.said_once(n(1), n(2)).message.kind(), MessageKind::Heartbeat);
+    assert_eq!(cores.take_one_sent(n(1), n(2)).message.kind(), MessageKind::Heartbeat);
     cores.release_disk(n(2));
     cores.stabilize();
     assert_eq!(peer(&cores, n(2)).match_index, Index(6));
 }
 
 #[test]
-fn t40_a_window_in_bytes_holds_back_too_and_one_entry_always_goes() {
+fn t40_byte_window_admits_one_oversized_entry() {
     let mut cores = Cores::with(3, |options| {
         options.window_bytes = 100;
         options.append_bytes_max = 100;
@@ -352,7 +355,7 @@ fn t40_a_window_in_bytes_holds_back_too_and_one_entry_always_goes() {
 }
 
 #[test]
-fn t40_a_follower_that_was_silent_and_has_everything_leaves_probe_by_a_heartbeat() {
+fn t40_heartbeat_reply_ends_probe_mode() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.cuts.insert((n(2), n(1)));
@@ -364,18 +367,18 @@ fn t40_a_follower_that_was_silent_and_has_everything_leaves_probe_by_a_heartbeat
 }
 
 #[test]
-fn t41_entries_with_a_gap_or_out_of_order_are_not_looked_at() {
+fn t41_malformed_entries_are_ignored() {
     let good = append(&[1, 1, 2, 2], 1, 4, 0);
-    let gap = changed(&good, |entries| drop(entries.remove(1)));
-    let far = changed(&good, |entries| drop(entries.remove(0)));
-    let order = changed(&good, |entries| entries.swap(0, 2));
+    let gap = with_entries(&good, |entries| drop(entries.remove(1)));
+    let far = with_entries(&good, |entries| drop(entries.remove(0)));
+    let order = with_entries(&good, |entries| entries.swap(0, 2));
     let mut future = append(&[1, 1, 9], 1, 3, 0);
     future.commit = Index(0);
     let mut prev = good;
     prev.prev = LogPosition::new(0, 1);
     for (wrong, what) in [(gap, "gap"), (far, "gap after prev"), (order, "order"), (future, "term"), (prev, "prev")] {
         let mut cores = three(&[1]);
-        cores.hear_append(n(2), n(1), 2, wrong);
+        cores.inject_append(n(2), n(1), 2, wrong);
         assert_eq!(cores.terms(n(1)), [1], "{what}");
         assert_eq!(ignored(&cores, IgnoreReason::Malformed), 1, "{what}");
         assert!(cores.wire.is_empty(), "{what}");
@@ -383,55 +386,55 @@ fn t41_entries_with_a_gap_or_out_of_order_are_not_looked_at() {
 }
 
 #[test]
-fn t41_an_entry_whose_bytes_are_not_what_the_leader_hashed_is_not_stored() {
+fn t41_corrupt_entry_is_not_stored() {
     let mut cores = three(&[1]);
-    let rotten = changed(&append(&[1, 1, 1], 1, 3, 3), |entries| entries[1].command = "other".into());
-    cores.hear_append(n(2), n(1), 1, rotten);
+    let corrupt = with_entries(&append(&[1, 1, 1], 1, 3, 3), |entries| entries[1].command = "other".into());
+    cores.inject_append(n(2), n(1), 1, corrupt);
     assert_eq!(cores.terms(n(1)), [1]);
     assert_eq!(ignored(&cores, IgnoreReason::Corrupt), 1);
-    cores.hear_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 3));
+    cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 3));
     assert_eq!(cores.terms(n(1)), [1; 3]);
 }
 
 #[test]
-fn t42_prev_at_and_below_the_compaction_boundary_is_no_conflict() {
+fn t42_prev_in_compacted_log_is_accepted() {
     for prev in 0..=4 {
         let mut cores = three(&[1]);
-        cores.hear_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 4));
+        cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 4));
         cores.snapshot(n(1));
         assert_eq!(cores.status(n(1)).first_index, Index(5));
         cores.wire.clear();
-        cores.hear_append(n(2), n(1), 1, append(&[1; 6], prev, 6, 5));
+        cores.inject_append(n(2), n(1), 1, append(&[1; 6], prev, 6, 5));
         assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(6) }, "prev {prev}");
         assert_eq!(cores.status(n(1)).commit, Index(5));
-        // All of it below the boundary.
-        cores.hear_append(n(2), n(1), 1, append(&[1; 6], 1, 3, 5));
+        // This request lies entirely below the compaction boundary.
+        cores.inject_append(n(2), n(1), 1, append(&[1; 6], 1, 3, 5));
         assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(3) });
     }
 }
 
 #[test]
-fn t44_an_answer_that_waited_speaks_for_the_term_in_which_it_was_given() {
+fn t44_delayed_reply_keeps_its_original_term() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
     cores.deliver_where(|message| message.to == n(2));
-    // Before its disk answers, n2 moves on to term 3 and votes there.
-    cores.hear(n(3), n(2), 3, request_vote(LogPosition::new(9, 2)));
+    // Before its write completes, n2 moves to term 3 and votes in it.
+    cores.inject(n(3), n(2), 3, request_vote(LogPosition::new(9, 2)));
     cores.release_disk(n(2));
-    let answer = cores.said_once(n(2), n(1));
+    let answer = cores.take_one_sent(n(2), n(1));
     assert_eq!(answer.term, Term(2));
-    assert_eq!(cores.said_once(n(2), n(3)).term, Term(3));
-    // A leader of another term does not count it.
-    cores.hear(n(3), n(1), 3, request_vote(LogPosition::new(9, 2)));
+    assert_eq!(cores.take_one_sent(n(2), n(3)).term, Term(3));
+    // n1 ignores the reply once it is in a later term.
+    cores.inject(n(3), n(1), 3, request_vote(LogPosition::new(9, 2)));
     let before = ignored(&cores, IgnoreReason::OldTerm);
     cores.deliver_message(answer);
     assert_eq!(ignored(&cores, IgnoreReason::OldTerm), before + 1);
 }
 
 #[test]
-fn t45_everything_passes_one_door_and_the_same_inputs_give_the_same_effects() {
-    let live = || {
+fn t45_same_inputs_give_same_effects() {
+    let run = || {
         let mut cores = Cores::seeded(3, 5, |_| {});
         cores.run(40);
         let leader = cores.leader().unwrap();
@@ -444,13 +447,13 @@ fn t45_everything_passes_one_door_and_the_same_inputs_give_the_same_effects() {
         cores.run(60);
         cores.take_transcript()
     };
-    let first = live();
+    let first = run();
     assert!(first.lines().count() > 50);
-    assert_eq!(first, live());
+    assert_eq!(first, run());
 }
 
 #[test]
-fn t46_too_much_uncommitted_is_refused_and_the_no_op_never_is() {
+fn t46_uncommitted_limit_rejects_proposals_but_not_no_op() {
     let mut cores = Cores::with(3, |options| options.uncommitted_bytes_max = 100);
     cores.elect(n(1));
     cores.isolate(n(1));
@@ -461,9 +464,9 @@ fn t46_too_much_uncommitted_is_refused_and_the_no_op_never_is() {
     let refused = cores.propose(n(1), "one more");
     assert_eq!(cores.answer(n(1), refused), Some(&Outcome::Busy { uncommitted_bytes: 116 }));
     assert_eq!(cores.status(n(1)).last.index, Index(3));
-    // The same node leads again with all of it uncommitted: its no-op goes in.
+    // n1 is reelected with the backlog still uncommitted, and must be able to append its no-op.
     cores.run(40);
-    assert_eq!(cores.status(n(1)).uncommitted_bytes, 0, "who does not lead does not count");
+    assert_eq!(cores.status(n(1)).uncommitted_bytes, 0, "only a leader tracks uncommitted bytes");
     cores.heal();
     cores.wire.clear();
     cores.campaign(n(1));
@@ -476,28 +479,28 @@ fn t46_too_much_uncommitted_is_refused_and_the_no_op_never_is() {
 }
 
 #[test]
-fn t46_a_new_leader_counts_what_it_finds() {
+fn t46_new_leader_counts_inherited_uncommitted_bytes() {
     let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
-    // Three entries of three bytes and the no-op.
+    // The backlog is three entries with three-byte commands, plus the no-op.
     assert_eq!(cores.status(n(1)).uncommitted_bytes, 3 * 51 + 48);
     cores.stabilize();
     assert_eq!(cores.status(n(1)).uncommitted_bytes, 0);
 }
 
 #[test]
-fn t47_batches_for_the_machine_neither_lose_nor_repeat_an_entry() {
+fn t47_apply_batches_deliver_each_entry_once() {
     let mut cores = Cores::with(3, |options| options.apply_bytes_max = 100);
     cores.elect(n(1));
     cores.hold_machine(n(1));
-    for place in 0..20 {
-        cores.propose(n(1), format!("value {place}"));
+    for i in 0..20 {
+        cores.propose(n(1), format!("value {i}"));
     }
     cores.stabilize();
     assert_eq!((cores.status(n(1)).commit, cores.status(n(1)).applied), (Index(21), Index(1)));
-    // The machine of the harness asserts that each index comes once and in order.
+    // The harness's state machine asserts that each index is applied once and in order.
     cores.release_machine(n(1));
     assert_eq!(cores.status(n(1)).applied, Index(21));
     assert_eq!(cores.node(n(1)).machine.commands.len(), 20);
@@ -505,17 +508,17 @@ fn t47_batches_for_the_machine_neither_lose_nor_repeat_an_entry() {
 }
 
 #[test]
-fn an_answer_that_does_not_count_moves_match_index_but_no_commit() {
+fn uncounted_reply_advances_match_but_not_commit() {
     let mut cores = logs(&[&[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
     cores.deliver_where(|message| message.to == n(2));
-    let answer = cores.said_once(n(2), n(1));
+    let answer = cores.take_one_sent(n(2), n(1));
     let Message::AppendEntriesReply(reply) = &answer.message else { panic!("{answer}") };
     for counted in [false, true] {
         let message = Message::AppendEntriesReply(AppendEntriesReply { counted, ..reply.clone() });
-        cores.hear(n(2), n(1), 2, message);
+        cores.inject(n(2), n(1), 2, message);
         assert_eq!(peer(&cores, n(2)).match_index, Index(2));
         assert_eq!(cores.status(n(1)).commit, Index(if counted { 2 } else { 0 }));
     }

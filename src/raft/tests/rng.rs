@@ -1,10 +1,12 @@
+//! Tests of the seeded random number generator.
+
 use crate::raft::rng::Rng;
 
 #[test]
-fn a_seed_replays_for_ever() {
+fn seed_matches_reference_sequence() {
     let mut rng = Rng::new(42);
     let drawn: Vec<_> = (0..4).map(|_| rng.next_u64()).collect();
-    // splitmix64 of 42 seeds xoshiro256++: the reference implementation gives these.
+    // These values come from the reference xoshiro256++, seeded by splitmix64 of 42.
     assert_eq!(
         drawn,
         [15_021_278_609_987_233_951, 5_881_210_131_331_364_753, 18_149_643_915_985_481_100, 12_933_668_939_759_105_464]
@@ -12,7 +14,7 @@ fn a_seed_replays_for_ever() {
 }
 
 #[test]
-fn below_stays_below_and_reaches_every_value() {
+fn below_is_uniform_within_bound() {
     let mut rng = Rng::new(7);
     let mut seen = [0_u32; 15];
     for _ in 0..15_000 {
@@ -23,7 +25,7 @@ fn below_stays_below_and_reaches_every_value() {
 }
 
 #[test]
-fn chances_are_as_likely_as_they_say() {
+fn chance_matches_its_probability() {
     let mut rng = Rng::new(7);
     let hits = (0..100_000).filter(|_| rng.chance_per_million(200_000)).count();
     assert!((19_000..21_000).contains(&hits), "{hits}");
@@ -32,10 +34,12 @@ fn chances_are_as_likely_as_they_say() {
 }
 
 #[test]
-fn forks_differ_and_leave_the_stream_alone() {
+fn forks_are_independent_of_parent() {
     let mut rng = Rng::new(7);
     let mut untouched = Rng::new(7);
-    let (mut one, mut two, mut again) = (rng.fork(1), rng.fork(2), rng.fork(1));
+    let mut one = rng.fork(1);
+    let mut two = rng.fork(2);
+    let mut again = rng.fork(1);
     let first = one.next_u64();
     assert_ne!(first, two.next_u64());
     assert_eq!(first, again.next_u64());

@@ -1,10 +1,12 @@
-//! Golden transcripts: a script of commands, each followed by what it made happen.
+//! The interpreter for golden transcripts, which are scripts with the expected output after each
+//! command.
 //!
-//! Lines that start with `> ` are commands, lines that start with `#` explain; all other lines are what the commands
-//! printed and are compared. `BLESS=1 cargo test --test it pure::raft_golden` writes them anew; review the difference.
+//! Lines that start with `> ` are commands, and lines that start with `#` are comments. All other
+//! lines are expected output. `BLESS=1 cargo test --lib raft::tests::golden` regenerates the
+//! output; review the diff afterwards.
 //!
-//! A message is printed when it arrives, and indented under it what it makes the receiver do; `⤓` is a sync of the
-//! disk, `⇥` a message that was lost. The commands are the arms of [`Script::run`] and of the functions that it calls.
+//! A message is printed when it arrives, with its effects on the receiver indented below it. `⤓`
+//! marks a disk sync and `⇥` a dropped message. See [`Script::run`] for the commands.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -13,29 +15,30 @@ use crate::raft::status::Role;
 use crate::raft::{Configuration, Index, MemberChange, MessageKind, NodeId, Options};
 
 use super::cores::Cores;
-use super::telling::picture;
+use super::telling::format_logs;
 
-/// Runs the script in `path` and compares, or blesses, its output.
+/// Runs the script in `path` and compares its output with the file, or rewrites the file if `BLESS`
+/// is set.
 pub(crate) fn check(path: &Path) {
     let text = std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let ran = run(&text);
-    if ran == text {
+    let result = run(&text);
+    if result == text {
         return;
     }
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(path, ran).expect("the transcript can be written");
+        std::fs::write(path, result).unwrap();
         return;
     }
     panic!(
-        "{} differs (- expected, + now); to accept: BLESS=1 cargo test --test it pure::raft_golden\n{}",
+        "{} differs (- expected, + now); to accept: BLESS=1 cargo test --lib raft::tests::golden\n{}",
         path.display(),
-        difference(&text, &ran)
+        diff(&text, &result)
     );
 }
 
-/// The script with the output that it has now.
+/// Runs a script and returns its text with the actual output after each command.
 pub(crate) fn run(text: &str) -> String {
-    let mut script = Script { cores: None, kept: None };
+    let mut script = Script { cores: None, saved: None };
     let mut output = String::new();
     for (number, line) in text.lines().enumerate() {
         if line.is_empty() || line.starts_with('#') {
@@ -54,9 +57,10 @@ pub(crate) fn run(text: &str) -> String {
     output
 }
 
-/// The lines around each difference.
-fn difference(old: &str, new: &str) -> String {
-    let (old, new): (Vec<_>, Vec<_>) = (old.lines().collect(), new.lines().collect());
+/// Returns a diff of the changed region, with a few lines of context.
+fn diff(old: &str, new: &str) -> String {
+    let old: Vec<_> = old.lines().collect();
+    let new: Vec<_> = new.lines().collect();
     let same_start = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
     let rest = old.len().min(new.len()) - same_start;
     let same_end = old.iter().rev().zip(new.iter().rev()).take(rest).take_while(|(a, b)| a == b).count();
@@ -78,14 +82,14 @@ fn difference(old: &str, new: &str) -> String {
 
 struct Script {
     cores: Option<Cores>,
-    /// What `remember` kept for `return`.
-    kept: Option<Cores>,
+    /// The cluster state that the `remember` command saved and `return` restores.
+    saved: Option<Cores>,
 }
 
-type Ran = Result<String, String>;
+type CommandResult = Result<String, String>;
 
 impl Script {
-    fn run(&mut self, command: &str) -> Ran {
+    fn run(&mut self, command: &str) -> CommandResult {
         let mut words = command.split_whitespace();
         let verb = words.next().ok_or("a command is missing")?;
         let words: Vec<&str> = words.collect();
@@ -97,14 +101,14 @@ impl Script {
         match (verb, words.as_slice()) {
             ("quiet", rest) => {
                 cores.observer.recording = false;
-                let ran = self.run(&rest.join(" "));
+                let result = self.run(&rest.join(" "));
                 if let Some(cores) = &mut self.cores {
                     cores.observer.recording = true;
                 }
-                return ran.map(|_| String::new());
+                return result.map(|_| String::new());
             }
-            ("remember", []) => self.kept = Some(cores.clone()),
-            ("return", []) => *cores = self.kept.clone().ok_or("nothing was remembered")?,
+            ("remember", []) => self.saved = Some(cores.clone()),
+            ("return", []) => *cores = self.saved.clone().ok_or("nothing was remembered")?,
             (verb, words) => {
                 if let Some(shown) = show(cores, verb, words)? {
                     return Ok(shown);
@@ -118,10 +122,10 @@ impl Script {
     }
 }
 
-/// Commands that show the state and change nothing.
+/// Runs a command that only prints state. Returns `None` if `verb` is not such a command.
 fn show(cores: &Cores, verb: &str, words: &[&str]) -> Result<Option<String>, String> {
     Ok(Some(match (verb, words) {
-        ("logs", []) => picture(cores),
+        ("logs", []) => format_logs(cores),
         ("wire", []) => wire(cores),
         ("status", []) => cores.ids().into_iter().map(|id| status(cores, id)).collect::<Vec<_>>().join("\n"),
         ("status", nodes) => {
@@ -134,7 +138,8 @@ fn show(cores: &Cores, verb: &str, words: &[&str]) -> Result<Option<String>, Str
     }))
 }
 
-/// Commands about time, clients, disks and machines. Returns whether there is such a command.
+/// Runs a command that affects time, clients, disks or state machines. Returns `false` if the
+/// command is not recognized.
 fn run_node_command(cores: &mut Cores, verb: &str, words: &[&str]) -> Result<bool, String> {
     match (verb, words) {
         ("log", [node, terms @ ..]) => {
@@ -153,8 +158,8 @@ fn run_node_command(cores: &mut Cores, verb: &str, words: &[&str]) -> Result<boo
             cores.propose(id(node)?, command.join(" "));
         }
         ("propose-many", [node, count]) => {
-            for place in 0..number(count)? {
-                cores.propose(id(node)?, format!("v{place}"));
+            for i in 0..number(count)? {
+                cores.propose(id(node)?, format!("v{i}"));
             }
         }
         ("read", [node]) => {
@@ -181,16 +186,17 @@ fn run_node_command(cores: &mut Cores, verb: &str, words: &[&str]) -> Result<boo
     Ok(true)
 }
 
-/// Commands about messages, links and what the transcript leaves out. Returns whether there is such a command.
+/// Runs a command that affects messages, links or transcript filtering. Returns `false` if the
+/// command is not recognized.
 fn run_message_command(cores: &mut Cores, verb: &str, words: &[&str]) -> Result<bool, String> {
     match (verb, words) {
-        ("hide", sorts) => sorts.iter().for_each(|sort| cores.hide(sort)),
-        ("show", sorts) => sorts.iter().for_each(|sort| cores.show(sort)),
+        ("hide", categories) => categories.iter().for_each(|category| cores.hide(category)),
+        ("show", categories) => categories.iter().for_each(|category| cores.show(category)),
         ("run", [ticks]) => cores.run(number(ticks)?),
         ("deliver", filter) => deliver(cores, filter)?,
         ("drop", filter) => {
             let filter = Filter::parse(filter)?;
-            if cores.drop_where(|envelope| filter.passes(envelope)) == 0 {
+            if cores.drop_where(|envelope| filter.matches(envelope)) == 0 {
                 cores.line("command", || "nothing to drop".to_owned());
             }
         }
@@ -213,7 +219,7 @@ fn run_message_command(cores: &mut Cores, verb: &str, words: &[&str]) -> Result<
     Ok(true)
 }
 
-/// `add n4`, `promote n4`, `demote n2` or `remove n3`.
+/// Parses a membership change such as `add n4`, `promote n4`, `demote n2` or `remove n3`.
 fn member_change(words: &[&str]) -> Result<MemberChange, String> {
     let [what, node] = words else { return Err("write a change and its node".to_owned()) };
     let node = id(node)?;
@@ -222,19 +228,19 @@ fn member_change(words: &[&str]) -> Result<MemberChange, String> {
         "promote" => Ok(MemberChange::Promote(node)),
         "demote" => Ok(MemberChange::Demote(node)),
         "remove" => Ok(MemberChange::Remove(node)),
-        other => Err(format!("`{other}` is no change of members")),
+        other => Err(format!("`{other}` is not a membership change")),
     }
 }
 
 fn number(word: &str) -> Result<u64, String> {
-    word.parse().map_err(|_| format!("`{word}` is no number"))
+    word.parse().map_err(|_| format!("`{word}` is not a number"))
 }
 
 fn id(word: &str) -> Result<NodeId, String> {
     word.parse().map_err(|error| format!("{error}"))
 }
 
-/// `nodes 3 pre_vote=off window=4`.
+/// Creates a cluster from the arguments of a command such as `nodes 3 pre_vote=off window=4`.
 fn start(words: &[&str]) -> Result<Cores, String> {
     let (count, changes) = words.split_first().ok_or("how many nodes?")?;
     let mut parsed = Vec::new();
@@ -277,17 +283,18 @@ fn set(options: &mut Options, name: &str, value: u64) -> Result<(), String> {
     Ok(())
 }
 
-/// `n1>n2`, `n1>`, `>n2`, `n2`, a kind of message, in any order; none passes everything.
+/// A message filter, written as a link (`n1>n2`, `n1>` or `>n2`) and a message kind in any order.
+/// An empty filter matches every message.
 #[derive(Default)]
 struct Filter {
     from: Option<NodeId>,
     to: Option<NodeId>,
     kind: Option<MessageKind>,
-    /// The newest first.
+    /// Whether to deliver the newest message first.
     backwards: bool,
-    /// Each arrives twice.
+    /// Whether to deliver each message twice.
     twice: bool,
-    /// Only so many.
+    /// The maximum number of messages to deliver.
     first: Option<usize>,
 }
 
@@ -306,14 +313,14 @@ impl Filter {
                     "backwards" => filter.backwards = true,
                     "twice" => filter.twice = true,
                     "first" => filter.first = Some(number(words.next().ok_or("first how many?")?)? as usize),
-                    _ => return Err(format!("`{word}` is no filter")),
+                    _ => return Err(format!("`{word}` is not a filter")),
                 }
             }
         }
         Ok(filter)
     }
 
-    fn passes(&self, envelope: &crate::raft::Envelope) -> bool {
+    fn matches(&self, envelope: &crate::raft::Envelope) -> bool {
         self.from.is_none_or(|from| from == envelope.from)
             && self.to.is_none_or(|to| to == envelope.to)
             && self.kind.is_none_or(|kind| kind == envelope.message.kind())
@@ -322,7 +329,7 @@ impl Filter {
 
 fn deliver(cores: &mut Cores, words: &[&str]) -> Result<(), String> {
     let filter = Filter::parse(words)?;
-    let mut messages = cores.take_where(|envelope| filter.passes(envelope));
+    let mut messages = cores.take_where(|envelope| filter.matches(envelope));
     if messages.is_empty() {
         cores.line("command", || "nothing to deliver".to_owned());
     }
@@ -340,7 +347,7 @@ fn deliver(cores: &mut Cores, words: &[&str]) -> Result<(), String> {
     Ok(())
 }
 
-/// What is on its way, and what waits for a disk.
+/// Lists the messages that are in flight or waiting for a disk write.
 fn wire(cores: &Cores) -> String {
     let mut text = String::new();
     for envelope in &cores.wire {
@@ -411,7 +418,7 @@ fn peers(cores: &Cores, id: NodeId) -> String {
     text
 }
 
-/// Whether machines that applied equally much are equal.
+/// Lists each running node's applied index and state digest.
 fn digests(cores: &Cores) -> String {
     let mut rows = Vec::new();
     for (id, node) in &cores.nodes {

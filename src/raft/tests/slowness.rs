@@ -1,8 +1,8 @@
-//! Slow disks and long round trips that last: how long a cluster takes to elect a leader, and how many terms it uses.
+//! Tests of election time and term usage with persistently slow disks and networks.
 //!
-//! Every write takes as long as the disk is slow, one after another, and every message takes half a round trip, up to a
-//! quarter more. On a narrow link, messages also wait for those before them. Time is counted in ticks, so nothing here
-//! waits.
+//! Each disk completes one group of writes at a time, after a fixed delay. A message takes half a
+//! round trip plus up to 25 % jitter, and queues behind earlier messages on a narrow link. Time is
+//! simulated in ticks, so the tests never sleep.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,26 +16,26 @@ use crate::raft::tests::cores::Cores;
 /// Length of a tick in milliseconds.
 const TICK_MS: u64 = 10;
 
-/// A cluster whose disks and links are slow for good.
-struct Slow {
+/// A cluster with persistently slow disks and links.
+struct SlowCluster {
     cores: Cores,
     rng: Rng,
     now: Ticks,
     write_ticks: Ticks,
     round_trip_ticks: Ticks,
-    /// It gets no processor: its time stands still, and what arrives waits.
-    asleep: Option<NodeId>,
-    /// The group that a disk is syncing: when it is done, and how many writes it has.
+    /// A paused node, if any. Its clock stops, and messages to it are delayed.
+    paused: Option<NodeId>,
+    /// The completion tick and number of writes of each disk's current sync.
     syncing: BTreeMap<NodeId, (Ticks, usize)>,
-    under_way: Vec<(Ticks, Envelope)>,
-    /// How much a link carries in a tick.
+    in_flight: Vec<(Ticks, Envelope)>,
+    /// The bandwidth of each link.
     bytes_per_tick: u64,
-    /// For each link: how many bytes it will have carried when it is free, counted from the start, and when its last
-    /// message arrives.
+    /// For each link, the time at which it becomes free (in bytes since the start), and the arrival
+    /// tick of its last message.
     links: BTreeMap<(NodeId, NodeId), (u64, Ticks)>,
 }
 
-impl Slow {
+impl SlowCluster {
     fn new(count: u64, seed: u64, write_ticks: Ticks, round_trip_ticks: Ticks, change: impl Fn(&mut Options)) -> Self {
         let mut cores = Cores::seeded(count, seed, change);
         cores.observer.recording = false;
@@ -48,9 +48,9 @@ impl Slow {
             now: 0,
             write_ticks,
             round_trip_ticks,
-            asleep: None,
+            paused: None,
             syncing: BTreeMap::new(),
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             bytes_per_tick: 1 << 30,
             links: BTreeMap::new(),
         }
@@ -58,7 +58,7 @@ impl Slow {
 
     fn tick(&mut self) {
         self.now += 1;
-        let awake: Vec<_> = self.cores.ids().into_iter().filter(|id| Some(*id) != self.asleep).collect();
+        let awake: Vec<_> = self.cores.ids().into_iter().filter(|id| Some(*id) != self.paused).collect();
         for id in awake.iter().copied() {
             if self.syncing.get(&id).is_some_and(|(done_at, _)| *done_at <= self.now) {
                 let (_, writes) = self.syncing.remove(&id).unwrap_or_default();
@@ -68,21 +68,22 @@ impl Slow {
         for id in awake {
             self.cores.tick(id, 1);
         }
-        let arrives = |(at, envelope): &(Ticks, Envelope)| *at <= self.now && Some(envelope.to) != self.asleep;
-        let (due, later) = std::mem::take(&mut self.under_way).into_iter().partition(arrives);
-        self.under_way = later;
+        let arrives = |(at, envelope): &(Ticks, Envelope)| *at <= self.now && Some(envelope.to) != self.paused;
+        let (due, later) = std::mem::take(&mut self.in_flight).into_iter().partition(arrives);
+        self.in_flight = later;
         for (_, envelope) in due {
             self.cores.deliver_message(envelope);
         }
         for envelope in std::mem::take(&mut self.cores.wire) {
-            // Half a round trip; where that is not a whole number, one way takes a tick more.
+            // Each direction takes half a round trip. If the round trip is odd, one direction takes
+            // a tick more.
             let half = self.round_trip_ticks / 2;
             let one_way = if envelope.from < envelope.to { self.round_trip_ticks - half } else { half };
             let delay = one_way + self.rng.below(one_way / 4 + 1);
             let (busy_until, last_at) = self.links.entry((envelope.from, envelope.to)).or_default();
             *busy_until = (*busy_until).max(self.now * self.bytes_per_tick) + envelope.message.cost_bytes();
             *last_at = (*last_at).max(*busy_until / self.bytes_per_tick + delay);
-            self.under_way.push((*last_at, envelope));
+            self.in_flight.push((*last_at, envelope));
         }
         for id in self.cores.ids() {
             let writes = self.cores.node(id).disk.queue.len();
@@ -92,7 +93,7 @@ impl Slow {
         }
     }
 
-    /// The leader that has committed an entry of its term.
+    /// Returns the leader, if it has committed an entry of its own term.
     fn working_leader(&self) -> Option<NodeId> {
         let leader = self.cores.leader()?;
         let status = self.cores.status(leader);
@@ -105,8 +106,8 @@ impl Slow {
         up.map(|id| self.cores.raft(id).current_term().0).max().unwrap_or(0)
     }
 
-    /// Time passes in which the term must not change: nothing is wrong, it is only slow.
-    fn stays_led(&mut self, ticks: Ticks) {
+    /// Runs for `ticks` ticks, and asserts that neither the leader nor the term changes.
+    fn assert_stable_leader(&mut self, ticks: Ticks) {
         let before = (self.working_leader(), self.highest_term());
         for _ in 0..ticks {
             self.tick();
@@ -122,67 +123,74 @@ impl Slow {
         }
     }
 
-    /// Ticks until a leader works, and the terms that it took; `None` when there is none after `most` ticks.
-    fn elect(&mut self, most: Ticks) -> Option<(Ticks, u64)> {
-        let (begun, term) = (self.now, self.highest_term());
+    /// Runs until a leader has committed an entry, and returns the ticks and terms used. Returns
+    /// `None` after `max_ticks` ticks.
+    fn elect(&mut self, max_ticks: Ticks) -> Option<(Ticks, u64)> {
+        let started_at = self.now;
+        let term = self.highest_term();
         while self.working_leader().is_none() {
-            if self.now - begun >= most {
+            if self.now - started_at >= max_ticks {
                 return None;
             }
             self.tick();
         }
-        Some((self.now - begun, self.highest_term() - term))
+        Some((self.now - started_at, self.highest_term() - term))
     }
 }
 
-/// How slow a cluster is, in real time, and its pace: so much cluster time passes in so much of real time.
+/// A cluster's disk and network latency in real time. `pace` is the ratio of cluster time to real
+/// time.
 #[derive(Clone, Copy, Debug)]
-struct Slowness {
+struct Latency {
     write_ms: u64,
     round_trip_ms: u64,
     pace: (u64, u64),
 }
 
-impl Slowness {
+impl Latency {
     fn ticks(self, real_ms: u64) -> Ticks {
         real_ms * self.pace.0 / self.pace.1 / TICK_MS
     }
 
-    /// The bound in ticks: 3 s, and twenty times what one write and one round trip take.
+    /// Returns the election deadline in ticks: 3 s plus twenty times the sum of one write and one
+    /// round trip.
     fn bound(self) -> Ticks {
         300 + 20 * self.ticks(self.write_ms + self.round_trip_ms)
     }
 
-    fn cluster(self, count: u64, seed: u64) -> Slow {
-        Slow::new(count, seed, self.ticks(self.write_ms), self.ticks(self.round_trip_ms), |_| {})
+    fn cluster(self, count: u64, seed: u64) -> SlowCluster {
+        SlowCluster::new(count, seed, self.ticks(self.write_ms), self.ticks(self.round_trip_ms), |_| {})
     }
 }
 
-/// The most terms that the nodes may use to elect a leader.
+/// The maximum number of terms that an election may take.
 const TERMS_MAX: u64 = 8;
 
-/// The table: rows are disks, columns are round trips; a cell has the longest time to a leader whose first entry is
-/// committed, after a start and after a crash of the leader, and the most terms that it took. `--nocapture` shows it.
+/// Prints a table with `--nocapture`: rows are disk latencies and columns are round trips. Each
+/// cell shows the longest time and the most terms until a new leader commits its first entry, after
+/// startup or a leader crash.
 #[test]
-#[expect(clippy::print_stdout, reason = "the table is for people")]
+#[expect(clippy::print_stdout, reason = "prints a table for `--nocapture`")]
 #[ignore = "slow"]
-fn a_leader_is_elected_however_slow_disks_and_links_are() {
+fn leader_is_elected_with_slow_disks_and_links() {
     for pace in [(1, 5), (1, 1), (2, 1)] {
         let mut table = format!("pace {}/{}; write | round trip: 0, 100, 250, 400 ms\n", pace.0, pace.1);
         for write_ms in [0, 100, 250, 400] {
             let _ = write!(table, "{write_ms:>4} ms |");
             for round_trip_ms in [0, 100, 250, 400] {
-                let slowness = Slowness { write_ms, round_trip_ms, pace };
-                let (mut longest, mut terms) = (0, 0);
+                let latency = Latency { write_ms, round_trip_ms, pace };
+                let mut longest = 0;
+                let mut terms = 0;
                 for (count, seed) in [(3, 1), (3, 2), (3, 3), (3, 4), (5, 1), (5, 2)] {
-                    let mut slow = slowness.cluster(count, seed);
+                    let mut slow = latency.cluster(count, seed);
                     for after in ["its start", "a crash of its leader"] {
-                        let elected = slow.elect(slowness.bound());
+                        let elected = slow.elect(latency.bound());
                         let Some((ticks, used)) = elected.filter(|(_, used)| *used <= TERMS_MAX) else {
-                            panic!("{slowness:?}, {count} nodes, seed {seed}: after {after}, {elected:?}\n{table}");
+                            panic!("{latency:?}, {count} nodes, seed {seed}: after {after}, {elected:?}\n{table}");
                         };
-                        (longest, terms) = (longest.max(ticks), terms.max(used));
-                        slow.stays_led(100 + slowness.bound() / 4);
+                        longest = longest.max(ticks);
+                        terms = terms.max(used);
+                        slow.assert_stable_leader(100 + latency.bound() / 4);
                         slow.crash_leader();
                     }
                 }
@@ -194,46 +202,61 @@ fn a_leader_is_elected_however_slow_disks_and_links_are() {
     }
 }
 
-/// What `processes::hardship` does with real processors, where a busy machine can hide it.
+/// A deterministic version of the process-level CPU starvation test, whose result depends on the
+/// host's load.
 #[test]
-fn a_leader_that_gets_no_processor_for_200_ms_stays_leader() {
+fn leader_survives_200_ms_pauses() {
     let terms_used = |timing: Timing| {
         let change = |options: &mut Options| *options = timing.applied_to(options.clone());
-        let mut slow = Slow::new(3, 1, 1, 0, change);
-        slow.elect(1_000).expect("nothing is wrong yet");
+        let mut slow = SlowCluster::new(3, 1, 1, 0, change);
+        slow.elect(1_000).expect("a healthy cluster should elect a leader");
         let term = slow.highest_term();
         for pause in 0..50 {
-            slow.asleep = slow.cores.leader();
+            slow.paused = slow.cores.leader();
             (0..20).for_each(|_| slow.tick());
-            slow.asleep = None;
-            // Its next heartbeat is heard by then; the next pause begins at another moment between two of them.
+            slow.paused = None;
+            // Run until the next heartbeat has arrived, and vary where in the heartbeat interval
+            // the next pause starts.
             (0..=timing.heartbeat_ticks + pause % timing.heartbeat_ticks).for_each(|_| slow.tick());
         }
         slow.highest_term() - term
     };
     assert_eq!(terms_used(Timing::PROCESS), 0);
-    assert!(terms_used(Timing::PAPER) > 0, "nodes that share a process are never paused alone, and wait less");
+    assert!(
+        terms_used(Timing::PAPER) > 0,
+        "the paper's shorter timeouts, used for in-process nodes, should not survive the pauses"
+    );
 }
 
-/// Ten megabits a second, in bytes for each tick.
+/// 10 Mbit/s, in bytes per tick.
 const TEN_MEGABITS: u64 = 10_000_000 / 8 * TICK_MS / 1_000;
 
-/// Heartbeats share the link with all entries. With a megabyte in front of them, they would arrive too late.
+/// Heartbeats share the link with entries, and would arrive too late if a megabyte were queued
+/// ahead of them.
 #[test]
 #[ignore = "slow"]
-fn a_leader_stays_leader_while_it_fills_a_narrow_link() {
+fn leader_survives_saturating_a_narrow_link() {
     for (bytes_per_tick, round_trip_ms) in [(TEN_MEGABITS, 0), (TEN_MEGABITS, 100), (TEN_MEGABITS / 4, 20)] {
-        let mut slow = Slow::new(3, 1, 1, round_trip_ms / TICK_MS, |options| options.election_timeout_ticks = 30);
+        let mut slow =
+            SlowCluster::new(3, 1, 1, round_trip_ms / TICK_MS, |options| options.election_timeout_ticks = 30);
         slow.bytes_per_tick = bytes_per_tick;
-        let leader = slow.elect(1_000).and_then(|_| slow.working_leader()).expect("nothing is wrong yet");
-        let (term, begun, committed) = (slow.highest_term(), slow.now, slow.cores.status(leader).commit);
+        let leader =
+            slow.elect(1_000).and_then(|_| slow.working_leader()).expect("a healthy cluster should elect a leader");
+        let term = slow.highest_term();
+        let started_at = slow.now;
+        let committed = slow.cores.status(leader).commit;
         let size = 4 << 10;
-        while slow.now - begun < 2_000 {
+        while slow.now - started_at < 2_000 {
             while slow.cores.status(leader).uncommitted_bytes < 2 << 20 {
                 slow.cores.propose(leader, vec![0; size]);
             }
             slow.tick();
-            assert_eq!(slow.highest_term(), term, "{bytes_per_tick} bytes a tick: after {} ticks", slow.now - begun);
+            assert_eq!(
+                slow.highest_term(),
+                term,
+                "{bytes_per_tick} bytes a tick: after {} ticks",
+                slow.now - started_at
+            );
         }
         let carried = (slow.cores.status(leader).commit.0 - committed.0) * size as u64;
         let possible = 2_000 * bytes_per_tick;

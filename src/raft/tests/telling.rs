@@ -1,4 +1,4 @@
-//! The lines of a transcript that no `Display` of the core's own types gives.
+//! Formatting for the transcript lines that the core's `Display` implementations do not cover.
 
 use std::fmt::Write as _;
 
@@ -6,15 +6,15 @@ use crate::raft::{Envelope, HardState, Index, Outcome, Persist};
 
 use super::cores::Cores;
 
-/// A message that did not arrive.
-pub(crate) fn dropped(envelope: &Envelope) -> String {
+/// Formats a dropped message.
+pub(crate) fn format_dropped(envelope: &Envelope) -> String {
     format!("{} ⇥ {} {}", envelope.from, envelope.to, envelope.message)
 }
 
-pub(crate) fn what_is_written(write: &Persist) -> String {
+pub(crate) fn format_write(write: &Persist) -> String {
     let mut parts = Vec::new();
     if let Some(HardState { current_term, voted_for }) = write.hard_state {
-        let vote = voted_for.map_or_else(|| "no vote".to_owned(), |whom| format!("vote {whom}"));
+        let vote = voted_for.map_or_else(|| "no vote".to_owned(), |candidate| format!("vote {candidate}"));
         parts.push(format!("term {current_term} {vote}"));
     }
     if let Some(from) = write.truncate_from {
@@ -34,7 +34,7 @@ pub(crate) fn what_is_written(write: &Persist) -> String {
     parts.join(", ")
 }
 
-pub(crate) fn words(outcome: &Outcome) -> String {
+pub(crate) fn format_outcome(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Appended(position) => format!("in the log at {position}"),
         Outcome::NotLeader { leader: Some(leader) } => format!("not the leader, ask {leader}"),
@@ -47,12 +47,13 @@ pub(crate) fn words(outcome: &Outcome) -> String {
         Outcome::ReadAborted { leader: Some(leader) } => format!("read given up, ask {leader}"),
         Outcome::ReadAborted { leader: None } => "read given up".to_owned(),
         Outcome::Transferred(Ok(leader)) => format!("{leader} leads"),
-        Outcome::Transferred(Err(why)) => format!("not transferred: {why}"),
+        Outcome::Transferred(Err(error)) => format!("not transferred: {error}"),
     }
 }
 
-/// The logs of all nodes, one row a node: the term of each entry; `·` where it was compacted.
-pub(crate) fn picture(cores: &Cores) -> String {
+/// Renders all logs as a table with one row per node. Each cell is an entry's term, or `·` if the
+/// entry was compacted.
+pub(crate) fn format_logs(cores: &Cores) -> String {
     let ends = cores.nodes.values().map(|node| node.raft.as_ref().map_or(0, |raft| raft.status().last.index.0));
     let end = ends.max().unwrap_or(0);
     let mut text = String::from("index");

@@ -1,4 +1,4 @@
-//! The checklist (`docs/internals/checklist.md`), T-69 to T-72: leadership transfer (thesis 3.10).
+//! Tests of leadership transfer (thesis 3.10): items T-69 to T-72 of `docs/internals/checklist.md`.
 
 use crate::raft::event::{EventKind, IgnoreReason, StepDownReason};
 use crate::raft::{
@@ -18,7 +18,7 @@ fn transferred(cores: &Cores, id: NodeId, ticket: Ticket) -> Option<Result<NodeI
     }
 }
 
-/// n1 leads, and everybody has all of its log.
+/// Returns a cluster led by n1 in which all followers are caught up.
 fn led(count: u64) -> Cores {
     let mut cores = Cores::new(count);
     cores.elect(n(1));
@@ -28,8 +28,8 @@ fn led(count: u64) -> Cores {
 }
 
 #[test]
-fn t69_leadership_goes_to_who_was_named_or_to_the_best() {
-    for (to, wins) in [(Some(n(3)), n(3)), (None, n(2))] {
+fn t69_transfer_goes_to_named_or_best_follower() {
+    for (to, winner) in [(Some(n(3)), n(3)), (None, n(2))] {
         let mut cores = led(3);
         if to.is_none() {
             // n3 is a little behind.
@@ -40,29 +40,29 @@ fn t69_leadership_goes_to_who_was_named_or_to_the_best() {
         let term = cores.status(n(1)).hard_state.current_term;
         let ticket = cores.transfer(n(1), to);
         cores.stabilize();
-        assert!(cores.raft(wins).is_leader(), "without a tick");
-        assert_eq!(cores.status(wins).hard_state.current_term, term.next());
-        assert_eq!(transferred(&cores, n(1), ticket), Some(Ok(wins)));
-        assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::HandedOver }));
+        assert!(cores.raft(winner).is_leader(), "the transfer should not need a tick");
+        assert_eq!(cores.status(winner).hard_state.current_term, term.next());
+        assert_eq!(transferred(&cores, n(1), ticket), Some(Ok(winner)));
+        assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { error: StepDownReason::HandedOver }));
     }
 }
 
 #[test]
-fn t69_who_could_not_lead_is_refused_with_the_reason() {
-    let refused = |change: &dyn Fn(&mut Cores), asked: u64, to: Option<u64>| {
+fn t69_ineligible_target_is_refused_with_reason() {
+    let refused = |change: &dyn Fn(&mut Cores), receiver: u64, to: Option<u64>| {
         let mut cores = led(3);
         change(&mut cores);
         let before = cores.status(n(1)).last;
-        let ticket = cores.transfer(n(asked), to.map(n));
-        let why = transferred(&cores, n(asked), ticket).expect("it is answered at once").expect_err("refused");
+        let ticket = cores.transfer(n(receiver), to.map(n));
+        let error = transferred(&cores, n(receiver), ticket).unwrap().unwrap_err();
         cores.propose(n(1), "y");
-        assert!(cores.status(n(1)).last > before, "and commands go on");
-        why
+        assert!(cores.status(n(1)).last > before, "the leader should still accept commands");
+        error
     };
     let nothing = |_: &mut Cores| {};
     let lose = |cores: &mut Cores| {
         cores.lose_from(n(2), Index(1), true);
-        // The answers say that it is in quarantine; what would heal it is lost.
+        // Let n2's replies report its quarantine, but drop the entries that would repair it.
         for _ in 0..8 {
             cores.tick_all(1);
             cores.drop_where(is(MessageKind::AppendEntries));
@@ -95,7 +95,7 @@ fn t69_who_could_not_lead_is_refused_with_the_reason() {
 }
 
 #[test]
-fn t69_a_node_that_needs_a_snapshot_is_refused() {
+fn t69_target_needing_snapshot_is_refused() {
     let mut cores = Cores::with(3, |options| options.keep_entries = 0);
     cores.isolate(n(2));
     cores.elect(n(1));
@@ -111,18 +111,19 @@ fn t69_a_node_that_needs_a_snapshot_is_refused() {
     assert_eq!(transferred(&cores, n(1), ticket), Some(Err(TransferError::NeedsSnapshot(n(2)))));
 }
 
-/// Whatever goes wrong, after one election timeout the leader goes on, with all that has waited.
+/// However a transfer fails, the leader resumes after one election timeout and appends the queued
+/// commands.
 #[test]
-fn t70_a_transfer_that_fails_ends_in_time_and_loses_no_command() {
-    let troubles: [&dyn Fn(&mut Cores); 3] = [
+fn t70_failed_transfer_times_out_and_keeps_commands() {
+    let faults: [&dyn Fn(&mut Cores); 3] = [
         &|cores| cores.crash(n(2)),
         &|cores| cores.isolate(n(2)),
-        // It never gets the whole log.
+        // With a stalled disk, the target never acknowledges the whole log.
         &|cores| cores.hold_disk(n(2)),
     ];
-    for trouble in troubles {
+    for fault in faults {
         let mut cores = led(3);
-        trouble(&mut cores);
+        fault(&mut cores);
         let held = cores.propose(n(1), "before");
         let ticket = cores.transfer(n(1), Some(n(2)));
         let commands: Vec<_> = ["y", "z"].into_iter().map(|command| cores.propose(n(1), command)).collect();
@@ -135,25 +136,29 @@ fn t70_a_transfer_that_fails_ends_in_time_and_loses_no_command() {
         cores.run(timeout);
         assert_eq!(transferred(&cores, n(1), ticket), Some(Err(TransferError::TookTooLong(n(2)))));
         assert!(cores.raft(n(1)).is_leader());
-        for (place, command) in commands.into_iter().enumerate() {
-            let position = LogPosition::new(4 + place as u64, 1);
+        for (i, command) in commands.into_iter().enumerate() {
+            let position = LogPosition::new(4 + i as u64, 1);
             assert_eq!(cores.answer(n(1), command), Some(&Outcome::Appended(position)));
         }
         cores.stabilize();
         assert_eq!(cores.status(n(1)).commit, Index(5));
         let next = cores.transfer(n(1), Some(n(3)));
         cores.stabilize();
-        assert_eq!(transferred(&cores, n(1), next), Some(Ok(n(3))), "nothing of the first is left");
+        assert_eq!(
+            transferred(&cores, n(1), next),
+            Some(Ok(n(3))),
+            "the failed transfer should not affect the next one"
+        );
     }
 }
 
-/// On a long way one election timeout is not enough to hand over.
+/// With a long round trip, a transfer needs more than one election timeout.
 #[test]
-fn t70_a_transfer_may_take_ten_round_trips() {
+fn t70_transfer_may_take_ten_round_trips() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.run(6);
-    // The next heartbeat and its answer take two ticks each way.
+    // The next heartbeat and its reply take two ticks each.
     for _ in 0..12 {
         cores.tick_all(1);
         let sent = cores.take_where(|_| true);
@@ -172,9 +177,10 @@ fn t70_a_transfer_may_take_ten_round_trips() {
     assert!(took.is_some_and(|took| took >= timeout), "{took:?}");
 }
 
-/// A deposed leader does not know at once who follows it; whoever asks it then waits until it does.
+/// The old leader does not know its successor immediately, so it queues commands until it can
+/// redirect them.
 #[test]
-fn t70_commands_that_arrive_while_leadership_moves_are_told_where_to_go() {
+fn t70_commands_during_transfer_are_redirected() {
     let mut cores = led(3);
     let ticket = cores.transfer(n(1), Some(n(2)));
     let early = cores.propose(n(1), "early");
@@ -191,7 +197,7 @@ fn t70_commands_that_arrive_while_leadership_moves_are_told_where_to_go() {
 }
 
 #[test]
-fn t71_the_leader_appends_nothing_while_it_hands_over_and_the_other_has_everything() {
+fn t71_transfer_pauses_appends_until_target_catches_up() {
     let mut cores = led(3);
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
@@ -204,33 +210,34 @@ fn t71_the_leader_appends_nothing_while_it_hands_over_and_the_other_has_everythi
     assert!(!cores.raft(n(2)).is_candidate() && !cores.wire.iter().any(is(MessageKind::TimeoutNow)));
     cores.release_disk(n(2));
     cores.deliver_where(is(MessageKind::AppendEntriesReply));
-    let told: Vec<_> = cores.take_where(is(MessageKind::TimeoutNow));
-    assert_eq!(told.iter().map(|envelope| &envelope.message).collect::<Vec<_>>(), [&Message::TimeoutNow { last }]);
+    let sent: Vec<_> = cores.take_where(is(MessageKind::TimeoutNow));
+    assert_eq!(sent.iter().map(|envelope| &envelope.message).collect::<Vec<_>>(), [&Message::TimeoutNow { last }]);
 }
 
-/// A message that was long on its way, or went astray.
+/// A `TimeoutNow` message may be delayed or come from the wrong node.
 #[test]
-fn t71_who_is_told_to_campaign_checks_leader_term_and_log() {
-    let told = |from: u64, term: u64, last: LogPosition| {
+fn t71_timeout_now_checks_leader_term_and_log() {
+    let campaigns = |from: u64, term: u64, last: LogPosition| {
         let mut cores = led(3);
-        cores.hear(n(from), n(2), term, Message::TimeoutNow { last });
-        let not_ready = |event: &EventKind| matches!(event, EventKind::Ignored { why: IgnoreReason::NotReady, .. });
+        cores.inject(n(from), n(2), term, Message::TimeoutNow { last });
+        let not_ready = |event: &EventKind| matches!(event, EventKind::Ignored { error: IgnoreReason::NotReady, .. });
         let is_candidate = cores.status(n(2)).role == Role::Candidate;
         assert!(is_candidate || term == 0 || cores.node(n(2)).events.iter().any(not_ready));
         is_candidate
     };
     let last = LogPosition::new(2, 1);
-    assert!(told(1, 1, last));
-    assert!(!told(1, 0, last), "of an old term");
-    assert!(!told(3, 1, last), "not from the leader");
-    assert!(!told(1, 1, LogPosition::new(3, 1)), "there is more");
-    assert!(!told(1, 1, LogPosition::new(1, 1)), "there was less");
+    assert!(campaigns(1, 1, last));
+    assert!(!campaigns(1, 0, last), "the message is from an old term");
+    assert!(!campaigns(3, 1, last), "the message is not from the leader");
+    assert!(!campaigns(1, 1, LogPosition::new(3, 1)), "the leader's log is longer");
+    assert!(!campaigns(1, 1, LogPosition::new(1, 1)), "the leader's log is shorter");
 }
 
 #[test]
-fn t72_a_campaign_by_transfer_asks_for_no_pre_vote_and_voters_do_not_protect_the_old_leader() {
+fn t72_transfer_bypasses_pre_vote_and_stickiness() {
     let mut cores = led(5);
-    // The old leader is gone as soon as it has said it: the others have just heard it.
+    // The old leader crashes right after sending `TimeoutNow`, while the voters still consider it
+    // active.
     cores.transfer(n(1), Some(n(2)));
     cores.deliver_where(is(MessageKind::TimeoutNow));
     cores.crash(n(1));
@@ -241,18 +248,18 @@ fn t72_a_campaign_by_transfer_asks_for_no_pre_vote_and_voters_do_not_protect_the
 }
 
 #[test]
-fn t72_a_campaign_by_transfer_gets_no_vote_that_was_given() {
+fn t72_transfer_vote_obeys_normal_voting_rules() {
     let mut cores = led(3);
     let last = cores.status(n(3)).last;
     cores.tick(n(3), 40);
     cores.wire.clear();
-    cores.hear(n(1), n(3), 7, Message::RequestVote { last });
+    cores.inject(n(1), n(3), 7, Message::RequestVote { last });
     assert!(cores.granted(n(3), n(1)));
-    cores.hear(n(2), n(3), 7, Message::TransferVote { last });
+    cores.inject(n(2), n(3), 7, Message::TransferVote { last });
     assert!(!cores.granted(n(3), n(2)));
     assert_eq!(cores.status(n(3)).hard_state.voted_for, Some(n(1)));
-    // Nor does it get one from a log that is newer.
-    cores.hear(n(2), n(3), 8, Message::TransferVote { last: LogPosition::new(1, 1) });
+    // A voter with a more up-to-date log also refuses.
+    cores.inject(n(2), n(3), 8, Message::TransferVote { last: LogPosition::new(1, 1) });
     assert!(!cores.granted(n(3), n(2)));
     assert_eq!(cores.status(n(3)).hard_state.current_term, Term(8));
 }

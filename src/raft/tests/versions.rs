@@ -1,4 +1,4 @@
-//! Members that run different versions of the program: what gets into the log, and when (F27).
+//! Tests of which entries may be appended while members run different versions (F27).
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use bytes::Bytes;
 use crate::raft::tests::cores::{Cores, n};
 use crate::support::mutants;
 
-/// Three nodes on machines of their own, led by n1. Nobody knows yet what the others read.
+/// Returns a three-node cluster led by n1, in which no node knows yet which versions the others
+/// support.
 fn three() -> Cores {
     mutants::activate_from_env();
     let mut cores = Cores::with(3, |options| {
@@ -22,16 +23,17 @@ fn three() -> Cores {
     cores
 }
 
-/// The leader is connected with these nodes, which read so much.
-fn connect(cores: &mut Cores, leader: u64, read: &[(u64, u16)]) {
-    let heard: BTreeMap<_, _> = read.iter().map(|(node, version)| (n(*node), *version)).collect();
-    cores.step(n(leader), Input::Versions(heard));
+/// Reports the versions that the connected peers support to the leader, and runs for 10 ticks.
+fn connect(cores: &mut Cores, leader: u64, supported: &[(u64, u16)]) {
+    let versions: BTreeMap<_, _> = supported.iter().map(|(node, version)| (n(*node), *version)).collect();
+    cores.step(n(leader), Input::Versions(versions));
     cores.run(10);
 }
 
-/// Asks for a session; whether it was opened.
-fn opens(cores: &mut Cores, leader: u64, ticket: u64) -> bool {
-    let (ticket, kind) = (Ticket(ticket), EntryKind::Session);
+/// Proposes a session entry, and returns whether the leader appended it.
+fn try_open_session(cores: &mut Cores, leader: u64, ticket: u64) -> bool {
+    let ticket = Ticket(ticket);
+    let kind = EntryKind::Session;
     cores.step(n(leader), Input::Propose(Proposal { ticket, kind, command: Bytes::new(), proposed_at_us: 0 }));
     match cores.answer(n(leader), ticket) {
         Some(Outcome::Appended(_)) => true,
@@ -45,27 +47,28 @@ fn log_version(cores: &Cores, id: u64) -> LogVersion {
 }
 
 #[test]
-fn newer_entries_wait_until_every_member_reads_them_and_that_is_committed() {
+fn new_entry_kinds_wait_for_committed_log_version() {
     let mut cores = three();
     let last = cores.status(n(1)).last;
-    assert!(!opens(&mut cores, 1, 101), "nobody was heard");
-    for (read, waits_for) in [(vec![(2, VERSION)], 3), (vec![(2, 4), (3, VERSION)], 2), (vec![(2, VERSION), (3, 1)], 3)]
+    assert!(!try_open_session(&mut cores, 1, 101), "no peer has reported its version yet");
+    for (supported, waits_for) in
+        [(vec![(2, VERSION)], 3), (vec![(2, 4), (3, VERSION)], 2), (vec![(2, VERSION), (3, 1)], 3)]
     {
-        connect(&mut cores, 1, &read);
-        assert!(!opens(&mut cores, 1, 102 + waits_for), "{read:?}");
+        connect(&mut cores, 1, &supported);
+        assert!(!try_open_session(&mut cores, 1, 102 + waits_for), "{supported:?}");
         assert_eq!(log_version(&cores, 1), LogVersion { version: 1, waits_for: Some(n(waits_for)) });
     }
     assert_eq!(cores.status(n(1)).last, last, "nothing was appended");
-    // The entry that says it has to be committed first.
+    // The entry that raises the log version must be committed first.
     cores.isolate(n(1));
     connect(&mut cores, 1, &[(2, VERSION), (3, VERSION)]);
     assert!(cores.status(n(1)).last > last);
-    assert!(!opens(&mut cores, 1, 110));
+    assert!(!try_open_session(&mut cores, 1, 110));
     cores.heal();
     cores.run(20);
-    let leader = cores.leader().expect("one leads").0;
+    let leader = cores.leader().unwrap().0;
     connect(&mut cores, leader, &[(1, VERSION), (2, VERSION), (3, VERSION)]);
-    assert!(opens(&mut cores, leader, 111));
+    assert!(try_open_session(&mut cores, leader, 111));
     for id in 1..=3 {
         cores.run(10);
         assert_eq!(log_version(&cores, id), LogVersion { version: VERSION, waits_for: None }, "n{id}");
@@ -73,7 +76,7 @@ fn newer_entries_wait_until_every_member_reads_them_and_that_is_committed() {
 }
 
 #[test]
-fn what_all_members_read_outlives_restarts_snapshots_and_leaders() {
+fn log_version_survives_restarts_snapshots_and_elections() {
     let mut cores = three();
     connect(&mut cores, 1, &[(2, VERSION), (3, VERSION)]);
     let members = cores.status(n(1)).configuration;
@@ -84,14 +87,14 @@ fn what_all_members_read_outlives_restarts_snapshots_and_leaders() {
         cores.restart(n(id));
         assert_eq!(log_version(&cores, id).version, VERSION, "n{id}");
     }
-    // The next leader has heard nobody.
+    // The new leader has received no version reports from its peers.
     cores.elect(n(2));
-    assert!(opens(&mut cores, 2, 101));
-    assert_eq!(cores.status(n(2)).configuration.index(), members.index(), "it is said once");
+    assert!(try_open_session(&mut cores, 2, 101));
+    assert_eq!(cores.status(n(2)).configuration.index(), members.index(), "the log version should be raised only once");
 }
 
 #[test]
-fn a_member_that_never_came_can_be_removed_and_nobody_added_before() {
+fn unreachable_member_blocks_additions_until_removed() {
     let mut cores = three();
     cores.crash(n(3));
     connect(&mut cores, 1, &[(2, VERSION)]);
@@ -102,7 +105,7 @@ fn a_member_that_never_came_can_be_removed_and_nobody_added_before() {
     cores.run(20);
     assert!(matches!(cores.answer(n(1), ticket), Some(Outcome::Appended(_))));
     assert_eq!(cores.status(n(2)).configuration.log_version(), VERSION);
-    assert!(opens(&mut cores, 1, 101));
+    assert!(try_open_session(&mut cores, 1, 101));
     cores.join(&Options::new(n(4), Configuration::unknown()));
     let ticket = cores.change_members(n(1), [add]);
     cores.run(20);
@@ -110,13 +113,13 @@ fn a_member_that_never_came_can_be_removed_and_nobody_added_before() {
 }
 
 #[test]
-fn a_change_that_was_decided_on_before_the_version_rose_is_still_right() {
+fn version_raise_does_not_invalidate_pending_change() {
     let mut cores = three();
     let before = cores.status(n(1)).configuration.index();
     connect(&mut cores, 1, &[(2, VERSION), (3, VERSION)]);
     assert!(cores.status(n(1)).configuration.index() > before);
-    let (ticket, changes) = (Ticket(101), vec![MemberChange::Remove(n(3))]);
-    let request = ChangeMembers { ticket, changes, decided_on: Some(before) };
+    let ticket = Ticket(101);
+    let request = ChangeMembers { ticket, changes: vec![MemberChange::Remove(n(3))], decided_on: Some(before) };
     cores.step(n(1), Input::ChangeMembers(request));
     cores.run(20);
     assert!(matches!(cores.answer(n(1), ticket), Some(Outcome::Appended(_))));
@@ -125,18 +128,18 @@ fn a_change_that_was_decided_on_before_the_version_rose_is_still_right() {
 }
 
 #[test]
-fn what_an_older_program_has_in_its_log_stays_allowed() {
+fn entry_kinds_already_in_log_stay_allowed() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
-    assert!(opens(&mut cores, 1, 101));
+    assert!(try_open_session(&mut cores, 1, 101));
     cores.run(10);
-    // Now it is started by a program that does not know what the others read.
+    // Restart every node without any knowledge of the versions that its peers support.
     for id in 1..=3 {
         cores.crash(n(id));
         cores.node_mut(n(id)).options.log_version = 1;
         cores.restart(n(id));
     }
     cores.elect(n(1));
-    assert!(opens(&mut cores, 1, 102));
+    assert!(try_open_session(&mut cores, 1, 102));
     assert!(log_version(&cores, 1).version < LOG_VERSION_SINCE);
 }

@@ -1,6 +1,8 @@
-//! The bytes of each kind of message, pinned: a change of these is a change of the wire, and needs a new version of it.
+//! Pins the encoding of every kind of message. Changing any of these bytes requires a new peer
+//! protocol version.
 //!
-//! `BLESS=1 cargo test --test it pure::wire_format` writes them anew; review the difference.
+//! `BLESS=1 cargo test --lib raft::tests::wire_format` regenerates the golden files; review the
+//! diff afterwards.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -19,13 +21,13 @@ use bytes::Bytes;
 
 use crate::raft::tests::cores::{Cores, n};
 
-/// Members that change: n4 becomes a voter.
+/// Returns a joint configuration in which n4 becomes a voter.
 fn joint() -> Configuration {
     let add = MemberChange::Add { node: NodeId(4), address: "127.0.0.1:7004".to_owned() };
-    Configuration::first(3).changed(&[add, MemberChange::Promote(NodeId(4))]).expect("it can be added")
+    Configuration::first(3).changed(&[add, MemberChange::Promote(NodeId(4))]).unwrap()
 }
 
-/// Members who all read version 5, as the leader of a new cluster says it.
+/// Returns the configuration with log version 5 that the leader of a new cluster appends.
 fn with_log_version() -> Configuration {
     let mut cores = Cores::with(1, |options| options.log_version = 1);
     cores.elect(n(1));
@@ -33,7 +35,7 @@ fn with_log_version() -> Configuration {
     cores.status(n(1)).configuration
 }
 
-fn command_of_session() -> Bytes {
+fn session_command() -> Bytes {
     let stamp = Stamp { session: 290, number: 7, unanswered: 5 };
     SessionRequest::Submit { stamp, command: Bytes::from_static(b"command") }.encode()
 }
@@ -50,7 +52,7 @@ fn snapshot(last: LogPosition) -> SnapshotMeta {
     }
 }
 
-/// One message of each kind and of each outcome, with numbers of all lengths that the encoding knows.
+/// Returns one message of each kind and outcome, with integers of every encoded length.
 fn messages() -> Vec<(&'static str, Message)> {
     let last = LogPosition::new(300, 7);
     let entry = |index, kind, command: &'static [u8]| {
@@ -74,17 +76,17 @@ fn messages() -> Vec<(&'static str, Message)> {
     };
     let meta = snapshot(last);
     let joint = joint();
-    let changed = entry(301, EntryKind::Configuration, Box::leak(encode(&joint).expect("it is small").into()));
-    let in_session = entry(301, EntryKind::Session, Box::leak(command_of_session().to_vec().into()));
+    let changed = entry(301, EntryKind::Configuration, Box::leak(encode(&joint).unwrap().into()));
+    let in_session = entry(301, EntryKind::Session, Box::leak(session_command().to_vec().into()));
     let after_change = SnapshotMeta { configuration: joint, ..meta.clone() };
-    let of_five = SnapshotMeta { configuration: with_log_version(), ..meta.clone() };
-    let raised =
-        entry(301, EntryKind::Configuration, Box::leak(encode(&with_log_version()).expect("it is small").into()));
+    let versioned = SnapshotMeta { configuration: with_log_version(), ..meta.clone() };
+    let raised = entry(301, EntryKind::Configuration, Box::leak(encode(&with_log_version()).unwrap().into()));
     let chunk = Bytes::from_static(b"abc");
     let piece = InstallSnapshot { meta, offset: 0, chunk, stream: 2, round: 1, your_epoch: Epoch(3) };
     let hint = LogPosition::new(250, 6);
     let entries = vec![entry(301, EntryKind::NoOp, b""), entry(302, EntryKind::Command, b"command")];
-    let (ticket, your_epoch) = (Ticket(17), Epoch(3));
+    let ticket = Ticket(17);
+    let your_epoch = Epoch(3);
     vec![
         ("pre_vote", Message::PreVote { last }),
         ("pre_vote_reply", Message::PreVoteReply { campaign_term: Term(8), granted: true }),
@@ -117,45 +119,45 @@ fn messages() -> Vec<(&'static str, Message)> {
         ("append_entries_session", Message::AppendEntries(append(vec![in_session].into()))),
         ("install_snapshot_changed", Message::InstallSnapshot(InstallSnapshot { meta: after_change, ..piece.clone() })),
         ("append_entries_log_version", Message::AppendEntries(append(vec![raised].into()))),
-        ("install_snapshot_log_version", Message::InstallSnapshot(InstallSnapshot { meta: of_five, ..piece })),
+        ("install_snapshot_log_version", Message::InstallSnapshot(InstallSnapshot { meta: versioned, ..piece })),
     ]
 }
 
-/// Nodes are replaced one by one, so an older one must be able to read whatever it is sent.
+/// During a rolling upgrade, an older node must be able to decode every message sent to it.
 #[test]
-fn an_older_peer_gets_nothing_that_it_cannot_read() {
+fn older_peer_gets_only_messages_it_can_decode() {
     let has = |append: &AppendEntries, kind| append.entries.iter().any(|entry| entry.kind == kind);
-    let is_of_4 = |message: &Message| match message {
+    let fits_v4 = |message: &Message| match message {
         Message::AppendEntries(append) => append.entries.iter().all(|entry| entry.version() < 5),
         Message::InstallSnapshot(piece) => piece.meta.configuration.log_version() == 0,
         _ => true,
     };
-    let is_of_3 = |message: &Message| match message {
-        Message::AppendEntries(append) => !has(append, EntryKind::Session) && is_of_4(message),
-        _ => is_of_4(message),
+    let fits_v3 = |message: &Message| match message {
+        Message::AppendEntries(append) => !has(append, EntryKind::Session) && fits_v4(message),
+        _ => fits_v4(message),
     };
-    let is_of_2 = |message: &Message| match message {
-        Message::AppendEntries(append) => !has(append, EntryKind::Configuration) && is_of_3(message),
+    let fits_v2 = |message: &Message| match message {
+        Message::AppendEntries(append) => !has(append, EntryKind::Configuration) && fits_v3(message),
         Message::InstallSnapshot(piece) => piece.meta.configuration.is_first(),
         Message::TimeoutNow { .. } | Message::TransferVote { .. } | Message::Removed { .. } => false,
         _ => true,
     };
-    let is_of_1 = |message: &Message| match message {
+    let fits_v1 = |message: &Message| match message {
         Message::AppendEntriesReply(reply) => !matches!(reply.outcome, AppendOutcome::Disputed { .. }),
         Message::InstallSnapshotReply(reply) => reply.outcome != SnapshotOutcome::Corrupt,
         Message::LostEntries { .. } => false,
-        message => is_of_2(message),
+        message => fits_v2(message),
     };
     let mut changed = [0; 4];
     for (name, message) in messages() {
         assert_eq!(message.clone().for_version(VERSION), Some(message.clone()), "{name}");
         for (version, known) in
-            [&is_of_1 as &dyn Fn(&Message) -> bool, &is_of_2, &is_of_3, &is_of_4].into_iter().enumerate()
+            [&fits_v1 as &dyn Fn(&Message) -> bool, &fits_v2, &fits_v3, &fits_v4].into_iter().enumerate()
         {
             match message.clone().for_version(version as u16 + 1) {
-                Some(told) if known(&message) => assert_eq!(told, message, "{name}"),
-                told => {
-                    assert!(told.as_ref().is_none_or(known), "{name}: {told:?}");
+                Some(converted) if known(&message) => assert_eq!(converted, message, "{name}"),
+                converted => {
+                    assert!(converted.as_ref().is_none_or(known), "{name}: {converted:?}");
                     changed[version] += 1;
                 }
             }
@@ -165,8 +167,8 @@ fn an_older_peer_gets_nothing_that_it_cannot_read() {
 }
 
 #[test]
-fn the_bytes_of_every_message_are_what_they_were() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/wire");
+fn message_encoding_matches_golden_files() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/wire");
     let blessing = std::env::var_os("BLESS").is_some();
     let mut known = Vec::new();
     let mut kinds = Vec::new();
@@ -174,28 +176,31 @@ fn the_bytes_of_every_message_are_what_they_were() {
         kinds.push(message.kind());
         let envelope =
             Envelope { from: NodeId(1), to: NodeId(2), epoch: Epoch(4), number: 1 << 20, term: Term(8), message };
-        let bytes = encode(&envelope).expect("it is small");
-        assert_eq!(decode::<Envelope>(&bytes).expect("it was encoded"), envelope);
+        let bytes = encode(&envelope).unwrap();
+        assert_eq!(decode::<Envelope>(&bytes).unwrap(), envelope);
         let mut text = format!("{envelope}\n");
         for line in bytes.chunks(16) {
             let digits: Vec<_> = line.iter().map(|byte| format!("{byte:02x}")).collect();
-            writeln!(text, "{}", digits.join(" ")).expect("it is text");
+            writeln!(text, "{}", digits.join(" ")).unwrap();
         }
-        let path = folder.join(format!("{name}.txt"));
+        let path = dir.join(format!("{name}.txt"));
         if blessing {
-            fs::create_dir_all(&folder).expect("a folder");
-            fs::write(&path, &text).expect("it can be written");
+            fs::create_dir_all(&dir).unwrap();
+            fs::write(&path, &text).unwrap();
         }
         let before = fs::read_to_string(&path).unwrap_or_default();
-        assert_eq!(text, before, "{name}: the wire has changed; if it is meant, it needs a new version (and BLESS=1)");
+        assert_eq!(
+            text, before,
+            "{name}: the encoding changed; if intended, add a protocol version and rerun with BLESS=1"
+        );
         known.push(format!("{name}.txt"));
     }
     assert!(MessageKind::ALL.iter().all(|kind| kinds.contains(kind)), "a kind of message is not pinned");
-    for file in fs::read_dir(&folder).expect("a folder") {
-        let name = file.expect("a file").file_name().into_string().expect("text");
+    for file in fs::read_dir(&dir).unwrap() {
+        let name = file.unwrap().file_name().into_string().unwrap();
         if name == "frames" {
             continue;
         }
-        assert!(known.contains(&name), "{name} is of no message");
+        assert!(known.contains(&name), "{name} does not belong to any message");
     }
 }

@@ -1,10 +1,11 @@
-//! One core, and everything that anybody could say to it: well-typed messages of any content from anybody, between ticks,
-//! answers of a disk and a machine that take their time, and clients.
+//! Fuzzes a single core with arbitrary well-typed messages, interleaved with ticks, client requests
+//! and delayed disk and state machine completions.
 //!
-//! It never panics; its own invariants (`raft/invariants.rs`) hold after every step, and those below, seen from outside;
-//! what it promises is durable; and it accuses the world only of what the world did.
+//! The core must never panic, and its invariants must hold after every step. Everything that it
+//! acknowledges must be durable, and it may report a safety violation only if the inputs really
+//! contain one.
 //!
-//! `FUZZ_CASES=20000 cargo test --release --test it pure::fuzz_core` looks longer.
+//! For a longer run, use `FUZZ_CASES=20000 cargo test --release --lib raft::tests::fuzz`.
 
 mod said;
 
@@ -27,43 +28,43 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::raft::tests::cores::{log_of, n};
 use crate::util::sweep::sweep;
-use said::{Action, SHAPES, action, answer_to, body_of};
+use said::{Action, SHAPES, action, body_of, reply_to};
 
-/// What the world has done by which it could be accused.
+/// Earlier inputs that could justify a reported safety violation.
 #[derive(Debug, Default)]
 struct Evidence {
-    /// Digests that leaders have told.
+    /// The state digests that leaders have sent.
     digests: Vec<(Index, Digest)>,
 }
 
-/// A message to the core from the first epoch of `from`.
-fn said_by(from: NodeId, term: Term, message: Message) -> Envelope {
+/// Wraps a message to the core under test, sent by `from` in its first epoch.
+fn envelope_from(from: NodeId, term: Term, message: Message) -> Envelope {
     Envelope { from, to: n(1), epoch: Epoch(1), number: 0, term, message }
 }
 
-/// A core between a disk, a machine and the world.
-struct Lone {
+/// A single core with a simulated disk, state machine and network.
+struct Harness {
     raft: Raft,
     clock_us: u64,
     disk: Disk,
-    /// What the core knows of the entry before its first.
+    /// The position just before the first entry of the core's log.
     base: Base,
     outbox: Vec<Send>,
-    handed: Vec<Entry>,
+    dispatched: Vec<Entry>,
     digests: BTreeMap<Index, Digest>,
     digest: Digest,
     taken: Option<SnapshotMeta>,
     evidence: Evidence,
     violated: Option<String>,
     tickets: u64,
-    said: Option<Envelope>,
-    /// What has left.
+    last_received: Option<Envelope>,
+    /// The messages that the core has sent.
     sent: Vec<Envelope>,
-    /// Words of all events.
-    told: String,
+    /// The text of all events, one per line.
+    event_log: String,
 }
 
-impl Lone {
+impl Harness {
     fn new(shape: usize, length: usize, vote: Option<u64>, pre_vote: bool, quarantine: bool) -> Self {
         let terms = &SHAPES[shape][..length.min(SHAPES[shape].len())];
         let mut stored = Stored { epoch: Epoch(1), ..log_of(terms) };
@@ -85,16 +86,16 @@ impl Lone {
             disk: Disk { synced: stored, ..Disk::default() },
             base: Base::default(),
             outbox: Vec::new(),
-            handed: Vec::new(),
+            dispatched: Vec::new(),
             digests: BTreeMap::new(),
             digest: Digest::default(),
             taken: None,
             evidence: Evidence::default(),
             violated: None,
             tickets: 0,
-            said: None,
+            last_received: None,
             sent: Vec::new(),
-            told: String::new(),
+            event_log: String::new(),
         }
     }
 
@@ -108,7 +109,7 @@ impl Lone {
             Action::Sync(count) => self.sync(count),
             Action::Apply => {
                 let applied: Vec<_> =
-                    std::mem::take(&mut self.handed).into_iter().map(|entry| self.apply(&entry)).collect();
+                    std::mem::take(&mut self.dispatched).into_iter().map(|entry| self.apply(&entry)).collect();
                 if !applied.is_empty() {
                     self.step(Input::Applied(applied));
                 }
@@ -119,8 +120,12 @@ impl Lone {
                 }
             }
             Action::Propose(length) => {
-                let (kind, command) = (EntryKind::Command, vec![7; length].into());
-                let proposal = Proposal { ticket: self.ticket(), kind, command, proposed_at_us: 1 };
+                let proposal = Proposal {
+                    ticket: self.ticket(),
+                    kind: EntryKind::Command,
+                    command: vec![7; length].into(),
+                    proposed_at_us: 1,
+                };
                 self.step(Input::Propose(proposal));
             }
             Action::Read => {
@@ -129,22 +134,23 @@ impl Lone {
             }
             Action::Receive(envelope, above) => self.receive_in_term(*envelope, above),
             Action::Lead(shape, prev, from) => self.receive_log(shape, prev, from),
-            Action::Answer(which, how) => self.receive_answer(which, how),
+            Action::Reply(which, how) => self.receive_reply(which, how),
             Action::Snapshot(meta, above) => self.receive_snapshot(*meta, above),
-            Action::Again => {
-                if let Some(envelope) = self.said.clone() {
+            Action::Duplicate => {
+                if let Some(envelope) = self.last_received.clone() {
                     self.receive(&envelope);
                 }
             }
         }
     }
 
-    /// A message whose term counts from that of the core, if `above` is given.
+    /// Delivers a message. If `above` is set, the message's term becomes the core's term plus
+    /// `above`.
     fn receive_in_term(&mut self, mut envelope: Envelope, above: Option<u64>) {
         if let Some(above) = above {
             let status = self.raft.status();
             let leads = matches!(envelope.message, Message::AppendEntries(_) | Message::InstallSnapshot(_));
-            // Mostly there is one leader a term, so that not every walk is over at once.
+            // Usually keep to one leader per term, so that most runs do not halt immediately.
             let honest = leads && !envelope.number.is_multiple_of(8);
             let above = if honest && status.leader == Some(n(1)) { 1 } else { above };
             envelope.term = Term(status.hard_state.current_term.0.saturating_add(above));
@@ -155,12 +161,13 @@ impl Lone {
         self.receive(&envelope);
     }
 
-    /// The leader of the last term of a log sends its entries after `prev`, and commits them.
+    /// Delivers the entries after `prev` of one of the `SHAPES` logs, all committed, from the
+    /// leader of its last term.
     fn receive_log(&mut self, shape: usize, prev: usize, from: u64) {
         let log = log_of(SHAPES[shape]).entries;
         let prev = prev.min(log.len() - 1);
         let last = log[log.len() - 1].position();
-        let before = prev.checked_sub(1).map(|place| &log[place]);
+        let before = prev.checked_sub(1).map(|position| &log[position]);
         let append = AppendEntries {
             prev: before.map_or(LogPosition::ZERO, Entry::position),
             prev_chain: Some(before.map(|entry| entry.chain).unwrap_or_default()),
@@ -171,18 +178,20 @@ impl Lone {
             your_epoch: Epoch(1),
             applied: None,
         };
-        self.receive(&said_by(NodeId(from), last.term, Message::AppendEntries(append)));
+        self.receive(&envelope_from(NodeId(from), last.term, Message::AppendEntries(append)));
     }
 
-    /// A peer answers one of the last messages of the core.
-    fn receive_answer(&mut self, which: usize, how: u8) {
-        let asked = self.sent.iter().rev().nth(which).cloned();
-        if let Some((asked, message)) = asked.and_then(|asked| answer_to(&asked, how).map(|message| (asked, message))) {
-            self.receive(&said_by(asked.to, asked.term, message));
+    /// Delivers a peer's reply to one of the core's recent messages.
+    fn receive_reply(&mut self, which: usize, how: u8) {
+        let request = self.sent.iter().rev().nth(which).cloned();
+        if let Some((request, message)) =
+            request.and_then(|request| reply_to(&request, how).map(|message| (request, message)))
+        {
+            self.receive(&envelope_from(request.to, request.term, message));
         }
     }
 
-    /// A leader sends a whole snapshot in two pieces.
+    /// Delivers a complete snapshot in two chunks.
     fn receive_snapshot(&mut self, meta: SnapshotMeta, above: u64) {
         let status = self.raft.status();
         let term = Term(status.hard_state.current_term.0.saturating_add(above));
@@ -190,9 +199,9 @@ impl Lone {
         let body = body_of(meta.last);
         let meta = SnapshotMeta { size_bytes: body.len() as u64, ..meta };
         for (offset, chunk) in [(0, body.slice(..4)), (4, body.slice(4..))] {
-            let (meta, your_epoch) = (meta.clone(), Epoch(1));
-            let piece = InstallSnapshot { meta, offset, chunk, stream: 1, round: 1, your_epoch };
-            self.receive(&said_by(from, term, Message::InstallSnapshot(piece)));
+            let piece =
+                InstallSnapshot { meta: meta.clone(), offset, chunk, stream: 1, round: 1, your_epoch: Epoch(1) };
+            self.receive(&envelope_from(from, term, Message::InstallSnapshot(piece)));
         }
     }
 
@@ -209,25 +218,29 @@ impl Lone {
     }
 
     fn receive(&mut self, envelope: &Envelope) {
-        let accused = self.contradicts(envelope);
+        let is_violation = self.contradicts(envelope);
         if let Message::AppendEntries(append) = &envelope.message {
             self.evidence.digests.extend(append.applied);
         }
-        self.said = Some(envelope.clone());
-        // Words are made of whatever came.
+        self.last_received = Some(envelope.clone());
+        // Formatting must not panic on any message.
         assert!(!envelope.to_string().is_empty());
         let before = self.raft.status();
         let was_halted = self.violated.is_some();
         self.step(Input::Receive(envelope.clone()));
         if let Some(evidence) = self.violated.as_ref().filter(|_| !was_halted) {
-            assert!(accused, "{evidence}\nis no contradiction: {envelope:?}\n{before:?}");
+            assert!(
+                is_violation,
+                "{evidence}\nwas reported for a message that violates nothing: {envelope:?}\n{before:?}"
+            );
         }
     }
 
-    /// Whether the message cannot be true, given what is certain here.
+    /// Returns whether the message contradicts the core's known leader, log or state digests.
     fn contradicts(&self, envelope: &Envelope) -> bool {
         let status = self.raft.status();
-        let (commit, same_term) = (status.commit, envelope.term == status.hard_state.current_term);
+        let commit = status.commit;
+        let same_term = envelope.term == status.hard_state.current_term;
         let here = |index: Index| match self.raft.entry(index) {
             Some(entry) => Some((entry.term, entry.chain)),
             None => Some((self.base.position.term, self.base.chain)).filter(|_| index == self.base.position.index),
@@ -243,7 +256,7 @@ impl Lone {
                 };
                 let digest = append
                     .applied
-                    .is_some_and(|(index, told)| self.digests.get(&index).is_some_and(|known| *known != told));
+                    .is_some_and(|(index, sent)| self.digests.get(&index).is_some_and(|known| *known != sent));
                 two_leaders
                     || digest
                     || other_term(append.prev)
@@ -255,7 +268,8 @@ impl Lone {
             }
             Message::InstallSnapshot(piece) => {
                 let last = piece.meta.last;
-                // Terms never fall along a log, so a snapshot beyond the commit index cannot end in an earlier term.
+                // Terms never decrease along a log, so a snapshot beyond the commit index cannot
+                // end in an earlier term.
                 let earlier_term = last.index > commit && term_at(commit).is_some_and(|term| term > last.term);
                 let other_term = last.index <= commit && term_at(last.index).is_some_and(|term| term != last.term);
                 two_leaders || earlier_term || other_term
@@ -272,32 +286,32 @@ impl Lone {
         self.raft.step(self.clock_us, input);
         self.take();
         if let (true, false, Some(evidence)) = (applies, was_halted, &self.violated) {
-            let told = |(index, told): &(Index, Digest)| self.digests.get(index).is_some_and(|known| known != told);
-            assert!(self.evidence.digests.iter().any(told), "{evidence} was told by nobody");
+            let differs = |(index, sent): &(Index, Digest)| self.digests.get(index).is_some_and(|known| known != sent);
+            assert!(self.evidence.digests.iter().any(differs), "{evidence}, but no leader sent a different digest");
         }
-        self.compare(&before, &self.raft.status());
+        self.check_invariants(&before, &self.raft.status());
     }
 
     fn take(&mut self) {
         let Effects { sends, persist, apply, events, take_snapshot, read_chunks, replies: _ } =
             self.raft.take_effects();
         for event in events {
-            self.told.push_str(&event.kind.to_string());
-            self.told.push('\n');
+            self.event_log.push_str(&event.kind.to_string());
+            self.event_log.push('\n');
             if let EventKind::Violated { evidence } = event.kind {
                 self.violated = Some(evidence);
             }
         }
         if self.violated.is_some() {
-            assert!(sends.is_empty(), "it goes on speaking: {sends:?}");
+            assert!(sends.is_empty(), "a halted core should send nothing: {sends:?}");
         }
         if let Some(base) = persist.as_ref().and_then(|persist| persist.compact_to) {
             self.base = base;
         }
         self.disk.queue.extend(persist);
         self.outbox.extend(sends);
-        self.let_go();
-        self.handed.extend_from_slice(&apply);
+        self.release_sends();
+        self.dispatched.extend_from_slice(&apply);
         if let Some(request) = take_snapshot {
             let body = body_of(request.last);
             self.taken = Some(SnapshotMeta {
@@ -333,32 +347,34 @@ impl Lone {
             if let Some(snapshot) = write.snapshot.filter(|snapshot| snapshot.discard_log) {
                 installed = Some(snapshot.meta);
             }
-            // What the next write of the group takes back is no longer promised, and was durable.
-            self.let_go();
+            // Release messages after each write, because the next write may truncate the entries
+            // that they acknowledge.
+            self.release_sends();
         }
         let Some(point) = point else { return };
         self.step(Input::Persisted(point));
         if let Some(meta) = installed {
-            // The rest of the writes belongs to the log that was replaced.
+            // Pending applies and digests belong to the log that the snapshot replaced.
             self.base = Base { position: meta.last, chain: meta.chain };
             self.digest = meta.digest;
             self.digests = BTreeMap::from([(meta.last.index, meta.digest)]);
-            self.handed.clear();
+            self.dispatched.clear();
             self.step(Input::SnapshotInstalled(meta));
         }
     }
 
-    /// Messages whose write is durable leave; what they promise must be durable then.
-    fn let_go(&mut self) {
+    /// Sends the messages whose write has completed, and checks that everything they acknowledge is
+    /// durable.
+    fn release_sends(&mut self) {
         let waits = self.disk.queue.front().map_or(u64::MAX, |write| write.point.number);
-        let (go, stay): (Vec<_>, Vec<_>) =
+        let (ready, waiting): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.outbox).into_iter().partition(|send| send.after.is_none_or(|after| after < waits));
-        self.outbox = stay;
-        for Send { envelope, .. } in go {
+        self.outbox = waiting;
+        for Send { envelope, .. } in ready {
             assert!(!envelope.to_string().is_empty());
             self.sent.push(envelope.clone());
             let durable = self.disk.synced.hard_state;
-            // Whoever has entered a higher term since does not send it any more.
+            // A node that has since entered a higher term no longer sends this message.
             if envelope.term < durable.current_term {
                 continue;
             }
@@ -367,9 +383,12 @@ impl Lone {
                 Message::RequestVoteReply { granted: true } => {
                     assert_eq!(durable, HardState { current_term: envelope.term, voted_for: Some(envelope.to) });
                 }
-                Message::RequestVote { last: told } => {
+                Message::RequestVote { last: claimed } => {
                     assert_eq!(durable, HardState { current_term: envelope.term, voted_for: Some(n(1)) });
-                    assert!(told.index <= last, "it asks for votes with {told}, durable is {last}");
+                    assert!(
+                        claimed.index <= last,
+                        "the core requests votes with {claimed}, but only {last} is durable"
+                    );
                 }
                 Message::AppendEntriesReply(AppendEntriesReply {
                     outcome: AppendOutcome::Accepted { match_index },
@@ -378,27 +397,27 @@ impl Lone {
                 | Message::InstallSnapshotReply(InstallSnapshotReply {
                     outcome: SnapshotOutcome::Installed { match_index },
                     ..
-                }) => assert!(match_index <= last, "it acknowledges {match_index}, durable is {last}"),
+                }) => assert!(match_index <= last, "the core acknowledges {match_index}, but only {last} is durable"),
                 _ => {}
             }
         }
     }
 
-    fn compare(&self, before: &Status, after: &Status) {
+    fn check_invariants(&self, before: &Status, after: &Status) {
         assert!(after.hard_state.current_term >= before.hard_state.current_term, "{before:?}\n{after:?}");
         let same = after.hard_state.current_term == before.hard_state.current_term;
         assert!(!same || before.hard_state.voted_for.is_none() || after.hard_state == before.hard_state);
         assert!(after.commit >= before.commit && after.applied >= before.applied, "{before:?}\n{after:?}");
         assert!(after.applied <= after.commit && after.commit <= after.last.index, "{after:?}");
         let mut chain = None;
-        let mut place = (after.first_index.previous(), Term::ZERO);
-        while place.0 < after.last.index {
-            let index = place.0.next();
+        let mut position = (after.first_index.previous(), Term::ZERO);
+        while position.0 < after.last.index {
+            let index = position.0.next();
             let entry = self.raft.entry(index).unwrap_or_else(|| panic!("entry {index} is missing: {after:?}"));
-            assert!(entry.index == index && entry.term >= place.1, "{} after {place:?}", entry.position());
+            assert!(entry.index == index && entry.term >= position.1, "{} after {position:?}", entry.position());
             assert!(chain.is_none_or(|chain| entry.continues(chain)), "{} breaks the chain", entry.position());
             chain = Some(entry.chain);
-            place = (index, entry.term);
+            position = (index, entry.term);
         }
     }
 }
@@ -407,8 +426,9 @@ fn cases() -> u32 {
     std::env::var("FUZZ_CASES").ok().and_then(|count| count.parse().ok()).unwrap_or_else(|| sweep(400, 2_000))
 }
 
-/// What a batch must have met, or it has not tried much.
-const MET: [&str; 11] = [
+/// Event texts that must each occur in at least one case, to show that the fuzzer has enough
+/// coverage.
+const REQUIRED_EVENTS: [&str; 11] = [
     "candidate",
     "leader",
     "commit",
@@ -423,9 +443,9 @@ const MET: [&str; 11] = [
 ];
 
 #[test]
-fn whatever_is_said_to_it_a_core_keeps_its_word() {
+fn core_keeps_invariants_under_arbitrary_input() {
     let start = (0..SHAPES.len(), 0..12_usize, prop::option::of(1..4_u64), any::<bool>(), prop::bool::weighted(0.15));
-    let incarnation = (start, prop::collection::vec(action(), 1..120));
+    let scenario = (start, prop::collection::vec(action(), 1..120));
     // The seed is fixed so that the coverage check below cannot fail by chance.
     let rng_seed = proptest::test_runner::RngSeed::Fixed(cases().into());
     let config = ProptestConfig {
@@ -434,55 +454,55 @@ fn whatever_is_said_to_it_a_core_keeps_its_word() {
         max_shrink_iters: 20_000,
         ..ProptestConfig::with_cases(cases())
     };
-    let met = RefCell::new(BTreeMap::<&str, u64>::new());
-    let ran = TestRunner::new(config).run(&incarnation, |((shape, length, vote, pre_vote, quarantine), actions)| {
-        let mut lone = Lone::new(shape, length, vote, pre_vote, quarantine);
-        lone.take();
+    let coverage = RefCell::new(BTreeMap::<&str, u64>::new());
+    let ran = TestRunner::new(config).run(&scenario, |((shape, length, vote, pre_vote, quarantine), actions)| {
+        let mut harness = Harness::new(shape, length, vote, pre_vote, quarantine);
+        harness.take();
         for action in actions {
-            lone.act(action);
+            harness.act(action);
         }
-        for word in MET {
-            *met.borrow_mut().entry(word).or_default() += u64::from(lone.told.contains(word));
+        for word in REQUIRED_EVENTS {
+            *coverage.borrow_mut().entry(word).or_default() += u64::from(harness.event_log.contains(word));
         }
         Ok(())
     });
     if let Err(failure) = ran {
         panic!("{failure}");
     }
-    assert!(met.borrow().values().all(|count| *count > 0), "{met:?}");
+    assert!(coverage.borrow().values().all(|count| *count > 0), "{coverage:?}");
 }
 
-/// Found by the walks above: numbers that leave no room to count on.
+/// Regression tests for bugs that the fuzzer found, mostly integer overflows.
 mod found {
     use crate::raft::event::IgnoreReason;
 
     use super::*;
 
-    fn hear(term: u64, message: Message) -> Lone {
-        let mut lone = Lone::new(0, 6, None, true, false);
-        lone.take();
-        lone.receive(&Envelope { from: n(2), to: n(1), epoch: Epoch(1), number: 1, term: Term(term), message });
-        assert!(lone.told.contains(&IgnoreReason::Malformed.to_string()), "{}", lone.told);
-        assert_eq!(lone.raft.current_term(), Term(5), "it changes nothing");
-        lone
+    fn assert_malformed(term: u64, message: Message) -> Harness {
+        let mut harness = Harness::new(0, 6, None, true, false);
+        harness.take();
+        harness.receive(&Envelope { from: n(2), to: n(1), epoch: Epoch(1), number: 1, term: Term(term), message });
+        assert!(harness.event_log.contains(&IgnoreReason::Malformed.to_string()), "{}", harness.event_log);
+        assert_eq!(harness.raft.current_term(), Term(5), "the message should have no effect");
+        harness
     }
 
     #[test]
-    fn a_term_after_which_there_is_none_is_not_entered() {
-        let mut lone = hear(u64::MAX, Message::RequestVote { last: LogPosition::new(9, 9) });
+    fn maximum_term_is_rejected() {
+        let mut harness = assert_malformed(u64::MAX, Message::RequestVote { last: LogPosition::new(9, 9) });
         for _ in 0..100 {
-            lone.step(Input::Tick);
+            harness.step(Input::Tick);
         }
     }
 
     #[test]
-    fn an_index_after_which_there_is_none_is_no_place_in_a_log() {
+    fn maximum_prev_index_is_rejected() {
         let append = crate::raft::tests::forge::append(&[1, 1], 0, 1, 0);
-        hear(5, Message::AppendEntries(AppendEntries { prev: LogPosition::new(u64::MAX, 5), ..append }));
+        assert_malformed(5, Message::AppendEntries(AppendEntries { prev: LogPosition::new(u64::MAX, 5), ..append }));
     }
 
     #[test]
-    fn a_snapshot_of_a_later_term_than_its_leaders_is_no_snapshot() {
+    fn snapshot_from_future_term_is_rejected() {
         let last = LogPosition::new(9, 8);
         let body = body_of(last);
         let meta = SnapshotMeta {
@@ -495,16 +515,17 @@ mod found {
             checksum: Digest(xxh3_128(&body)),
         };
         let piece = InstallSnapshot { meta, offset: 0, chunk: body, stream: 1, round: 1, your_epoch: Epoch(1) };
-        let mut lone = hear(5, Message::InstallSnapshot(piece));
-        lone.sync(9);
+        let mut harness = assert_malformed(5, Message::InstallSnapshot(piece));
+        harness.sync(9);
     }
 
     #[test]
-    fn a_snapshot_taken_here_is_kept_apart_from_one_that_is_coming() {
-        let mut lone = Lone::new(0, 6, None, true, false);
-        lone.take();
-        let log = lone.disk.synced.entries.clone();
-        let (last, term) = (log[3].position(), Term(5));
+    fn local_snapshot_does_not_clash_with_incoming_one() {
+        let mut harness = Harness::new(0, 6, None, true, false);
+        harness.take();
+        let log = harness.disk.synced.entries.clone();
+        let last = log[3].position();
+        let term = Term(5);
         let body = body_of(last);
         let meta = SnapshotMeta {
             last,
@@ -517,7 +538,7 @@ mod found {
         };
         let chunk = body.slice(..4);
         let piece = InstallSnapshot { meta, offset: 0, chunk, stream: 1, round: 1, your_epoch: Epoch(1) };
-        lone.receive(&said_by(n(2), term, Message::InstallSnapshot(piece)));
+        harness.receive(&envelope_from(n(2), term, Message::InstallSnapshot(piece)));
         let append = AppendEntries {
             prev: last,
             prev_chain: Some(log[3].chain),
@@ -528,16 +549,16 @@ mod found {
             your_epoch: Epoch(1),
             applied: None,
         };
-        lone.receive(&said_by(n(2), term, Message::AppendEntries(append)));
-        lone.act(Action::Apply);
-        assert!(lone.taken.is_some() && !lone.disk.queue.is_empty(), "the piece waits for the disk");
-        lone.act(Action::SnapshotTaken);
-        lone.sync(9);
-        assert_eq!(lone.disk.synced.snapshot.as_ref().map(|(meta, _)| meta.last), Some(last));
+        harness.receive(&envelope_from(n(2), term, Message::AppendEntries(append)));
+        harness.act(Action::Apply);
+        assert!(harness.taken.is_some() && !harness.disk.queue.is_empty(), "the chunk should be waiting for the disk");
+        harness.act(Action::SnapshotTaken);
+        harness.sync(9);
+        assert_eq!(harness.disk.synced.snapshot.as_ref().map(|(meta, _)| meta.last), Some(last));
     }
 
     #[test]
-    fn a_piece_beyond_all_bytes_has_words() {
+    fn chunk_at_maximum_offset_can_be_displayed() {
         let (meta, body) = crate::raft::tests::forge::snapshot(&[1, 1], 3);
         let piece = InstallSnapshot {
             meta,

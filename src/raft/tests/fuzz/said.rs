@@ -1,4 +1,4 @@
-//! What may happen to the core: everything that anybody could say, and now and then what an honest peer would.
+//! Proptest strategies for the fuzzer's inputs: arbitrary messages, mixed with plausible replies.
 
 use crate::raft::message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply, SnapshotOutcome,
@@ -13,32 +13,36 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::raft::tests::cores::log_of;
 
-/// Logs that other nodes could have; equal prefixes are equal histories.
+/// The entry terms of logs that other nodes might have. Logs with the same prefix of terms have
+/// identical entries in that prefix.
 pub(super) const SHAPES: [&[u64]; 4] =
     [&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 8, 8], &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], &[1, 1, 4, 4, 4, 7, 7], &[2, 2, 2, 9]];
 
-/// What happens to the core.
+/// One input to the core under test.
 #[derive(Clone, Debug)]
 pub(super) enum Action {
     Ticks(u64),
-    /// The disk answers so many of the writes that wait.
+    /// The disk completes this many pending writes.
     Sync(usize),
-    /// The machine answers.
+    /// The state machine applies the pending entries.
     Apply,
-    /// A snapshot that was asked for is in its file.
+    /// A requested snapshot finishes writing.
     SnapshotTaken,
     Propose(usize),
     Read,
-    /// A message; its term counts from the one of the core, unless there is none to add.
+    /// A message arrives. If an offset is given, the message's term is the core's term plus the
+    /// offset.
     Receive(Box<Envelope>, Option<u64>),
-    /// A peer answers one of the last messages of the core: as it should (0), the other way, or not quite.
-    Answer(usize, u8),
-    /// Somebody who leads the last term of a log sends the rest of it, and commits it.
+    /// A peer replies to the core's nth most recent message. The second field selects an acceptance
+    /// (0) or one of several negative or partial replies.
+    Reply(usize, u8),
+    /// A leader sends and commits the tail of a log. The fields are the index into `SHAPES`, the
+    /// previous entry's index, and the sender.
     Lead(usize, usize, u64),
-    /// A leader sends a whole snapshot.
+    /// A leader sends a complete snapshot.
     Snapshot(Box<SnapshotMeta>, u64),
-    /// The last message again.
-    Again,
+    /// The last message is delivered again.
+    Duplicate,
 }
 
 fn number() -> impl Strategy<Value = u64> {
@@ -69,13 +73,13 @@ fn digest() -> impl Strategy<Value = Digest> {
     prop_oneof![Just(Digest::default()), any::<u128>().prop_map(Digest)]
 }
 
-/// Part of a log that somebody could have, and sometimes that nobody could have.
+/// Generates an AppendEntries from one of the `SHAPES` logs, occasionally corrupted.
 fn append() -> BoxedStrategy<AppendEntries> {
-    let twist = prop_oneof![10 => Just(0_u8), 1 => 1..8_u8];
-    let log = (0..SHAPES.len(), 0..12_usize, 0..6_usize, twist, position());
+    let corruption = prop_oneof![10 => Just(0_u8), 1 => 1..8_u8];
+    let log = (0..SHAPES.len(), 0..12_usize, 0..6_usize, corruption, position());
     let rest = (small(), 0..4_u64, 0..6_u64, 0..3_u64, prop::option::weighted(0.1, (number(), digest())));
     (log, rest)
-        .prop_map(|((shape, prev, count, twist, odd), (commit, stream, round, your_epoch, applied))| {
+        .prop_map(|((shape, prev, count, corruption, odd), (commit, stream, round, your_epoch, applied))| {
             let log = log_of(SHAPES[shape]).entries;
             let prev = prev.min(log.len());
             let before = prev.checked_sub(1).map(|last| &log[last]);
@@ -91,7 +95,7 @@ fn append() -> BoxedStrategy<AppendEntries> {
             };
             let mut entries = append.entries.to_vec();
             let last = entries.len().saturating_sub(1);
-            match (twist, entries.get_mut(last)) {
+            match (corruption, entries.get_mut(last)) {
                 (1, _) => append.prev = odd,
                 (2, _) => append.prev_chain = Some(Digest(7)),
                 (3, _) => append.prev_chain = None,
@@ -99,8 +103,8 @@ fn append() -> BoxedStrategy<AppendEntries> {
                 (5, Some(entry)) => entry.command = Bytes::from_static(b"rot"),
                 (6, Some(entry)) => (entry.index, entry.term) = (odd.index, odd.term),
                 (7, Some(_)) => {
-                    // Well chained, and of another history.
-                    let before = last.checked_sub(1).map(|place| entries[place].chain);
+                    // Substitute a correctly chained entry with different content.
+                    let before = last.checked_sub(1).map(|position| entries[position].chain);
                     let before = before.or(append.prev_chain).unwrap_or_default();
                     let position = entries[last].position();
                     entries[last] = Entry::chained(before, position, EntryKind::NoOp, 5, Bytes::new());
@@ -118,19 +122,19 @@ pub(super) fn body_of(last: LogPosition) -> Bytes {
 
 fn snapshot_meta() -> BoxedStrategy<SnapshotMeta> {
     (position(), digest(), any::<bool>(), number(), prop::collection::vec(1..6_u64, 1..4))
-        .prop_map(|(last, chain, whole, size_bytes, voters)| {
+        .prop_map(|(last, chain, valid, size_bytes, voters)| {
             let body = body_of(last);
             SnapshotMeta {
                 last,
                 chain,
-                configuration: if whole {
+                configuration: if valid {
                     Configuration::first(3)
                 } else {
                     Configuration::new(voters.into_iter().map(NodeId))
                 },
                 proposed_at_us: size_bytes,
                 digest: Digest(xxh3_128(&body)),
-                size_bytes: if whole { body.len() as u64 } else { size_bytes },
+                size_bytes: if valid { body.len() as u64 } else { size_bytes },
                 checksum: Digest(xxh3_128(&body)),
             }
         })
@@ -193,11 +197,11 @@ fn message() -> BoxedStrategy<Message> {
     .boxed()
 }
 
-/// What a peer says to a message of the core.
-pub(super) fn answer_to(asked: &Envelope, how: u8) -> Option<Message> {
+/// Builds a peer's reply to a message from the core. `how` is 0 for an acceptance.
+pub(super) fn reply_to(request: &Envelope, how: u8) -> Option<Message> {
     let granted = how == 0;
-    Some(match &asked.message {
-        Message::PreVote { .. } => Message::PreVoteReply { campaign_term: asked.term, granted },
+    Some(match &request.message {
+        Message::PreVote { .. } => Message::PreVoteReply { campaign_term: request.term, granted },
         Message::RequestVote { .. } | Message::TransferVote { .. } => Message::RequestVoteReply { granted },
         Message::AppendEntries(append) => {
             let verified = append.prev.index.0 + append.entries.len() as u64;
@@ -207,8 +211,12 @@ pub(super) fn answer_to(asked: &Envelope, how: u8) -> Option<Message> {
                 2 => AppendOutcome::Rejected { prev: append.prev.index, hint: LogPosition::new(2, 1) },
                 _ => AppendOutcome::Accepted { match_index: Index(verified / 2) },
             };
-            let (stream, round) = (append.stream, append.round);
-            Message::AppendEntriesReply(AppendEntriesReply { stream, round, counted: how != 3, outcome })
+            Message::AppendEntriesReply(AppendEntriesReply {
+                stream: append.stream,
+                round: append.round,
+                counted: how != 3,
+                outcome,
+            })
         }
         Message::InstallSnapshot(piece) => {
             let next_offset = piece.offset + piece.chunk.len() as u64;
@@ -220,8 +228,13 @@ pub(super) fn answer_to(asked: &Envelope, how: u8) -> Option<Message> {
                 1 => SnapshotOutcome::Continue { next_offset: 0 },
                 _ => SnapshotOutcome::Installing,
             };
-            let (last, stream, round) = (piece.meta.last, piece.stream, piece.round);
-            Message::InstallSnapshotReply(InstallSnapshotReply { last, stream, round, counted: true, outcome })
+            Message::InstallSnapshotReply(InstallSnapshotReply {
+                last: piece.meta.last,
+                stream: piece.stream,
+                round: piece.round,
+                counted: true,
+                outcome,
+            })
         }
         Message::ReadIndex { ticket } => {
             Message::ReadIndexReply { ticket: *ticket, your_epoch: Epoch(1), index: Index(u64::from(how)) }
@@ -263,10 +276,10 @@ pub(super) fn action() -> BoxedStrategy<Action> {
         1 => Just(Action::Read),
         14 => (envelope(), prop::option::weighted(0.6, prop_oneof![4 => Just(0_u64), 1 => Just(1)]))
             .prop_map(|(envelope, above)| Action::Receive(Box::new(envelope), above)),
-        12 => (0..6_usize, prop_oneof![6 => Just(0_u8), 1 => 1..4_u8]).prop_map(|(which, how)| Action::Answer(which, how)),
+        12 => (0..6_usize, prop_oneof![6 => Just(0_u8), 1 => 1..4_u8]).prop_map(|(which, how)| Action::Reply(which, how)),
         2 => (0..SHAPES.len(), 0..8_usize, 2..4_u64).prop_map(|(shape, prev, from)| Action::Lead(shape, prev, from)),
         1 => (snapshot_meta(), 0..2_u64).prop_map(|(meta, above)| Action::Snapshot(Box::new(meta), above)),
-        1 => Just(Action::Again),
+        1 => Just(Action::Duplicate),
     ]
     .boxed()
 }
