@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::message::SnapshotMeta;
 use super::types::{Digest, Ticks};
 
-/// A snapshot that is being sent to a follower.
+/// The leader's state for sending a snapshot to one follower.
 #[derive(Clone, Debug)]
 pub(super) struct Sending {
     pub(super) meta: SnapshotMeta,

@@ -173,7 +173,7 @@ pub enum EventKind {
     BecameLeader,
     /// Became a follower, or follows another leader.
     BecameFollower {
-        /// The leader, if it is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
     /// Stopped leading or campaigning.

@@ -219,7 +219,7 @@ pub enum Input {
     },
     /// The entry version supported by each connected peer. Only the leader uses this.
     Versions(BTreeMap<NodeId, u16>),
-    /// The disk has made this write, and all before it, durable.
+    /// The given write and all earlier writes are durable.
     Persisted(SyncPoint),
     /// The state machine has applied entries. Lists each entry's index and the resulting state
     /// digest, in order.
@@ -273,7 +273,7 @@ pub struct Persist {
     pub entries: Batch,
     /// A snapshot to record as the newest.
     pub snapshot: Option<PersistSnapshot>,
-    /// Last entry to remove from the start of the log; the snapshot covers it.
+    /// The last entry to remove from the start of the log. A snapshot must cover the entry.
     pub compact_to: Option<Base>,
     /// Chunks of a snapshot from the leader, to write to the snapshot file in order. They need not
     /// survive a crash until the snapshot is recorded.
@@ -314,7 +314,7 @@ pub enum Outcome {
     Appended(LogPosition),
     /// This node is not the leader, so nothing was appended.
     NotLeader {
-        /// The leader, if it is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
     /// The membership change was rejected.
@@ -335,7 +335,7 @@ pub enum Outcome {
     ReadReady(Index),
     /// No leader has confirmed the read. The client can retry.
     ReadAborted {
-        /// The leader, if it is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
     /// The result of a leadership transfer: the new leader, or an error.

@@ -14,7 +14,7 @@ use super::{Progress, Raft, RoleState};
 pub enum Role {
     /// Answers leaders and candidates, and copies the leader's log.
     Follower,
-    /// Asks whether it could win an election.
+    /// Runs a pre-vote to find out whether the node could win an election.
     PreCandidate,
     /// Asks for votes in a new term.
     Candidate,

@@ -29,7 +29,7 @@ pub enum TransferError {
     /// This node is not the leader.
     #[error("this node is not the leader")]
     NotLeader {
-        /// The leader, if it is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
     /// The target is already the leader.

@@ -202,7 +202,7 @@ fn t22_partial_partition_elects_well_connected_node() {
 fn t22_bridge_node_replaces_leader_without_quorum() {
     let mut cores = Cores::new(5);
     cores.elect(n(1));
-    // Only n3 sees both sides.
+    // Only n3 can reach both sides of the partition.
     let leader = run_with_links(&mut cores, &[(1, 3), (2, 3), (3, 4), (3, 5)]);
     assert_eq!(leader, Some(n(3)));
     assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::LostQuorum }));
@@ -234,7 +234,7 @@ fn t23_leader_without_quorum_stops_sending() {
     cores.isolate(n(1));
     cores.tick(n(1), 29);
     assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::LostQuorum }));
-    assert!(cores.reply(n(1), read).is_some(), "the read should be aborted");
+    assert!(cores.answer(n(1), read).is_some(), "the read should be aborted");
     cores.heal();
     cores.wire.clear();
     cores.tick(n(1), 14);

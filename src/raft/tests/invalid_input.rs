@@ -223,7 +223,8 @@ fn disputing_follower_does_not_become_leader() {
     }
 }
 
-/// Rounds restart in every term, so a round of an old term could confirm a read of a new one.
+/// Heartbeat rounds restart in every term, so echoing an old term's round could wrongly confirm a
+/// read in the new term.
 #[test]
 fn reply_to_stale_leader_confirms_no_round() {
     let mut cores = three(&[1]);

@@ -43,7 +43,7 @@ fn t69_transfer_goes_to_named_or_best_follower() {
         assert!(cores.raft(winner).is_leader(), "the transfer should not need a tick");
         assert_eq!(cores.status(winner).hard_state.current_term, term.next());
         assert_eq!(transferred(&cores, n(1), ticket), Some(Ok(winner)));
-        assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { error: StepDownReason::HandedOver }));
+        assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::HandedOver }));
     }
 }
 
@@ -220,7 +220,7 @@ fn t71_timeout_now_checks_leader_term_and_log() {
     let campaigns = |from: u64, term: u64, last: LogPosition| {
         let mut cores = led(3);
         cores.inject(n(from), n(2), term, Message::TimeoutNow { last });
-        let not_ready = |event: &EventKind| matches!(event, EventKind::Ignored { error: IgnoreReason::NotReady, .. });
+        let not_ready = |event: &EventKind| matches!(event, EventKind::Ignored { why: IgnoreReason::NotReady, .. });
         let is_candidate = cores.status(n(2)).role == Role::Candidate;
         assert!(is_candidate || term == 0 || cores.node(n(2)).events.iter().any(not_ready));
         is_candidate
