@@ -1,11 +1,10 @@
-//! Bytes ↔ values: the only file that names bincode. Bytes ↔ text: base64, for formats that are text.
-//! The hash of several byte strings. What is wrong with a line of JSON, in words.
+//! Binary serialization, plus small helpers for base64, hashing and JSON errors.
 //!
-//! One format everywhere: little endian, variable-length integers, no trailing bytes, a limit on every call. It does not
-//! describe itself, so everything that is stored or sent has its own version in front.
+//! This is the only module that uses bincode directly. The format is always little endian with
+//! variable-length integers, no trailing bytes and a size limit. It isn't self-describing, so
+//! everything that is stored or sent needs its own version prefix.
 //!
-//! Kept true: decoding never allocates more than its limit and never panics on any input.
-//! Not here: checksums and frames (`storage/`, `transport/`).
+//! Decoding never panics and never allocates more than the limit, whatever the input.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -40,22 +39,23 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     options().serialize(value).map_err(CodecError::Encode)
 }
 
-/// Replaces `bytes` by `head` and the value, with one allocation at most.
+/// Overwrites `bytes` with `head` followed by the encoded value, allocating at most once.
 pub fn encode_behind<T: Serialize>(head: &[u8], value: &T, bytes: &mut Vec<u8>) -> Result<(), CodecError> {
     let size = options().serialized_size(value).map_err(CodecError::Encode)?;
     bytes.clear();
     bytes.reserve_exact(head.len() + size as usize);
     bytes.extend_from_slice(head);
-    // The limit was checked with the size.
+    // `serialized_size` has already enforced the limit.
     options().with_no_limit().serialize_into(bytes, value).map_err(CodecError::Encode)
 }
 
-/// For `serialize_with`: by itself, serde writes a slice byte by byte.
+/// Serializes a slice as a byte string, for `serialize_with`. By default, serde serializes slices
+/// one byte at a time.
 pub(crate) fn byte_string<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }
 
-/// The xxh3-128 of these bytes, one part after the other.
+/// Returns the xxh3-128 of the concatenation of `parts`.
 #[must_use]
 #[inline]
 pub fn hash_of_parts(parts: &[&[u8]]) -> u128 {
@@ -90,14 +90,15 @@ pub fn decode_next<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, CodecErr
     options().deserialize_from(bytes).map_err(|source| CodecError::Decode { bytes: length, source })
 }
 
-/// Largest integer up to which a double holds every one. In JSON, larger ones are written as text.
+/// The limit up to which an `f64` represents every integer. Larger integers go into JSON as
+/// strings.
 pub const EXACT_MAX: u64 = 1 << 53;
 
-/// Why a line is no JSON object, in words for people: a parser's are for programmers.
+/// Returns a user-friendly explanation of why a line couldn't be parsed as a JSON object.
 #[must_use]
 pub fn no_object(error: &serde_json::Error) -> String {
     match error.classify() {
-        // It was read to its end, and is a list or a number.
+        // The line is valid JSON of another type, such as an array or a number.
         serde_json::error::Category::Data => "not a JSON object".to_owned(),
         _ => format!("invalid JSON at column {}", error.column()),
     }
@@ -109,7 +110,7 @@ pub fn base64(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-/// Decodes base64 with padding; `None` for anything else.
+/// Decodes base64 with padding, or returns `None` if the text is invalid.
 #[must_use]
 pub fn from_base64(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()

@@ -1,8 +1,8 @@
-//! Small files that survive a crash whole.
+//! Crash-safe file operations and related path helpers.
 //!
-//! Kept true: when a function returns `Ok`, its file is on disk under its name; a reader, or a crash, never finds half of
-//! one; a symbolic link at the path is never written through.
-//! Not here: the files of a node's store, whose disk can be simulated (`storage/files.rs`).
+//! A file that is created, replaced or published here is durable when the function returns `Ok`,
+//! and a symbolic link at its path is never written through. Replacing and publishing are atomic. A
+//! node's store uses `storage::files` instead, so that its disk can be simulated.
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
@@ -13,17 +13,17 @@ use std::time::{Duration, Instant};
 
 use tempfile::NamedTempFile;
 
-/// How long a lock is tried for.
-const LOCKED_FOR: Duration = Duration::from_millis(500);
+/// How long to keep retrying a file lock.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Locks a file, which marks a folder as in use. A process that is just being started may hold the lock of a node that has ended,
-/// so it is tried again for a moment.
+/// Locks a file to mark its directory as in use. Retries briefly, because a child process that is
+/// being spawned may still hold the inherited lock of a node that has stopped.
 pub fn lock(file: &File) -> Result<(), TryLockError> {
-    let until = Instant::now() + LOCKED_FOR;
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match file.try_lock() {
-            Err(TryLockError::WouldBlock) if Instant::now() < until => std::thread::sleep(LOCKED_FOR / 50),
-            done => return done,
+            Err(TryLockError::WouldBlock) if Instant::now() < deadline => std::thread::sleep(LOCK_TIMEOUT / 50),
+            result => return result,
         }
     }
 }
@@ -31,7 +31,7 @@ pub fn lock(file: &File) -> Result<(), TryLockError> {
 /// Mode of a file that only its owner may read and write.
 pub const PRIVATE: u32 = 0o600;
 
-/// Writes `bytes` to a new file; fails with `AlreadyExists` when something has that name.
+/// Writes `bytes` to a new file. Fails with `AlreadyExists` if the path exists.
 pub fn create(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
     file.write_all(bytes)?;
@@ -39,19 +39,18 @@ pub fn create(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     sync_dir(parent(path))
 }
 
-/// Writes `bytes` to a file, in place of what has that name: first under another name, then renamed. Two writers at once
-/// do not mix; the last one wins.
+/// Atomically replaces the file at `path` with `bytes`. With concurrent writers, the last one wins.
 pub fn replace(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     let mut new = NewFile::new(path, mode)?;
     new.write_all(bytes)?;
     new.publish(true)
 }
 
-/// A temporary file is named after its final name, followed by this many random characters and this suffix.
+/// A temporary file's name is the final name, this many random characters, and [`PARTIAL`].
 const RANDOM_BYTES: usize = 6;
 const PARTIAL: &str = ".raft-tui-partial";
 
-/// A file that is written piece by piece, and gets its name when it is complete. If it is dropped before, nothing is left.
+/// A temporary file that is moved to its final path once complete, or deleted if dropped first.
 #[derive(Debug)]
 pub struct NewFile {
     file: NamedTempFile,
@@ -59,7 +58,7 @@ pub struct NewFile {
 }
 
 impl NewFile {
-    /// Begins a file that will have the name `path`.
+    /// Creates a temporary file that will be published at `path`.
     pub fn new(path: &Path, mode: u32) -> io::Result<Self> {
         let file = tempfile::Builder::new()
             .prefix(path.file_name().unwrap_or_default())
@@ -71,12 +70,13 @@ impl NewFile {
             .map_err(|error| {
                 io::Error::new(error.kind(), error.to_string().split(" at path ").next().unwrap_or_default())
             })?;
-        // The lock shows that its writer is alive. Not every file system has locks.
+        // The lock shows that the writer is alive. Ignore errors, as some file systems lack locks.
         let _ = file.as_file().try_lock();
         Ok(Self { file, path: path.to_owned() })
     }
 
-    /// Deletes the partial files that killed writers of `path` have left. What cannot be deleted only costs space.
+    /// Deletes temporary files for `path` whose writers were killed. Errors are ignored, since
+    /// leftovers only waste space.
     pub fn remove_abandoned(path: &Path) {
         let prefix = path.file_name().unwrap_or_default().as_encoded_bytes();
         for entry in fs::read_dir(parent(path)).into_iter().flatten().flatten() {
@@ -90,17 +90,18 @@ impl NewFile {
         }
     }
 
-    /// The unpublished file, for reading what was written.
+    /// Returns the temporary file, so that its contents can be read back.
     #[must_use]
     pub fn as_file(&self) -> &File {
         self.file.as_file()
     }
 
-    /// Syncs it and gives it its name. Unless it `replaces` what has that name, it fails with `AlreadyExists` then.
-    pub fn publish(self, replaces: bool) -> io::Result<()> {
+    /// Syncs the file and moves it to its final path. Fails with `AlreadyExists` if the path exists
+    /// and `overwrite` is false.
+    pub fn publish(self, overwrite: bool) -> io::Result<()> {
         let Self { file, path } = self;
         file.as_file().sync_all()?;
-        if replaces {
+        if overwrite {
             file.persist(&path)?
         } else {
             file.persist_noclobber(&path)?
@@ -119,7 +120,8 @@ impl io::Write for NewFile {
     }
 }
 
-/// Renames a log file to `PATH.1`, that one to `PATH.2` and so on, keeping `kept` of them. Returns a new, empty file at `path`.
+/// Rotates a log file to `PATH.1`, `PATH.1` to `PATH.2` and so on, keeping `kept` old files.
+/// Returns a new, empty file at `path`.
 pub fn rotate(path: &Path, kept: u32) -> io::Result<File> {
     let numbered = |number: u32| path.with_added_extension(number.to_string());
     for number in (1..kept).rev().filter(|number| numbered(*number).exists()) {
@@ -129,14 +131,15 @@ pub fn rotate(path: &Path, kept: u32) -> io::Result<File> {
     OpenOptions::new().append(true).create_new(true).mode(PRIVATE).open(path)
 }
 
-/// Where files go that nobody keeps. An empty `TMPDIR` is none, and not the folder in which the program was started.
+/// Returns the directory for temporary files. An empty `TMPDIR` means `/tmp`, not the working
+/// directory.
 #[must_use]
 pub fn temporary() -> PathBuf {
-    let folder = std::env::temp_dir();
-    if folder.as_os_str().is_empty() { PathBuf::from("/tmp") } else { folder }
+    let dir = std::env::temp_dir();
+    if dir.as_os_str().is_empty() { PathBuf::from("/tmp") } else { dir }
 }
 
-/// Makes the names in a folder durable: files that were created, renamed or removed there.
+/// Makes the creation, renaming and removal of a directory's entries durable.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
@@ -161,17 +164,18 @@ pub fn check_directory(path: &Path) -> io::Result<()> {
 #[must_use]
 pub fn link_target(path: &Path) -> PathBuf {
     let follow = |path: &PathBuf| Some(parent(path).join(fs::read_link(path).ok()?));
-    // The bound ends a loop of links.
+    // Limit the depth in case the links form a cycle.
     std::iter::successors(Some(path.to_owned()), follow).take(40).last().unwrap_or_default()
 }
 
-/// Whether a file system, a file manager or an archiver puts this name into directories, whoever owns them.
+/// Returns whether a file system, file manager or archiver may create this name in any directory.
 #[must_use]
 pub fn is_of_file_system(name: &OsStr) -> bool {
     is_litter(name) || ["lost+found", ".snapshot", ".zfs"].iter().any(|known| name == *known)
 }
 
-/// Whether this is the name of a file that a file manager, an archiver or NFS leaves behind, and that is safe to delete.
+/// Returns whether this is a junk file from a file manager, an archiver or NFS, which is safe to
+/// delete.
 #[must_use]
 pub fn is_litter(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
@@ -179,7 +183,7 @@ pub fn is_litter(name: &OsStr) -> bool {
         || ["._", ".nfs", ".fuse_hidden"].iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// The folder that `path` is in.
+/// Returns the directory that contains `path`, or `.` for a bare file name.
 #[must_use]
 pub fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))

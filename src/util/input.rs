@@ -27,11 +27,12 @@ pub const SETTINGS: InputLimit = InputLimit { name: "settings, theme, drill or s
 pub const CREDENTIALS: InputLimit = InputLimit { name: "certificate, key, token or password file", bytes: 4 << 20 };
 pub const SCRIPT: InputLimit = InputLimit { name: "script", bytes: 64 << 20 };
 pub const RECORDING: InputLimit = InputLimit { name: "recording", bytes: 1 << 30 };
-/// Enough for the largest key and value with every byte escaped.
+/// The limit for a command line, which fits the largest key and value with every byte escaped.
 pub const COMMAND_LINE: InputLimit = InputLimit { name: "line of commands", bytes: 1 << 20 };
 pub const TRACE_LINE: InputLimit = InputLimit { name: "trace line", bytes: 16 << 20 };
 
-/// How much of an overlong line is skipped in search of the next one. An endless line ends the input.
+/// The maximum number of bytes to skip after an overlong line. If no newline is found by then, the
+/// input is treated as ended.
 pub const SKIP_BYTES_MAX: u64 = 64 << 20;
 
 impl InputLimit {
@@ -40,12 +41,12 @@ impl InputLimit {
         if bytes <= self.bytes {
             return Ok(());
         }
-        let why = format!("it is larger than {}, the limit for a {}", exact_size(self.bytes), self.name);
-        Err(io::Error::new(io::ErrorKind::FileTooLarge, why))
+        let message = format!("it is larger than {}, the limit for a {}", exact_size(self.bytes), self.name);
+        Err(io::Error::new(io::ErrorKind::FileTooLarge, message))
     }
 }
 
-/// Whether a path stands for standard input or output.
+/// Returns whether `path` is `-`, which means standard input or output.
 #[must_use]
 pub fn is_stdio(path: &Path) -> bool {
     path.as_os_str() == "-"
@@ -95,8 +96,8 @@ pub fn read_text(path: &Path, limit: InputLimit) -> io::Result<String> {
     into_text(read(path, limit)?)
 }
 
-/// The function that decodes a code unit, if `bytes` start with a byte order mark of UTF-16 or
-/// with two ASCII characters in that encoding.
+/// Returns a UTF-16 code unit decoder if `bytes` starts with a UTF-16 byte order mark or with two
+/// ASCII characters in that encoding.
 fn utf16_decoder(bytes: &[u8]) -> Option<fn([u8; 2]) -> u16> {
     match bytes {
         [0xff, 0xfe, ..] | [1..0x80, 0, 1..0x80, 0, ..] => Some(u16::from_le_bytes),
@@ -105,8 +106,8 @@ fn utf16_decoder(bytes: &[u8]) -> Option<fn([u8; 2]) -> u16> {
     }
 }
 
-/// Undoes what editors and shells do to text: UTF-16, a byte order mark, and carriage returns
-/// instead of line feeds.
+/// Normalizes text saved by various editors and shells: converts UTF-16 to UTF-8, strips a byte
+/// order mark, and converts CR-only line endings to LF.
 #[must_use]
 pub fn normalize(mut bytes: Vec<u8>) -> Vec<u8> {
     if let (Some(decode), (units, [])) = (utf16_decoder(&bytes), bytes.as_chunks())
@@ -123,8 +124,8 @@ pub fn normalize(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-fn invalid(why: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why.into())
+fn invalid(message: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message.into())
 }
 
 /// Converts the content of a file to text, or names the first line that is not UTF-8.

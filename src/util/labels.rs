@@ -1,22 +1,23 @@
-//! The names of members of other Raft implementations.
+//! Display names for the members of other Raft implementations.
 //!
-//! The console identifies every member by a `NodeId`, which prints as `n3`. Other engines have names of their own, such as
-//! `cp-1`. Such a member gets an id with [`LABELED`] set, and its name is interned here, so that the id prints as that name
-//! in every table, message and JSON document. Ids contain a hash of the member's identity, so one table serves all clusters
-//! and recordings that a process opens.
+//! The console identifies every member by a `NodeId`, which prints as `n3`. Other engines have
+//! their own names, such as `cp-1`. Such a member gets an ID with [`LABELED`] set, and its name is
+//! interned here, so that the ID prints as that name in every table, message and JSON document. IDs
+//! contain a hash of the member's identity, so one table serves all clusters and recordings that a
+//! process opens.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// The bit that marks an id that may have a name.
+/// The bit that is set in node IDs that may have a display name.
 pub const LABELED: u64 = 1 << 63;
 
-/// Limits memory if a server reports ever new members. Further ids print as numbers.
+/// Bounds memory use if a server keeps reporting new members. Further IDs print as numbers.
 const LABELS_MAX: usize = 1 << 16;
 
 static LABELS: RwLock<BTreeMap<u64, Arc<str>>> = RwLock::new(BTreeMap::new());
 
-/// Sets or changes the name of an id. The caller has sanitized the name.
+/// Sets or changes the display name of an ID. The caller must sanitize the name.
 pub fn set(id: u64, name: &str) {
     if id & LABELED == 0 || get(id).is_some_and(|known| &*known == name) {
         return;
@@ -27,7 +28,7 @@ pub fn set(id: u64, name: &str) {
     }
 }
 
-/// The name of an id, if it has one.
+/// Returns the display name of an ID, if it has one.
 #[must_use]
 pub fn get(id: u64) -> Option<Arc<str>> {
     if id & LABELED == 0 {
@@ -36,7 +37,8 @@ pub fn get(id: u64) -> Option<Arc<str>> {
     LABELS.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
 }
 
-/// The id that has this name. Of a replaced member and its successor, that is the later one.
+/// Returns the ID with this name. If a member was replaced under the same name, returns the higher
+/// ID, which is the successor's.
 #[must_use]
 pub fn find(name: &str) -> Option<u64> {
     LABELS
@@ -47,7 +49,7 @@ pub fn find(name: &str) -> Option<u64> {
         .map(|(id, _)| *id)
 }
 
-/// Forgets all names, so that those of a cluster that was left cannot be mistaken for those of the next.
+/// Clears all names, so that members of the previous cluster aren't confused with the next one's.
 pub fn clear() {
     LABELS.write().unwrap_or_else(PoisonError::into_inner).clear();
 }

@@ -1,17 +1,16 @@
-//! A museum of bugs: deliberately broken variants, chosen by name at run time (cargo feature `mutants`).
+//! Deliberate bugs that can be enabled by name at run time (cargo feature `mutants`).
 //!
-//! Each stands at its place in the source, behind the right line: `mutant!(name, right, broken)`. Without the feature
-//! [`on`] is a constant, so only the right line is left in the program. `sim/mutants.rs` says what each variant breaks
-//! and which property must find it.
+//! Each mutant is written next to the correct code, as `mutant!(name, correct, broken)`. Without
+//! the feature, [`on`] is constant and only the correct code is compiled in. The
+//! simulator's mutant catalog lists what each one breaks and which property must detect it.
 //!
-//! Kept true: at most one variant is chosen at a time, and none by default.
-//! Not here: running them (`cli/sim.rs`).
+//! At most one mutant is enabled at a time, and none by default.
 
 #[cfg(feature = "mutants")]
 mod chosen {
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    /// Names a variant in the environment.
+    /// The environment variable that selects a mutant.
     pub const VARIANT: &str = "RAFT_TUI_VARIANT";
 
     static CHOSEN: AtomicU64 = AtomicU64::new(0);
@@ -21,7 +20,7 @@ mod chosen {
         (xxhash_rust::xxh3::xxh3_64(name.as_bytes()) << 8) | u64::from(name.len() as u8)
     }
 
-    /// Whether this variant is chosen.
+    /// Returns whether the named mutant is enabled.
     #[must_use]
     pub fn on(name: &str) -> bool {
         let chosen = CHOSEN.load(Ordering::Relaxed);
@@ -29,12 +28,13 @@ mod chosen {
         chosen as u8 == name.len() as u8 && chosen == key(name)
     }
 
-    /// Chooses one for the whole process, or none.
+    /// Enables one mutant for the whole process, or disables all with `None`.
     pub fn choose(name: Option<&str>) {
         CHOSEN.store(name.map_or(0, key), Ordering::Relaxed);
     }
 
-    /// Chooses the one that the environment names, if it does: so it is the same in all processes of a cluster.
+    /// Enables the mutant named in the environment, if any, so that all processes of a cluster
+    /// agree.
     pub fn choose_by_environment() {
         if let Ok(name) = std::env::var(VARIANT) {
             choose(Some(&name));
@@ -45,24 +45,25 @@ mod chosen {
 #[cfg(feature = "mutants")]
 pub use chosen::{VARIANT, choose, choose_by_environment, on};
 
-/// Whether this variant is chosen: never, without the feature.
+/// Always returns `false`, because mutants are compiled out without the `mutants` feature.
 #[cfg(not(feature = "mutants"))]
 #[must_use]
 pub const fn on(_name: &str) -> bool {
     false
 }
 
-/// The right expression, and after it what the variant of this name does instead.
+/// Evaluates the correct expression, or the broken one if the named mutant is enabled.
 ///
-/// Without a third argument the variant leaves the statement out. With `()` as the right one it does something more.
+/// Without a third argument, the mutant skips the statement. If the correct expression is `()`, the
+/// mutant adds a statement.
 macro_rules! mutant {
-    ($name:literal, $right:expr $(,)?) => {
+    ($name:literal, $correct:expr $(,)?) => {
         if !$crate::util::mutants::on($name) {
-            $right;
+            $correct;
         }
     };
-    ($name:literal, $right:expr, $broken:expr $(,)?) => {
-        if $crate::util::mutants::on($name) { $broken } else { $right }
+    ($name:literal, $correct:expr, $broken:expr $(,)?) => {
+        if $crate::util::mutants::on($name) { $broken } else { $correct }
     };
 }
 pub(crate) use mutant;

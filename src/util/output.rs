@@ -7,13 +7,14 @@ use std::path::Path;
 
 use super::input::is_stdio;
 
-/// Whether a destination is standard output, a pipe or a device, which must not be replaced by a file.
+/// Returns whether `path` is standard output, a pipe or a device, which must not be replaced by a
+/// regular file.
 #[must_use]
 pub fn is_stream(path: &Path) -> bool {
     is_stdout(path) || path.metadata().is_ok_and(|meta| !meta.is_file() && !meta.is_dir())
 }
 
-/// Whether a destination is standard output.
+/// Returns whether `path` refers to standard output.
 #[must_use]
 pub fn is_stdout(path: &Path) -> bool {
     is_stdio(path) || path == Path::new("/dev/stdout")

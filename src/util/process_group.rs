@@ -6,11 +6,11 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-/// Waits for the end of its input, which the kernel closes when this process dies, and then kills its group. It ignores the
-/// SIGHUP that an orphaned group gets if one of its processes is stopped.
+/// A shell script that kills its process group once its input closes, which happens when this
+/// process dies. It ignores the SIGHUP that an orphaned group gets if a member is stopped.
 const WATCHDOG: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
 
-/// Dropping it kills every process in the group.
+/// A process group whose members are all killed when this value is dropped.
 #[derive(Debug)]
 pub struct ProcessGroup(Child);
 
@@ -21,7 +21,7 @@ impl ProcessGroup {
         watchdog.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(Self)
     }
 
-    /// The argument for `Command::process_group`.
+    /// Returns the group ID to pass to `Command::process_group`.
     #[must_use]
     pub fn id(&self) -> i32 {
         self.0.id().cast_signed()
@@ -30,7 +30,7 @@ impl ProcessGroup {
 
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
-        // Both fail only if the processes are gone already.
+        // These calls fail only if the processes have already exited.
         let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
         let _ = self.0.wait();
     }

@@ -1,18 +1,17 @@
-//! A sorted map for keys that mostly come and go in rising order: tickets, indexes, numbers of requests.
+//! A sorted map for keys that are mostly inserted and removed in ascending order, such as tickets,
+//! log indexes and request numbers.
 //!
-//! Each request passes through several such maps. A B-tree searches, shifts and allocates for it each time; this is a queue, in
-//! which the newest and the oldest key cost one comparison. Any other key costs a search, and adding or removing it moves
-//! the shorter side of the queue. So it is only for maps that are bounded by some thousand entries.
-//!
-//! Kept true: it behaves as a `BTreeMap` does, and is encoded as one.
-//! Not here: what is kept in it.
+//! Each request passes through several such maps, and a B-tree would search, shift and allocate
+//! every time. This map is a deque, so accessing the oldest or newest key takes one comparison. Any
+//! other key needs a search, and inserting or removing it shifts the shorter side of the deque, so
+//! only use this for maps of at most a few thousand entries.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The map. Its methods are those of `BTreeMap`.
+/// A deque-backed sorted map that behaves and serializes like a `BTreeMap`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QueueMap<K, V>(VecDeque<(K, V)>);
 
@@ -31,8 +30,8 @@ impl<K: Ord + Copy, V> QueueMap<K, V> {
         self.0.is_empty()
     }
 
-    /// Where the key is, or where it belongs.
-    fn place(&self, key: K) -> Result<usize, usize> {
+    /// Returns the position of `key`, or the position at which it would be inserted.
+    fn position(&self, key: K) -> Result<usize, usize> {
         match (self.0.front(), self.0.back()) {
             (_, Some((last, _))) if key > *last => Err(self.0.len()),
             (_, Some((last, _))) if key == *last => Ok(self.0.len() - 1),
@@ -41,52 +40,58 @@ impl<K: Ord + Copy, V> QueueMap<K, V> {
         }
     }
 
-    /// The same by a search from the end, in growing steps: where many old keys are kept, it is new ones that are looked for.
+    /// Like `position`, but gallops backwards from the end, since lookups are usually for recent
+    /// keys.
     fn search(&self, key: K) -> Result<usize, usize> {
-        let (mut low, mut high, mut step) = (0, self.0.len(), 4);
+        let mut low = 0;
+        let mut high = self.0.len();
+        let mut step = 4;
         while low < high {
-            let place = high.saturating_sub(step).max(low.midpoint(high));
-            match self.0[place].0.cmp(&key) {
-                Ordering::Equal => return Ok(place),
-                Ordering::Less => low = place + 1,
-                Ordering::Greater => (high, step) = (place, step.saturating_mul(4)),
+            let position = high.saturating_sub(step).max(low.midpoint(high));
+            match self.0[position].0.cmp(&key) {
+                Ordering::Equal => return Ok(position),
+                Ordering::Less => low = position + 1,
+                Ordering::Greater => {
+                    high = position;
+                    step = step.saturating_mul(4);
+                }
             }
         }
         Err(low)
     }
 
     pub(crate) fn get(&self, key: K) -> Option<&V> {
-        self.place(key).ok().map(|place| &self.0[place].1)
+        self.position(key).ok().map(|position| &self.0[position].1)
     }
 
     pub(crate) fn get_mut(&mut self, key: K) -> Option<&mut V> {
-        self.place(key).ok().map(|place| &mut self.0[place].1)
+        self.position(key).ok().map(|position| &mut self.0[position].1)
     }
 
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
-        match self.place(key) {
-            Ok(place) => return Some(std::mem::replace(&mut self.0[place].1, value)),
-            Err(place) if place == self.0.len() => self.0.push_back((key, value)),
-            Err(place) => self.0.insert(place, (key, value)),
+        match self.position(key) {
+            Ok(position) => return Some(std::mem::replace(&mut self.0[position].1, value)),
+            Err(position) if position == self.0.len() => self.0.push_back((key, value)),
+            Err(position) => self.0.insert(position, (key, value)),
         }
         None
     }
 
     pub(crate) fn remove(&mut self, key: K) -> Option<V> {
-        let place = self.place(key).ok()?;
-        if place == 0 { self.0.pop_front() } else { self.0.remove(place) }.map(|(_, value)| value)
+        let position = self.position(key).ok()?;
+        if position == 0 { self.0.pop_front() } else { self.0.remove(position) }.map(|(_, value)| value)
     }
 
-    /// Removes the entry with the lowest key, if `is_due` says so.
-    pub(crate) fn pop_first_if(&mut self, is_due: impl FnOnce(K, &V) -> bool) -> Option<(K, V)> {
-        self.0.pop_front_if(|(key, value)| is_due(*key, value))
+    /// Removes and returns the entry with the lowest key if `predicate` returns `true` for it.
+    pub(crate) fn pop_first_if(&mut self, predicate: impl FnOnce(K, &V) -> bool) -> Option<(K, V)> {
+        self.0.pop_front_if(|(key, value)| predicate(*key, value))
     }
 
-    pub(crate) fn retain(&mut self, mut keeps: impl FnMut(&V) -> bool) {
-        self.0.retain(|(_, value)| keeps(value));
+    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&V) -> bool) {
+        self.0.retain(|(_, value)| keep(value));
     }
 
-    /// Gives back room, if most of it is not used any more.
+    /// Releases spare capacity if most of it is unused.
     pub(crate) fn shrink(&mut self) {
         let needed = self.0.len().max(8);
         if self.0.capacity() > 8 * needed {
@@ -98,9 +103,9 @@ impl<K: Ord + Copy, V> QueueMap<K, V> {
         self.0.iter().map(|(key, value)| (*key, value))
     }
 
-    /// The entries with keys up to and including `last`.
+    /// Iterates over the entries with keys up to and including `last`.
     pub(crate) fn up_to(&self, last: K) -> impl DoubleEndedIterator<Item = (K, &V)> {
-        let end = self.place(last).map_or_else(|place| place, |place| place + 1);
+        let end = self.position(last).map_or_else(|position| position, |position| position + 1);
         self.0.range(..end).map(|(key, value)| (*key, value))
     }
 }
@@ -127,8 +132,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_behaves_as_a_b_tree(steps in prop::collection::vec((0..4_u8, 0..24_u8, any::<u8>()), 0..200)) {
-            let (mut ours, mut tree) = (QueueMap::default(), BTreeMap::new());
+        fn matches_btree_map(steps in prop::collection::vec((0..4_u8, 0..24_u8, any::<u8>()), 0..200)) {
+            let mut ours = QueueMap::default();
+            let mut tree = BTreeMap::new();
             for (step, key, value) in steps {
                 match step {
                     0 | 1 => prop_assert_eq!(ours.insert(key, value), tree.insert(key, value)),
@@ -142,8 +148,8 @@ mod tests {
                 prop_assert_eq!(ours.get(other), tree.get(&other));
                 prop_assert!(ours.up_to(other).eq(tree.range(..=other).map(|(key, value)| (*key, value))));
             }
-            let bytes = crate::util::codec::encode(&tree).expect("it is small");
-            prop_assert_eq!(&crate::util::codec::encode(&ours).expect("it is small"), &bytes);
+            let bytes = crate::util::codec::encode(&tree).unwrap();
+            prop_assert_eq!(&crate::util::codec::encode(&ours).unwrap(), &bytes);
             prop_assert_eq!(crate::util::codec::decode(&bytes).ok(), Some(ours));
         }
     }

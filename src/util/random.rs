@@ -1,14 +1,13 @@
-//! Random bytes from the operating system, for ids, nonces and secrets.
+//! Cryptographically secure random bytes from the operating system, for IDs, nonces and secrets.
 //!
-//! Kept true: nobody can guess them, even from others that were drawn before.
-//! Not here: the random streams of elections, faults and simulations, which replay from a seed (`raft/rng.rs`).
+//! Elections, faults and simulations use the seeded `raft::rng` instead, so that they can replay.
 
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-/// `N` random bytes.
+/// Returns `N` random bytes.
 ///
 /// # Panics
-/// When the operating system has no randomness to give: no id would be unique and no secret safe.
+/// Panics if the operating system provides no randomness, since IDs and secrets would be unsafe.
 #[must_use]
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
@@ -16,10 +15,10 @@ pub fn bytes<const N: usize>() -> [u8; N] {
     bytes
 }
 
-/// A random 128-bit number: for a store, a session, a connection. Two are never equal in practice.
+/// Returns a random 128-bit ID for a store, session or connection. Collisions are negligible.
 ///
 /// # Panics
-/// As [`bytes`].
+/// Panics under the same condition as [`bytes`].
 #[must_use]
 pub fn id() -> u128 {
     u128::from_le_bytes(bytes())

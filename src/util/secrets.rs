@@ -1,12 +1,12 @@
-//! Files that hold secrets: tokens and private keys. They are used only where nobody else could read or change them.
+//! Opens token and private key files, rejecting any that other users could read or modify.
 //!
-//! A file belongs to its user or to root and has mode 0600 or less. Its group may read it too if nobody but root may
-//! write it: Kubernetes mounts secrets with 0440, and Debian keeps keys as `root:ssl-cert` with 0640.
-//! Symbolic links are followed, and the file behind them is judged; a pipe of one's
-//! own, as shells make for `<(…)`, is as good as a file.
+//! A file must be owned by the current user or root, and have no group or world permissions. Group
+//! read access is allowed if only root can write the file: Kubernetes mounts secrets with 0440, and
+//! Debian stores keys as `root:ssl-cert` with 0640. Symbolic links are followed. A pipe owned by
+//! the user, such as from the shell's `<(…)`, is accepted too.
 //!
-//! Kept true: what is judged is what is read, whatever is renamed meanwhile; a pipe in which nobody writes stops nobody.
-//! Not here: what is in the files (`server/control/tokens.rs`, `transport/tls.rs`).
+//! Permissions are checked on the open file, so a concurrent rename can't bypass them. Opening a
+//! pipe without a writer doesn't block.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -17,16 +17,17 @@ use rustix::fs::OFlags;
 
 use super::input;
 
-/// Why a file is not used.
+/// An error from opening or reading a secret file.
 #[derive(Debug)]
 pub enum Unusable {
-    /// It cannot be opened or read.
+    /// The file cannot be opened or read.
     Io(io::Error),
-    /// Others could have read or changed it; the rest of a sentence about it, with what helps.
+    /// The file's type, owner or permissions are unsafe. The message follows the file's name and
+    /// includes a remedy.
     Open(&'static str),
 }
 
-const OPEN: &str = "can be read or written by others: chmod 600 it (or 440 for read-only group access; in \
+const INSECURE_MODE: &str = "can be read or written by others: chmod 600 it (or 440 for read-only group access; in \
  Kubernetes, set `defaultMode: 0440`), and replace the secret if others may have read it";
 
 impl From<io::Error> for Unusable {
@@ -35,7 +36,7 @@ impl From<io::Error> for Unusable {
     }
 }
 
-/// Opens a file of secrets.
+/// Opens a secret file and checks its type, owner and permissions.
 pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, Unusable> {
     // Opening a pipe must not wait for a writer.
     let file = options.custom_flags(OFlags::NONBLOCK.bits().cast_signed()).open(path)?;
@@ -48,15 +49,15 @@ pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, Unusable> {
     }
     let forbidden_with_group = if meta.uid() == 0 { 0o137 } else { 0o337 };
     if meta.is_file() && meta.mode() & 0o077 != 0 && meta.mode() & forbidden_with_group != 0 {
-        return Err(Unusable::Open(OPEN));
+        return Err(Unusable::Open(INSECURE_MODE));
     }
-    // From here on a pipe is read to its end.
+    // Switch back to blocking mode, so that a pipe is read to its end.
     let flags = rustix::fs::fcntl_getfl(&file).map_err(io::Error::from)?;
     rustix::fs::fcntl_setfl(&file, flags.difference(OFlags::NONBLOCK)).map_err(io::Error::from)?;
     Ok(file)
 }
 
-/// Reads a file of secrets, or standard input.
+/// Reads a secret from a file or standard input.
 pub fn read(path: &Path) -> Result<Vec<u8>, Unusable> {
     input::remembering_pipes(path, || {
         let file = if input::is_stdio(path) { input::open(path)? } else { open(path, OpenOptions::new().read(true))? };

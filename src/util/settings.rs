@@ -1,60 +1,59 @@
-//! Where settings are kept, and what is wrong with a TOML file, in words for people: a parser's are for programmers.
-//!
-//! Not here: what files say (`cli/config.rs`, `cli/contexts.rs`, `engine/native/folder.rs`), themes, which say in which
-//! column (`tui/theme/`).
+//! Helpers for settings files: their location, relative paths, and friendly TOML error messages.
 
 use std::path::{Path, PathBuf};
 
 use super::text::{nearest, sanitize_str};
 
-/// What is wrong with a file of settings: the line, counted from 1, and a sentence for people. `example` gives a line that
-/// would be right for a setting, or for anything where the name is empty.
+/// Converts a TOML error to a 1-based line number and a user-friendly message. `example` returns a
+/// valid example line for the named setting, or a generic one if the name is empty.
 #[must_use]
 pub fn mistake(text: &str, error: &toml::de::Error, example: impl Fn(&str) -> Option<String>) -> (usize, String) {
     let at = error.span().map_or(0, |span| span.start);
     let line = text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1;
-    let here = text.lines().nth(line - 1).unwrap_or_default().split('=').next().unwrap_or_default().trim();
-    let here = here.trim_matches('"');
+    let key = text.lines().nth(line - 1).unwrap_or_default().split('=').next().unwrap_or_default().trim();
+    let key = key.trim_matches('"');
     if text
         .lines()
         .nth(line - 1)
         .and_then(|line| line.split_once('='))
         .is_some_and(|(_, value)| value.trim_start_matches([' ', '[']).starts_with(['“', '”', '„', '‘', '’']))
     {
-        return (line, sanitize_str(&format!("`{here}` has typographic quotes: use straight ones, \"like this\"")));
+        return (line, sanitize_str(&format!("`{key}` has typographic quotes: use straight ones, \"like this\"")));
     }
-    // The parser speaks to programmers, and puts names between backticks.
-    let said = error.message().replace('\n', " ");
-    let (found, expected) = said.split_once(", expected ").unwrap_or((&said, ""));
+    // Extract the names from the parser's message, which puts them in backticks.
+    let message = error.message().replace('\n', " ");
+    let (found, expected) = message.split_once(", expected ").unwrap_or((&message, ""));
     let quoted = |text: &str| text.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
-    let (name, known) = (quoted(found).into_iter().next().unwrap_or_default(), quoted(expected));
-    let (about, why) = if found.starts_with("unknown field") {
+    let name = quoted(found).into_iter().next().unwrap_or_default();
+    let known = quoted(expected);
+    let (setting, reason) = if found.starts_with("unknown field") {
         let known: Vec<_> = known.iter().map(String::as_str).collect();
-        let meant = nearest(&name, &known).map(|meant| format!("did you mean `{meant}`?"));
-        let meant = meant.unwrap_or_else(|| format!("expected one of {}", known.join(", ")));
-        return (line, sanitize_str(&format!("unknown setting `{name}`: {meant}")));
+        let suggestion = nearest(&name, &known).map(|suggestion| format!("did you mean `{suggestion}`?"));
+        let suggestion = suggestion.unwrap_or_else(|| format!("expected one of {}", known.join(", ")));
+        return (line, sanitize_str(&format!("unknown setting `{name}`: {suggestion}")));
     } else if found.starts_with("missing field") {
         (name.clone(), format!("`{name}` is missing"))
     } else if found.starts_with("unknown variant") {
-        (here.to_owned(), format!("`{here}` must be one of {}, not `{name}`", known.join(", ")))
+        (key.to_owned(), format!("`{key}` must be one of {}, not `{name}`", known.join(", ")))
     } else if found.starts_with("invalid type") || found.starts_with("invalid value") {
-        (here.to_owned(), format!("`{here}` has the wrong type"))
+        (key.to_owned(), format!("`{key}` has the wrong type"))
     } else if found.starts_with("duplicate key") {
-        return (line, sanitize_str(&format!("`{here}` is set twice")));
+        return (line, sanitize_str(&format!("`{key}` is set twice")));
     } else if found.contains(": write ") {
-        // Our own words, which say what would be right.
-        return (line, sanitize_str(&format!("`{here}`: {found}")));
+        // This message comes from one of our own deserializers and already suggests a fix.
+        return (line, sanitize_str(&format!("`{key}`: {found}")));
     } else {
-        (here.to_owned(), format!("this line is not valid TOML ({found})"))
+        (key.to_owned(), format!("this line is not valid TOML ({found})"))
     };
-    let as_in = example(&about).or_else(|| example("")).map(|line| format!("; for example: {line}"));
-    (line, sanitize_str(&(why + &as_in.unwrap_or_default())))
+    let hint = example(&setting).or_else(|| example("")).map(|line| format!("; for example: {line}"));
+    (line, sanitize_str(&(reason + &hint.unwrap_or_default())))
 }
 
-/// The folder of a person's settings: `raft-tui` in `$XDG_CONFIG_HOME` or `~/.config`. `look` finds a variable.
+/// Returns the user's settings directory: `raft-tui` in `$XDG_CONFIG_HOME` or `~/.config`.
+/// `env_var` looks up an environment variable.
 #[cfg(feature = "console")]
-pub(crate) fn config_folder(look: impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
-    let set = |name: &str| look(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+pub(crate) fn config_folder(env_var: impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
+    let set = |name: &str| env_var(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     Some(
         set("XDG_CONFIG_HOME")
             .filter(|path| path.is_absolute())
@@ -71,14 +70,15 @@ pub struct ResolvedPath {
     pub warning: Option<String>,
 }
 
-/// Expands `~/`, and starts a relative path at the directory of the settings file. If nothing is
-/// there but the path exists in the working directory, that one is used.
+/// Expands `~/`, and resolves a relative path against the settings file's directory. Falls back to
+/// the working directory if the path exists only there.
 #[must_use]
 pub fn resolve_path(file: &Path, written: &Path) -> ResolvedPath {
-    resolve_path_unless(file, written, |beside| written.exists() && !beside.exists())
+    resolve_path_unless(file, written, |resolved| written.exists() && !resolved.exists())
 }
 
-/// The same with another rule for keeping the path as it is written. The rule gets the new path.
+/// Like [`resolve_path`], but falls back to the working directory if `is_in_use` returns `true` for
+/// the resolved path.
 #[must_use]
 pub fn resolve_path_unless(file: &Path, written: &Path, is_in_use: impl Fn(&Path) -> bool) -> ResolvedPath {
     let path = match (written.strip_prefix("~"), std::env::home_dir()) {
@@ -86,7 +86,7 @@ pub fn resolve_path_unless(file: &Path, written: &Path, is_in_use: impl Fn(&Path
         // Settings from a pipe have no directory.
         _ if super::input::is_stdio(written)
             || !file.is_file()
-            || file.starts_with("/dev") && !file.starts_with("/dev/shm") =>
+            || (file.starts_with("/dev") && !file.starts_with("/dev/shm")) =>
         {
             written.to_owned()
         }

@@ -1,8 +1,7 @@
-//! Signals that ask the program to end.
+//! Listens for signals that ask the program to terminate.
 //!
-//! Kept true: a hang-up that was ignored when the program started stays ignored, as `nohup` means it. Others are heard all the
-//! same: shells let programs in the background ignore SIGINT, and whoever sends it to one means it.
-//! Not here: what the end of a program does.
+//! If SIGHUP was ignored at startup, as under `nohup`, it stays ignored. Other signals are always
+//! handled: shells start background jobs with SIGINT ignored, but sending one is still deliberate.
 
 use std::future::poll_fn;
 use std::io;
@@ -12,7 +11,7 @@ use std::task::Poll;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
-/// What ends every program.
+/// The signals that terminate an ordinary command.
 pub const ENDING: &[(SignalKind, &str)] = &[
     (SignalKind::interrupt(), "SIGINT"),
     (SignalKind::terminate(), "SIGTERM"),
@@ -20,11 +19,11 @@ pub const ENDING: &[(SignalKind, &str)] = &[
     (SignalKind::quit(), "SIGQUIT"),
 ];
 
-/// What ends a program that runs on without a terminal: a closed one is no reason to.
+/// The signals that terminate a service. SIGHUP is excluded, so it outlives its terminal.
 pub const ENDING_SERVICE: &[(SignalKind, &str)] =
     &[(SignalKind::interrupt(), "SIGINT"), (SignalKind::terminate(), "SIGTERM"), (SignalKind::quit(), "SIGQUIT")];
 
-/// What would end a program without a word: one that has changed its terminal must give it back first.
+/// The signals that would kill a full-screen program, which must restore the terminal first.
 pub const ENDING_WINDOW: &[(SignalKind, &str)] = &[
     (SignalKind::interrupt(), "SIGINT"),
     (SignalKind::terminate(), "SIGTERM"),
@@ -50,41 +49,42 @@ const fn kind(signal: Signal) -> SignalKind {
     SignalKind::from_raw(signal.as_raw())
 }
 
-/// Listens to some signals from now on.
+/// A listener for a set of signals.
 #[derive(Debug)]
 pub struct Signals(Vec<(unix::Signal, &'static str)>);
 
 impl Signals {
-    /// Must be called within a tokio runtime.
+    /// Starts listening for the given signals. Must be called within a Tokio runtime.
     pub fn listen(kinds: &[(SignalKind, &'static str)]) -> io::Result<Self> {
-        let heard = kinds.iter().filter(|(kind, _)| *kind != SignalKind::hangup() || !ignores_hangup());
-        let heard = heard.map(|(kind, name)| Ok((signal(*kind)?, *name)));
-        heard.collect::<io::Result<_>>().map(Self)
+        let listeners = kinds.iter().filter(|(kind, _)| *kind != SignalKind::hangup() || !ignores_hangup());
+        let listeners = listeners.map(|(kind, name)| Ok((signal(*kind)?, *name)));
+        listeners.collect::<io::Result<_>>().map(Self)
     }
 
-    /// The name of the next one.
+    /// Waits for the next signal and returns its name.
     pub async fn next(&mut self) -> &'static str {
         poll_fn(|context| {
-            let came = |(signal, name): &mut (unix::Signal, &'static str)| match signal.poll_recv(context) {
+            let poll_signal = |(signal, name): &mut (unix::Signal, &'static str)| match signal.poll_recv(context) {
                 Poll::Ready(Some(())) => Some(*name),
                 Poll::Ready(None) | Poll::Pending => None,
             };
-            self.0.iter_mut().find_map(came).map_or(Poll::Pending, Poll::Ready)
+            self.0.iter_mut().find_map(poll_signal).map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }
 }
 
-/// Whether this process ignores SIGHUP.
+/// Returns whether this process ignores SIGHUP.
 pub fn ignores_hangup() -> bool {
     let Ok(status) = std::fs::read_to_string("/proc/self/status") else {
-        // macOS has no `/proc`. A child inherits ignored signals, so this one survives only if SIGHUP is ignored.
+        // macOS has no `/proc`. A child inherits ignored signals, so this probe survives only if
+        // SIGHUP is ignored.
         let mut probe = Command::new("/bin/sh");
         probe.args(["-c", "kill -HUP $$"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         return probe.status().is_ok_and(|status| status.success());
     };
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
-    // Signal 1 has the lowest bit.
+    // Bit 0 of the mask corresponds to signal 1.
     mask >> (Signal::HUP.as_raw() - 1) & 1 == 1
 }

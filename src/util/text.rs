@@ -1,21 +1,21 @@
-//! Text from outside, made safe to show on a terminal.
+//! Escapes untrusted text for display on a terminal, and provides other text formatting helpers.
 //!
-//! Every string from the wire, the disk, a key or a value is [`Untrusted`]. [`Untrusted::display`] returns only characters
-//! that take a visible place on a terminal. All others are escaped: control characters and invalid bytes as `\x1b`, the rest
-//! as `\u{202e}`, and a backslash as `\\`. So a program that reads the output can restore the exact input: the mapping is
-//! **injective**, and two different keys never look the same. (Similar letters of different scripts, and `é` written in two
-//! ways, still do.)
+//! Every string from the network, the disk, a key or a value is [`Untrusted`].
+//! [`Untrusted::display`] outputs only visible characters. It escapes control characters and
+//! invalid bytes as `\x1b`, other invisible characters as `\u{202e}`, and a backslash as `\\`. The
+//! mapping is injective, so the input can be recovered and different keys never print the same.
+//! (Lookalike letters from different scripts, or the two encodings of `é`, still look the same.)
 //!
-//! A mapping cannot be both injective and idempotent, because the backslash of a first pass is text to a second. So text is
-//! sanitized once, at the last moment, where it becomes cells or a line; nodes and consoles exchange the original bytes.
-//! [`is_safe`] says whether a text can be shown as it is.
+//! Escaping is not idempotent, because a second pass escapes the backslashes of the first. So text
+//! is sanitized only once, just before it is displayed, and nodes and consoles exchange the
+//! original bytes. [`is_safe`] checks whether text can be displayed unchanged.
 //!
-//! Also escaped, because they are not visible or not stable: spaces other than U+0020, variation
-//! selectors, private use, fillers, U+2026 before `(+` (it would forge the mark of a cut), and combining characters
-//! without a base or after the fourth of a run.
+//! The following are also escaped because they are invisible or render inconsistently: spaces other
+//! than U+0020, variation selectors, private use characters, fillers, and combining characters that
+//! have no base or are past the fourth in a row. U+2026 is escaped before `(+`, where it would
+//! forge a truncation marker.
 //!
-//! Kept true: output never holds a control, bidi, zero-width or invisible character; widths are those of `unicode-width`.
-//! Not here: styles and quoting of words (`machine/kv`).
+//! The output never contains control, bidi or invisible characters. Widths follow `unicode-width`.
 
 use std::fmt;
 use std::fmt::Write as _;
@@ -26,33 +26,35 @@ use serde::{Deserialize, Serialize};
 use unicode_segmentation::UnicodeSegmentation;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// The byte order mark with which some editors begin a file of UTF-8.
+/// The UTF-8 byte order mark, which some editors put at the start of a file.
 pub const BOM: &[u8] = "\u{feff}".as_bytes();
 
-/// A text without the byte order mark with which some editors begin it.
+/// Strips a leading byte order mark, if there is one.
 #[must_use]
 pub fn without_bom(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
-/// Combining characters that one visible character may carry.
+/// The maximum number of combining characters on one base character.
 const COMBINING_MAX: usize = 4;
 
-/// Bytes from outside: maybe text, maybe an attack on the terminal. It has no `Display`, so that it must be sanitized.
+/// Bytes from an external source that may contain terminal escape sequences. This type deliberately
+/// doesn't implement `Display`, so it can't be printed unsanitized.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Untrusted(Bytes);
 
 impl Untrusted {
-    /// All of it, safe to show; the module describes how.
+    /// Returns the full content, escaped for display on a terminal.
     #[must_use]
     pub fn display(&self) -> String {
         sanitize(&self.0)
     }
 
-    /// As [`Untrusted::display`], in at most `cells` cells: `…(+n)` says how many bytes were cut.
+    /// Like [`Untrusted::display`], but truncates to `cells` terminal cells and appends `…(+n)`
+    /// with the number of omitted bytes.
     ///
-    /// Never cuts through an escape or a grapheme. Where even the count does not fit, a lone `…` stands for it.
+    /// Never splits an escape or a grapheme. Uses a plain `…` if the count doesn't fit.
     #[must_use]
     pub fn display_max(&self, cells: usize) -> String {
         let (whole, used) = escape_prefix(&self.0, Escapes::Plain, cells);
@@ -61,21 +63,20 @@ impl Untrusted {
         }
         let reserve = width(&cut_mark(self.0.len()));
         if cells < reserve {
-            let Some(room) = cells.checked_sub(1) else { return String::new() };
-            return escape_prefix(&self.0, Escapes::Plain, room).0 + "…";
+            let Some(available) = cells.checked_sub(1) else { return String::new() };
+            return escape_prefix(&self.0, Escapes::Plain, available).0 + "…";
         }
         let (mut shown, used) = escape_prefix(&self.0, Escapes::Plain, cells - reserve);
         shown.push_str(&cut_mark(self.0.len() - used));
         shown
     }
 
-    /// Length of the original in bytes.
+    /// Returns the unescaped length in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether it has no bytes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -118,10 +119,10 @@ impl From<&[u8]> for Untrusted {
     }
 }
 
-/// All of `bytes`, safe to show.
+/// Escapes `bytes` for display on a terminal.
 #[must_use]
 pub fn sanitize(bytes: &[u8]) -> String {
-    // Nearly everything that is ever shown is plain ASCII.
+    // Fast path: nearly all displayed text is plain ASCII.
     if bytes.iter().all(|&b| (0x20..0x7f).contains(&b) && b != b'\\')
         && let Ok(text) = str::from_utf8(bytes)
     {
@@ -130,27 +131,27 @@ pub fn sanitize(bytes: &[u8]) -> String {
     escape_prefix(bytes, Escapes::Plain, usize::MAX).0
 }
 
-/// All of `text`, safe to show.
+/// Escapes `text` for display on a terminal.
 #[must_use]
 pub fn sanitize_str(text: &str) -> String {
     sanitize(text.as_bytes())
 }
 
-/// Whether every character of `text` is one that [`sanitize`] may leave as it is: nothing that could move a cursor, hide,
-/// or reorder what is around it.
+/// Returns whether `text` is free of characters that could move the cursor, or hide or reorder the
+/// surrounding text.
 #[must_use]
 pub fn is_safe(text: &str) -> bool {
     text.chars().all(is_visible)
 }
 
-/// `text` as it is if it can be shown, else escaped. For text that may be escaped already: escaping it twice would show
-/// something else.
+/// Escapes `text` only if it contains unsafe characters. Use this for text that may already be
+/// escaped, to avoid escaping it twice.
 #[must_use]
 pub fn safe(text: &str) -> String {
     if is_safe(text) { text.to_owned() } else { sanitize_str(text) }
 }
 
-/// Text that can stand in a document with tags, also within an attribute.
+/// Escapes text for use in HTML or XML, including double-quoted attributes.
 #[must_use]
 pub fn escape_markup(text: &str) -> String {
     let mut safe = String::new();
@@ -160,67 +161,72 @@ pub fn escape_markup(text: &str) -> String {
             '<' => safe.push_str("&lt;"),
             '>' => safe.push_str("&gt;"),
             '"' => safe.push_str("&quot;"),
-            // XML 1.0 has no way to write these.
-            c if c.is_control() && c != '\n' || matches!(c, '\u{fffe}' | '\u{ffff}') => safe.push(' '),
+            // XML 1.0 cannot represent these characters.
+            c if (c.is_control() && c != '\n') || matches!(c, '\u{fffe}' | '\u{ffff}') => safe.push(' '),
             c => safe.push(c),
         }
     }
     safe
 }
 
-/// The number of cells that `text` takes on a terminal.
+/// Returns the width of `text` in terminal cells.
 #[must_use]
 pub fn width(text: &str) -> usize {
     UnicodeWidthStr::width(text)
 }
 
-/// `text` in at most `cells` cells, with `…` in place of what was cut. For text that is safe already.
+/// Truncates already sanitized text to `cells` terminal cells, ending with `…` if it was too long.
 #[must_use]
 pub fn clip(text: &str, cells: usize) -> String {
-    let (fits, room) = (graphemes_within(text, cells), cells.saturating_sub(1));
+    let fits = graphemes_within(text, cells);
+    let available = cells.saturating_sub(1);
     if fits == text.len() {
         return text.to_owned();
     }
-    let mut cut = text.get(..graphemes_within(text, room)).unwrap_or_default().to_owned();
+    let mut cut = text.get(..graphemes_within(text, available)).unwrap_or_default().to_owned();
     if cells > 0 {
         cut.push('…');
     }
     cut
 }
 
-/// The candidate that was probably meant by `word`: with one or two typos, or only its beginning. Case is ignored.
+/// Suggests the candidate closest to `word`, allowing up to two typos or a prefix match. Case is
+/// ignored.
 #[must_use]
 pub fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
     let word: String = word.chars().take(64).flat_map(char::to_lowercase).collect();
     let close = |candidate: &&&'a str| {
         let other = candidate.to_lowercase();
-        let begun = word.len() >= 2 && other.starts_with(&word);
+        let is_prefix = word.len() >= 2 && other.starts_with(&word);
         let distance = strsim::osa_distance(&word, &other);
-        (begun || distance <= word.len().max(other.len()).div_ceil(3).min(2)).then_some(distance)
+        (is_prefix || distance <= word.len().max(other.len()).div_ceil(3).min(2)).then_some(distance)
     };
     let scored = candidates.iter().filter_map(|c| close(&c).map(|distance| (distance, *c)));
     scored.min_by_key(|(distance, _)| *distance).map(|(_, candidate)| candidate)
 }
 
-/// How [`escape_prefix`] writes what cannot be shown.
+/// The escape style used by [`escape_prefix`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Escapes {
-    /// As numbers; quotes stay as they are.
+    /// Uses numeric escapes and leaves quotes unchanged.
     Plain,
-    /// For the inside of a double-quoted word: also `\"`, and short names for the common ones (`\n`, `\t`, `\r`, `\0`).
+    /// For double-quoted words: also escapes `"`, and uses `\n`, `\t`, `\r` and `\0`.
     Quoted,
 }
 
-/// As much of `bytes` as fits in `cells` cells, safe to show, and how many of the bytes that is.
+/// Escapes the longest prefix of `bytes` that fits in `cells` terminal cells. Returns the text and
+/// the number of input bytes consumed.
 #[must_use]
 pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, usize) {
     let mut out = String::with_capacity(bytes.len().min(cells.saturating_mul(2)).min(1 << 16));
-    // After which (output, input) lengths a cut is possible without splitting an escape.
+    // The (output, input) lengths at which the text can be cut without splitting an escape.
     let mut cuts = Vec::new();
     let bounded = cells != usize::MAX;
-    // Graphemes may take fewer cells than their characters do one by one, so look a little further than needed.
-    let (far, mut seen) = (cells.saturating_mul(4).saturating_add(16), 0_usize);
-    let (mut used, mut combining) = (0, COMBINING_MAX);
+    // A grapheme can be narrower than the sum of its characters, so scan past the limit.
+    let scan_limit = cells.saturating_mul(4).saturating_add(16);
+    let mut seen = 0_usize;
+    let mut used = 0;
+    let mut combining = COMBINING_MAX;
     'input: for chunk in bytes.utf8_chunks() {
         let mut chars = chunk.valid().chars();
         while let Some(c) = chars.next() {
@@ -233,7 +239,7 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
                 out.push(c);
                 seen += c.width().unwrap_or(0).max(1);
             } else {
-                // What follows an escape has no base to combine with.
+                // A combining character after an escape has no base, so it must be escaped too.
                 combining = COMBINING_MAX;
                 push_escape(&mut out, c, escapes);
                 seen += out.len() - before;
@@ -241,7 +247,7 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
             used += c.len_utf8();
             if bounded {
                 cuts.push((out.len(), used));
-                if seen > far {
+                if seen > scan_limit {
                     break 'input;
                 }
             }
@@ -253,7 +259,7 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
             used += 1;
             if bounded {
                 cuts.push((out.len(), used));
-                if seen > far {
+                if seen > scan_limit {
                     break 'input;
                 }
             }
@@ -266,30 +272,34 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
     if boundary == out.len() {
         return (out, used);
     }
-    // A boundary of graphemes may still lie inside an escape: go back to where that began.
+    // The grapheme boundary may fall inside an escape, so back up to the start of that escape.
     let last = cuts.partition_point(|(end, _)| *end <= boundary).checked_sub(1);
     let (end, input) = last.and_then(|last| cuts.get(last)).copied().unwrap_or((0, 0));
     out.truncate(end);
     (out, input)
 }
 
-/// The mark for `bytes` bytes that were cut; no output of this module contains it otherwise.
+/// Returns the marker for `bytes` omitted bytes. Sanitized text never contains it otherwise.
 #[must_use]
 pub fn cut_mark(bytes: usize) -> String {
     format!("…(+{bytes})")
 }
 
-/// A time since 1970, in UTC as RFC 3339 writes it: `2026-11-22T16:00:00.123Z`.
+/// Formats a Unix timestamp as RFC 3339 in UTC: `2026-11-22T16:00:00.123Z`.
 #[must_use]
 pub fn utc(since: Duration) -> String {
     let at = time::UtcDateTime::UNIX_EPOCH.saturating_add(since.try_into().unwrap_or(time::Duration::MAX));
-    let (year, month, day, (hour, minute, second)) = (at.year(), u8::from(at.month()), at.day(), at.as_hms());
+    let year = at.year();
+    let month = u8::from(at.month());
+    let day = at.day();
+    let (hour, minute, second) = at.as_hms();
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", since.subsec_millis())
 }
 
-/// Length in bytes of the longest run of whole graphemes that takes at most `cells` cells.
+/// Returns the byte length of the longest prefix of whole graphemes that fits in `cells` cells.
 fn graphemes_within(text: &str, cells: usize) -> usize {
-    let (mut taken, mut end) = (0_usize, 0);
+    let mut taken = 0_usize;
+    let mut end = 0;
     for grapheme in text.graphemes(true) {
         taken = taken.saturating_add(width(grapheme));
         if taken > cells {
@@ -320,7 +330,7 @@ fn push_byte(out: &mut String, byte: u8) {
     let _ = write!(out, "\\x{byte:02x}");
 }
 
-/// Whether a character is visible in its place and changes nothing around it.
+/// Returns whether a character is visible and doesn't affect the surrounding text.
 fn is_visible(c: char) -> bool {
     if c.is_ascii() {
         return !c.is_ascii_control();
@@ -344,14 +354,14 @@ fn is_visible(c: char) -> bool {
     )
 }
 
-/// Without quotes a shell would take `n3>n2` for a redirection.
+/// Quotes a word for the shell if necessary. For example, `n3>n2` would otherwise be a redirection.
 #[must_use]
 pub fn shell_word(word: &str) -> String {
     let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_.,:/".contains(c));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
-/// A path as one word of a shell command. A leading `-` is protected so that it is not read as a flag.
+/// Quotes a path for the shell. A leading `-` gets a `./` prefix so that it isn't read as a flag.
 #[must_use]
 pub fn shell_path(path: impl AsRef<std::ffi::OsStr>) -> String {
     let path = path.as_ref().to_string_lossy();

@@ -1,14 +1,13 @@
-//! Durations, sizes and rates as text: the one place that writes them.
+//! Formats durations, sizes, rates and counts for display.
 //!
-//! Kept true: each function has one form with its unit; times are microseconds as they come in.
-//! Not here: reading them (`model/values.rs`), dates (`server/control/audit.rs`).
+//! All time arguments are in microseconds. The corresponding parsers are in the `model` module.
 
 const MS: u64 = 1_000;
 const SECOND: u64 = 1_000 * MS;
 const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 
-/// A duration with the digits that matter: `250us`, `1.2ms`, `80ms`, `1.5s`, `12s`, `3m05s`, `2h04m`.
+/// Formats a rounded duration: `250us`, `1.2ms`, `80ms`, `1.5s`, `12s`, `3m05s`, `2h04m`.
 #[must_use]
 pub fn duration(us: u64) -> String {
     match us {
@@ -23,7 +22,7 @@ pub fn duration(us: u64) -> String {
     }
 }
 
-/// A duration without loss, as commands take it: `80ms`, `5s`, `15m`, `1500us`.
+/// Formats a duration losslessly, in the syntax that commands accept: `80ms`, `15m`, `1500us`.
 #[must_use]
 pub fn exact_duration(us: u64) -> String {
     match us {
@@ -35,19 +34,19 @@ pub fn exact_duration(us: u64) -> String {
     }
 }
 
-/// A duration in whole seconds, rounded down: `0s`, `12s`, `3m05s`.
+/// Formats a duration rounded down to whole seconds: `0s`, `12s`, `3m05s`.
 #[must_use]
 pub fn seconds(us: u64) -> String {
     if us < SECOND { String::from("0s") } else { duration(us / SECOND * SECOND) }
 }
 
-/// How old something is: tenths of a second up to ten, whole seconds from then on.
+/// Formats an age in tenths of a second below ten seconds, and in whole seconds above that.
 #[must_use]
 pub fn age(us: u64) -> String {
     if us < 10 * SECOND { format!("{:.1}s", us as f64 / 1e6) } else { seconds(us) }
 }
 
-/// A measured latency with three digits: `0.12ms`, `34.5ms`, `2.10s`.
+/// Formats a measured latency with about three digits: `0.12ms`, `34.5ms`, `2.10s`.
 #[must_use]
 pub fn latency(us: u64) -> String {
     match us {
@@ -57,19 +56,19 @@ pub fn latency(us: u64) -> String {
     }
 }
 
-/// A moment on the cluster's clock: `mm:ss.mmm`.
+/// Formats a cluster timestamp as `mm:ss.mmm`.
 #[must_use]
 pub fn clock(us: u64) -> String {
     format!("{}.{:03}", minutes(us), us / MS % 1_000)
 }
 
-/// Minutes and seconds: `09:58`.
+/// Formats a time as minutes and seconds: `09:58`.
 #[must_use]
 pub fn minutes(us: u64) -> String {
     format!("{:02}:{:02}", us / MINUTE, us / SECOND % 60)
 }
 
-/// A number of bytes: `900 B`, `12.5 KiB`, `3.0 MiB`, `57.4 GiB`.
+/// Formats a size in binary units: `900 B`, `12.5 KiB`, `3.0 MiB`, `57.4 GiB`.
 #[must_use]
 pub fn size(bytes: u64) -> String {
     match bytes {
@@ -80,7 +79,7 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
-/// A number of bytes in the largest unit that divides it: `64 KiB`, `1500 B`.
+/// Formats a size in the largest unit that divides it exactly: `64 KiB`, `1500 B`.
 #[must_use]
 pub fn exact_size(bytes: u64) -> String {
     let divides = |(_, shift): &(&str, u32)| bytes > 0 && bytes.trailing_zeros() >= *shift;
@@ -88,7 +87,7 @@ pub fn exact_size(bytes: u64) -> String {
     format!("{} {unit}", bytes >> shift)
 }
 
-/// How many a second, in at most four columns: `0`, `9.8`, `120`, `1.2k`.
+/// Formats a per-second rate in at most four columns: `0`, `9.8`, `120`, `1.2k`.
 #[must_use]
 pub fn rate(per_second: f32) -> String {
     let value = f64::from(per_second);
@@ -103,31 +102,31 @@ pub fn rate(per_second: f32) -> String {
     }
 }
 
-/// How much of a whole is done, in percent rounded down; of nothing, all.
+/// Returns `done` as a percentage of `total`, rounded down, or 100 if `total` is zero.
 #[must_use]
-pub fn percent(done: u64, all: u64) -> u64 {
-    if all == 0 { 100 } else { (u128::from(done) * 100 / u128::from(all)) as u64 }
+pub fn percent(done: u64, total: u64) -> u64 {
+    if total == 0 { 100 } else { (u128::from(done) * 100 / u128::from(total)) as u64 }
 }
 
-/// A count with its noun: `1 node`, `2 nodes`.
+/// Formats a count with a singular or plural noun: `1 node`, `2 nodes`.
 #[must_use]
-pub fn counted(count: usize, one: &str, many: &str) -> String {
-    format!("{count} {}", if count == 1 { one } else { many })
+pub fn counted(count: usize, singular: &str, plural: &str) -> String {
+    format!("{count} {}", if count == 1 { singular } else { plural })
 }
 
-/// How often rules were checked: `8,412 checks`.
+/// Formats a number of safety checks: `8,412 checks`.
 #[must_use]
 pub fn checks(count: u64) -> String {
     format!("{} {}", grouped(count), if count == 1 { "check" } else { "checks" })
 }
 
-/// A large number, readable: `8,412`.
+/// Formats a number with thousands separators: `8,412`.
 #[must_use]
 pub fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (position, digit) in digits.chars().enumerate() {
+        if position > 0 && (digits.len() - position).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);
@@ -135,13 +134,13 @@ pub fn grouped(number: u64) -> String {
     text
 }
 
-/// A value as it is written, or a dash where it is not known.
+/// Formats an optional value, using a dash for `None`.
 #[must_use]
 pub fn known(value: Option<impl ToString>) -> String {
     value.map_or_else(|| String::from("–"), |value| value.to_string())
 }
 
-/// A counter in at most five characters: `99999`, `123k`, `45M`.
+/// Formats a count in at most five characters: `99999`, `123k`, `45M`.
 #[must_use]
 pub fn short_count(count: u64) -> String {
     match count {

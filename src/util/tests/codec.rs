@@ -1,5 +1,5 @@
-//! Bytes and values: what is encoded comes back, and what is damaged is refused without a panic and without taking more
-//! memory than the bytes justify.
+//! Tests that encoded values round-trip, and that corrupt input is rejected without panicking or
+//! allocating excessively.
 
 use crate::raft::message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply, SnapshotOutcome,
@@ -53,7 +53,8 @@ fn append() -> BoxedStrategy<Message> {
     let applied = prop::option::of((any::<u64>().prop_map(Index), any::<u128>().prop_map(Digest)));
     (position(), chain, prop::collection::vec(entry(), 0..4), any::<[u64; 4]>(), applied)
         .prop_map(|(prev, prev_chain, entries, [commit, stream, round, epoch], applied)| {
-            let (commit, your_epoch) = (Index(commit), Epoch(epoch));
+            let commit = Index(commit);
+            let your_epoch = Epoch(epoch);
             Message::AppendEntries(AppendEntries {
                 prev,
                 prev_chain,
@@ -128,11 +129,11 @@ fn envelope() -> BoxedStrategy<Envelope> {
         .boxed()
 }
 
-/// What any bytes are, read as each type that is ever read: an error or a value, and never a panic.
-fn read_as_everything(bytes: &[u8]) {
+/// Decodes `bytes` as each stored or transmitted type, to check that decoding never panics.
+fn decode_as_all_types(bytes: &[u8]) {
     if let Ok(value) = decode::<Envelope>(bytes) {
-        let again = encode(&value).expect("it was encoded");
-        assert_eq!(decode::<Envelope>(&again).expect("it was just encoded"), value);
+        let again = encode(&value).unwrap();
+        assert_eq!(decode::<Envelope>(&again).unwrap(), value);
     }
     let _ = decode::<Vec<Envelope>>(bytes);
     let _ = decode::<Entry>(bytes);
@@ -149,22 +150,22 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(512) })]
 
     #[test]
-    fn a_message_comes_back(envelope in envelope()) {
-        let bytes = encode(&envelope).expect("it is small");
-        prop_assert_eq!(decode::<Envelope>(&bytes).expect("it was encoded"), envelope);
+    fn message_round_trips(envelope in envelope()) {
+        let bytes = encode(&envelope).unwrap();
+        prop_assert_eq!(decode::<Envelope>(&bytes).unwrap(), envelope);
     }
 
     #[test]
-    fn records_come_back(entry in entry(), meta in meta(), vote in prop::option::of(any::<u64>()), term in any::<u64>()) {
+    fn records_round_trip(entry in entry(), meta in meta(), vote in prop::option::of(any::<u64>()), term in any::<u64>()) {
         let hard_state = HardState { current_term: Term(term), voted_for: vote.map(NodeId) };
-        prop_assert_eq!(decode::<HardState>(&encode(&hard_state).expect("small")).expect("encoded"), hard_state);
-        prop_assert_eq!(decode::<Entry>(&encode(&entry).expect("small")).expect("encoded"), entry);
-        prop_assert_eq!(decode::<SnapshotMeta>(&encode(&meta).expect("small")).expect("encoded"), meta);
+        prop_assert_eq!(decode::<HardState>(&encode(&hard_state).unwrap()).unwrap(), hard_state);
+        prop_assert_eq!(decode::<Entry>(&encode(&entry).unwrap()).unwrap(), entry);
+        prop_assert_eq!(decode::<SnapshotMeta>(&encode(&meta).unwrap()).unwrap(), meta);
     }
 
     #[test]
-    fn a_byte_more_and_every_byte_less_is_refused(envelope in envelope(), more in any::<u8>(), cut in any::<prop::sample::Index>()) {
-        let mut bytes = encode(&envelope).expect("it is small");
+    fn truncated_or_padded_input_is_rejected(envelope in envelope(), more in any::<u8>(), cut in any::<prop::sample::Index>()) {
+        let mut bytes = encode(&envelope).unwrap();
         let cut = cut.index(bytes.len());
         prop_assert!(decode::<Envelope>(&bytes[..cut]).is_err());
         bytes.push(more);
@@ -172,43 +173,43 @@ proptest! {
     }
 
     #[test]
-    fn flipped_bits_and_any_bytes_are_an_error_or_a_value(
+    fn corrupt_input_never_panics(
         envelope in envelope(),
         flips in prop::collection::vec((any::<prop::sample::Index>(), 0..8_u8), 1..6),
         any in prop::collection::vec(any::<u8>(), 0..120),
     ) {
-        let mut bytes = encode(&envelope).expect("it is small");
+        let mut bytes = encode(&envelope).unwrap();
         for (at, bit) in flips {
             let at = at.index(bytes.len());
             bytes[at] ^= 1 << bit;
         }
-        read_as_everything(&bytes);
-        read_as_everything(&any);
+        decode_as_all_types(&bytes);
+        decode_as_all_types(&any);
     }
 }
 
 #[test]
-fn a_value_beyond_the_limit_is_not_even_encoded() {
+fn oversized_value_is_not_encoded() {
     let large = Bytes::from(vec![7; LIMIT_BYTES as usize]);
     assert!(encode(&large).is_err());
     let just = Bytes::from(vec![7; LIMIT_BYTES as usize - 9]);
-    let bytes = encode(&just).expect("it is within the limit");
-    assert_eq!(decode::<Bytes>(&bytes).expect("it was encoded"), just);
+    let bytes = encode(&just).unwrap();
+    assert_eq!(decode::<Bytes>(&bytes).unwrap(), just);
 }
 
-/// Nobody is no configuration, and members are in order, wherever they come from.
+/// Decoding a configuration sorts and deduplicates its members, and rejects an empty set.
 #[test]
-fn members_that_arrive_are_made_a_configuration_or_refused() {
-    let read = |voters: &[u64]| decode::<Configuration>(&encode(&voters.to_vec()).expect("small"));
+fn decoded_configuration_is_normalized() {
+    let read = |voters: &[u64]| decode::<Configuration>(&encode(&voters.to_vec()).unwrap());
     for voters in [&[1, 2, 5][..], &[5, 1, 2], &[1, 2, 2, 5]] {
-        assert_eq!(read(voters).expect("three members"), Configuration::new([NodeId(2), NodeId(1), NodeId(5)]));
+        assert_eq!(read(voters).unwrap(), Configuration::new([NodeId(2), NodeId(1), NodeId(5)]));
     }
     assert!(read(&[]).is_err());
 }
 
-/// Chains and digests are on disks and in messages: they must not depend on how the bytes are hashed.
+/// Hashes are stored and sent to peers, so they must not depend on how the input is split.
 #[test]
-fn the_hash_of_parts_is_that_of_the_whole() {
+fn hash_of_parts_matches_concatenation() {
     let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(2_000).collect();
     for length in 0..bytes.len() {
         let (head, rest) = bytes[..length].split_at(length / 3);

@@ -1,4 +1,4 @@
-//! Small files: written whole, private, and never through a link.
+//! Tests of atomic file replacement, including permissions and symbolic links.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -8,45 +8,46 @@ use std::path::Path;
 use crate::util::durable::{self, PRIVATE};
 
 fn mode(path: &Path) -> u32 {
-    fs::metadata(path).expect("it is there").permissions().mode() & 0o777
+    fs::metadata(path).unwrap().permissions().mode() & 0o777
 }
 
-fn names(folder: &Path) -> Vec<String> {
-    let entries = fs::read_dir(folder).expect("a folder").flatten();
+fn names(dir: &Path) -> Vec<String> {
+    let entries = fs::read_dir(dir).unwrap().flatten();
     let mut names: Vec<_> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     names.sort();
     names
 }
 
 #[test]
-fn a_replaced_file_has_the_new_text_the_wanted_mode_and_leaves_nothing_beside_it() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("settings");
-    fs::write(&file, "a longer old text").expect("written");
-    fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).expect("set");
-    durable::replace(&file, PRIVATE, b"new").expect("replaced");
-    assert_eq!(fs::read(&file).expect("read"), b"new");
+fn replace_sets_content_and_mode() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("settings");
+    fs::write(&file, "a longer old text").unwrap();
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
+    durable::replace(&file, PRIVATE, b"new").unwrap();
+    assert_eq!(fs::read(&file).unwrap(), b"new");
     assert_eq!(mode(&file), 0o600);
-    assert_eq!(names(folder.path()), ["settings"]);
+    assert_eq!(names(dir.path()), ["settings"]);
 }
 
 #[test]
-fn what_a_link_points_to_stays_as_it_is() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (file, link) = (folder.path().join("file"), folder.path().join("link"));
-    fs::write(&file, "old").expect("written");
-    symlink(&file, &link).expect("linked");
+fn symlink_target_is_not_modified() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("file");
+    let link = dir.path().join("link");
+    fs::write(&file, "old").unwrap();
+    symlink(&file, &link).unwrap();
     assert_eq!(durable::create(&link, PRIVATE, b"new").map_err(|error| error.kind()), Err(ErrorKind::AlreadyExists));
-    durable::replace(&link, PRIVATE, b"new").expect("replaced");
-    assert_eq!(fs::read(&file).expect("read"), b"old");
-    assert_eq!(fs::read(&link).expect("read"), b"new");
+    durable::replace(&link, PRIVATE, b"new").unwrap();
+    assert_eq!(fs::read(&file).unwrap(), b"old");
+    assert_eq!(fs::read(&link).unwrap(), b"new");
 }
 
 #[test]
-fn a_replacement_that_fails_leaves_nothing_behind() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let taken = folder.path().join("taken");
-    fs::create_dir(&taken).expect("made");
-    assert!(durable::replace(&taken, PRIVATE, b"new").is_err(), "a folder cannot be replaced by a file");
-    assert_eq!(names(folder.path()), ["taken"]);
+fn failed_replace_leaves_no_temp_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let taken = dir.path().join("taken");
+    fs::create_dir(&taken).unwrap();
+    assert!(durable::replace(&taken, PRIVATE, b"new").is_err(), "a file should not replace a directory");
+    assert_eq!(names(dir.path()), ["taken"]);
 }

@@ -1,4 +1,4 @@
-//! Which files may hold secrets.
+//! Tests of the permission checks on secret files.
 
 use std::fs::{self, OpenOptions, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::util::secrets::{Unusable, open, read};
 
-fn is_open(path: &Path) -> bool {
+fn is_insecure(path: &Path) -> bool {
     match read(path) {
         Ok(bytes) => {
             assert_eq!(bytes, b"secret");
@@ -18,13 +18,13 @@ fn is_open(path: &Path) -> bool {
 }
 
 #[test]
-fn a_secret_is_its_owners_or_read_only_for_a_group() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("token");
-    fs::write(&file, "secret").expect("written");
-    // As Kubernetes mounts it: token → ..data/token, and ..data → a folder of this version.
-    let mounted = folder.path().join("mounted");
-    symlink(&file, &mounted).expect("a link");
+fn only_private_modes_are_accepted() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
+    fs::write(&file, "secret").unwrap();
+    // Kubernetes mounts secrets behind symbolic links, so test through a link as well.
+    let mounted = dir.path().join("mounted");
+    symlink(&file, &mounted).unwrap();
     for (mode, refused) in [
         (0o600, false),
         (0o400, false),
@@ -34,33 +34,38 @@ fn a_secret_is_its_owners_or_read_only_for_a_group() {
         (0o460, true),
         (0o602, true),
     ] {
-        fs::set_permissions(&file, Permissions::from_mode(mode)).expect("set");
-        assert_eq!(is_open(&file), refused, "{mode:o}");
-        assert_eq!(is_open(&mounted), refused, "{mode:o} behind a link");
+        fs::set_permissions(&file, Permissions::from_mode(mode)).unwrap();
+        assert_eq!(is_insecure(&file), refused, "{mode:o}");
+        assert_eq!(is_insecure(&mounted), refused, "{mode:o} behind a link");
     }
     assert!(
-        matches!(open(folder.path(), OpenOptions::new().read(true)), Err(Unusable::Open(why)) if why.starts_with("is not a file"))
+        matches!(open(dir.path(), OpenOptions::new().read(true)), Err(Unusable::Open(message)) if message.starts_with("is not a file"))
     );
 }
 
 #[test]
-fn a_pipe_is_read_to_its_end_and_one_without_a_writer_stops_nobody() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let pipe = folder.path().join("pipe");
-    let made = std::process::Command::new("mkfifo").arg("-m").arg("600").arg(&pipe).status().expect("mkfifo is there");
+fn pipes_are_read_fully_without_hanging() {
+    let dir = tempfile::tempdir().unwrap();
+    let pipe = dir.path().join("pipe");
+    let made = std::process::Command::new("mkfifo")
+        .arg("-m")
+        .arg("600")
+        .arg(&pipe)
+        .status()
+        .expect("mkfifo should be installed");
     assert!(made.success());
-    assert_eq!(read(&pipe).expect("nobody writes"), b"");
-    let (reading, writing) = std::io::pipe().expect("a pipe");
+    assert_eq!(read(&pipe).unwrap(), b"");
+    let (reading, writing) = std::io::pipe().unwrap();
     let writer = std::thread::spawn(move || {
         use std::io::Write as _;
         let mut writing = writing;
         for part in ["sec", "ret"] {
-            writing.write_all(part.as_bytes()).expect("somebody reads");
+            writing.write_all(part.as_bytes()).unwrap();
             std::thread::yield_now();
         }
     });
-    // What a shell makes of `<(…)`.
+    // This is the kind of path that a shell passes for `<(…)`.
     let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&reading));
-    assert_eq!(read(Path::new(&path)).expect("it is ours"), b"secret");
-    writer.join().expect("it wrote");
+    assert_eq!(read(Path::new(&path)).unwrap(), b"secret");
+    writer.join().unwrap();
 }

@@ -1,13 +1,14 @@
-//! What a stranger's bytes look like on our screen.
-#![allow(clippy::unwrap_used, clippy::string_slice, reason = "a test that finds nothing there has failed")]
+//! Tests of escaping and truncating untrusted text for the terminal.
+#![allow(clippy::unwrap_used, clippy::string_slice, reason = "a panic fails the test")]
 
 use crate::util::text::{Untrusted, clip, is_safe, nearest, sanitize, sanitize_str, width};
 use proptest::prelude::*;
 use unicode_width::UnicodeWidthStr;
 
-/// Undoes the escapes; exists for every output of an injective mapping.
-fn undo(shown: &str) -> Vec<u8> {
-    let (mut bytes, mut rest) = (Vec::new(), shown);
+/// Reverses the escaping, which is only possible because the mapping is injective.
+fn unescape(shown: &str) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut rest = shown;
     while let Some(c) = rest.chars().next() {
         rest = &rest[c.len_utf8()..];
         if c != '\\' {
@@ -73,7 +74,7 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
 }
 
 #[test]
-fn what_would_act_is_written_out() {
+fn unsafe_characters_are_escaped() {
     let cases: &[(&[u8], &str)] = &[
         (b"plain text, 'as it is'", "plain text, 'as it is'"),
         ("Zażółć gęślą 字 🦀 e\u{301}".as_bytes(), "Zażółć gęślą 字 🦀 e\u{301}"),
@@ -107,7 +108,7 @@ fn what_would_act_is_written_out() {
 }
 
 #[test]
-fn a_cut_is_counted_and_never_splits_an_escape_or_a_grapheme() {
+fn truncation_keeps_escapes_and_graphemes_whole() {
     let show = |text: &str, cells| Untrusted::from(text).display_max(cells);
     assert_eq!(show("abcdefghijkl", 12), "abcdefghijkl");
     assert_eq!(show("abcdefghijkl", 11), "abcde…(+7)");
@@ -126,9 +127,9 @@ fn a_cut_is_counted_and_never_splits_an_escape_or_a_grapheme() {
 }
 
 #[test]
-fn the_nearest_word_is_found_and_nothing_far_is_guessed() {
+fn nearest_suggests_only_close_matches() {
     let words = ["crash", "restart", "isolate", "partition", "heal", "quit"];
-    for (typed, meant) in [
+    for (typed, expected) in [
         ("crahs", Some("crash")),
         ("CRASH", Some("crash")),
         ("part", Some("partition")),
@@ -138,7 +139,7 @@ fn the_nearest_word_is_found_and_nothing_far_is_guessed() {
         ("", None),
         ("x", None),
     ] {
-        assert_eq!(nearest(typed, &words), meant, "{typed}");
+        assert_eq!(nearest(typed, &words), expected, "{typed}");
     }
 }
 
@@ -146,23 +147,23 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(1_024) })]
 
     #[test]
-    fn output_is_visible_and_has_one_origin(input in bytes()) {
+    fn sanitized_text_is_safe_and_reversible(input in bytes()) {
         let shown = sanitize(&input);
         prop_assert!(is_safe(&shown), "{shown:?}");
         prop_assert!(!shown.chars().any(char::is_control));
         prop_assert!(!shown.contains("…(+"));
-        prop_assert_eq!(undo(&shown), input);
+        prop_assert_eq!(unescape(&shown), input);
     }
 
     #[test]
-    fn widths_are_those_of_unicode_width(input in bytes()) {
+    fn width_matches_unicode_width(input in bytes()) {
         let shown = sanitize(&input);
         prop_assert_eq!(width(&shown), shown.width());
         prop_assert_eq!(shown.is_empty(), width(&shown) == 0);
     }
 
     #[test]
-    fn a_cut_never_takes_more_cells_than_it_may(input in bytes(), cells in 0..40_usize) {
+    fn truncation_respects_width_limit(input in bytes(), cells in 0..40_usize) {
         let shown = sanitize(&input);
         let cut = clip(&shown, cells);
         prop_assert!(width(&cut) <= cells, "{cut:?}");
@@ -173,14 +174,14 @@ proptest! {
         prop_assert!(is_safe(&cut));
         if let Some((kept, count)) = cut.split_once("…(+") {
             let left: usize = count.trim_end_matches(')').parse().unwrap();
-            prop_assert_eq!(undo(kept), &input[..input.len() - left]);
+            prop_assert_eq!(unescape(kept), &input[..input.len() - left]);
         } else if cut != shown {
             prop_assert!(shown.starts_with(cut.trim_end_matches('…')));
         }
     }
 
     #[test]
-    fn text_and_its_bytes_look_the_same(text in "\\PC{0,30}") {
+    fn str_and_bytes_sanitize_equally(text in "\\PC{0,30}") {
         prop_assert_eq!(sanitize_str(&text), sanitize(text.as_bytes()));
     }
 }
