@@ -1,16 +1,11 @@
-//! How people write and read the commands, queries and replies of a machine.
+//! Parsing and formatting of a state machine's commands, queries and replies.
 //!
-//! To Raft they are bytes. A console needs more: it turns a typed line into a command, shows entries of the log, and hides
-//! values. It asks a [`CommandSet`] for that, which exists without a running machine: a console that is attached to a
-//! cluster elsewhere has no machine of its own.
+//! Raft treats them as opaque bytes, but a console must parse typed commands, display log entries
+//! and redact values. A [`CommandSet`] provides this. It is separate from the state machine because
+//! a console attached to a remote cluster runs no state machine.
 //!
-//! All methods but the name have a default for commands that are text, so that a machine with textual commands works in
-//! every console as it is.
-//!
-//! Kept true: whatever describes bytes gives text that is safe on a terminal ([`crate::util::text`]) and must not be escaped
-//! again; all of it but [`CommandSet::print_reply`] is one line.
-//! Not here: what a command does ([`StateMachine`](super::StateMachine)); operations such as `crash n2`
-//! (`model/grammar/`).
+//! Formatted output is terminal-safe (see [`crate::util::text`]) and must not be escaped again. It
+//! is always a single line, except for [`CommandSet::print_reply`].
 
 use std::fmt::{self, Write as _};
 
@@ -19,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::util::text::{cut_mark, safe};
 
-/// How much of a command, a query or a reply one line shows, in bytes.
+/// The maximum number of bytes shown in a one-line preview of a command, query or reply.
 const PREVIEW_BYTES: usize = 100;
 
 /// Parses and formats a state machine's commands, queries and replies.
@@ -145,7 +140,7 @@ impl CommandSet for PlainText {
     }
 }
 
-/// Text as it is, or with escapes where a terminal would not show it; other bytes as `0x00ff`.
+/// Formats UTF-8 as text with unprintable characters escaped, and other bytes as hex (`0x00ff`).
 fn print(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok("") => "(empty)".to_owned(),
@@ -158,7 +153,7 @@ fn print(bytes: &[u8]) -> String {
     }
 }
 
-/// The beginning of it on one line, and the number of bytes that are missing.
+/// Formats a one-line preview of `bytes`, followed by the number of omitted bytes, if any.
 fn describe(bytes: &[u8]) -> String {
     if bytes.len() <= PREVIEW_BYTES {
         return print(bytes);
@@ -168,7 +163,7 @@ fn describe(bytes: &[u8]) -> String {
     print(shown) + &cut_mark(cut.len())
 }
 
-/// What stands for so many bytes that are not to be seen.
+/// Returns the placeholder for a redacted value of the given length.
 pub(super) fn hidden(bytes: usize) -> String {
     if bytes == 1 { "‹1 byte›".to_owned() } else { format!("‹{bytes} bytes›") }
 }

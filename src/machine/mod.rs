@@ -121,7 +121,7 @@ pub fn by_name(name: &str) -> &'static dyn CommandSet {
     known.into_iter().find(|commands| commands.name() == name).unwrap_or(&ForeignCommands)
 }
 
-/// Whether a node must translate these commands.
+/// Returns `true` if `commands` is a placeholder that relies on a node for parsing and formatting.
 #[doc(hidden)]
 #[must_use]
 pub fn is_foreign(commands: &dyn CommandSet) -> bool {

@@ -1,12 +1,11 @@
-//! What a node replicates: a state machine and the sessions of its clients, as one state (thesis 6.3).
+//! The replicated state: a state machine together with its client sessions (thesis 6.3).
 //!
-//! A snapshot's body is that of the machine. If sessions are open, they come before it: [`MAGIC`], the length of the
-//! encoded table (u32, little endian) and the table. Without sessions body and digest are the machine's own, so that
-//! versions without sessions can read them.
+//! If sessions are open, a snapshot body starts with [`MAGIC`], the length of the encoded session
+//! table (u32, little endian) and the table, followed by the state machine's snapshot. Otherwise
+//! the body and digest are just the state machine's, so releases without sessions can read them.
 //!
-//! Kept true: the replies that are kept belong to the commands that the machine has applied: both change with one entry,
-//! and are saved and restored together.
-//! Not here: which entries are committed (`raft/`), who is told of a reply (`node/`).
+//! The cached replies always match the applied commands: both change with the same entry, and they
+//! are saved and restored together.
 
 use std::io::{self, Read};
 
@@ -18,8 +17,8 @@ use super::{ApplyContext, Frozen, StateMachine};
 use crate::util::mutants;
 use crate::util::mutants::mutant;
 
-/// First bytes of a snapshot with sessions. The last one is the version of the format. No machine's own snapshot begins so by
-/// accident.
+/// The prefix of a snapshot that contains sessions. Its last byte is the format version. It is long
+/// enough that no state machine's snapshot starts with it by accident.
 const MAGIC: [u8; 16] = [0x93, b's', b'e', b's', b's', b'i', b'o', b'n', b's', 0xd1, 0x7e, 0x0b, 0xa4, 0x5c, 0xf6, 1];
 
 /// A state machine with the sessions of its clients.
@@ -42,7 +41,7 @@ pub enum InSession {
     },
     /// The command was a duplicate and was not applied again.
     Repeated(KeptReply),
-    /// The session does not exist any more.
+    /// The session no longer exists.
     Expired,
     /// The command was skipped, and its reply is no longer cached.
     Forgotten,
@@ -84,7 +83,7 @@ impl ReplicatedState {
         self.machine.apply(command, context)
     }
 
-    /// Applies an entry of a session, which holds an encoded [`SessionRequest`].
+    /// Applies a session log entry, which contains an encoded [`SessionRequest`].
     pub fn apply_in_session(&mut self, entry: &Bytes, context: ApplyContext) -> InSession {
         let (stamp, command) = match SessionRequest::decode(entry) {
             Some(SessionRequest::Open) => {
@@ -129,7 +128,8 @@ impl ReplicatedState {
         let limits = self.sessions.limits();
         let mut start = Vec::with_capacity(MAGIC.len());
         body.take(MAGIC.len() as u64).read_to_end(&mut start)?;
-        let (version, name) = (MAGIC[MAGIC.len() - 1], &MAGIC[..MAGIC.len() - 1]);
+        let version = MAGIC[MAGIC.len() - 1];
+        let name = &MAGIC[..MAGIC.len() - 1];
         if !start.starts_with(name) || start.len() < MAGIC.len() {
             self.sessions = Sessions::new(limits);
             return self.machine.restore(&mut start.as_slice().chain(body));

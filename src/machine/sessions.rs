@@ -6,8 +6,8 @@
 //!
 //! Expiration uses the timestamps of log entries, which are monotonic and identical on every node.
 //!
-//! Invariants: each sequence number is applied at most once. Identical logs produce identical
-//! tables, so a session expires at the same entry on every node.
+//! Each sequence number is applied at most once. Identical logs produce identical tables, so a
+//! session expires at the same entry on every node.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,7 +27,7 @@ use crate::util::queue_map::QueueMap;
 /// Length of an encoded [`Stamp`].
 const STAMP_BYTES: usize = 24;
 
-/// What a kept reply costs besides its own length.
+/// The overhead charged for each cached reply, in addition to its length.
 const REPLY_COST_BYTES: u64 = 64;
 
 /// Identifies a command by its session and sequence number.
@@ -44,9 +44,9 @@ pub struct Stamp {
 /// The request in a session log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionRequest {
-    /// Open a session. Its id is the index of the entry.
+    /// Opens a session, whose ID is the index of the log entry.
     Open,
-    /// Apply a command, unless it was applied before.
+    /// Applies a command, unless it was already applied.
     Submit {
         /// The command's session and sequence number.
         stamp: Stamp,
@@ -62,7 +62,8 @@ impl SessionRequest {
         self.encode_in(&mut BytesMut::new(), 0)
     }
 
-    /// The same, cut from `block`. If that lacks the room, it is replaced by one of at least `block_bytes`.
+    /// Like [`Self::encode`], but splits the result off `block`. If `block` has too little
+    /// capacity, it is replaced by a new buffer of at least `block_bytes`.
     pub(crate) fn encode_in(&self, block: &mut BytesMut, block_bytes: usize) -> Bytes {
         let Self::Submit { stamp, command } = self else { return Bytes::new() };
         let bytes = STAMP_BYTES + command.len();
@@ -113,9 +114,9 @@ impl SessionLimits {
 /// A cached reply and the log entry that produced it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptReply {
-    /// Index of that entry.
+    /// The index of the entry that produced the reply.
     pub index: u64,
-    /// Term of that entry.
+    /// The term of the entry that produced the reply.
     pub term: u64,
     /// The state machine's reply.
     pub reply: Bytes,
@@ -124,7 +125,7 @@ pub struct KeptReply {
 /// The result of checking a command against the session table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// It is new: apply it, and [`keep`](Sessions::keep) the reply.
+    /// The command is new. Apply it and cache the reply with [`keep`](Sessions::keep).
     Act,
     /// The command was already applied and produced this reply.
     Repeated(KeptReply),
@@ -138,26 +139,26 @@ pub enum Decision {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
-    /// Index and time of its last entry.
+    /// The log index of the session's latest entry. `active_us` is that entry's timestamp.
     active_at: u64,
     active_us: u64,
     unanswered: u64,
     replies: QueueMap<u64, KeptReply>,
 }
 
-/// The sessions by id, as a snapshot has them.
-type Open = OrdMap<u64, Arc<Session>>;
+/// The open sessions, keyed by session ID. This is the part that snapshots contain.
+type SessionMap = OrdMap<u64, Arc<Session>>;
 
 /// The open sessions of a cluster.
 #[derive(Clone, Debug)]
 pub struct Sessions {
     limits: SessionLimits,
-    /// Persistent, so that a snapshot is a copied pointer.
-    open: Open,
-    /// Sessions by the index of their last entry: the one that was idle for longest is the first.
+    /// A persistent map, so that taking a snapshot only copies a pointer.
+    open: SessionMap,
+    /// Session IDs keyed by the index of their latest entry, least recently used first.
     by_activity: BTreeMap<u64, u64>,
     kept_bytes: u64,
-    /// Wrapping sum of one fingerprint for each session and each reply.
+    /// The wrapping sum of one hash per session and one per cached reply.
     digest: u128,
 }
 
@@ -165,7 +166,7 @@ impl Sessions {
     /// Creates an empty session table.
     #[must_use]
     pub fn new(limits: SessionLimits) -> Self {
-        Self { limits, open: Open::new(), by_activity: BTreeMap::new(), kept_bytes: 0, digest: 0 }
+        Self { limits, open: SessionMap::new(), by_activity: BTreeMap::new(), kept_bytes: 0, digest: 0 }
     }
 
     pub(super) fn limits(&self) -> SessionLimits {
@@ -196,7 +197,7 @@ impl Sessions {
         let session = Session { active_at: 0, active_us: 0, unanswered: 0, replies: QueueMap::default() };
         self.open.insert(context.index, Arc::new(session));
         self.touch(context.index, 0, context);
-        self.hold_limits();
+        self.enforce_limits();
     }
 
     /// Determines whether a command should be applied.
@@ -219,10 +220,10 @@ impl Sessions {
         self.kept_bytes += cost(&kept);
         self.digest = self.digest.wrapping_add(fingerprint_of_reply(stamp.session, stamp.number, &kept));
         Arc::make_mut(session).replies.insert(stamp.number, kept);
-        self.hold_limits();
+        self.enforce_limits();
     }
 
-    /// Notes an entry of a session, and forgets the replies that its client has.
+    /// Records activity in a session, and drops the replies that its client has acknowledged.
     fn touch(&mut self, id: u64, unanswered: u64, context: ApplyContext) -> Option<&Session> {
         let session = Arc::make_mut(self.open.get_mut(&id)?);
         if self.by_activity.remove(&session.active_at).is_some() {
@@ -232,12 +233,12 @@ impl Sessions {
         session.active_us = micros(context.time);
         session.unanswered = session.unanswered.max(unanswered);
         let unanswered = session.unanswered;
-        let is_had = |number, _: &KeptReply| mutant!("drop_awaited_reply", number < unanswered, number <= unanswered);
-        while let Some((number, kept)) = session.replies.pop_first_if(is_had) {
+        let is_acked = |number, _: &KeptReply| mutant!("drop_awaited_reply", number < unanswered, number <= unanswered);
+        while let Some((number, kept)) = session.replies.pop_first_if(is_acked) {
             self.kept_bytes -= cost(&kept);
             self.digest = self.digest.wrapping_sub(fingerprint_of_reply(id, number, &kept));
         }
-        // The limits count replies, not the room that a burst has left behind.
+        // The limits count replies but not spare capacity, so release what a burst left behind.
         session.replies.shrink();
         self.by_activity.insert(session.active_at, id);
         self.digest = self.digest.wrapping_add(fingerprint(id, session));
@@ -251,18 +252,18 @@ impl Sessions {
             if !self.open.get(id).is_none_or(is_idle) {
                 break;
             }
-            self.close_first();
+            self.evict_oldest();
         }
     }
 
-    fn hold_limits(&mut self) {
+    fn enforce_limits(&mut self) {
         while self.open.len() > self.limits.sessions || self.kept_bytes > self.limits.kept_bytes {
-            self.close_first();
+            self.evict_oldest();
         }
     }
 
-    /// Closes the session that was idle for longest.
-    fn close_first(&mut self) {
+    /// Closes the least recently used session.
+    fn evict_oldest(&mut self) {
         let Some((_, id)) = self.by_activity.pop_first() else { return };
         let Some(session) = self.open.remove(&id) else { return };
         self.digest = self.digest.wrapping_sub(fingerprint(id, &session));
@@ -272,12 +273,12 @@ impl Sessions {
         }
     }
 
-    /// The present table, to be encoded later.
+    /// Captures the current session table so that it can be encoded later.
     pub(super) fn frozen(&self) -> FrozenSessions {
         FrozenSessions(self.open.clone())
     }
 
-    /// A table as [`FrozenSessions::encode`] wrote it.
+    /// Decodes a table written by [`FrozenSessions::encode`].
     pub(super) fn decode(body: &[u8], limits: SessionLimits) -> io::Result<Self> {
         let open: Vec<(u64, Session)> = codec::decode(body).map_err(io::Error::other)?;
         let mut sessions = Self::new(limits);
@@ -294,8 +295,8 @@ impl Sessions {
     }
 }
 
-/// The sessions at one entry.
-pub(super) struct FrozenSessions(Open);
+/// The session table as of one log entry.
+pub(super) struct FrozenSessions(SessionMap);
 
 impl FrozenSessions {
     pub(super) fn encode(&self) -> io::Result<Vec<u8>> {

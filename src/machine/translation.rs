@@ -1,11 +1,11 @@
-//! The commands of a machine that this program lacks: a node that runs it translates them.
+//! Remote parsing and formatting for state machines that aren't built into this program.
 //!
-//! A console that is attached to somebody's own cluster knows the name of its machine and nothing else. [`ForeignCommands`]
-//! stand in for the machine's [`CommandSet`]: typed text becomes a [`Translation`], which a node answers with the bytes of
-//! the command. The machine's reply goes the same way back and returns as a [`DescribedReply`].
+//! A console attached to a cluster with a custom state machine knows only that machine's name, so
+//! it uses [`ForeignCommands`] in place of the real [`CommandSet`]. Typed text becomes a
+//! [`Translation`] request, which a node answers with the encoded command. Replies are likewise
+//! sent to a node, which returns a [`DescribedReply`].
 //!
-//! Kept true: what a node described is made safe again before it is shown.
-//! Not here: who asks which node (`session/hub/clients.rs`).
+//! Text formatted by a node is sanitized again before it is displayed.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,21 +14,21 @@ use super::command_set::{CommandSet, PlainText, ReplyValue};
 use crate::util::codec;
 use crate::util::text::safe;
 
-/// What takes the machine's own [`CommandSet`].
+/// A request for a node to parse or format something with its state machine's [`CommandSet`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Translation {
-    /// The bytes of a typed command.
+    /// Parses a typed command into bytes.
     Command(String),
-    /// The bytes of a typed query.
+    /// Parses a typed query into bytes.
     Query(String),
-    /// The bytes of the load's command with this number.
+    /// Generates the load generator's command with this number.
     Generated(u64),
-    /// The [`DescribedReply`] for what the machine replied.
+    /// Formats a state machine's reply as a [`DescribedReply`].
     Reply(Bytes),
 }
 
 impl Translation {
-    /// Translates; an error says what is wrong with the text.
+    /// Performs the translation using `commands`. Returns the parse error if the text is invalid.
     pub fn answer(&self, commands: &dyn CommandSet) -> Result<Bytes, String> {
         match self {
             Self::Command(text) => commands.parse_command(text),
@@ -43,14 +43,14 @@ impl Translation {
         }
     }
 
-    /// The translation that [`ForeignCommands`] made bytes of.
+    /// Decodes a translation request that was encoded by [`ForeignCommands`].
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         codec::decode(bytes).ok()
     }
 }
 
-/// All that a [`CommandSet`] says of a reply.
+/// A reply in every representation that a [`CommandSet`] can produce.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DescribedReply {
     line: String,
@@ -60,11 +60,11 @@ pub struct DescribedReply {
 }
 
 fn encoded(value: &impl Serialize) -> Bytes {
-    // Too long to encode is too long to send: the node refuses the empty command.
+    // A value too large to encode is also too large to send. The node rejects the empty result.
     codec::encode(value).unwrap_or_default().into()
 }
 
-/// Stands in for the commands of a machine that this program lacks.
+/// A placeholder command set for a state machine that isn't built into this program.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ForeignCommands;
 

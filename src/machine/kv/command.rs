@@ -1,4 +1,4 @@
-//! The store's commands, queries and replies: as text for people, as bytes for the log.
+//! The text and binary formats of the key-value store's commands, queries and replies.
 //!
 //! | command | reply | query | reply |
 //! | --- | --- | --- | --- |
@@ -7,12 +7,12 @@
 //! | `CAS key expected new` | whether it was swapped | | |
 //! | `INCR key [delta]` | the new number | | |
 //!
-//! Keywords may be written in any case. `expected` may be the bare word `NONE`, which means that the key must not exist;
-//! `"NONE"` in quotes is a value like any other. The bytes begin with [`FORMAT_VERSION`].
+//! Keywords are case-insensitive. `expected` may be the bare word `NONE`, which means that the key
+//! must not exist; a quoted `"NONE"` is an ordinary value. The binary format starts with
+//! [`FORMAT_VERSION`].
 //!
-//! Kept true: printed text parses back to the same, encoded bytes decode to the same, and both ways check the limits.
-//! The text of a reply depends on the command and the state alone.
-//! Not here: how a line is split into words (`lexer.rs`), what a command does (`store.rs`).
+//! Both formats round-trip, and both parsing and decoding check the size limits. The text of a
+//! reply depends only on the command and the state.
 
 use std::fmt;
 use std::str::FromStr;
@@ -37,10 +37,10 @@ pub const LIST_MAX: u64 = 1_000;
 /// Maximum total size of the keys and values in a `LIST` reply. The first entry is always returned.
 pub const LIST_BYTES_MAX: usize = 1 << 20;
 
-/// How much of a key, and of a value, a line of the log shows, in cells.
+/// The maximum width of a key or value in a one-line preview, in terminal cells.
 const PREVIEW_CELLS: usize = 40;
 
-/// How many entries of a LIST a line of the log shows.
+/// The maximum number of entries in a one-line preview of a `LIST` reply.
 const PREVIEW_ENTRIES: usize = 8;
 
 /// A command that modifies the store.
@@ -123,7 +123,7 @@ pub enum KvError {
     /// The input is empty.
     #[error("empty request")]
     Empty,
-    /// Written by a newer version, or by another program.
+    /// The format version is unknown: a newer release or another program wrote the input.
     #[error("request of format {0}, this store reads format {FORMAT_VERSION}")]
     Version(u8),
     /// The bytes after the version cannot be decoded.
@@ -141,7 +141,8 @@ pub enum KvError {
 }
 
 fn encode<T: Serialize>(value: &T) -> Bytes {
-    // A value within the limits of this module is far below the codec's; an empty request is refused by every reader.
+    // Values within this module's limits are far below the codec's limit. If encoding fails anyway,
+    // the result is an empty request, which every decoder rejects.
     codec::encode(&(FORMAT_VERSION, value)).map(Bytes::from).unwrap_or_default()
 }
 
@@ -178,9 +179,9 @@ impl KvCommand {
         Ok(command)
     }
 
-    /// Key and value of a valid [`Self::Set`], without copying them.
+    /// Borrows the key and value of an encoded [`Self::Set`], or returns `None` if it isn't one.
     pub(super) fn borrow_set(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-        /// The first variant of [`KvCommand`].
+        /// Mirrors the encoding of the first variant of [`KvCommand`].
         #[derive(Deserialize)]
         enum Borrowed<'a> {
             Set(&'a [u8], &'a [u8]),
@@ -207,7 +208,8 @@ impl KvCommand {
         }
     }
 
-    /// The value that it writes. A number gets its key, so that it is not mistaken for a term or an index.
+    /// Returns a short label, usually the value that the command writes. Numeric values are
+    /// prefixed with their key, so that they aren't mistaken for a term or an index.
     pub(super) fn label(&self) -> String {
         let word = |bytes: &Bytes| print_word(bytes, PREVIEW_CELLS);
         match self {
@@ -259,7 +261,7 @@ impl KvReply {
     /// Encodes the reply.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        // The usual reply needs no allocation.
+        // Avoid an allocation for the most common reply.
         if *self == Self::Stored { Bytes::from_static(&[FORMAT_VERSION, 0]) } else { encode(self) }
     }
 
@@ -310,29 +312,29 @@ impl fmt::Display for KvQuery {
     }
 }
 
-/// For people: LIST has one entry a line; values are quoted where they must be.
+/// Formats the reply for display, with one `LIST` entry per line and values quoted as needed.
 impl fmt::Display for KvReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.print(usize::MAX, usize::MAX, "\n"))
     }
 }
 
-fn unreadable(what: &str, bytes: &[u8], why: &KvError) -> String {
-    format!("({} bytes, not a {what}: {why})", bytes.len())
+fn unreadable(what: &str, bytes: &[u8], error: &KvError) -> String {
+    format!("({} bytes, not a {what}: {error})", bytes.len())
 }
 
 /// Formats a command as one terminal-safe line, truncating long keys and values with `…(+n)`.
 #[must_use]
 pub fn describe_command(bytes: &[u8]) -> String {
     let command = KvCommand::decode(bytes).map(|command| command.print(PREVIEW_CELLS));
-    command.unwrap_or_else(|why| unreadable("command", bytes, &why))
+    command.unwrap_or_else(|error| unreadable("command", bytes, &error))
 }
 
 /// Formats a query as one terminal-safe line, truncating a long key with `…(+n)`.
 #[must_use]
 pub fn describe_query(bytes: &[u8]) -> String {
     let query = KvQuery::decode(bytes).map(|query| query.print(PREVIEW_CELLS));
-    query.unwrap_or_else(|why| unreadable("query", bytes, &why))
+    query.unwrap_or_else(|error| unreadable("query", bytes, &error))
 }
 
 /// Formats a reply as one terminal-safe line, truncating long values with `…(+n)` and long lists
@@ -340,16 +342,14 @@ pub fn describe_query(bytes: &[u8]) -> String {
 #[must_use]
 pub fn describe_reply(bytes: &[u8]) -> String {
     let reply = KvReply::decode(bytes).map(|reply| reply.print(PREVIEW_CELLS, PREVIEW_ENTRIES, ", "));
-    reply.unwrap_or_else(|why| unreadable("reply", bytes, &why))
+    reply.unwrap_or_else(|error| unreadable("reply", bytes, &error))
 }
 
-/// Keywords of commands.
 const COMMANDS: [&str; 4] = ["SET", "DELETE", "CAS", "INCR"];
-/// Keywords of queries.
 pub(super) const QUERIES: [&str; 2] = ["GET", "LIST"];
 
-/// Keywords of other stores, and ours for the same.
-const ELSEWHERE: [(&str, &str); 10] = [
+/// Keywords of other key-value stores and their equivalents here, used for suggestions.
+const FOREIGN_KEYWORDS: [(&str, &str); 10] = [
     ("PUT", "SET"),
     ("DEL", "DELETE"),
     ("REMOVE", "DELETE"),
@@ -362,17 +362,17 @@ const ELSEWHERE: [(&str, &str); 10] = [
     ("RANGE", "LIST"),
 ];
 
-/// One line, its keyword found, its arguments taken one by one.
-struct Sentence<'a> {
+/// Parses the arguments that follow the keyword of a command or query.
+struct ArgParser<'a> {
     keyword: &'static str,
     usage: &'static str,
     rest: std::slice::Iter<'a, Word>,
-    /// The word before the next, in words: `SET needs a value after the key`.
+    /// Describes the previous argument for errors such as `SET needs a value after the key`.
     previous: Option<&'static str>,
     position: usize,
 }
 
-impl<'a> Sentence<'a> {
+impl<'a> ArgParser<'a> {
     fn take(&mut self, what: &'static str) -> Result<&'a Word, ParseError> {
         self.optional(what).ok_or_else(|| {
             let after = self.previous.map(|previous| format!(" after {previous}")).unwrap_or_default();
@@ -397,35 +397,35 @@ impl<'a> Sentence<'a> {
 
     fn key(&mut self, what: &'static str) -> Result<Bytes, ParseError> {
         let word = self.take(what)?;
-        check(&word.bytes, &[]).map_err(|why| self.wrong(word, format_args!("is {why}")))?;
+        check(&word.bytes, &[]).map_err(|error| self.error_at(word, format_args!("is {error}")))?;
         Ok(word.bytes.clone())
     }
 
     fn value(&self, word: &Word) -> Result<Bytes, ParseError> {
-        check(b"", &[&word.bytes]).map_err(|why| self.wrong(word, format_args!("is {why}")))?;
+        check(b"", &[&word.bytes]).map_err(|error| self.error_at(word, format_args!("is {error}")))?;
         Ok(word.bytes.clone())
     }
 
     fn number<T: FromStr>(&self, word: &Word, what: &str) -> Result<T, ParseError> {
         let number = str::from_utf8(&word.bytes).ok().and_then(|text| text.parse().ok());
-        number.ok_or_else(|| self.wrong(word, format_args!("is not a {what}: {}", self.usage)))
+        number.ok_or_else(|| self.error_at(word, format_args!("is not a {what}: {}", self.usage)))
     }
 
-    fn wrong(&self, word: &Word, problem: impl fmt::Display) -> ParseError {
+    fn error_at(&self, word: &Word, problem: impl fmt::Display) -> ParseError {
         let ParseError { word, message } = word.error(problem);
         ParseError { word, message: format!("{}: {message}", self.keyword) }
     }
 
     fn end(mut self) -> Result<(), ParseError> {
         let Some(word) = self.rest.next() else { return Ok(()) };
-        Err(self.wrong(
+        Err(self.error_at(
             word,
             format_args!("is unexpected (put text with spaces in straight quotes, \"like this\"): {}", self.usage),
         ))
     }
 }
 
-/// The usage line of every keyword.
+/// Returns the usage line for a keyword.
 fn usage(keyword: &str) -> &'static str {
     match keyword {
         "SET" => "SET key value",
@@ -437,12 +437,13 @@ fn usage(keyword: &str) -> &'static str {
     }
 }
 
-/// Finds the keyword; `kind` is what is expected, `others` what it must not be mixed up with.
-fn sentence<'a>(
+/// Matches the first word against `keywords` and returns a parser for the remaining words. `others`
+/// lists the keywords of the other kind (command or query), for a better error message.
+fn parse_keyword<'a>(
     words: &'a [Word],
     (kind, keywords): (&str, &[&'static str]),
     (other_kind, others): (&str, &[&'static str]),
-) -> Result<Sentence<'a>, ParseError> {
+) -> Result<ArgParser<'a>, ParseError> {
     let all = keywords.join(", ");
     let Some((first, _)) = words.split_first() else {
         return Err(ParseError { word: 1, message: format!("a {kind} is missing: use one of {all}") });
@@ -450,15 +451,15 @@ fn sentence<'a>(
     if let Some(keyword) = keywords.iter().copied().find(|keyword| first.is(keyword)) {
         let mut rest = words.iter();
         rest.next();
-        return Ok(Sentence { keyword, usage: usage(keyword), rest, previous: None, position: 1 });
+        return Ok(ArgParser { keyword, usage: usage(keyword), rest, previous: None, position: 1 });
     }
     if let Some(other) = others.iter().find(|other| first.is(other)) {
         return Err(first.error(format_args!("is a {other_kind}, not a {kind} ({}): use one of {all}", usage(other))));
     }
     let known: Vec<&'static str> = keywords.iter().chain(others).copied().collect();
-    let elsewhere = ELSEWHERE.iter().find(|(word, _)| first.is(word)).map(|(_, ours)| *ours);
-    let meant = elsewhere.or_else(|| nearest(&String::from_utf8_lossy(&first.bytes), &known));
-    let hint = meant.map_or_else(|| ": use".to_owned(), |meant| format!(": did you mean {meant}? Use"));
+    let equivalent = FOREIGN_KEYWORDS.iter().find(|(word, _)| first.is(word)).map(|(_, ours)| *ours);
+    let suggestion = equivalent.or_else(|| nearest(&String::from_utf8_lossy(&first.bytes), &known));
+    let hint = suggestion.map_or_else(|| ": use".to_owned(), |suggestion| format!(": did you mean {suggestion}? Use"));
     Err(first.error(format_args!("is not a {kind}{hint} one of {all}")))
 }
 
@@ -467,27 +468,27 @@ impl FromStr for KvCommand {
 
     fn from_str(line: &str) -> Result<Self, ParseError> {
         let words = words(line)?;
-        let mut sentence = sentence(&words, ("command", &COMMANDS), ("query", &QUERIES))?;
-        let key = sentence.key("a key")?;
-        let command = match sentence.keyword {
+        let mut args = parse_keyword(&words, ("command", &COMMANDS), ("query", &QUERIES))?;
+        let key = args.key("a key")?;
+        let command = match args.keyword {
             "SET" => {
-                let word = sentence.take("a value")?;
-                Self::Set { key, value: sentence.value(word)? }
+                let word = args.take("a value")?;
+                Self::Set { key, value: args.value(word)? }
             }
             "DELETE" => Self::Delete { key },
             "CAS" => {
-                let word = sentence.take("an expected value or NONE")?;
-                let expected = if word.is("NONE") { None } else { Some(sentence.value(word)?) };
-                let word = sentence.take("a new value")?;
-                Self::Cas { key, expected, new: sentence.value(word)? }
+                let word = args.take("an expected value or NONE")?;
+                let expected = if word.is("NONE") { None } else { Some(args.value(word)?) };
+                let word = args.take("a new value")?;
+                Self::Cas { key, expected, new: args.value(word)? }
             }
             _ => {
-                let delta = sentence.optional("a delta");
-                let number = |word| sentence.number(word, "64-bit integer");
+                let delta = args.optional("a delta");
+                let number = |word| args.number(word, "64-bit integer");
                 Self::Incr { key, delta: delta.map(number).transpose()?.unwrap_or(1) }
             }
         };
-        sentence.end()?;
+        args.end()?;
         Ok(command)
     }
 }
@@ -497,21 +498,21 @@ impl FromStr for KvQuery {
 
     fn from_str(line: &str) -> Result<Self, ParseError> {
         let words = words(line)?;
-        let mut sentence = sentence(&words, ("query", &QUERIES), ("command", &COMMANDS))?;
-        if sentence.keyword == "GET" {
-            let key = sentence.key("a key")?;
-            sentence.end()?;
+        let mut args = parse_keyword(&words, ("query", &QUERIES), ("command", &COMMANDS))?;
+        if args.keyword == "GET" {
+            let key = args.key("a key")?;
+            args.end()?;
             return Ok(Self::Get { key });
         }
-        let prefix = if sentence.rest.len() == 0 { Bytes::new() } else { sentence.key("a prefix")? };
+        let prefix = if args.rest.len() == 0 { Bytes::new() } else { args.key("a prefix")? };
         let mut limit = LIST_DEFAULT;
-        if let Some(word) = sentence.optional("a limit") {
-            limit = sentence.number(word, "number of entries")?;
+        if let Some(word) = args.optional("a limit") {
+            limit = args.number(word, "number of entries")?;
             if !(1..=LIST_MAX).contains(&limit) {
-                return Err(sentence.wrong(word, format_args!("is {}", KvError::Limit(limit))));
+                return Err(args.error_at(word, format_args!("is {}", KvError::Limit(limit))));
             }
         }
-        sentence.end()?;
+        args.end()?;
         Ok(Self::List { prefix, limit })
     }
 }

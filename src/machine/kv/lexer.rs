@@ -1,11 +1,10 @@
-//! Splits a line into words; a word can be any bytes.
+//! Splits a command line into words, each of which can hold arbitrary bytes.
 //!
-//! A bare word ends at white space and is taken literally, with backslashes and inner quotes (`{"a":1}` is a word). A
-//! word that begins with `'` or `"` ends at the same quote. Inside, the escapes are `\n \t \r \0 \\ \" \'`, `\xNN` for
-//! one byte and `\u{...}` for one character.
+//! A bare word ends at whitespace and is taken literally, including backslashes and inner quotes
+//! (`{"a":1}` is one word). A word that starts with `'` or `"` ends at the matching quote. It
+//! supports the escapes `\n \t \r \0 \\ \" \'`, `\xNN` for a byte and `\u{...}` for a character.
 //!
-//! Kept true: what [`print_word`] prints parses back to the same bytes and is safe on a terminal.
-//! Not here: what the words mean (`command.rs`).
+//! The output of [`print_word`] is terminal-safe and, unless truncated, parses to the same bytes.
 
 use std::fmt;
 
@@ -13,7 +12,7 @@ use bytes::Bytes;
 
 use crate::util::text::{Escapes, Untrusted, cut_mark, escape_prefix};
 
-/// How much of a word an error shows, in cells.
+/// The maximum width of a word quoted in an error message, in terminal cells.
 const SHOWN_CELLS: usize = 32;
 
 /// An error from parsing a command or query. The message is safe to print to a terminal.
@@ -29,21 +28,21 @@ pub struct ParseError {
 /// One word of a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Word {
-    /// Without quotes, escapes resolved.
+    /// The word's content, with quotes removed and escapes resolved.
     pub(super) bytes: Bytes,
-    /// Whether it was quoted. A quoted word is never a keyword.
+    /// Whether the word was quoted. A quoted word is never a keyword.
     pub(super) quoted: bool,
-    /// Its number in the line, counted from 1.
+    /// The word's position in the line, starting at 1.
     pub(super) position: usize,
 }
 
 impl Word {
-    /// Whether this is `keyword`, bare and in any case.
+    /// Returns whether the word is unquoted and equals `keyword`, ignoring case.
     pub(super) fn is(&self, keyword: &str) -> bool {
         !self.quoted && self.bytes.eq_ignore_ascii_case(keyword.as_bytes())
     }
 
-    /// An error about this word: `word 3 "x" is ...`.
+    /// Builds a parse error that names this word, such as `word 3 "x" is ...`.
     pub(super) fn error(&self, problem: impl fmt::Display) -> ParseError {
         ParseError { word: self.position, message: format!("{self} {problem}") }
     }
@@ -55,7 +54,7 @@ impl fmt::Display for Word {
     }
 }
 
-/// All words of `line`.
+/// Splits `line` into words.
 pub(super) fn words(line: &str) -> Result<Vec<Word>, ParseError> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
@@ -76,7 +75,7 @@ pub(super) fn words(line: &str) -> Result<Vec<Word>, ParseError> {
     Ok(words)
 }
 
-/// The bytes of the quoted word at the start of `text`, and the rest of it.
+/// Parses the quoted word at the start of `text`. Returns its bytes and the remaining text.
 fn quoted(text: &str, quote: char, position: usize) -> Result<(Vec<u8>, &str), ParseError> {
     let fail = |problem: String| {
         let shown = Untrusted::from(text).display_max(SHOWN_CELLS);
@@ -104,7 +103,7 @@ fn quoted(text: &str, quote: char, position: usize) -> Result<(Vec<u8>, &str), P
     Err(fail(format!("has no closing quote: end it with {quote}")))
 }
 
-/// Reads what follows a backslash.
+/// Parses the escape sequence after a backslash and appends its value to `bytes`.
 fn escape(chars: &mut std::str::Chars<'_>, bytes: &mut Vec<u8>) -> Result<(), String> {
     let byte = match chars.next() {
         Some('n') => b'\n',
@@ -147,7 +146,7 @@ fn escape(chars: &mut std::str::Chars<'_>, bytes: &mut Vec<u8>) -> Result<(), St
 pub fn print_word(bytes: &[u8], cells: usize) -> String {
     let plain = |b: &u8| b.is_ascii_alphanumeric() || b"_-./:@%+,=*~^!?{}[]<>&|$".contains(b);
     let bare = !bytes.is_empty() && bytes.iter().all(plain);
-    // Nearly all words are so, and each applied command is shown somewhere.
+    // Fast path: most words need no quoting, and this runs for every applied command.
     if bare
         && bytes.len() <= cells
         && let Ok(word) = str::from_utf8(bytes)

@@ -4,7 +4,7 @@
 //! `LIST`. [`KvCommands`] parses and formats them. Keys and values are arbitrary bytes, limited by
 //! [`KEY_MAX`] and [`VALUE_MAX`].
 //!
-//! Invariants: a printed command parses back to the same command.
+//! A formatted command always parses back to the same command.
 
 mod command;
 mod lexer;
@@ -30,7 +30,7 @@ pub const KEY_MAX: usize = 1 << 10;
 /// Maximum value length in bytes.
 pub const VALUE_MAX: usize = 64 << 10;
 
-/// Keys that automatic load writes to.
+/// The number of distinct keys that the load generator writes to.
 const LOAD_KEYS: u64 = 100;
 
 /// Parses a command such as `SET k v` into the bytes that are proposed.
@@ -56,7 +56,7 @@ impl CommandSet for KvCommands {
         parse_command(text).map_err(|error| error.message)
     }
 
-    /// Most people want to read one value, so a key alone will do. A key that is named `list` can be quoted.
+    /// Accepts a bare key as shorthand for `GET key`. A key named `list` must be quoted.
     fn parse_query(&self, text: &str) -> Result<Bytes, String> {
         let first = text.split_whitespace().next().unwrap_or_default();
         let is_query = command::QUERIES.iter().any(|keyword| first.eq_ignore_ascii_case(keyword));
@@ -64,7 +64,8 @@ impl CommandSet for KvCommands {
         query.map_err(|error| error.message)
     }
 
-    /// A single word is a line already; of several, those with spaces and empty ones are quoted.
+    /// Treats a single argument as a complete line. Otherwise, quotes arguments that are empty or
+    /// contain whitespace.
     fn join_words(&self, words: &[String]) -> String {
         let quoted = |word: &String| {
             let is_quoted = word.starts_with(['"', '\'']);
@@ -104,7 +105,7 @@ impl CommandSet for KvCommands {
             Ok(KvReply::Number(number)) => ReplyValue::Number(number),
             Ok(KvReply::Value(value)) => value.map_or(ReplyValue::Missing, ReplyValue::Bytes),
             Ok(KvReply::Entries(entries, more)) => ReplyValue::Entries { entries, more },
-            Ok(KvReply::Error(why)) => ReplyValue::Refused(why),
+            Ok(KvReply::Error(reason)) => ReplyValue::Refused(reason),
             Err(_) => ReplyValue::Bytes(Bytes::copy_from_slice(reply)),
         }
     }

@@ -1,11 +1,10 @@
-//! The keys of the store with their values, in order, packed into pages.
+//! A sorted copy-on-write map that packs the store's key-value pairs into pages.
 //!
-//! An allocation and a place in a tree for each key would cost 80 bytes; pages share them between neighbours. A clone shares all
-//! pages, and a write copies only the one that it changes. A page has the bytes of its pairs as a snapshot has them: the length of
-//! the key (u32, little endian), the key, the length of the value, the value.
+//! A separate allocation and tree slot would cost 80 bytes per key; pages share that overhead
+//! between neighbors. Clones share all pages, and a write copies only the page that it changes.
+//! Pairs are laid out as in a snapshot: key length (u32, little endian), key, value length, value.
 //!
-//! Kept true: no page is empty; a key is in the page with the highest bound at or below it.
-//! Not here: what commands do, and the rest of a snapshot (`store.rs`).
+//! No page is empty. A key is stored in the page with the highest bound at or below that key.
 
 use std::cmp::Ordering;
 use std::ops::{Bound, Range};
@@ -15,7 +14,8 @@ use imbl::OrdMap;
 
 const LENGTH_BYTES: usize = 4;
 
-/// A page with more bytes or pairs is split, unless it has only one pair. Pages are searched from their start, and copied whole.
+/// A page that exceeds either limit is split, unless it holds a single pair. Pages are kept small
+/// because they are searched linearly and copied whole.
 const PAGE_BYTES: usize = 4 << 10;
 const PAGE_PAIRS: usize = 32;
 
@@ -24,16 +24,16 @@ type Page = Arc<[u8]>;
 /// A sorted map from keys to values whose clones are cheap.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pages {
-    /// By the lowest key that each may have.
+    /// The pages, keyed by the lowest key that each may contain.
     pages: OrdMap<Arc<[u8]>, Page>,
     len: usize,
 }
 
-/// A key with its value, and where they are in their page.
+/// A key-value pair and its byte range within a page.
 struct Pair<'a> {
     key: &'a [u8],
     value: &'a [u8],
-    place: Range<usize>,
+    span: Range<usize>,
 }
 
 fn pairs(page: &[u8]) -> impl Iterator<Item = Pair<'_>> {
@@ -45,19 +45,19 @@ fn pairs(page: &[u8]) -> impl Iterator<Item = Pair<'_>> {
     std::iter::from_fn(move || {
         let (key, rest) = part(&page[start..])?;
         let (value, rest) = part(rest)?;
-        let place = start..page.len() - rest.len();
-        start = place.end;
-        Some(Pair { key, value, place })
+        let span = start..page.len() - rest.len();
+        start = span.end;
+        Some(Pair { key, value, span })
     })
 }
 
-/// The pair with this key, or where in the page it belongs.
+/// Returns the pair with this key, or the offset at which it would be inserted.
 fn find<'a>(page: &'a [u8], key: &[u8]) -> Result<Pair<'a>, usize> {
     for pair in pairs(page) {
         match pair.key.cmp(key) {
             Ordering::Less => {}
             Ordering::Equal => return Ok(pair),
-            Ordering::Greater => return Err(pair.place.start),
+            Ordering::Greater => return Err(pair.span.start),
         }
     }
     Err(page.len())
@@ -67,8 +67,8 @@ fn length(part: &[u8]) -> [u8; LENGTH_BYTES] {
     (part.len() as u32).to_le_bytes()
 }
 
-/// A page of these bytes, one part after the other.
-fn joined(parts: &[&[u8]]) -> Page {
+/// Concatenates `parts` into a page.
+fn concat(parts: &[&[u8]]) -> Page {
     let mut page: Page = std::iter::repeat_n(0, parts.iter().map(|part| part.len()).sum()).collect();
     let mut rest = Arc::make_mut(&mut page);
     for part in parts {
@@ -79,15 +79,15 @@ fn joined(parts: &[&[u8]]) -> Page {
     page
 }
 
-/// The pair in the middle, if the page is too large.
-fn middle(page: &[u8]) -> Option<Pair<'_>> {
+/// Returns the pair at which to split the page, or `None` if the page is within its limits.
+fn split_point(page: &[u8]) -> Option<Pair<'_>> {
     let count = pairs(page).count();
     let is_too_large = count > PAGE_PAIRS || (count > 1 && page.len() > PAGE_BYTES);
     is_too_large.then(|| pairs(page).nth(count / 2)).flatten()
 }
 
 impl Pages {
-    /// Number of keys.
+    /// Returns the number of keys.
     pub(super) const fn len(&self) -> usize {
         self.len
     }
@@ -96,48 +96,50 @@ impl Pages {
         find(self.pages.get_prev(key)?.1, key).ok().map(|pair| pair.value)
     }
 
-    /// Sets the value of a key. `replaced` is shown the value that it had, if it had one.
+    /// Sets the value of a key. Calls `replaced` with the previous value, if there was one.
     pub(super) fn insert(&mut self, key: &[u8], value: &[u8], replaced: impl FnOnce(&[u8])) {
         let Some((bound, page)) = self.pages.get_prev_mut(key) else {
             self.len += 1;
-            return self.put(Arc::default(), joined(&[&length(key), key, &length(value), value]));
+            return self.put(Arc::default(), concat(&[&length(key), key, &length(value), value]));
         };
-        let place = match find(page, key) {
-            Ok(Pair { value: former, place, .. }) => {
-                replaced(former);
-                if former.len() == value.len() {
-                    return Arc::make_mut(page)[place.end - value.len()..place.end].copy_from_slice(value);
+        let span = match find(page, key) {
+            Ok(Pair { value: previous, span, .. }) => {
+                replaced(previous);
+                if previous.len() == value.len() {
+                    return Arc::make_mut(page)[span.end - value.len()..span.end].copy_from_slice(value);
                 }
-                place
+                span
             }
             Err(at) => {
                 self.len += 1;
                 at..at
             }
         };
-        *page = joined(&[&page[..place.start], &length(key), key, &length(value), value, &page[place.end..]]);
-        if middle(page).is_some() {
-            let (bound, page) = (Arc::clone(bound), Arc::clone(page));
+        *page = concat(&[&page[..span.start], &length(key), key, &length(value), value, &page[span.end..]]);
+        if split_point(page).is_some() {
+            let bound = Arc::clone(bound);
+            let page = Arc::clone(page);
             self.put(bound, page);
         }
     }
 
-    /// Puts a page in its place, split as often as it needs.
+    /// Stores a page under `bound`, splitting it as often as necessary.
     fn put(&mut self, bound: Arc<[u8]>, page: Page) {
-        if let Some(Pair { key, place, .. }) = middle(&page) {
-            self.put(bound, page[..place.start].into());
-            self.put(key.into(), page[place.start..].into());
+        if let Some(Pair { key, span, .. }) = split_point(&page) {
+            self.put(bound, page[..span.start].into());
+            self.put(key.into(), page[span.start..].into());
         } else {
             self.pages.insert(bound, page);
         }
     }
 
-    /// Removes a key, and shows `removed` its value. False if there is no such key.
+    /// Removes a key and calls `removed` with its value. Returns `false` if the key doesn't exist.
     pub(super) fn remove(&mut self, key: &[u8], removed: impl FnOnce(&[u8])) -> bool {
         let Some((bound, page)) = self.pages.get_prev(key) else { return false };
-        let Ok(Pair { value, place, .. }) = find(page, key) else { return false };
+        let Ok(Pair { value, span, .. }) = find(page, key) else { return false };
         removed(value);
-        let (bound, rest) = (Arc::clone(bound), joined(&[&page[..place.start], &page[place.end..]]));
+        let bound = Arc::clone(bound);
+        let rest = concat(&[&page[..span.start], &page[span.end..]]);
         if rest.is_empty() {
             self.pages.remove(&bound);
         } else {
@@ -147,7 +149,7 @@ impl Pages {
         true
     }
 
-    /// Keys from `first` on, in order, with their values.
+    /// Iterates in order over the pairs whose keys are at or after `first`.
     pub(super) fn range_from<'a>(&'a self, first: &'a [u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
         let bound = self.pages.get_prev(first).map_or(first, |(bound, _)| bound);
         let pages = self.pages.range::<_, [u8]>((Bound::Included(bound), Bound::Unbounded));
@@ -157,13 +159,14 @@ impl Pages {
             .skip_while(move |(key, _)| *key < first)
     }
 
-    /// The bytes of all pairs, in order. What was taken is let go, so a clone that is being saved holds ever fewer old pages.
+    /// Yields the encoded pages in order. Each page is released once consumed, so a clone that is
+    /// being written to a snapshot retains fewer and fewer old pages.
     pub(super) fn into_bytes(self) -> impl Iterator<Item = Page> {
         self.pages.into_iter().map(|(_, page)| page)
     }
 }
 
-/// Fills pages with keys that come in rising order, without a search for each.
+/// Builds [`Pages`] from keys in ascending order, without a lookup per key.
 #[derive(Default)]
 pub(super) struct PagesBuilder {
     built: Pages,
@@ -172,7 +175,7 @@ pub(super) struct PagesBuilder {
 }
 
 impl PagesBuilder {
-    /// Adds a key that is higher than all before it.
+    /// Appends a pair. Its key must be greater than all previous keys.
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
         if self.pairs == PAGE_PAIRS || self.page.len() + 2 * LENGTH_BYTES + key.len() + value.len() > PAGE_BYTES {
             self.end_page();
@@ -213,23 +216,25 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(crate::util::sweep::sweep(12, 48)))]
 
         #[test]
-        fn pages_behave_as_a_b_tree_and_a_clone_keeps_what_it_had(
+        fn pages_and_clones_match_btree_map(
             steps in prop::collection::vec((0..10_u8, prop::collection::vec(0..5_u8, 0..4), any::<u8>()), 0..400),
             sizes in prop::sample::select(&[[0, 1, 2], [0, 300, 300], [8, 900, 5_000]][..]),
         ) {
-            let (mut ours, mut tree) = (Pages::default(), BTreeMap::<Vec<u8>, Vec<u8>>::new());
+            let mut ours = Pages::default();
+            let mut tree = BTreeMap::<Vec<u8>, Vec<u8>>::new();
             let mut frozen = (ours.clone(), tree.clone());
             for (step, key, byte) in steps {
-                let (value, mut former) = (vec![byte; sizes[usize::from(byte) % 3]], None);
+                let value = vec![byte; sizes[usize::from(byte) % 3]];
+                let mut previous = None;
                 match step {
                     0..5 => {
-                        ours.insert(&key, &value, |value| former = Some(value.to_vec()));
-                        prop_assert_eq!(former, tree.insert(key.clone(), value));
+                        ours.insert(&key, &value, |value| previous = Some(value.to_vec()));
+                        prop_assert_eq!(previous, tree.insert(key.clone(), value));
                     }
                     5..8 => {
-                        let was_there = ours.remove(&key, |value| former = Some(value.to_vec()));
-                        prop_assert_eq!(was_there, former.is_some());
-                        prop_assert_eq!(former, tree.remove(&key));
+                        let was_there = ours.remove(&key, |value| previous = Some(value.to_vec()));
+                        prop_assert_eq!(was_there, previous.is_some());
+                        prop_assert_eq!(previous, tree.remove(&key));
                     }
                     8 => {
                         prop_assert_eq!(all(&frozen.0, &[]), Vec::from_iter(frozen.1));
@@ -248,7 +253,7 @@ mod tests {
                 prop_assert_eq!((ours.len(), ours.get(&key)), (tree.len(), tree.get(&key).map(Vec::as_slice)));
             }
             prop_assert_eq!(all(&ours, &[]), Vec::from_iter(tree));
-            prop_assert!(ours.into_bytes().all(|page| !page.is_empty() && middle(&page).is_none()));
+            prop_assert!(ours.into_bytes().all(|page| !page.is_empty() && split_point(&page).is_none()));
         }
     }
 }

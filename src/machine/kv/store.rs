@@ -1,14 +1,13 @@
-//! What commands do to the store, its fingerprint and its snapshots.
+//! The key-value store's command execution, digest and snapshot format.
 //!
-//! A persistent ordered map holds the entries, so that a snapshot is a copied pointer and LIST needs no sorting. The
-//! fingerprint is the wrapping sum of one xxh3-128 for each entry, so that the order of writes does not matter and a write
-//! costs at most two hashes. It finds machines that drifted apart; it does not stop an attacker who forges one.
+//! Entries live in a persistent ordered map, so taking a snapshot only copies a pointer and `LIST`
+//! needs no sorting. The digest is the wrapping sum of one xxh3-128 per entry, so it is independent
+//! of write order and a write costs at most two hashes. It detects diverged replicas, but is not
+//! secure against forgery. Equal entries always produce equal digests and snapshots.
 //!
-//! A snapshot's body, little endian: format version (1 byte), count (u64), for each entry in the order of keys the
-//! length of the key (u32), key, length of the value (u32), value; then the fingerprint (u128). Nothing may follow.
-//!
-//! Kept true: equal entries have equal fingerprints and equal snapshots, however they came to be.
-//! Not here: how commands are written (`command.rs`), checksums of snapshot files (`storage/`).
+//! A snapshot body contains, in little endian: the format version (1 byte); the entry count (u64);
+//! for each entry in key order, the key length (u32), key, value length (u32) and value; and the
+//! digest (u128). Trailing bytes are an error.
 
 use std::io::{self, BufReader, Read, Write};
 
@@ -91,7 +90,8 @@ impl KvStore {
         match query {
             KvQuery::Get { key } => KvReply::Value(self.get(key).map(Bytes::copy_from_slice)),
             KvQuery::List { prefix, limit } => {
-                let (mut found, mut bytes) = (Vec::new(), 0);
+                let mut found = Vec::new();
+                let mut bytes = 0;
                 for (key, value) in self.entries.range_from(prefix).take_while(|(key, _)| key.starts_with(prefix)) {
                     bytes += key.len() + value.len();
                     if found.len() as u64 == *limit || (bytes > LIST_BYTES_MAX && !found.is_empty()) {
@@ -105,7 +105,7 @@ impl KvStore {
     }
 
     fn set(&mut self, key: &[u8], value: &[u8]) -> KvReply {
-        // Depends on an address in memory, so that some nodes miss some writes.
+        // The mutant depends on a memory address, so that only some nodes drop writes.
         if !(mutants::on("nondeterministic_apply") && std::ptr::from_ref(self).addr().is_multiple_of(48)) {
             self.put(key, value);
         }
@@ -114,7 +114,7 @@ impl KvStore {
 
     fn put(&mut self, key: &[u8], value: &[u8]) {
         self.digest = self.digest.wrapping_add(fingerprint(key, value));
-        self.entries.insert(key, value, |former| self.digest = self.digest.wrapping_sub(fingerprint(key, former)));
+        self.entries.insert(key, value, |previous| self.digest = self.digest.wrapping_sub(fingerprint(key, previous)));
     }
 }
 
@@ -125,7 +125,7 @@ impl StateMachine for KvStore {
         }
         match KvCommand::decode(command) {
             Ok(command) => self.execute(command),
-            Err(why) => KvReply::Error(why.to_string()),
+            Err(error) => KvReply::Error(error.to_string()),
         }
         .encode()
     }
@@ -133,7 +133,7 @@ impl StateMachine for KvStore {
     fn query(&self, query: &[u8]) -> Bytes {
         match KvQuery::decode(query) {
             Ok(query) => self.ask(&query),
-            Err(why) => KvReply::Error(why.to_string()),
+            Err(error) => KvReply::Error(error.to_string()),
         }
         .encode()
     }
@@ -165,7 +165,7 @@ impl StateMachine for KvStore {
     }
 }
 
-/// One entry's part in the fingerprint. The length of the key tells `ab`, `c` from `a`, `bc`.
+/// Hashes one entry for the digest. The key length distinguishes (`ab`, `c`) from (`a`, `bc`).
 fn fingerprint(key: &[u8], value: &[u8]) -> u128 {
     codec::hash_of_parts(&[&(key.len() as u64).to_le_bytes(), key, value])
 }
@@ -186,10 +186,13 @@ fn read(body: &mut dyn Read) -> io::Result<KvStore> {
             "the snapshot has format {version}, but this store reads format {FORMAT_VERSION}"
         )));
     }
-    // No memory is reserved for the count, which may be wrong: entries are read one by one, while there are bytes.
+    // The count may be corrupt, so don't preallocate memory based on it.
     let count = u64::from_le_bytes(array(&mut body)?);
-    let (mut entries, mut digest) = (PagesBuilder::default(), 0_u128);
-    let (mut previous, mut key, mut value) = (Vec::new(), Vec::new(), Vec::new());
+    let mut entries = PagesBuilder::default();
+    let mut digest = 0_u128;
+    let mut previous = Vec::new();
+    let mut key = Vec::new();
+    let mut value = Vec::new();
     for number in 0..count {
         read_part(&mut body, "key", KEY_MAX, &mut key)?;
         read_part(&mut body, "value", VALUE_MAX, &mut value)?;

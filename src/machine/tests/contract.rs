@@ -1,5 +1,5 @@
-//! The contract of `StateMachine`, for the machine that ships and for a second one.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! Tests of the `StateMachine` and `CommandSet` contracts, using the key-value store and a ledger.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::io::{self, Read};
 use std::sync::mpsc::{Sender, channel};
@@ -24,7 +24,7 @@ fn amount(amount: i64) -> Bytes {
 }
 
 #[test]
-fn the_ledger_counts() {
+fn ledger_tracks_balance() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.apply(&amount(70), at(1)), 1_u64.to_le_bytes().as_slice());
     assert_eq!(ledger.apply(&amount(-30), at(2)), 2_u64.to_le_bytes().as_slice());
@@ -34,7 +34,7 @@ fn the_ledger_counts() {
 }
 
 #[test]
-fn a_console_speaks_the_commands_of_any_machine() {
+fn console_uses_custom_command_set() {
     let ledger = Ledger::default().commands();
     let grammar = Grammar::new(ledger);
     let submit = Operation::Submit { command: amount(-30), via: None };
@@ -43,13 +43,13 @@ fn a_console_speaks_the_commands_of_any_machine() {
     assert_eq!(grammar.parse("submit lots").unwrap_err().to_string(), "an amount is a whole number");
     assert!(grammar.parse("submit").unwrap_err().to_string().ends_with("for example `submit -30`"));
     assert!(grammar.help().any(|(_, meaning)| meaning.contains(": -30;")));
-    // It describes no replies of its own, so they are shown as bytes.
+    // The ledger doesn't format its replies, so they are shown as raw bytes.
     let applied = applied_answer(&[2, 0xff], 3_000);
     assert_eq!(narrate::answer_with(&applied, ledger), "0x02ff (entry 132 of term 7, after 3ms)");
 }
 
 #[test]
-fn commands_are_text_if_a_machine_does_not_say_otherwise() {
+fn default_command_set_is_plain_text() {
     let text = PlainText;
     for line in ["add 5", r"C:\new", "é", "0x02ff"] {
         let command = text.parse_command(&format!("{line} \r\n")).unwrap();
@@ -70,15 +70,16 @@ fn commands_are_text_if_a_machine_does_not_say_otherwise() {
 }
 
 #[test]
-fn a_console_without_a_machine_finds_the_commands_by_name() {
+fn by_name_finds_built_in_command_sets() {
     assert_eq!(machine::by_name("kv").name(), KvStore::default().commands().name());
     assert_eq!(machine::by_name(PlainText.name()).name(), PlainText.name());
 }
 
 #[test]
-fn a_node_translates_for_a_console_that_lacks_the_commands() {
-    let (console, node) = (machine::by_name("ledger"), Ledger::default().commands());
-    let translated = |typed: &Bytes| Translation::from_bytes(typed).expect("a translation").answer(node);
+fn node_translates_foreign_commands() {
+    let console = machine::by_name("ledger");
+    let node = Ledger::default().commands();
+    let translated = |typed: &Bytes| Translation::from_bytes(typed).unwrap().answer(node);
     let typed = console.parse_command(" -30\n").unwrap();
     assert_eq!((translated(&typed), console.describe_command(&typed).as_str()), (Ok(amount(-30)), "-30"));
     let wrong = console.parse_command("lots").unwrap();
@@ -87,16 +88,16 @@ fn a_node_translates_for_a_console_that_lacks_the_commands() {
     let reply = Translation::Reply(amount(5)).answer(node).unwrap();
     assert_eq!(console.describe_reply(&reply), node.describe_reply(&amount(5)));
     assert_eq!(console.reply_value(&reply), node.reply_value(&amount(5)));
-    // A reply that no node described is shown as bytes.
+    // A reply that a node hasn't formatted is shown as raw bytes.
     assert_eq!(console.describe_reply(&[0xff]), "0xff");
 }
 
-/// Sends the context of each command to the test.
+/// A state machine that sends each command's [`ApplyContext`] to the test.
 struct Recorder(Sender<ApplyContext>);
 
 impl StateMachine for Recorder {
     fn apply(&mut self, _command: &[u8], context: ApplyContext) -> Bytes {
-        self.0.send(context).expect("the test listens");
+        self.0.send(context).unwrap();
         Bytes::new()
     }
 
@@ -117,7 +118,8 @@ impl StateMachine for Recorder {
     }
 }
 
-/// Starts the only node of a cluster from its disk, lets it lead and submits a command when its clock shows `now`.
+/// Starts a single-node cluster from `disk`, lets it elect itself, and submits a command at time
+/// `now`. Returns the contexts of all applied commands.
 fn run_once(disk: &mut Recovered, now: Duration) -> Vec<ApplyContext> {
     disk.epoch = Epoch(disk.epoch.0 + 1);
     let (sender, contexts) = channel();
@@ -129,7 +131,7 @@ fn run_once(disk: &mut Recovered, now: Duration) -> Vec<ApplyContext> {
     let mut ticks_left = 40;
     while !inputs.is_empty() {
         let mut written = Vec::new();
-        let now_us = u64::try_from(now.as_micros()).expect("a short time") - ticks_left * TICK_US;
+        let now_us = u64::try_from(now.as_micros()).unwrap() - ticks_left * TICK_US;
         node.turn(now_us, inputs.drain(..), &mut |output| {
             if let NodeOutput::Persist(persist) = output {
                 disk.hard_state = persist.hard_state.unwrap_or(disk.hard_state);
@@ -149,22 +151,23 @@ fn run_once(disk: &mut Recovered, now: Duration) -> Vec<ApplyContext> {
 }
 
 #[test]
-fn a_command_comes_with_its_place_in_the_log_and_a_time_that_never_falls() {
+fn apply_context_has_position_and_monotonic_time() {
     let seconds = Duration::from_secs;
     let mut disk = Recovered::default();
-    // Each leader begins with an entry of its own, which no machine sees.
+    // Each new leader appends a no-op entry, which the state machine doesn't see.
     let first = ApplyContext::new(2, 1, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(50)), [first]);
-    // The clock starts again with the process, and is behind.
+    // The clock restarts with the process, so it is now behind the last command's time.
     let second = ApplyContext::new(4, 2, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(7)), [first, second]);
-    // A clock that is ahead does not move the time either: this leader has not seen any time pass since the last command.
+    // A clock that is ahead doesn't advance the command time either, because this leader has
+    // observed no elapsed time since the last command.
     let third = ApplyContext::new(6, 3, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(51)), [first, second, third]);
 }
 
 #[test]
-fn a_command_that_fits_into_no_message_is_refused_at_once() {
+fn oversized_command_is_rejected_immediately() {
     let raft = Raft::new(Options::new(NodeId(1), Configuration::first(1)), Recovered::default(), 1);
     let mut node = Node::new(raft, ReplicatedState::new(Box::new(Ledger::default())), 100);
     let command = Bytes::from(vec![0; COMMAND_BYTES_MAX + 1]);
@@ -179,7 +182,7 @@ fn a_command_that_fits_into_no_message_is_refused_at_once() {
 }
 
 #[test]
-fn both_machines_obey_the_contract_when_nothing_happens() {
+fn empty_machines_satisfy_contract() {
     obeys_the_contract::<Ledger>(&[], &[Bytes::new()]);
     obeys_the_contract::<KvStore>(&[], &[Bytes::new()]);
 }
@@ -188,13 +191,13 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
     #[test]
-    fn the_ledger_obeys_the_contract(amounts in prop::collection::vec(any::<i64>(), 0..40)) {
+    fn ledger_satisfies_contract(amounts in prop::collection::vec(any::<i64>(), 0..40)) {
         let commands: Vec<Bytes> = amounts.into_iter().map(amount).collect();
         obeys_the_contract::<Ledger>(&commands, &[Bytes::new(), amount(3), Bytes::from_static(b"?")]);
     }
 
     #[test]
-    fn the_store_obeys_the_contract(commands in prop::collection::vec(super::kv_commands::few_keys(), 0..40)) {
+    fn kv_store_satisfies_contract(commands in prop::collection::vec(super::kv_commands::few_keys(), 0..40)) {
         let mut commands: Vec<Bytes> = commands.iter().map(kv::KvCommand::encode).collect();
         commands.push(Bytes::from_static(b"no command"));
         let queries = ["LIST", "LIST a 2", "GET a", "GET nowhere"].map(|line| kv::parse_query(line).unwrap());

@@ -1,5 +1,5 @@
-//! The words of the key-value store: read, printed, encoded.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! Tests of parsing, formatting, encoding and redacting key-value commands.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use crate::machine::kv::{
     FORMAT_VERSION, KEY_MAX, KvCommand, KvError, KvQuery, KvReply, KvStore, LIST_MAX, VALUE_MAX, describe_command,
@@ -24,7 +24,7 @@ fn word() -> impl Strategy<Value = Bytes> {
     ]
 }
 
-fn of(words: impl Strategy<Value = Bytes> + Clone) -> impl Strategy<Value = KvCommand> {
+fn commands_from(words: impl Strategy<Value = Bytes> + Clone) -> impl Strategy<Value = KvCommand> {
     prop_oneof![
         (words.clone(), words.clone()).prop_map(|(key, value)| KvCommand::Set { key, value }),
         words.clone().prop_map(|key| KvCommand::Delete { key }),
@@ -34,13 +34,13 @@ fn of(words: impl Strategy<Value = Bytes> + Clone) -> impl Strategy<Value = KvCo
     ]
 }
 
-/// Commands over so few keys and values that they meet.
+/// Generates commands over a small set of keys and values, so that they often collide.
 pub(crate) fn few_keys() -> impl Strategy<Value = KvCommand> {
-    of(prop::sample::select(vec!["a", "ab", "b", "1", "-7", ""]).prop_map(Bytes::from).boxed())
+    commands_from(prop::sample::select(vec!["a", "ab", "b", "1", "-7", ""]).prop_map(Bytes::from).boxed())
 }
 
 #[test]
-fn words_are_read_in_any_case_and_values_as_they_stand() {
+fn parses_commands_and_queries() {
     let cases: [(&str, KvCommand); 12] = [
         ("SET k v", set(b"k", b"v")),
         ("  set\tk   v ", set(b"k", b"v")),
@@ -66,7 +66,7 @@ fn words_are_read_in_any_case_and_values_as_they_stand() {
 }
 
 #[test]
-fn an_error_says_which_word_and_what_was_expected() {
+fn command_errors_name_word_and_usage() {
     let long_key = format!("SET {} v", "k".repeat(KEY_MAX + 1));
     let long_value = format!("SET k {}", "v".repeat(VALUE_MAX + 1));
     let cases: &[(&str, usize, &str)] = &[
@@ -117,7 +117,7 @@ fn an_error_says_which_word_and_what_was_expected() {
 }
 
 #[test]
-fn an_error_in_a_quoted_word_says_how_to_write_it() {
+fn quoting_errors_suggest_fix() {
     let cases: &[(&str, usize, &str)] = &[
         ("SET k \"abc", 3, "word 3 `\"abc` has no closing quote: end it with \""),
         ("SET k 'abc\\", 3, "word 3 `'abc\\\\` ends in a backslash, and has no closing quote"),
@@ -142,7 +142,7 @@ fn an_error_in_a_quoted_word_says_how_to_write_it() {
 }
 
 #[test]
-fn an_error_in_a_query_says_which_word_and_what_was_expected() {
+fn query_errors_name_word_and_usage() {
     let queries: &[(&str, usize, &str)] = &[
         ("", 1, "a query is missing: use one of GET, LIST"),
         ("GET", 2, "GET needs a key: GET key"),
@@ -169,8 +169,9 @@ fn an_error_in_a_query_says_which_word_and_what_was_expected() {
 }
 
 #[test]
-fn limits_hold_on_both_ways_in() {
-    let (key, value) = (Bytes::from("k".repeat(KEY_MAX)), Bytes::from("v".repeat(VALUE_MAX)));
+fn parse_and_decode_enforce_limits() {
+    let key = Bytes::from("k".repeat(KEY_MAX));
+    let value = Bytes::from("v".repeat(VALUE_MAX));
     let longest = KvCommand::Cas { key, expected: Some(value.clone()), new: value };
     assert_eq!(longest.to_string().parse(), Ok(longest.clone()));
     assert_eq!(KvCommand::decode(&longest.encode()), Ok(longest));
@@ -188,7 +189,7 @@ fn limits_hold_on_both_ways_in() {
 }
 
 #[test]
-fn bytes_begin_with_their_version() {
+fn encoding_starts_with_format_version() {
     let bytes = set(b"k", b"v").encode();
     assert_eq!(bytes.as_ref(), [FORMAT_VERSION, 0, 1, b'k', 1, b'v']);
     assert_eq!(KvCommand::decode(&[]), Err(KvError::Empty));
@@ -197,7 +198,7 @@ fn bytes_begin_with_their_version() {
 }
 
 #[test]
-fn a_description_is_one_short_line() {
+fn descriptions_are_single_truncated_lines() {
     let long = KvCommand::Set { key: "k".into(), value: "v".repeat(1_000).into() };
     assert_eq!(describe_command(&long.encode()), format!("SET k {}…(+960)", "v".repeat(40)));
     let spaced = KvCommand::Set { key: "a b".into(), value: " ".repeat(50).into() };
@@ -238,7 +239,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(512) })]
 
     #[test]
-    fn a_printed_command_parses_back(command in of(word().boxed())) {
+    fn command_round_trips(command in commands_from(word().boxed())) {
         let line = command.to_string();
         prop_assert!(is_safe(&line), "{line:?}");
         prop_assert_eq!(line.parse::<KvCommand>(), Ok(command.clone()));
@@ -246,14 +247,14 @@ proptest! {
     }
 
     #[test]
-    fn a_printed_query_parses_back(key in word(), limit in prop_oneof![Just(100), 1..=LIST_MAX], list in any::<bool>()) {
+    fn query_round_trips(key in word(), limit in prop_oneof![Just(100), 1..=LIST_MAX], list in any::<bool>()) {
         let query = if list { KvQuery::List { prefix: key, limit } } else { KvQuery::Get { key } };
         prop_assert_eq!(query.to_string().parse::<KvQuery>(), Ok(query.clone()));
         prop_assert_eq!(KvQuery::decode(&query.encode()), Ok(query));
     }
 
     #[test]
-    fn any_line_is_a_command_or_a_safe_error(line in prop_oneof![
+    fn parse_errors_are_terminal_safe(line in prop_oneof![
         "\\PC{0,40}",
         "(SET|CAS|INCR|LIST|set) [ \"'\\\\ux{}a-f0-9\u{1b}\u{202e}]{0,30}",
     ]) {
@@ -265,8 +266,8 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_described_in_one_safe_line(mut bytes in prop::collection::vec(any::<u8>(), 0..60), tame in any::<bool>()) {
-        if let (true, Some(first)) = (tame, bytes.first_mut()) {
+    fn descriptions_of_arbitrary_bytes_are_safe(mut bytes in prop::collection::vec(any::<u8>(), 0..60), valid_version in any::<bool>()) {
+        if let (true, Some(first)) = (valid_version, bytes.first_mut()) {
             *first = FORMAT_VERSION;
         }
         for line in [describe_command(&bytes), describe_query(&bytes), describe_reply(&bytes)] {
@@ -276,7 +277,7 @@ proptest! {
 }
 
 #[test]
-fn consoles_read_and_print_the_stores_commands() {
+fn kv_command_set_parses_and_formats() {
     let commands = KvStore::new().commands();
     assert_eq!(commands.parse_command("SET k v"), Ok(set(b"k", b"v").encode()));
     assert!(commands.parse_command("FROB k").is_err_and(|error| error.contains("`FROB` is not a command")));
@@ -295,7 +296,7 @@ fn consoles_read_and_print_the_stores_commands() {
 }
 
 #[test]
-fn replies_are_values_for_programs() {
+fn replies_convert_to_structured_values() {
     let commands = KvStore::new().commands();
     let entries = vec![(Bytes::from("k"), Bytes::from("v\n"))];
     let replies = [
@@ -320,7 +321,7 @@ fn replies_are_values_for_programs() {
 }
 
 #[test]
-fn a_masked_command_names_its_key_and_no_value() {
+fn masking_keeps_key_and_hides_values() {
     let long = "x".repeat(1_000);
     for (line, masked) in [
         ("SET colour blue", "SET colour ‹4 bytes›"),
@@ -337,17 +338,17 @@ fn a_masked_command_names_its_key_and_no_value() {
         (&format!("SET k {long}"), "SET k ‹1000 bytes›"),
         (&format!("SET k \"{long} y\""), "SET k ‹1002 bytes›"),
     ] {
-        let described = describe_command(&parse_command(line).expect("a command"));
+        let described = describe_command(&parse_command(line).unwrap());
         assert_eq!(mask_values(&described), masked, "{described}");
     }
-    // A long key is told as far as it is told at all.
-    let described = describe_command(&parse_command(&format!("SET {long} blue")).expect("a command"));
+    // A long key keeps its truncated form and is not redacted.
+    let described = describe_command(&parse_command(&format!("SET {long} blue")).unwrap());
     let masked = mask_values(&described);
     assert!(masked.starts_with("SET xxx") && masked.ends_with(") ‹4 bytes›"), "{masked}");
 }
 
 #[test]
-fn what_is_not_understood_is_masked_whole() {
+fn unparsable_text_is_fully_masked() {
     for line in [
         "",
         "SET",

@@ -1,5 +1,5 @@
-//! What the commands do to the store, its fingerprint and its snapshots.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! Tests of the key-value store's commands, digest and snapshots.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use crate::machine::StateMachine;
 use crate::machine::kv::{FORMAT_VERSION, KvCommand, KvQuery, KvReply, KvStore, VALUE_MAX, parse_command, parse_query};
@@ -26,7 +26,7 @@ fn filled(lines: &[&str]) -> KvStore {
 }
 
 #[test]
-fn every_command_does_what_it_says() {
+fn commands_produce_expected_replies() {
     let mut store = KvStore::new();
     let lines = [
         ("GET k", "(no such key)"),
@@ -60,7 +60,7 @@ fn every_command_does_what_it_says() {
 }
 
 #[test]
-fn a_list_is_in_the_order_of_keys_and_ends_at_its_prefix() {
+fn list_respects_order_prefix_and_limits() {
     let mut store = filled(&["SET b 2", "SET a/2 y", "SET a/1 x", "SET a 1", "SET '\\xff' z"]);
     assert_eq!(run(&mut store, "LIST a/"), "a/1 = x\na/2 = y");
     assert_eq!(run(&mut store, "LIST a 2"), "a = 1\na/1 = x\n(and more)");
@@ -71,18 +71,18 @@ fn a_list_is_in_the_order_of_keys_and_ends_at_its_prefix() {
         store.execute(KvCommand::Set { key: format!("big{number:02}").into(), value: vec![b'v'; VALUE_MAX].into() });
     }
     let KvReply::Entries(entries, true) = store.ask(&KvQuery::List { prefix: "big".into(), limit: 1_000 }) else {
-        panic!("a reply of megabytes must be cut")
+        panic!("a multi-megabyte reply should be truncated")
     };
-    assert_eq!(entries.len(), 15, "a mebibyte of entries, keys counted");
+    assert_eq!(entries.len(), 15, "only 15 entries fit in 1 MiB when keys are counted");
 }
 
 #[test]
-fn equal_state_has_an_equal_digest_whatever_its_history() {
-    let straight = filled(&["SET a 1", "SET b 2"]);
-    let winding = filled(&["SET c 9", "SET b 7", "INCR a 5", "CAS b 7 2", "DELETE c", "INCR a -4", "CAS b 7 x"]);
-    assert_eq!(straight.digest(), winding.digest());
-    assert_eq!(body_of(&straight), body_of(&winding));
-    assert_ne!(straight.digest(), filled(&["SET a 2", "SET b 1"]).digest());
+fn digest_is_independent_of_history() {
+    let direct = filled(&["SET a 1", "SET b 2"]);
+    let roundabout = filled(&["SET c 9", "SET b 7", "INCR a 5", "CAS b 7 2", "DELETE c", "INCR a -4", "CAS b 7 x"]);
+    assert_eq!(direct.digest(), roundabout.digest());
+    assert_eq!(body_of(&direct), body_of(&roundabout));
+    assert_ne!(direct.digest(), filled(&["SET a 2", "SET b 1"]).digest());
     assert_ne!(filled(&["SET ab c"]).digest(), filled(&["SET a bc"]).digest());
     let long = [format!("SET a {}", "b".repeat(300)), format!("SET ab {}", "b".repeat(299))];
     assert_ne!(filled(&[&long[0]]).digest(), filled(&[&long[1]]).digest());
@@ -90,9 +90,10 @@ fn equal_state_has_an_equal_digest_whatever_its_history() {
 }
 
 #[test]
-fn a_frozen_view_is_not_touched_by_later_writes() {
+fn snapshot_ignores_later_writes() {
     let mut store = filled(&["SET a 1", "SET b 2"]);
-    let (digest, frozen) = (store.digest(), store.snapshot());
+    let digest = store.digest();
+    let frozen = store.snapshot();
     for line in ["SET a 9", "DELETE b", "SET c 3"] {
         run(&mut store, line);
     }
@@ -105,12 +106,12 @@ fn a_frozen_view_is_not_touched_by_later_writes() {
 }
 
 #[test]
-fn a_damaged_snapshot_is_an_error_and_changes_nothing() {
+fn corrupt_snapshot_leaves_store_unchanged() {
     let body = body_of(&filled(&["SET a 1", "SET b 2", "SET c 3"]));
     let mut store = filled(&["SET old 1"]);
     let digest = store.digest();
     let mut refused = |body: &[u8]| {
-        let error = store.restore(&mut &*body).expect_err("damaged");
+        let error = store.restore(&mut &*body).unwrap_err();
         assert_eq!(store.digest(), digest);
         error.to_string()
     };
@@ -145,12 +146,13 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
-    fn any_bytes_get_the_same_answer_twice(
+    fn arbitrary_requests_are_deterministic(
         requests in prop::collection::vec((prop::option::of(few_keys()), prop::collection::vec(any::<u8>(), 0..40), any::<bool>()), 0..20),
     ) {
-        let (mut one, mut two) = (KvStore::new(), KvStore::new());
-        for (command, mut bytes, tame) in requests {
-            if let (true, Some(first)) = (tame, bytes.first_mut()) {
+        let mut one = KvStore::new();
+        let mut two = KvStore::new();
+        for (command, mut bytes, valid_version) in requests {
+            if let (true, Some(first)) = (valid_version, bytes.first_mut()) {
                 *first = FORMAT_VERSION;
             }
             let bytes = command.map_or_else(|| Bytes::from(bytes), |command| command.encode());
@@ -163,14 +165,14 @@ proptest! {
     }
 
     #[test]
-    fn the_digest_is_that_of_a_fresh_store_with_the_same_entries(commands in prop::collection::vec(few_keys(), 0..60)) {
+    fn digest_matches_rebuilt_store(commands in prop::collection::vec(few_keys(), 0..60)) {
         let mut store = KvStore::new();
         for command in commands {
             store.execute(command);
         }
         let mut fresh = KvStore::new();
         let KvReply::Entries(entries, false) = store.ask(&KvQuery::List { prefix: Bytes::new(), limit: 1_000 }) else {
-            panic!("few entries")
+            panic!("the listing should not be truncated")
         };
         for (key, value) in entries.into_iter().rev() {
             fresh.execute(KvCommand::Set { key, value });
@@ -183,7 +185,7 @@ proptest! {
     }
 
     #[test]
-    fn any_body_is_restored_or_refused(mut body in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn random_snapshot_body_is_rejected(mut body in prop::collection::vec(any::<u8>(), 0..200)) {
         if let Some(first) = body.first_mut() {
             *first = FORMAT_VERSION;
         }

@@ -1,5 +1,5 @@
-//! A second machine, to test that Raft and consoles work with any: a ledger that only grows. And what all machines must
-//! obey.
+//! An append-only ledger for testing with a state machine other than the key-value store, and a
+//! contract check for any state machine.
 
 use std::io::{self, Read, Write};
 use std::time::Duration;
@@ -8,8 +8,9 @@ use bytes::Bytes;
 use raft_tui::machine::{ApplyContext, CommandSet, Frozen, StateMachine};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Commands are amounts (i64, little endian); a reply is the line number (u64); a query of a line number gives the
-/// balance after it (i64), an empty query the present balance. Any other request gets an empty reply.
+/// An append-only ledger. A command is an amount (i64, little endian), and its reply is the line
+/// number (u64). Querying a line number returns the balance after that line (i64), and an empty
+/// query returns the current balance. Any other request gets an empty reply.
 #[derive(Default)]
 pub struct Ledger {
     lines: Vec<i64>,
@@ -70,7 +71,7 @@ impl StateMachine for Ledger {
     }
 }
 
-/// Amounts as people write them. The rest is as for text.
+/// Parses and formats ledger amounts as decimal numbers, with plain-text defaults for the rest.
 struct LedgerCommands;
 
 impl CommandSet for LedgerCommands {
@@ -98,23 +99,25 @@ impl CommandSet for LedgerCommands {
     }
 }
 
-/// The context of the command at this index: term 1, one second after another.
+/// Returns the context for the command at `index`, in term 1 and with one second per index.
 pub fn at(index: u64) -> ApplyContext {
     ApplyContext::new(index, 1, Duration::from_secs(index))
 }
 
-/// The bytes of a snapshot taken now.
+/// Takes a snapshot of `machine` and returns its body.
 pub fn body_of(machine: &impl StateMachine) -> Vec<u8> {
     let mut body = Vec::new();
-    machine.snapshot()(&mut body).expect("writing to memory");
+    machine.snapshot()(&mut body).expect("the snapshot should serialize");
     body
 }
 
-/// What the trait asks of every machine, for these commands and queries.
+/// Asserts that `M` satisfies the [`StateMachine`] contract for these commands and queries.
 pub fn obeys_the_contract<M: StateMachine + Default>(commands: &[Bytes], queries: &[Bytes]) {
     let answers = |machine: &M| queries.iter().map(|query| machine.query(query)).collect::<Vec<_>>();
-    // One that is asked and photographed at every step, one that only applies, one that is rebuilt half-way.
-    let (mut watched, mut plain) = (M::default(), M::default());
+    // `watched` is queried and snapshotted at every step, `plain` only applies commands, and
+    // `rebuilt` is restored from a snapshot halfway through.
+    let mut watched = M::default();
+    let mut plain = M::default();
     let half = commands.len() / 2;
     let mut rebuilt = M::default();
     let mut at_half = None;
@@ -123,7 +126,7 @@ pub fn obeys_the_contract<M: StateMachine + Default>(commands: &[Bytes], queries
         if number == half {
             let frozen = watched.snapshot();
             at_half = Some((frozen, watched.digest(), answers(&watched)));
-            rebuilt.restore(&mut body_of(&watched).as_slice()).expect("a snapshot restores");
+            rebuilt.restore(&mut body_of(&watched).as_slice()).expect("the snapshot should restore");
             assert_eq!(rebuilt.digest(), watched.digest(), "restored is equal");
         }
         let index = number as u64 + 1;
@@ -144,10 +147,10 @@ pub fn obeys_the_contract<M: StateMachine + Default>(commands: &[Bytes], queries
         assert_eq!((rebuilt.digest(), answers(&rebuilt)), (watched.digest(), answers(&watched)));
     }
     if let Some((frozen, digest, answered)) = at_half {
-        // The view frozen half-way knows nothing of what came later, and replaces what a machine held before.
+        // The halfway snapshot must not reflect later commands, and must replace existing state.
         let mut body = Vec::new();
-        frozen(&mut body).expect("writing to memory");
-        plain.restore(&mut body.as_slice()).expect("a snapshot restores");
-        assert_eq!((plain.digest(), answers(&plain)), (digest, answered), "the frozen view is of its moment");
+        frozen(&mut body).expect("the snapshot should serialize");
+        plain.restore(&mut body.as_slice()).expect("the snapshot should restore");
+        assert_eq!((plain.digest(), answers(&plain)), (digest, answered), "a snapshot should ignore later commands");
     }
 }
