@@ -1,9 +1,11 @@
-//! The file `commit`: the newest entry that the node knew to be committed.
+//! The `commit` file, which records the latest entry that the node knew to be committed.
 //!
-//! Raft does not need it. It matters when another node was restored from an old copy and has helped to elect a leader that lacks
-//! committed entries. Without this bound, a restarted node would delete the only remaining copy of them.
+//! Raft itself doesn't need this. It matters when another node was restored from an old copy and
+//! helped elect a leader that lacks committed entries. Without this bound, a restarted node would
+//! delete the only remaining copy of those entries.
 //!
-//! The bound may lag, so it is synced only when the disk is idle. A missing or unreadable file only means that there is no bound.
+//! The bound may lag, so it is synced only when the disk is idle. A missing or unreadable file just
+//! means that there is no bound.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -16,7 +18,7 @@ use crate::util::codec;
 
 const KIND: Kind = Kind { magic: *b"RAFTCMT1", format: 1 };
 
-/// The open file.
+/// An open `commit` file.
 #[derive(Debug)]
 pub(super) struct CommitBound {
     slots: Slots,
@@ -49,7 +51,9 @@ impl CommitBound {
         if bound.position.index > self.bound.position.index {
             let number = self.number + 1;
             self.slots.write((number % 2) as usize, number, &encode(bound)?)?;
-            (self.number, self.bound, self.is_synced) = (number, bound, false);
+            self.number = number;
+            self.bound = bound;
+            self.is_synced = false;
         }
         Ok(())
     }

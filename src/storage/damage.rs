@@ -1,7 +1,7 @@
 //! Corruption injection: flips one byte in a closed store.
 //!
-//! Invariants: the byte is part of the stored data, so it is read when the store is next opened.
-//! File sizes do not change.
+//! The flipped byte is part of the stored data, so it is read when the store is next opened. File
+//! sizes do not change.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use super::folder::Folder;
 
-/// What is read of a file at a time.
+/// The number of bytes to read from a file at a time.
 const BLOCK_BYTES: usize = 64 << 10;
 
 /// Flips a byte in the middle of the log in `dir` and returns a description of its location.
@@ -23,8 +23,8 @@ pub fn flip_snapshot_byte(dir: &Path) -> Result<String, String> {
     flip(dir, &Folder::new(dir).snapshots, "snap", "snapshot")
 }
 
-fn flip(dir: &Path, folder: &Path, ending: &str, what: &str) -> Result<String, String> {
-    let flipped = largest(folder, ending).and_then(|found| {
+fn flip(dir: &Path, subdir: &Path, extension: &str, what: &str) -> Result<String, String> {
+    let flipped = largest(subdir, extension).and_then(|found| {
         let Some((path, used_bytes)) = found else { return Ok(None) };
         let at = used_bytes / 2;
         let file = OpenOptions::new().read(true).write(true).open(&path)?;
@@ -38,25 +38,25 @@ fn flip(dir: &Path, folder: &Path, ending: &str, what: &str) -> Result<String, S
     match flipped {
         Ok(Some(done)) => Ok(done),
         Ok(None) => Err(format!("there is no {what} on its disk yet")),
-        Err(error) => Err(format!("damaging {}: {error}", folder.display())),
+        Err(error) => Err(format!("damaging {}: {error}", subdir.display())),
     }
 }
 
-/// The file with this ending that has most in it, and how much.
-fn largest(folder: &Path, ending: &str) -> io::Result<Option<(PathBuf, u64)>> {
+/// Returns the file with this extension that holds the most data, and its used length in bytes.
+fn largest(subdir: &Path, extension: &str) -> io::Result<Option<(PathBuf, u64)>> {
     let mut largest: Option<(PathBuf, u64)> = None;
-    let entries = match fs::read_dir(folder) {
+    let entries = match fs::read_dir(subdir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         entries => entries?,
     };
     for entry in entries {
         let path = entry?.path();
-        if path.extension().is_none_or(|found| found != ending)
+        if path.extension().is_none_or(|found| found != extension)
             || path.file_name().is_some_and(crate::util::durable::is_litter)
         {
             continue;
         }
-        let used_bytes = used(&File::open(&path)?)?;
+        let used_bytes = used_len(&File::open(&path)?)?;
         if used_bytes > largest.as_ref().map_or(0, |(_, bytes)| *bytes) {
             largest = Some((path, used_bytes));
         }
@@ -64,8 +64,8 @@ fn largest(folder: &Path, ending: &str) -> io::Result<Option<(PathBuf, u64)>> {
     Ok(largest)
 }
 
-/// The length of a file without the zeros at its end: journals are made long in advance.
-fn used(file: &File) -> io::Result<u64> {
+/// Returns the length of a file without trailing zeros, since journals are preallocated.
+fn used_len(file: &File) -> io::Result<u64> {
     let mut end = file.metadata()?.len();
     let mut block = vec![0; BLOCK_BYTES];
     while end > 0 {

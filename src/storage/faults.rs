@@ -1,16 +1,14 @@
-//! What a bad disk does to requests. PURE.
+//! A deterministic model of disk faults. No I/O.
 //!
-//! [`DiskRules`] say how the disk behaves; [`DiskFaults`] adds random numbers from a seed and decides the [`DiskFate`] of one
-//! request after another: how long it takes, whether it fails, and what of it survives a crash.
-//!
-//! Kept true: equal rules, seeds and requests give equal fates.
-//! Not here: waiting, and what a node does after a failure (`faulty.rs`, `node/`, `sim/`).
+//! [`DiskRules`] describe how the disk behaves. [`DiskFaults`] applies them with seeded randomness
+//! to decide each request's [`DiskOutcome`]: how long it takes, whether it fails, and how much of
+//! it survives a crash. The same rules, seed and requests always produce the same outcomes.
 
 use serde::{Deserialize, Serialize};
 
 use crate::raft::rng::Rng;
 
-/// Something that a store asks of its disk.
+/// An I/O operation that a store issues to its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiskRequest {
     /// Write entries, term or vote.
@@ -18,7 +16,7 @@ pub enum DiskRequest {
         /// Size of the write.
         bytes: u64,
     },
-    /// Make all that was written durable.
+    /// Make all previous writes durable.
     Sync,
     /// Read the log or a part of a snapshot.
     Read,
@@ -29,63 +27,57 @@ pub enum DiskRequest {
     },
 }
 
-/// How a request ends.
+/// Whether a disk request succeeds, or how it fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiskVerdict {
-    /// It succeeds.
+    /// The request succeeds.
     Done,
-    /// It fails with an error of the device (EIO).
+    /// The request fails with a device error (EIO).
     Failed,
-    /// It fails because the disk is full (ENOSPC).
+    /// The request fails because the disk is full (ENOSPC).
     NoSpace,
 }
 
-/// What a crash leaves of a write that was not synced.
+/// How much of an unsynced write survives a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Survival {
-    /// All of it is there.
+    /// The whole write survives.
     Kept,
-    /// Nothing of it is there.
+    /// None of the write survives.
     Lost,
-    /// A part of it is there: the vote, which is written first, or bytes with a wrong checksum.
+    /// Part of the write survives: the vote, which is written first, or bytes with a bad checksum.
     Torn,
 }
 
-/// What happens to a request.
+/// The simulated outcome of a disk request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskFate {
-    /// Microseconds until it ends; `None`: it does not end before the rules change.
+    /// The request's duration in microseconds, or `None` if it stalls until the rules change.
     pub delay_us: Option<u64>,
-    /// Whether it succeeds.
     pub result: DiskVerdict,
-    /// What is left of it when it fails, or when the machine crashes before the next sync.
+    /// How much of the request's data survives if it fails, or on a crash before the next sync.
     pub survives: Survival,
 }
 
-/// A disk that does not answer.
+/// A period during which the disk doesn't respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stall {
     /// The next request takes this many microseconds longer, once.
     OnceUs(u64),
-    /// No request ends before the rules change.
+    /// No request completes until the rules change.
     UntilHealed,
 }
 
-/// The kind of a request.
+/// The kind of a [`DiskRequest`], without its parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
-    /// See [`DiskRequest::Write`].
     Write,
-    /// See [`DiskRequest::Sync`].
     Sync,
-    /// See [`DiskRequest::Read`].
     Read,
-    /// See [`DiskRequest::SnapshotWrite`].
     SnapshotWrite,
 }
 
 impl DiskRequest {
-    /// The kind of this request.
     #[must_use]
     pub const fn kind(self) -> Kind {
         match self {
@@ -104,67 +96,64 @@ impl DiskRequest {
     }
 }
 
-/// When a request fails.
+/// Selects which disk requests a failure rule applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum When {
-    /// Once: the n-th of its kind after the rules were set, counted from 1.
+    /// Only the n-th request of the kind since the rules were set, counting from 1.
     Nth(u64),
-    /// At random: so many of a million, on average.
+    /// Random requests, with this probability in parts per million.
     PerMillion(u32),
 }
 
-/// A rule that fails requests of one kind.
+/// A rule that makes disk requests of one kind fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The kind that fails.
     pub kind: Kind,
-    /// Which requests of that kind fail.
     pub when: When,
 }
 
-/// How many unsynced writes of a million a crash loses or tears, on average; the others are kept.
+/// The probabilities that a crash loses or tears an unsynced write. All other writes survive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TornTail {
-    /// Writes of which nothing is left ([`Survival::Lost`]).
+    /// The probability of [`Survival::Lost`], in parts per million.
     pub lost_per_million: u32,
-    /// Writes of which a part is left ([`Survival::Torn`]).
+    /// The probability of [`Survival::Torn`], in parts per million.
     pub torn_per_million: u32,
 }
 
-/// How a disk behaves. By default it has no faults and takes no time.
+/// The fault configuration of a disk. The default has no faults and no latency.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskRules {
     /// How long each request takes, in microseconds.
     pub latency_us: u64,
-    /// How much longer it takes at most, at random, in microseconds.
+    /// The maximum random delay added to each request, in microseconds.
     pub jitter_us: u64,
-    /// Whether the disk does not answer.
     pub stall: Option<Stall>,
-    /// Requests that fail with an error of the device.
+    /// Rules for requests that fail with a device error.
     pub failures: Vec<Failure>,
-    /// Bytes that can be written before the disk is full; `None`: any number.
+    /// The number of bytes that can be written before the disk is full, or `None` for no limit.
     pub space_bytes: Option<u64>,
     /// What a crash does to unsynced writes.
     pub torn_tail: TornTail,
 }
 
-/// Rules, and the random numbers by which they are applied.
+/// Applies [`DiskRules`] to requests using seeded randomness.
 #[derive(Clone, Debug)]
 pub struct DiskFaults {
     rules: DiskRules,
     requests: Rng,
     crashes: Rng,
-    /// How many requests of each failure's kind were seen since the rules were set.
+    /// For each failure rule, the number of matching requests since the rules were set.
     seen: Vec<u64>,
     written_bytes: u64,
 }
 
 impl DiskFaults {
-    /// A disk without faults; later ones use random numbers from `seed`.
+    /// Creates a disk without faults. Rules that are set later draw random numbers from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let root = Rng::new(seed);
-        // Separate streams: a request more does not change what crashes do.
+        // Use separate random streams, so that an extra request doesn't change crash outcomes.
         Self {
             rules: DiskRules::default(),
             requests: root.fork(1),
@@ -174,7 +163,7 @@ impl DiskFaults {
         }
     }
 
-    /// The rules in force.
+    /// Returns the current rules.
     #[must_use]
     pub fn rules(&self) -> &DiskRules {
         &self.rules
@@ -187,13 +176,14 @@ impl DiskFaults {
         self.rules = rules;
     }
 
-    /// Whether nothing ends before the rules change.
+    /// Returns whether all requests are stalled until the rules change.
     #[must_use]
     pub fn is_stalled(&self) -> bool {
         self.rules.stall == Some(Stall::UntilHealed)
     }
 
-    /// Decides what happens to `request`. While the disk is stalled it has no fate yet: ask again when the rules change.
+    /// Decides the outcome of `request`. While the disk is stalled, `delay_us` is `None` and the
+    /// caller must call this again after the rules change.
     pub fn decide(&mut self, request: DiskRequest) -> DiskFate {
         if self.is_stalled() {
             return DiskFate { delay_us: None, result: DiskVerdict::Done, survives: Survival::Lost };
@@ -228,7 +218,8 @@ impl DiskFaults {
         }
         let survives = match (result, request.kind()) {
             (DiskVerdict::Done, Kind::Read | Kind::Sync) => Survival::Kept,
-            // A failed sync may have done its work or not (ATC'20, "Can applications recover from fsync failures?").
+            // The data may or may not be durable after a failed sync (ATC'20, "Can applications
+            // recover from fsync failures?").
             (DiskVerdict::Failed, Kind::Sync) if self.requests.chance(1, 2) => Survival::Kept,
             (DiskVerdict::Done, _) => self.survival(),
             _ => Survival::Lost,
@@ -248,16 +239,17 @@ impl DiskFaults {
         }
     }
 
-    /// Decides what a crash leaves of so many unsynced writes, oldest first. After one that is not kept all are lost.
+    /// Decides how a crash affects each of `unsynced` writes, oldest first. All writes after a torn
+    /// or lost one are lost.
     pub fn crash(&mut self, unsynced: usize) -> Vec<Survival> {
-        let mut fates = Vec::with_capacity(unsynced);
-        while fates.len() < unsynced {
+        let mut outcomes = Vec::with_capacity(unsynced);
+        while outcomes.len() < unsynced {
             let survival = self.survival();
-            fates.push(survival);
+            outcomes.push(survival);
             if survival != Survival::Kept {
-                fates.resize(unsynced, Survival::Lost);
+                outcomes.resize(unsynced, Survival::Lost);
             }
         }
-        fates
+        outcomes
     }
 }

@@ -1,10 +1,8 @@
-//! A store with a bad disk.
+//! A storage wrapper that injects disk faults.
 //!
-//! [`Faulty`] wraps a store. It asks `faults.rs` what happens to each request, waits that long and fails if it has to. A
-//! request that leaves nothing on the disk never reaches the store.
-//!
-//! Kept true: without fault rules the store behaves as if it were not wrapped.
-//! Not here: the rules (`faults.rs`).
+//! For each request, [`Faulty`] gets an outcome from [`DiskFaults`], sleeps for its delay, and
+//! fails if required. A write that leaves nothing on disk never reaches the inner store. Without
+//! fault rules, the wrapper has no effect.
 
 use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -21,7 +19,7 @@ use crate::util::sync::lock;
 /// How often a stalled request checks whether the rules have changed.
 const STALL_POLL: Duration = Duration::from_millis(5);
 
-/// Waits so long, on the thread that calls it.
+/// A function that blocks the calling thread for the given duration.
 pub type Sleep = Arc<dyn Fn(Duration) + Send + Sync>;
 
 #[derive(Debug)]
@@ -30,14 +28,14 @@ struct Shared {
     abandoned: bool,
 }
 
-/// A handle to the faults of one disk, for any thread; clones are handles to the same.
+/// A thread-safe handle to one disk's fault rules. Clones refer to the same disk.
 #[derive(Clone, Debug)]
 pub struct FaultHandle {
     shared: Arc<Mutex<Shared>>,
 }
 
 impl FaultHandle {
-    /// A disk without faults; later ones use random numbers from `seed`.
+    /// Creates a disk without faults. Rules that are set later draw random numbers from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self { shared: Arc::new(Mutex::new(Shared { faults: DiskFaults::new(seed), abandoned: false })) }
@@ -47,65 +45,69 @@ impl FaultHandle {
         lock(&self.shared)
     }
 
-    /// Replaces the rules; requests that are stalled continue under the new ones.
+    /// Replaces the rules. Stalled requests continue under the new rules.
     pub fn set_rules(&self, rules: DiskRules) {
         self.lock().faults.set_rules(rules);
     }
 
-    /// The rules in force.
+    /// Returns the current rules.
     #[must_use]
     pub fn rules(&self) -> DiskRules {
         self.lock().faults.rules().clone()
     }
 
-    /// Whether other rules are in force than these.
+    /// Returns whether the current rules differ from `rules`.
     #[must_use]
     pub fn differ_from(&self, rules: &DiskRules) -> bool {
         self.lock().faults.rules() != rules
     }
 
-    /// Removes all faults; requests that are stalled continue.
+    /// Removes all faults, which resumes any stalled requests.
     pub fn heal(&self) {
         self.set_rules(DiskRules::default());
     }
 
-    /// Fails requests that are stalled, so that the thread of a node that is gone can end, until [`Self::revive`].
+    /// Makes stalled requests fail until [`Self::revive`] is called, so that the I/O thread of a
+    /// stopped node can exit.
     pub fn abandon(&self) {
         self.lock().abandoned = true;
     }
 
-    /// The node starts again on the same disk, under the same rules.
+    /// Undoes [`Self::abandon`] when the node restarts on the same disk. The rules are kept.
     pub fn revive(&self) {
         self.lock().abandoned = false;
     }
 
-    /// Waits for a request as the rules say; the error comes with what of it is left on the disk.
-    fn ask(&self, request: DiskRequest, sleep: &Sleep) -> Result<(), (StorageError, Survival)> {
-        let mut fate = self.lock().faults.decide(request);
-        while fate.delay_us.is_none() {
+    /// Applies the fault rules to a request, sleeping for its delay. On failure, also returns how
+    /// much of the request's data reaches the disk.
+    fn inject(&self, request: DiskRequest, sleep: &Sleep) -> Result<(), (StorageError, Survival)> {
+        let mut outcome = self.lock().faults.decide(request);
+        while outcome.delay_us.is_none() {
             sleep(STALL_POLL);
             let mut shared = self.lock();
             if shared.abandoned {
-                let why = format!("{request:?} timed out: the disk is not responding");
-                return Err((StorageError::Injected(why), Survival::Lost));
+                let reason = format!("{request:?} timed out: the disk is not responding");
+                return Err((StorageError::Injected(reason), Survival::Lost));
             }
             if !shared.faults.is_stalled() {
-                fate = shared.faults.decide(request);
+                outcome = shared.faults.decide(request);
             }
         }
-        if let Some(us) = fate.delay_us.filter(|us| *us > 0) {
+        if let Some(us) = outcome.delay_us.filter(|us| *us > 0) {
             sleep(Duration::from_micros(us));
         }
-        match fate.result {
+        match outcome.result {
             DiskVerdict::Done => Ok(()),
-            DiskVerdict::Failed => Err((StorageError::Injected(format!("{} failed", what(request))), fate.survives)),
-            DiskVerdict::NoSpace => Err((StorageError::Injected("the disk is full".to_owned()), fate.survives)),
+            DiskVerdict::Failed => {
+                Err((StorageError::Injected(format!("{} failed", describe(request))), outcome.survives))
+            }
+            DiskVerdict::NoSpace => Err((StorageError::Injected("the disk is full".to_owned()), outcome.survives)),
         }
     }
 }
 
-/// What was asked of the disk, in words.
-const fn what(request: DiskRequest) -> &'static str {
+/// Describes a disk request for error messages.
+const fn describe(request: DiskRequest) -> &'static str {
     match request {
         DiskRequest::Write { .. } => "a write to the disk",
         DiskRequest::Sync => "a sync of the disk",
@@ -114,7 +116,7 @@ const fn what(request: DiskRequest) -> &'static str {
     }
 }
 
-/// A store with a bad disk.
+/// Wraps a store and injects delays and failures into its operations.
 pub struct Faulty<S> {
     inner: S,
     faults: FaultHandle,
@@ -129,31 +131,31 @@ impl<S: std::fmt::Debug> std::fmt::Debug for Faulty<S> {
 }
 
 impl<S: Storage> Faulty<S> {
-    /// Wraps `inner`; `sleep` waits for requests that take time.
+    /// Wraps `inner`, using `sleep` to simulate delays.
     pub fn new(inner: S, faults: FaultHandle, sleep: Sleep) -> Self {
         Self { inner, faults, sleep, failed: None }
     }
 
-    fn usable(&self) -> Result<(), StorageError> {
+    fn check_usable(&self) -> Result<(), StorageError> {
         match &self.failed {
-            Some(why) => Err(StorageError::Poisoned(why.clone())),
+            Some(reason) => Err(StorageError::Poisoned(reason.clone())),
             None => Ok(()),
         }
     }
 
-    fn note<T>(&mut self, done: Result<T, StorageError>) -> Result<T, StorageError> {
-        if let Err(error) = &done {
+    fn poison_on_error<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
+        if let Err(error) = &result {
             self.failed = Some(error.to_string());
         }
-        done
+        result
     }
 
     fn persist_with_faults(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
-        let asked = self
+        let injected = self
             .faults
-            .ask(DiskRequest::Write { bytes: bytes_of(writes) }, &self.sleep)
-            .and_then(|()| self.faults.ask(DiskRequest::Sync, &self.sleep));
-        match asked {
+            .inject(DiskRequest::Write { bytes: bytes_of(writes) }, &self.sleep)
+            .and_then(|()| self.faults.inject(DiskRequest::Sync, &self.sleep));
+        match injected {
             Ok(()) => self.inner.persist(writes),
             Err((error, survives)) => {
                 if survives == Survival::Kept {
@@ -165,55 +167,55 @@ impl<S: Storage> Faulty<S> {
     }
 }
 
-/// The size of a group of writes on a disk, in bytes, about.
+/// Returns the approximate size on disk of a batch of writes, in bytes.
 #[must_use]
 pub fn bytes_of(writes: &[Persist]) -> u64 {
-    let of_write = |write: &Persist| {
+    let write_size = |write: &Persist| {
         let pieces = write.pieces.iter().map(|piece| piece.bytes.len() as u64).sum::<u64>();
         64 + pieces + write.entries.iter().map(crate::raft::Entry::cost_bytes).sum::<u64>()
     };
-    writes.iter().map(of_write).sum()
+    writes.iter().map(write_size).sum()
 }
 
 impl<S: Storage> Storage for Faulty<S> {
     fn load(&mut self) -> Result<Loaded, StorageError> {
-        self.usable()?;
+        self.check_usable()?;
         let loaded = self
             .faults
-            .ask(DiskRequest::Read, &self.sleep)
+            .inject(DiskRequest::Read, &self.sleep)
             .map_err(|(error, _)| error)
             .and_then(|()| self.inner.load());
-        self.note(loaded)
+        self.poison_on_error(loaded)
     }
 
     fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_usable()?;
         let persisted = self.persist_with_faults(writes);
-        self.note(persisted)
+        self.poison_on_error(persisted)
     }
 
     fn settle(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_usable()?;
         let settled = self.inner.settle();
-        self.note(settled)
+        self.poison_on_error(settled)
     }
 
     fn idle(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
-        let done = self.inner.idle();
-        self.note(done)
+        self.check_usable()?;
+        let result = self.inner.idle();
+        self.poison_on_error(result)
     }
 
-    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
-        self.usable()?;
-        let begun = self.inner.begin_quarantine(why);
-        self.note(begun)
+    fn begin_quarantine(&mut self, reason: &str) -> Result<(), StorageError> {
+        self.check_usable()?;
+        let begun = self.inner.begin_quarantine(reason);
+        self.poison_on_error(begun)
     }
 
     fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_usable()?;
         let noted = self.inner.note_committed(entry);
-        self.note(noted)
+        self.poison_on_error(noted)
     }
 
     fn committed(&self) -> Option<Base> {
@@ -221,13 +223,13 @@ impl<S: Storage> Storage for Faulty<S> {
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_usable()?;
         let ended = self
             .faults
-            .ask(DiskRequest::Sync, &self.sleep)
+            .inject(DiskRequest::Sync, &self.sleep)
             .map_err(|(e, _)| e)
             .and_then(|()| self.inner.end_quarantine());
-        self.note(ended)
+        self.poison_on_error(ended)
     }
 
     fn snapshots(&self) -> Arc<dyn Snapshots> {
@@ -246,26 +248,27 @@ struct FaultySnapshots {
 }
 
 impl FaultySnapshots {
-    fn ask(&self, request: DiskRequest) -> Result<(), StorageError> {
-        self.faults.ask(request, &self.sleep).map_err(|(error, _)| error)
+    fn inject(&self, request: DiskRequest) -> Result<(), StorageError> {
+        self.faults.inject(request, &self.sleep).map_err(|(error, _)| error)
     }
 }
 
 impl Snapshots for FaultySnapshots {
     fn write(&self, last: LogPosition, body: Frozen) -> Result<(u64, Digest), StorageError> {
-        // The size is only known after the write; a file that no pointer names is not used.
+        // The size is only known after writing. If the fault then fails the request, the file is
+        // harmless because no snapshot pointer refers to it.
         let written = self.inner.write(last, body)?;
-        self.ask(DiskRequest::SnapshotWrite { bytes: written.0 })?;
+        self.inject(DiskRequest::SnapshotWrite { bytes: written.0 })?;
         Ok(written)
     }
 
     fn read(&self, meta: &SnapshotMeta, offset: u64, length: usize) -> Result<Bytes, StorageError> {
-        self.ask(DiskRequest::Read)?;
+        self.inject(DiskRequest::Read)?;
         self.inner.read(meta, offset, length)
     }
 
     fn open(&self, meta: &SnapshotMeta) -> Result<Box<dyn Read + Send>, StorageError> {
-        self.ask(DiskRequest::Read)?;
+        self.inject(DiskRequest::Read)?;
         self.inner.open(meta)
     }
 }

@@ -1,11 +1,13 @@
-//! The fence: the identity of a node, its term and vote (paper Figure 2: currentTerm, votedFor).
+//! The `fence` file, which stores a node's identity, term and vote (paper Figure 2: currentTerm,
+//! votedFor).
 //!
-//! It is a file outside the database, because a lost vote is the one loss that cannot be repaired. A change is written to
-//! one slot and synced; then promises may be sent. The other slot follows at once ([`Fence::settle`]), and always before the
-//! next change. So a crash during a change leaves the old record or the new one, and once both are written one may rot.
+//! It is kept outside the database because a lost vote is the only loss that cannot be repaired. A
+//! change is written to one slot and synced, after which the node may send messages that depend on
+//! it. [`Fence::settle`] copies it to the other slot right afterwards, and always before the next
+//! change. A crash during a change thus leaves either the old or the new record, and once both
+//! slots are written, corruption of either one is harmless.
 //!
-//! Kept true: term, vote within a term and boot epoch never fall.
-//! Not here: how far the log was promised (`mark.rs`).
+//! The term and the epoch never decrease, and a vote never changes within its term.
 
 use std::path::Path;
 
@@ -20,61 +22,59 @@ use crate::util::mutants::mutant;
 
 const KIND: Kind = Kind { magic: *b"RAFTFEN1", format: 1 };
 
-/// How far a node's folder has been made.
+/// The initialization state of a node's directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
-    /// The rest of the folder is being made. Nothing was promised yet, so it may be made again.
+    /// The directory is being initialized. Nothing was acknowledged yet, so it's safe to start
+    /// over.
     Forming,
-    /// The folder was complete once: what is missing now was lost.
+    /// The directory was fully initialized, so any missing file means data loss.
     Formed,
 }
 
-/// What the fence keeps.
+/// The contents of the `fence` file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceRecord {
-    /// Id of the cluster.
     pub cluster: u128,
-    /// Id of the node.
     pub node: NodeId,
-    /// Id of the store: random, drawn when the folder was made.
+    /// The store ID, chosen randomly when the directory was created.
     pub store: u128,
-    /// The members with which the cluster started.
+    /// The cluster's initial membership.
     pub configuration: Configuration,
-    /// How far the folder is made.
     pub stage: Stage,
-    /// How often the store has been started.
+    /// The number of times that the store has been opened.
     pub epoch: Epoch,
-    /// Current term, and the vote in it.
+    /// The current term and vote.
     pub hard_state: HardState,
-    /// Whether the store was closed when the node last stopped.
+    /// Whether the store was closed cleanly when the node last stopped.
     pub clean: bool,
-    /// Why the log is not trusted; cleared when a leader has restored what was promised.
+    /// The reason why the log is quarantined. Cleared once a leader has restored the lost entries.
     pub quarantine: Option<String>,
 }
 
-/// Longest reason for a quarantine, so that the record fits into a slot.
+/// The maximum length of a quarantine reason, so that the record fits in a slot.
 const REASON_BYTES_MAX: usize = 600;
 
-/// An open fence.
+/// An open `fence` file.
 #[derive(Debug)]
 pub struct Fence {
     slots: Slots,
     number: u64,
     record: FenceRecord,
-    behind: Option<Behind>,
+    stale: Option<StaleSlot>,
 }
 
-/// The slot that does not have the current record.
+/// The slot of the `fence` file that doesn't hold the current record yet.
 #[derive(Clone, Copy, Debug)]
-struct Behind {
+struct StaleSlot {
     slot: usize,
     readable: bool,
-    /// The other slot may be in the page cache only.
+    /// Whether the other slot, which holds the current record, may only be in the page cache.
     unsynced: bool,
 }
 
 impl Fence {
-    /// Creates the fence of a new folder.
+    /// Creates the `fence` file for a new node directory.
     pub fn create(files: &dyn Files, path: &Path, identity: &Identity, store: u128) -> Result<Self, StorageError> {
         let record = FenceRecord {
             cluster: identity.cluster,
@@ -88,10 +88,10 @@ impl Fence {
             quarantine: None,
         };
         let slots = Slots::create(files, path, KIND, 1, &encode(&record, path)?)?;
-        Ok(Self { slots, number: 1, record, behind: None })
+        Ok(Self { slots, number: 1, record, stale: None })
     }
 
-    /// Opens a fence; changes nothing.
+    /// Opens the `fence` file and checks its identity, without modifying it.
     pub fn open(files: &dyn Files, path: &Path, identity: &Identity) -> Result<Self, StorageError> {
         let (slots, found) = Slots::open(files, path, KIND)?;
         let read = found.map(|slot| slot.as_ref().and_then(decode));
@@ -103,43 +103,43 @@ impl Fence {
                 why: "both slots of the fence are unreadable".to_owned(),
             });
         };
-        let (cluster, node, configuration) = (record.cluster, record.node, record.configuration.clone());
-        Identity { cluster, node, configuration }.check(identity, path)?;
-        let behind = match &read[1 - which] {
+        Identity { cluster: record.cluster, node: record.node, configuration: record.configuration.clone() }
+            .check(identity, path)?;
+        let stale = match &read[1 - which] {
             Some(other) if other == &(*number, record.clone()) => None,
-            other => Some(Behind { slot: 1 - which, readable: other.is_some(), unsynced: true }),
+            other => Some(StaleSlot { slot: 1 - which, readable: other.is_some(), unsynced: true }),
         };
-        Ok(Self { number: *number, record: record.clone(), slots, behind })
+        Ok(Self { number: *number, record: record.clone(), slots, stale })
     }
 
-    /// Says which slot was unreadable, if one was. To be asked before the first change.
+    /// Returns the slot that was unreadable on opening, if any. Call this before the first change.
     #[must_use]
     pub fn unreadable_slot(&self) -> Option<usize> {
-        self.behind.filter(|behind| !behind.readable).map(|behind| behind.slot)
+        self.stale.filter(|stale| !stale.readable).map(|stale| stale.slot)
     }
 
-    /// Writes the current record to the slot that does not have it, if there is one.
+    /// Durably copies the current record to the stale slot, if there is one.
     pub fn settle(&mut self) -> Result<(), StorageError> {
-        let Some(Behind { slot, unsynced, .. }) = self.behind else { return Ok(()) };
+        let Some(StaleSlot { slot, unsynced, .. }) = self.stale else { return Ok(()) };
         if unsynced {
-            // The record must be durable where it is before the other slot is touched.
+            // The current record must be durable in its own slot before the other is overwritten.
             self.slots.sync()?;
         }
         self.slots.write(slot, self.number, &encode(&self.record, self.slots.path())?)?;
         self.slots.sync()?;
-        self.behind = None;
+        self.stale = None;
         Ok(())
     }
 
-    /// The current record.
     pub fn record(&self) -> &FenceRecord {
         &self.record
     }
 
-    /// Changes the record, durably in one slot; writes nothing when nothing changes.
+    /// Updates the record and makes it durable in one slot. Writes nothing if it is unchanged.
     ///
     /// # Panics
-    /// When term, vote within a term or epoch would fall: written, that could break Election Safety.
+    /// Panics if the term or epoch would decrease, or the vote would change within a term.
+    /// Persisting that could violate Election Safety.
     pub fn change(&mut self, change: impl FnOnce(&mut FenceRecord)) -> Result<(), StorageError> {
         let mut next = self.record.clone();
         change(&mut next);
@@ -150,7 +150,8 @@ impl Fence {
         if next == self.record {
             return Ok(());
         }
-        let (old, new) = (self.record.hard_state, next.hard_state);
+        let old = self.record.hard_state;
+        let new = next.hard_state;
         assert!(next.epoch >= self.record.epoch, "boot epoch falls from {} to {}", self.record.epoch, next.epoch);
         if let Err(why) = may_follow(old, new) {
             panic!("{why}");
@@ -161,12 +162,13 @@ impl Fence {
         mutant!("vote_before_fence_sync", self.slots.sync()?);
         self.number += 1;
         self.record = next;
-        self.behind = Some(Behind { slot: 1, readable: true, unsynced: false });
+        self.stale = Some(StaleSlot { slot: 1, readable: true, unsynced: false });
         Ok(())
     }
 }
 
-/// Reads a fence without opening its folder; `None` when there is none, or none that is readable.
+/// Reads a `fence` file without locking its directory. Returns `None` if the file is missing or
+/// unreadable.
 #[must_use]
 pub fn peek(files: &dyn Files, path: &Path) -> Option<FenceRecord> {
     let (_, found) = Slots::open(files, path, KIND).ok()?;

@@ -1,11 +1,10 @@
-//! The small file layer under fence, mark, snapshots and known peers.
+//! The file system abstraction for the fence, mark, snapshot and peer files.
 //!
-//! Everything that a store keeps outside its database is written through [`Files`], so that tests can replace the disk and
-//! crash it after every single step.
+//! Everything that a store keeps outside its database is written through [`Files`], so that tests
+//! can substitute a simulated disk and crash it after any step. fjall does its own I/O.
 //!
-//! Kept true: folders have mode 0700, files 0600; a symbolic link is never followed when a file is opened.
-//! Not here: the contents of the files (`slots.rs`, `snapshots.rs`, `known.rs`); the database (`fjall/`), which writes its
-//! own.
+//! Directories are created with mode 0700 and files with 0600. Opening a file never follows a
+//! symbolic link.
 
 use std::fmt::Debug;
 use std::fs::{self, File, OpenOptions};
@@ -18,28 +17,29 @@ use super::StorageError;
 use crate::util::durable;
 use crate::util::mutants::mutant;
 
-/// So much of a removed file is freed at once. Syncs on the same disk wait meanwhile: 40 ms and more for 260 MiB.
+/// How much of a deleted file is freed per step. Freeing blocks syncs on the same disk, for 40 ms
+/// or more if 260 MiB are freed at once.
 const FREE_STEP_BYTES: u64 = 4 << 20;
 const FREE_PAUSE: Duration = Duration::from_millis(10);
 
-/// Operations on files and folders.
+/// Operations on files and directories.
 pub trait Files: Send + Sync + Debug {
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Box<dyn FileHandle>>;
-    /// Creates a file for reading and writing, or empties one that exists.
+    /// Creates a file for reading and writing, truncating it if it exists.
     fn create(&self, path: &Path) -> io::Result<Box<dyn FileHandle>>;
-    /// Renames a file; replaces `to` if that exists.
+    /// Renames a file, replacing `to` if it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// Makes the names in a folder durable.
+    /// Makes a directory's entries durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
-    /// Creates a folder and its parents; one that exists is no error.
+    /// Creates a directory and its parents. Succeeds if the directory already exists.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
-    /// The names in a folder, sorted.
+    /// Returns the names in a directory, sorted.
     fn list(&self, path: &Path) -> io::Result<Vec<String>>;
-    /// Which boot of the machine this is, if that is known. Until the next one the system keeps what was written, synced or
-    /// not.
+    /// Returns the ID of the current OS boot, if known. Within one boot, the OS retains all writes
+    /// whether or not they were synced.
     fn boot(&self) -> Option<u128> {
         None
     }
@@ -47,19 +47,20 @@ pub trait Files: Send + Sync + Debug {
 
 /// An open file.
 pub trait FileHandle: Send + Sync + Debug {
-    /// Reads at most `buffer.len()` bytes at `offset`; 0 at the end.
+    /// Reads up to `buffer.len()` bytes at `offset`. Returns 0 at the end of the file.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
     /// Writes all of `bytes` at `offset`.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// Makes all that was written durable.
+    /// Makes all previous writes durable.
     fn sync(&self) -> io::Result<()>;
-    /// Frees the space of a file that has no name any more, in steps with pauses. Other files stay as they are.
+    /// Gradually frees the space of an unlinked file, pausing between steps. Does nothing if the
+    /// file is still linked.
     fn free_if_removed(&self) -> io::Result<()> {
         Ok(())
     }
 }
 
-/// The operating system's files.
+/// The real file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OsFiles;
 
@@ -137,13 +138,13 @@ impl FileHandle for OsHandle {
     }
 
     fn sync(&self) -> io::Result<()> {
-        // fdatasync includes the length of a file that grew; times and owners are not needed here.
+        // fdatasync also persists the file's length. Timestamps and ownership don't matter here.
         self.0.sync_data()
     }
 
     fn free_if_removed(&self) -> io::Result<()> {
         let metadata = self.0.metadata()?;
-        // A copy of the folder may have a hard link to it.
+        // A copy of the node's directory may still have a hard link to the file.
         if metadata.nlink() == 0 {
             for step in (0..metadata.len().div_ceil(FREE_STEP_BYTES)).rev() {
                 self.0.set_len(step * FREE_STEP_BYTES)?;
@@ -154,7 +155,7 @@ impl FileHandle for OsHandle {
     }
 }
 
-/// Adds the operation and the path to an error of the operating system.
+/// Converts an I/O error to a [`StorageError`] that names the operation and the path.
 pub(super) trait Doing<T> {
     fn doing(self, doing: &'static str, path: &Path) -> Result<T, StorageError>;
 }
@@ -165,7 +166,7 @@ impl<T> Doing<T> for io::Result<T> {
     }
 }
 
-/// Reads `buffer.len()` bytes at `offset`, or as many as there are.
+/// Fills `buffer` from `offset`, stopping early only at the end of the file.
 pub(super) fn read_full(handle: &dyn FileHandle, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
     let mut done = 0;
     while done < buffer.len() {
@@ -178,7 +179,7 @@ pub(super) fn read_full(handle: &dyn FileHandle, offset: u64, buffer: &mut [u8])
     Ok(done)
 }
 
-/// Writes a whole file under a temporary name, syncs and renames it: a crash leaves the old file or the new one.
+/// Atomically replaces a file by writing, syncing and renaming a temporary file.
 pub(super) fn write_whole(files: &dyn Files, path: &Path, bytes: &[u8]) -> Result<Box<dyn FileHandle>, StorageError> {
     let temporary = temporary(path);
     let handle = files.create(&temporary).doing("creating", &temporary)?;
@@ -191,11 +192,11 @@ pub(super) fn write_whole(files: &dyn Files, path: &Path, bytes: &[u8]) -> Resul
 /// Renames a synced file to its final name, durably.
 pub(super) fn put_in_place(files: &dyn Files, temporary: &Path, path: &Path) -> Result<(), StorageError> {
     files.rename(temporary, path).doing("renaming", temporary)?;
-    let folder = durable::parent(path);
-    mutant!("skip_dir_sync", files.sync_dir(folder).doing("syncing", folder), Ok(()))
+    let dir = durable::parent(path);
+    mutant!("skip_dir_sync", files.sync_dir(dir).doing("syncing", dir), Ok(()))
 }
 
-/// The name under which a file is written before it replaces the old one.
+/// Returns the temporary path that a file is written to before being renamed to `path`.
 pub(super) fn temporary(path: &Path) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".tmp");

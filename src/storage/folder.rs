@@ -1,9 +1,7 @@
-//! A node's folder: the names in it, its lock, and free space.
+//! The layout, lock and free space check of a node's directory.
 //!
-//! Everything is checked before anything changes: a folder that is in use or was not made by this program stays as it is.
-//!
-//! Kept true: at most one store is open in a folder, in this process and all others.
-//! Not here: the contents of the files (`fence.rs`, `mark.rs`, `fjall/`).
+//! A directory that is in use or wasn't created by this program is never modified. At most one
+//! store can be open in a directory, across all processes.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
@@ -14,10 +12,10 @@ use super::files::Doing;
 use super::{StorageError, founding};
 use crate::util::durable;
 
-/// The name of a database that was set aside, before its number.
+/// The name prefix of a corrupt database that was moved aside. A number follows.
 const ASIDE: &str = "db.broken-";
 
-/// The paths in a node's folder.
+/// The paths in a node's directory.
 #[derive(Clone, Debug)]
 pub(super) struct Folder {
     pub(super) path: PathBuf,
@@ -26,13 +24,13 @@ pub(super) struct Folder {
     pub(super) commit_bound: PathBuf,
     pub(super) database: PathBuf,
     pub(super) snapshots: PathBuf,
-    /// The active journal as it was found after an unclean stop.
+    /// A copy of the active journal as it was found after an unclean shutdown.
     pub(super) journal_aside: PathBuf,
-    /// A database in which prefixes of the journal are tried.
+    /// A scratch database for testing which prefixes of the journal can be opened.
     pub(super) scratch: PathBuf,
 }
 
-/// Held as long as the store is open.
+/// An exclusive lock on a node's directory, held while the store is open.
 #[derive(Debug)]
 pub(super) struct Lock {
     _file: File,
@@ -52,9 +50,9 @@ impl Folder {
         }
     }
 
-    /// Checks the folder, creates it if it is missing, and locks it.
+    /// Validates the directory, creates it if it is missing, and locks it.
     pub(super) fn enter(&self) -> Result<Lock, StorageError> {
-        // A symbolic link to a folder is that folder.
+        // Follow symbolic links, since the directory itself may be one.
         match fs::metadata(&self.path) {
             Ok(meta) if meta.is_dir() => self.refuse_foreign()?,
             Ok(_) => {
@@ -84,7 +82,8 @@ impl Folder {
         }
     }
 
-    /// A folder without a fence is ours only if it is empty, or if the fence was being made when the node stopped.
+    /// Rejects a directory without a `fence` file, unless it is empty or the node stopped while
+    /// creating that file.
     fn refuse_foreign(&self) -> Result<(), StorageError> {
         if !self.fence.exists() && self.path.join(founding::ASIDE).exists() {
             let why = "`snapshot restore` or `recover` was interrupted here; run that command again".to_owned();
@@ -139,12 +138,12 @@ impl Folder {
         Ok(())
     }
 
-    /// Makes the names in the folder durable.
+    /// Makes the directory's entries durable.
     pub(super) fn sync(&self) -> Result<(), StorageError> {
         durable::sync_dir(&self.path).doing("syncing", &self.path)
     }
 
-    /// Renames a damaged database, with its journal as it was found; returns the new path.
+    /// Moves a corrupt database aside, along with its original journal, and returns the new path.
     pub(super) fn put_database_aside(&self) -> Result<Option<PathBuf>, StorageError> {
         if !self.database.exists() {
             return Ok(None);
@@ -161,7 +160,7 @@ impl Folder {
         Ok(Some(aside))
     }
 
-    /// The database with the highest number among those that were set aside.
+    /// Returns the path of the highest-numbered database that was moved aside, if any.
     pub(super) fn newest_database_aside(&self) -> Result<Option<PathBuf>, StorageError> {
         let mut newest = None;
         for found in fs::read_dir(&self.path).doing("listing", &self.path)? {
@@ -172,7 +171,7 @@ impl Folder {
         Ok(newest.map(|(_, path)| path))
     }
 
-    /// Removes the files that were only needed for opening.
+    /// Removes the temporary files that are only needed during recovery.
     pub(super) fn tidy(&self) -> Result<(), StorageError> {
         remove_if_there(&self.journal_aside, |path| fs::remove_file(path))?;
         remove_if_there(&self.scratch, |path| fs::remove_dir_all(path))
@@ -190,7 +189,7 @@ pub fn holds_nothing(path: &Path) -> bool {
         .all(|name| durable::is_of_file_system(&name) || ["lock", "fence.tmp"].iter().any(|left| name == *left))
 }
 
-/// Removes a file or folder, if it exists.
+/// Calls `remove` on `path`, ignoring the error if the path doesn't exist.
 pub(super) fn remove_if_there(path: &Path, remove: impl Fn(&Path) -> io::Result<()>) -> Result<(), StorageError> {
     match remove(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

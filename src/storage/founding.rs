@@ -1,13 +1,13 @@
-//! The folder of a node whose cluster begins with a state, and not with nothing: after a restore, or with one survivor.
+//! Creates a node directory from existing state, for restoring a backup or recovering a cluster
+//! from a single surviving node.
 //!
-//! The folder is made aside, inside the one that it is to be, and its parts are moved to their places with the fence last.
-//! Without a fence a folder that holds the rest is refused ([`StorageError::Amnesia`]), so half of one is never started.
+//! The store is built in a staging subdirectory, and its parts are then moved into place with the
+//! `fence` file last. A directory with data but no fence is rejected ([`StorageError::Amnesia`]),
+//! so a partially created node never starts. A non-empty directory is never modified, and the
+//! initial state is verified as it is written.
 //!
-//! What a survivor has is read from a copy of its folder, because opening a store repairs it, and removes what is not used any
-//! more.
-//!
-//! Kept true: a folder that holds anything stays as it is; what the new node has is what it was given, checked.
-//! Not here: which identity a new cluster gets (`session/`), the files in the folder (`fjall/`).
+//! A surviving node's state is read from a copy of its directory, because opening a store repairs
+//! it and deletes unused files.
 
 use std::fs;
 use std::io::{self, Read};
@@ -20,21 +20,22 @@ use super::{Identity, Storage as _, StorageError, fence};
 use crate::raft::{Entry, Epoch, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
 use crate::util::durable;
 
-/// What is made first, and the copy of a survivor's folder; a crash may leave them.
+/// The names of the staging directory and of the copy of a survivor's directory. A crash may leave
+/// either behind.
 pub(super) const ASIDE: &str = "founding.tmp";
 const COPY: &str = "survivor.tmp";
-/// The parts of a node's folder that a new one needs, in the order in which they are put in place.
+/// The files and directories of a new node, in the order in which they are moved into place.
 const PARTS: [&str; 5] = ["snap", "db", "mark", ORIGIN, "fence"];
-/// The file that says what the directory was made from.
+/// The name of the file that records [`InitialState::origin`].
 const ORIGIN: &str = "origin";
-/// Bytes of entries that are written at a time, about.
+/// The approximate size of each batch of entries.
 const WRITE_BYTES: u64 = 4 << 20;
 
-/// With what a node begins.
+/// The state that a new node directory is created with.
 pub struct InitialState {
-    /// Describes its source exactly, so that a repeated command can recognize its own result.
+    /// Identifies the source of the state, so that a repeated command can recognize its own result.
     pub origin: String,
-    /// A term that no entry exceeds, and no vote.
+    /// The initial term, which must be at least that of every entry, with no vote.
     pub hard_state: HardState,
     /// A snapshot and its body.
     pub snapshot: Option<(SnapshotMeta, Box<dyn Read + Send>)>,
@@ -42,28 +43,29 @@ pub struct InitialState {
     pub entries: Vec<Entry>,
 }
 
-/// Whether a node can be founded in a folder: it is missing, or has nothing in it but what an interrupted attempt has left.
+/// Returns whether a node can be created at `path`: the directory must be missing, empty, or
+/// contain only leftovers from an interrupted attempt.
 #[must_use]
 pub fn is_free(path: &Path) -> bool {
-    // The fence is moved last. While it is still aside, the parts that are in place belong to that attempt.
+    // The fence is moved last. If it is still staged, any parts in place are leftovers too.
     let was_moving = path.join(ASIDE).join("fence").exists();
-    let is_left = |entry: fs::DirEntry| {
+    let is_leftover = |entry: fs::DirEntry| {
         let name = entry.file_name();
         let is_part = was_moving && name != "fence" && PARTS.iter().any(|part| name == *part);
         is_part || name == ASIDE || name == COPY || name == "lock" || durable::is_of_file_system(&name)
     };
-    holds_nothing(path) || fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_left)))
+    holds_nothing(path) || fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_leftover)))
 }
 
-/// Whether a node was founded in this directory from `origin`, and has never been started.
+/// Returns whether the node at `path` was created from `origin` and has never been started.
 #[must_use]
 pub fn is_founded(path: &Path, origin: &str) -> bool {
-    // Founding opens the store once.
+    // Creating the node opens the store once, so its epoch is 1.
     let is_unstarted = fence::peek(&OsFiles, &path.join("fence")).is_some_and(|record| record.epoch == Epoch(1));
     is_unstarted && fs::read_to_string(path.join(ORIGIN)).is_ok_and(|found| found == origin)
 }
 
-/// Makes the folder of a node that begins so. It must be free.
+/// Creates a node directory that contains `initial`. Fails unless [`is_free`] holds for `path`.
 pub fn found(
     path: &Path,
     identity: &Identity,
@@ -74,54 +76,57 @@ pub fn found(
         let source = io::Error::new(io::ErrorKind::AlreadyExists, "it is not empty; choose a new directory");
         return Err(StorageError::Io { doing: "creating a node in", path: path.to_owned(), source });
     }
-    let aside = path.join(ASIDE);
+    let staging = path.join(ASIDE);
     for part in PARTS.map(|part| path.join(part)) {
         remove_if_there(&part, |part| if part.is_dir() { fs::remove_dir_all(part) } else { fs::remove_file(part) })?;
     }
-    remove_if_there(&aside, |path| fs::remove_dir_all(path))?;
+    remove_if_there(&staging, |path| fs::remove_dir_all(path))?;
     options.files.create_dir(path).doing("creating", path)?;
-    let made = fill(&aside, identity, initial, options);
-    if made.is_err() {
-        // What is wrong has been found already.
-        let _ = fs::remove_dir_all(&aside);
-        return made;
+    let result = fill(&staging, identity, initial, options);
+    if result.is_err() {
+        // Ignore cleanup errors, since the original error is more useful.
+        let _ = fs::remove_dir_all(&staging);
+        return result;
     }
     for part in PARTS {
-        let (from, to) = (aside.join(part), path.join(part));
+        let from = staging.join(part);
+        let to = path.join(part);
         fs::rename(&from, &to).doing("renaming", &from)?;
         durable::sync_dir(path).doing("syncing", path)?;
     }
-    remove_if_there(&aside, |path| fs::remove_dir_all(path))?;
+    remove_if_there(&staging, |path| fs::remove_dir_all(path))?;
     let parent = durable::parent(path);
     durable::sync_dir(parent).doing("syncing", parent)
 }
 
-/// A copy of the folder of a node that does not run, removed when this is dropped. Until then the folder itself is locked.
+/// A temporary copy of a stopped node's directory. Dropping it deletes the copy and unlocks the
+/// original.
 pub struct FolderCopy {
     path: PathBuf,
-    /// The folder that it is in was made for it.
+    /// Whether the copy's parent directory was created just for the copy.
     is_new: bool,
     _lock: Lock,
 }
 
 impl FolderCopy {
-    /// Copies the store in `from` into the folder `to`, which must be free.
+    /// Copies the store in `from` to a subdirectory of `to`, for which [`is_free`] must hold.
     pub fn new(from: &Path, to: &Path) -> Result<Self, StorageError> {
-        let folder = Folder::new(from);
-        let lock = folder.enter()?;
-        let (path, is_new) = (to.join(COPY), !to.exists());
+        let source = Folder::new(from);
+        let lock = source.enter()?;
+        let path = to.join(COPY);
+        let is_new = !to.exists();
         remove_if_there(&path, |path| fs::remove_dir_all(path))?;
         OsFiles.create_dir(&path).doing("creating", &path)?;
-        // From here on it is removed, whatever fails.
+        // Construct the guard now, so that the copy is deleted if a later step fails.
         let copy = Self { path, is_new, _lock: lock };
-        let parts = [&folder.fence, &folder.mark, &folder.database, &folder.snapshots, &folder.journal_aside];
+        let parts = [&source.fence, &source.mark, &source.database, &source.snapshots, &source.journal_aside];
         for part in parts.into_iter().filter(|part| part.exists()) {
             copy_all(part, &copy.path.join(part.file_name().unwrap_or_default())).doing("copying", part)?;
         }
         Ok(copy)
     }
 
-    /// Where it is.
+    /// Returns the path of the copy.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -134,7 +139,7 @@ impl Drop for FolderCopy {
             tracing::warn!(%error, path = %self.path.display(), "cannot remove a temporary copy");
         }
         if self.is_new {
-            // Fails if a node was founded there.
+            // This fails harmlessly if a node has since been created in the directory.
             let _ = fs::remove_dir(durable::parent(&self.path));
         }
     }
@@ -152,18 +157,27 @@ fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn fill(aside: &Path, identity: &Identity, initial: InitialState, options: FjallOptions) -> Result<(), StorageError> {
+fn fill(staging: &Path, identity: &Identity, initial: InitialState, options: FjallOptions) -> Result<(), StorageError> {
     let InitialState { origin, hard_state, snapshot, entries } = initial;
-    let mut store = FjallStorage::open(aside, identity, options)?;
+    let mut store = FjallStorage::open(staging, identity, options)?;
     store.load()?;
-    durable::create(&aside.join(ORIGIN), durable::PRIVATE, origin.as_bytes()).doing("writing", aside)?;
+    durable::create(&staging.join(ORIGIN), durable::PRIVATE, origin.as_bytes()).doing("writing", staging)?;
     let mut number = 0;
     let mut write = |store: &mut FjallStorage, snapshot, entries: Vec<Entry>| {
         number += 1;
         let point = SyncPoint { number, term: hard_state.current_term, index: Index::ZERO };
         let hard_state = Some(hard_state);
-        let (entries, truncate_from, compact_to, pieces) = (entries.into(), None, None, Vec::new());
-        store.persist(&[Persist { point, hard_state, truncate_from, entries, snapshot, compact_to, pieces }])?;
+        let entries = entries.into();
+        let pieces = Vec::new();
+        store.persist(&[Persist {
+            point,
+            hard_state,
+            truncate_from: None,
+            entries,
+            snapshot,
+            compact_to: None,
+            pieces,
+        }])?;
         store.settle()
     };
     let snapshot = match snapshot {
@@ -172,21 +186,22 @@ fn fill(aside: &Path, identity: &Identity, initial: InitialState, options: Fjall
             let written = store.snapshots().write(meta.last, copy)?;
             if written != (meta.size_bytes, meta.checksum) {
                 let why = format!("the state up to {} changed while it was copied; try again", meta.last);
-                return Err(StorageError::Corrupt { path: aside.to_owned(), why });
+                return Err(StorageError::Corrupt { path: staging.to_owned(), why });
             }
             Some(PersistSnapshot { meta, discard_log: true })
         }
         None => None,
     };
     write(&mut store, snapshot, Vec::new())?;
-    let (mut some, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     for entry in entries {
         bytes += entry.cost_bytes();
-        some.push(entry);
+        batch.push(entry);
         if bytes >= WRITE_BYTES {
-            write(&mut store, None, std::mem::take(&mut some))?;
+            write(&mut store, None, std::mem::take(&mut batch))?;
             bytes = 0;
         }
     }
-    if some.is_empty() { Ok(()) } else { write(&mut store, None, some) }
+    if batch.is_empty() { Ok(()) } else { write(&mut store, None, batch) }
 }

@@ -1,83 +1,82 @@
-//! Whether what came back from a disk is what was promised (paper Figure 2: persistent state). PURE.
+//! Verifies that a log read from disk contains every acknowledged entry (paper Figure 2: persistent
+//! state). No I/O.
 //!
-//! Three things are compared: the bounds, written with every batch; the chain in the entries; the mark, written beside the
-//! database. Where they disagree the log is not trusted, and only its longest valid prefix is used.
-//!
-//! Kept true: no entry that fails its check is used; a log that passes all checks is trusted.
-//! Not here: reading (`fjall/`, `memory.rs`), what a node in quarantine may do (`raft/`).
+//! Three sources are compared: the bounds that are written with every batch, the hash chain in the
+//! entries, and the `mark` file outside the database. If they disagree, the log is quarantined and
+//! only its longest valid prefix is used. An entry that fails verification is never used.
 
 use super::log_shape::LogShape;
 use crate::raft::{Base, Digest, Entry, LogPosition, SnapshotMeta};
 use crate::util::mutants::mutant;
 
-/// A log as it was read from a disk.
+/// An unverified log, as read from disk.
 #[derive(Debug)]
 pub(super) struct StoredLog {
-    /// The entry before the first.
+    /// The position and hash just before the first entry.
     pub(super) base: Base,
-    /// The last entry, by the bounds.
+    /// The position of the last entry, according to the stored bounds.
     pub(super) last: LogPosition,
-    /// Fingerprint of the log up to it, by the bounds.
+    /// The hash of the log up to `last`, according to the stored bounds.
     pub(super) chain: Digest,
     /// The entries, up to the first that could not be read.
     pub(super) entries: Vec<Entry>,
-    /// Why the next entry could not be read.
+    /// The reason why reading stopped early, if it did.
     pub(super) unreadable: Option<String>,
-    /// The newest snapshot, its body verified.
+    /// The latest snapshot, whose body has already been verified.
     pub(super) snapshot: Option<SnapshotMeta>,
-    /// How far the log was promised, from the mark; `None` when that is unreadable.
+    /// The last acknowledged position and its hash, or `None` if the `mark` file is unreadable.
     pub(super) promised: Option<(LogPosition, Digest)>,
 }
 
-/// What can be used of a log.
+/// The part of a stored log that passed verification.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct VerifiedLog {
     pub(super) shape: LogShape,
     pub(super) entries: Vec<Entry>,
     pub(super) snapshot: Option<SnapshotMeta>,
-    /// Why it may have less than was promised; `None`: it has everything.
+    /// The reason why acknowledged entries may be missing, or `None` if the log is complete.
     pub(super) quarantine: Option<String>,
 }
 
-pub(super) fn judge(found: StoredLog) -> VerifiedLog {
-    let mut shape = LogShape::new(found.base);
-    let mut entries = Vec::with_capacity(found.entries.len());
-    let mut doubts = Vec::new();
-    for entry in found.entries {
+pub(super) fn judge(stored: StoredLog) -> VerifiedLog {
+    let mut shape = LogShape::new(stored.base);
+    let mut entries = Vec::with_capacity(stored.entries.len());
+    let mut problems = Vec::new();
+    for entry in stored.entries {
         if let Err(why) = shape.push(&entry) {
-            doubts.push(why);
+            problems.push(why);
             break;
         }
         entries.push(entry);
     }
-    if doubts.is_empty() {
-        doubts.extend(found.unreadable);
+    if problems.is_empty() {
+        problems.extend(stored.unreadable);
     }
-    if doubts.is_empty() && (shape.last(), shape.chain()) != (found.last, found.chain) {
-        doubts.push(format!("the log ends at {}, its bounds say {}", shape.last(), found.last));
+    if problems.is_empty() && (shape.last(), shape.chain()) != (stored.last, stored.chain) {
+        problems.push(format!("the log ends at {}, its bounds say {}", shape.last(), stored.last));
     }
-    match found.promised {
-        None => doubts.push("the mark is unreadable, so it is unknown how far the log was promised".to_owned()),
+    match stored.promised {
+        None => problems.push("the mark is unreadable, so it is unknown how far the log was promised".to_owned()),
         Some((mark, _)) if mutant!("ignore_mark", mark.index > shape.last().index, false) => {
-            doubts.push(format!("the log ends at {}, it was promised up to {mark}", shape.last()));
+            problems.push(format!("the log ends at {}, it was promised up to {mark}", shape.last()));
         }
         Some((mark, chain)) => {
-            // A mark below the base cannot be compared; but a log that reaches beyond it has what was promised.
-            if shape.at(mark.index).is_some_and(|here| here != (mark, chain)) {
-                doubts.push(format!("the log differs from what was promised at {mark}"));
+            // A mark below the log's base can't be compared, but the log already extends past it.
+            if shape.at(mark.index).is_some_and(|actual| actual != (mark, chain)) {
+                problems.push(format!("the log differs from what was promised at {mark}"));
             }
         }
     }
-    if let Some(snapshot) = &found.snapshot {
+    if let Some(snapshot) = &stored.snapshot {
         let base = Base { position: snapshot.last, chain: snapshot.chain };
-        let here = shape.at(snapshot.last.index);
-        if here.is_some_and(|here| here != (snapshot.last, snapshot.chain)) {
-            doubts.push(format!("the log differs from the snapshot at {}", snapshot.last));
+        let actual = shape.at(snapshot.last.index);
+        if actual.is_some_and(|actual| actual != (snapshot.last, snapshot.chain)) {
+            problems.push(format!("the log differs from the snapshot at {}", snapshot.last));
         }
-        if here != Some((snapshot.last, snapshot.chain)) {
-            // A log that ends before its snapshot, or contradicts it, cannot be used with it.
+        if actual != Some((snapshot.last, snapshot.chain)) {
+            // Discard a log that doesn't connect to the snapshot or contradicts it.
             if shape.base().position.index > snapshot.last.index {
-                doubts.push(format!(
+                problems.push(format!(
                     "entries between snapshot {} and {}, where the log starts, are missing",
                     snapshot.last,
                     shape.first()
@@ -87,12 +86,12 @@ pub(super) fn judge(found: StoredLog) -> VerifiedLog {
             entries.clear();
         }
     } else if shape.base().position != LogPosition::ZERO {
-        doubts.push(format!("the log starts at {} and there is no snapshot before it", shape.first()));
+        problems.push(format!("the log starts at {} and there is no snapshot before it", shape.first()));
         shape = LogShape::default();
         entries.clear();
     }
-    let quarantine = (!doubts.is_empty()).then(|| doubts.join("; "));
-    VerifiedLog { shape, entries, snapshot: found.snapshot, quarantine }
+    let quarantine = (!problems.is_empty()).then(|| problems.join("; "));
+    VerifiedLog { shape, entries, snapshot: stored.snapshot, quarantine }
 }
 
 #[cfg(test)]
@@ -113,7 +112,7 @@ mod tests {
         (1..=count).map(entry).collect()
     }
 
-    fn found(entries: &[Entry], last: &Entry, mark: u64) -> StoredLog {
+    fn stored(entries: &[Entry], last: &Entry, mark: u64) -> StoredLog {
         StoredLog {
             base: Base::default(),
             last: last.position(),
@@ -138,55 +137,59 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_log_is_trusted() {
+    fn intact_log_is_trusted() {
         let log = log(9);
-        let judged = judge(found(&log, &log[8], 9));
-        assert_eq!((judged.quarantine, judged.entries), (None, log.clone()));
-        assert_eq!(judge(found(&log, &log[8], 4)).quarantine, None, "a mark behind the log is usual after a power cut");
+        let verified = judge(stored(&log, &log[8], 9));
+        assert_eq!((verified.quarantine, verified.entries), (None, log.clone()));
+        assert_eq!(
+            judge(stored(&log, &log[8], 4)).quarantine,
+            None,
+            "a mark behind the log is usual after a power cut"
+        );
     }
 
     #[test]
-    fn bounds_beyond_the_entries_are_a_loss_even_where_the_mark_is_behind() {
+    fn missing_tail_quarantines_despite_stale_mark() {
         let log = log(9);
-        let judged = judge(found(&log[..6], &log[8], 4));
-        assert_eq!(judged.quarantine.as_deref(), Some("the log ends at 6@1, its bounds say 9@1"));
-        assert_eq!(judged.entries, log[..6]);
+        let verified = judge(stored(&log[..6], &log[8], 4));
+        assert_eq!(verified.quarantine.as_deref(), Some("the log ends at 6@1, its bounds say 9@1"));
+        assert_eq!(verified.entries, log[..6]);
     }
 
     #[test]
-    fn another_history_at_the_mark_is_a_loss() {
+    fn hash_mismatch_at_mark_quarantines() {
         let log = log(9);
-        let mut other = found(&log, &log[8], 5);
+        let mut other = stored(&log, &log[8], 5);
         other.promised = Some((LogPosition::new(5, 1), Digest(5)));
         assert_eq!(judge(other).quarantine.as_deref(), Some("the log differs from what was promised at 5@1"));
     }
 
     #[test]
-    fn a_hole_ends_the_log() {
+    fn gap_truncates_log() {
         let mut holed = log(9);
         let last = holed[8].clone();
         let full = holed.clone();
         holed.remove(3);
-        let judged = judge(StoredLog { promised: Some((last.position(), last.chain)), ..found(&holed, &last, 1) });
-        assert_eq!(judged.entries, full[..3]);
-        assert!(judged.quarantine.is_some_and(|why| why.contains("entry 5@1 does not follow 3@1")));
+        let verified = judge(StoredLog { promised: Some((last.position(), last.chain)), ..stored(&holed, &last, 1) });
+        assert_eq!(verified.entries, full[..3]);
+        assert!(verified.quarantine.is_some_and(|why| why.contains("entry 5@1 does not follow 3@1")));
     }
 
     #[test]
-    fn a_log_that_ends_before_its_snapshot_leaves_the_snapshot() {
+    fn log_ending_before_snapshot_is_discarded() {
         let log = log(9);
-        let mut cut = found(&log[..6], &log[8], 4);
+        let mut cut = stored(&log[..6], &log[8], 4);
         cut.snapshot = Some(snapshot(&log[7]));
-        let judged = judge(cut);
-        assert!(judged.quarantine.is_some());
-        assert_eq!((judged.entries, judged.shape.last()), (Vec::new(), log[7].position()));
-        assert!(judged.snapshot.is_some());
+        let verified = judge(cut);
+        assert!(verified.quarantine.is_some());
+        assert_eq!((verified.entries, verified.shape.last()), (Vec::new(), log[7].position()));
+        assert!(verified.snapshot.is_some());
     }
 
     #[test]
-    fn a_log_that_starts_after_its_snapshot_leaves_the_snapshot() {
+    fn log_detached_from_snapshot_is_discarded() {
         let log = log(9);
-        let mut late = found(&log, &log[8], 9);
+        let mut late = stored(&log, &log[8], 9);
         late.base = Base { position: log[4].position(), chain: log[4].chain };
         late.entries.drain(..5);
         let kept = judge(StoredLog { snapshot: Some(snapshot(&log[4])), ..clone(&late) });
@@ -199,15 +202,15 @@ mod tests {
         assert_eq!(bare.shape, LogShape::default());
     }
 
-    fn clone(found: &StoredLog) -> StoredLog {
+    fn clone(stored: &StoredLog) -> StoredLog {
         StoredLog {
-            base: found.base,
-            last: found.last,
-            chain: found.chain,
-            entries: found.entries.clone(),
-            unreadable: found.unreadable.clone(),
-            snapshot: found.snapshot.clone(),
-            promised: found.promised,
+            base: stored.base,
+            last: stored.last,
+            chain: stored.chain,
+            entries: stored.entries.clone(),
+            unreadable: stored.unreadable.clone(),
+            snapshot: stored.snapshot.clone(),
+            promised: stored.promised,
         }
     }
 }

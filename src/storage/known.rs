@@ -1,20 +1,20 @@
-//! The stores that a node has met, and the starts of its own, remembered in its folder (`peers`).
+//! The `peers` file, which records the store of each peer and the node's own recent incarnations.
 //!
-//! A peer whose disk was wiped has lost its votes, a copy of a disk votes twice, and a folder that was restored from a
-//! backup has forgotten what it promised since; all of them still have their old id. So the first store that a peer
-//! connects with is remembered, and no other is accepted under its id; and the newest start of it that was met, so that an
-//! older copy of the folder is known as one, also after a restart of this node. Its own starts a node tells its peers: a
-//! copy that has been started often enough to seem new has other ones.
+//! A peer can keep its node ID while losing state: a wiped disk has lost its votes, a cloned disk
+//! can vote twice, and a restored backup has forgotten later acknowledgments. So the first store ID
+//! that a peer presents is recorded, and no other is accepted for that node. The peer's latest
+//! incarnation is recorded too, so that an older copy of its directory is detected even after this
+//! node restarts. A node also sends its own incarnations to its peers, which exposes a copy that
+//! has been started often enough to catch up in epoch.
 //!
-//! A cluster in one process keeps such a file for all its nodes, beside their folders.
+//! An in-process cluster keeps one such file for all of its nodes, next to their directories.
 //!
 //! ```text
-//! | magic, 8 bytes | format, 4 bytes LE | length, 4 bytes LE | record (codec.rs) | xxh3-128 of all before, 16 bytes LE |
+//! | magic (8 bytes) | format (u32 LE) | length (u32 LE) | record | xxh3-128 of the rest (LE) |
 //! ```
 //!
-//! Kept true: store and start are durable in the file before the peer is accepted; the start that is remembered never
-//! falls; a crash leaves the old file or the new one.
-//! Not here: what happens to a peer with another store or an older one (`transport/tcp/incarnation.rs`).
+//! A peer's store and incarnation are durable before the peer is accepted, and the recorded epoch
+//! never decreases. The file is replaced atomically.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,49 +30,49 @@ use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::util::sync::lock;
 use crate::util::{codec, random};
 
-/// The name of the file in a node's folder.
+/// The name of the file within a node's directory.
 pub const FILE_NAME: &str = "peers";
 
-/// The name of the file that lists the peers which refuse this node's own store, one id per line.
+/// The name of the file that lists the peers that reject this node's store, one ID per line.
 const REFUSED_FILE_NAME: &str = "refused-by";
 
 const MAGIC: [u8; 8] = *b"RAFTPEE1";
-/// Format that is written, and the newest that is read. Format 1 had no starts.
+/// The format that this release writes, and the newest it reads. Format 1 had no incarnations.
 const FORMAT: u32 = 2;
 const HEAD_BYTES: usize = 8 + 4 + 4;
 const CHECKSUM_BYTES: usize = 16;
-/// Bytes that are read at most: a cluster has a handful of members.
+/// The maximum number of bytes to read, which is ample for any cluster size.
 const FILE_BYTES_MAX: usize = 1 << 20;
-/// Starts of its own that a node remembers.
+/// The number of its own past incarnations that a node remembers.
 pub const INCARNATIONS_MAX: usize = 32;
 
-/// The store of one peer.
+/// The recorded identity of a peer's store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownStore {
-    /// Its id.
+    /// The store ID.
     pub store: u128,
-    /// Where the peer's consoles connect.
+    /// The peer's control address, which consoles connect to.
     pub control: String,
-    /// Its newest start that was met; `None`: an earlier version remembered the store.
+    /// The peer's latest known incarnation, or `None` if an earlier release recorded the store.
     pub incarnation: Option<Incarnation>,
 }
 
-/// What the file says.
+/// The contents of the `peers` file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Record {
-    /// The last starts of the node's own store, oldest first.
+    /// The recent incarnations of this node's store, oldest first.
     incarnations: Vec<Incarnation>,
     peers: BTreeMap<NodeId, KnownStore>,
 }
 
-/// A store in format 1.
+/// A [`KnownStore`] as encoded in format 1.
 #[derive(Deserialize)]
 struct StoreWithoutIncarnation {
     store: u128,
     control: String,
 }
 
-/// The file, and what it says.
+/// The `peers` file and an in-memory copy of its contents.
 #[derive(Debug)]
 pub struct KnownStores {
     files: Box<dyn Files>,
@@ -81,22 +81,23 @@ pub struct KnownStores {
 }
 
 impl KnownStores {
-    /// Reads the file in a node's folder; without a file no peer is known yet.
-    pub fn open(folder: &Path) -> Result<Self, StorageError> {
-        Self::open_with(Box::new(OsFiles), folder)
+    /// Reads the `peers` file in `dir`. A missing file means that no peer is known yet.
+    pub fn open(dir: &Path) -> Result<Self, StorageError> {
+        Self::open_with(Box::new(OsFiles), dir)
     }
 
-    /// [`Self::open`] through another file layer.
-    pub fn open_with(files: Box<dyn Files>, folder: &Path) -> Result<Self, StorageError> {
-        let path = folder.join(FILE_NAME);
+    /// Like [`Self::open`], but with a custom file system.
+    pub fn open_with(files: Box<dyn Files>, dir: &Path) -> Result<Self, StorageError> {
+        let path = dir.join(FILE_NAME);
         let record = match files.open(&path) {
             Ok(handle) => {
                 let mut bytes = vec![0; FILE_BYTES_MAX];
                 let length = read_full(handle.as_ref(), 0, &mut bytes).doing("reading", &path)?;
                 bytes.truncate(length);
-                let record = read(&bytes, &path)?;
-                // A process that died may have left the new name undurable; what was read must stay from here on.
-                files.sync_dir(folder).doing("syncing", folder)?;
+                let record = decode_record(&bytes, &path)?;
+                // The previous process may have crashed before syncing the file's rename. Make sure
+                // that the contents we just read are durable.
+                files.sync_dir(dir).doing("syncing", dir)?;
                 record
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Record::default(),
@@ -105,13 +106,13 @@ impl KnownStores {
         Ok(Self { files, path, record: Mutex::new(record) })
     }
 
-    /// Remembers `met` as the store of `node`, unless another one is known already. Returns the one that is known, durably,
-    /// from now on.
-    pub fn remember(&self, node: NodeId, met: &KnownStore) -> Result<u128, StorageError> {
+    /// Durably records `seen` as the store of `node`, unless a different store is already recorded.
+    /// Returns the ID of the recorded store.
+    pub fn remember(&self, node: NodeId, seen: &KnownStore) -> Result<u128, StorageError> {
         let mut record = lock(&self.record);
-        let mut new = met.clone();
+        let mut new = seen.clone();
         if let Some(known) = record.peers.get(&node) {
-            if known.store != met.store {
+            if known.store != seen.store {
                 return Ok(known.store);
             }
             let is_older = |incarnation: &Incarnation| new.incarnation.is_none_or(|new| new.epoch < incarnation.epoch);
@@ -126,47 +127,47 @@ impl KnownStores {
         next.peers.insert(node, new);
         self.write(&next)?;
         *record = next;
-        Ok(met.store)
+        Ok(seen.store)
     }
 
-    /// Remembers another start of the node's own store. To be called before its peers hear of it.
+    /// Records a new incarnation of this node's store. Call this before announcing it to peers.
     pub fn begin(&self, epoch: Epoch) -> Result<(), StorageError> {
         let mut record = lock(&self.record);
         let mut next = record.clone();
         next.incarnations.push(Incarnation { epoch, boot: random::id() });
-        let too_many = next.incarnations.len().saturating_sub(INCARNATIONS_MAX);
-        next.incarnations.drain(..too_many);
+        let excess = next.incarnations.len().saturating_sub(INCARNATIONS_MAX);
+        next.incarnations.drain(..excess);
         self.write(&next)?;
         *record = next;
         Ok(())
     }
 
-    /// The last starts of the node's own store, oldest first.
+    /// Returns the recent incarnations of this node's store, oldest first.
     pub fn incarnations(&self) -> Vec<Incarnation> {
         lock(&self.record).incarnations.clone()
     }
 
-    /// The store of a node, if it is known.
+    /// Returns the recorded store of `node`, if any.
     pub fn get(&self, node: NodeId) -> Option<KnownStore> {
         lock(&self.record).peers.get(&node).cloned()
     }
 
-    /// All that are known, by the id of their node.
+    /// Returns all recorded stores, ordered by node ID.
     pub fn list(&self) -> Vec<(NodeId, KnownStore)> {
         let record = lock(&self.record);
         record.peers.iter().map(|(node, known)| (*node, known.clone())).collect()
     }
 
-    /// The peers that refuse this node's store.
+    /// Returns the peers that are recorded as rejecting this node's store.
     pub fn refused_by(&self) -> BTreeSet<NodeId> {
         let mut bytes = vec![0; 4 << 10];
         let file = self.files.open(&self.path.with_file_name(REFUSED_FILE_NAME));
-        // If the file cannot be read, the peers repeat their refusals when they are reached.
+        // Ignore read errors, since the peers will repeat their rejections on the next connection.
         let length = file.and_then(|file| read_full(file.as_ref(), 0, &mut bytes)).unwrap_or(0);
         String::from_utf8_lossy(&bytes[..length]).lines().filter_map(|id| id.parse().ok().map(NodeId)).collect()
     }
 
-    /// Stores the peers that refuse this node's store.
+    /// Durably records the peers that reject this node's store.
     pub fn store_refused_by(&self, peers: &BTreeSet<NodeId>) -> Result<(), StorageError> {
         let lines: Vec<_> = peers.iter().map(|peer| format!("{}\n", peer.0)).collect();
         write_whole(self.files.as_ref(), &self.path.with_file_name(REFUSED_FILE_NAME), lines.concat().as_bytes())
@@ -174,12 +175,12 @@ impl KnownStores {
     }
 
     fn write(&self, record: &Record) -> Result<(), StorageError> {
-        write_whole(self.files.as_ref(), &self.path, &written(record, &self.path)?)?;
+        write_whole(self.files.as_ref(), &self.path, &encode_record(record, &self.path)?)?;
         Ok(())
     }
 }
 
-fn written(record: &Record, path: &Path) -> Result<Vec<u8>, StorageError> {
+fn encode_record(record: &Record, path: &Path) -> Result<Vec<u8>, StorageError> {
     let corrupt = |why: String| StorageError::Corrupt { path: path.to_owned(), why };
     let list = codec::encode(record).map_err(|error| corrupt(error.to_string()))?;
     let length = u32::try_from(list.len()).map_err(|_| corrupt("the list of peers is too long".to_owned()))?;
@@ -192,7 +193,7 @@ fn written(record: &Record, path: &Path) -> Result<Vec<u8>, StorageError> {
     Ok(bytes)
 }
 
-fn read(bytes: &[u8], path: &Path) -> Result<Record, StorageError> {
+fn decode_record(bytes: &[u8], path: &Path) -> Result<Record, StorageError> {
     let corrupt = |why: &str| StorageError::Corrupt {
         path: path.to_owned(),
         why: format!(

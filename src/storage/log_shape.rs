@@ -1,22 +1,20 @@
-//! What a group of writes does to a log (paper §5.3, §7): PURE, the same for every store.
+//! Computes the effect of a batch of writes on a log, for all stores (paper §5.3, §7). No I/O.
 //!
-//! A [`LogShape`] is a log without its commands: where it starts, and term and fingerprint of each entry. [`plan`] turns a
-//! group of writes into what a store has to change. It refuses a group that would leave a log with a hole, a broken chain
-//! or a snapshot ahead of it: the core asserts the same on its side.
-//!
-//! Kept true: after a plan the log is contiguous and chained from its base.
-//! Not here: bytes (`records.rs`), disks.
+//! A [`LogShape`] tracks a log's base and each entry's term and hash, without the commands.
+//! [`plan`] turns a batch of writes into the changes that a store must make. It rejects a batch
+//! that would leave a gap, a broken hash chain, or a snapshot ahead of the log. The Raft core
+//! asserts the same conditions.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::raft::{Base, Digest, Entry, HardState, Index, LogPosition, Persist, PersistSnapshot, Term};
 
-/// A log without its commands.
+/// The positions and hashes of a log's entries, without their commands.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct LogShape {
     base: Base,
     chains: VecDeque<Digest>,
-    /// The index from which on each term holds, for terms above that of the base.
+    /// The first index of each term that is later than the base's term.
     terms: Vec<(Index, Term)>,
 }
 
@@ -45,7 +43,7 @@ impl LogShape {
         Index(self.base.position.index.0 + self.chains.len() as u64)
     }
 
-    /// Position and fingerprint at `index`, from the base on.
+    /// Returns the position and hash at `index`, which may be the base or any entry.
     pub(super) fn at(&self, index: Index) -> Option<(LogPosition, Digest)> {
         let offset = index.0.checked_sub(self.base.position.index.0)?;
         if offset == 0 {
@@ -56,7 +54,7 @@ impl LogShape {
         self.chains.get(offset as usize - 1).map(|chain| (LogPosition { index, term }, *chain))
     }
 
-    /// Removes the entries from `from` on; returns their indexes.
+    /// Removes the entries at and after `from`, and returns their indexes.
     pub(super) fn cut_from(&mut self, from: Index) -> std::ops::RangeInclusive<u64> {
         let last = self.last_index();
         let keep = from.0.saturating_sub(self.first().0).min(self.chains.len() as u64);
@@ -65,7 +63,7 @@ impl LogShape {
         self.last_index().0 + 1..=last.0
     }
 
-    /// Adds an entry; the error says why it does not continue the log.
+    /// Appends an entry, or returns the reason why it doesn't continue the log.
     pub(super) fn push(&mut self, entry: &Entry) -> Result<(), String> {
         let last = self.last();
         if entry.index != last.index.next() {
@@ -85,18 +83,18 @@ impl LogShape {
     }
 }
 
-/// What a store has to change for a group of writes.
+/// The changes that a store must make for a batch of writes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Plan<'a> {
-    /// Term and vote, when they change.
+    /// The new term and vote, if they change.
     pub(super) hard_state: Option<HardState>,
     /// Entries to write, in order.
     pub(super) puts: Vec<&'a Entry>,
-    /// Entries to remove at the end of the log, before `puts` are written; those that are compacted are not among them.
+    /// Indexes to truncate before writing `puts`. Compacted entries are not included.
     pub(super) removes: BTreeSet<Index>,
-    /// The newest snapshot of the group.
+    /// The latest snapshot in the batch.
     pub(super) snapshot: Option<PersistSnapshot>,
-    /// The last position that is in the log both before and after, when the log loses something at its end.
+    /// If the log is truncated, the last position and hash that the old and new logs share.
     pub(super) common: Option<(LogPosition, Digest)>,
 }
 
@@ -106,14 +104,14 @@ impl Plan<'_> {
         self.puts.retain(|entry| entry.index < from);
     }
 
-    fn keep_in_common(&mut self, position: LogPosition, chain: Digest) {
+    fn lower_common(&mut self, position: LogPosition, chain: Digest) {
         if self.common.is_none_or(|(lowest, _)| position.index < lowest.index) {
             self.common = Some((position, chain));
         }
     }
 }
 
-/// Turns `writes` into one change, and `shape` into that of the log after it.
+/// Merges `writes` into a single plan, and updates `shape` to describe the resulting log.
 pub(super) fn plan<'a>(shape: &mut LogShape, writes: &'a [Persist]) -> Result<Plan<'a>, String> {
     let mut plan = Plan::default();
     for write in writes {
@@ -126,7 +124,7 @@ pub(super) fn plan<'a>(shape: &mut LogShape, writes: &'a [Persist]) -> Result<Pl
             }
             if from <= shape.last_index() {
                 plan.cut_from(shape, from);
-                plan.keep_in_common(shape.last(), shape.chain());
+                plan.lower_common(shape.last(), shape.chain());
             }
         }
         for entry in &write.entries {
@@ -134,7 +132,7 @@ pub(super) fn plan<'a>(shape: &mut LogShape, writes: &'a [Persist]) -> Result<Pl
         }
         plan.puts.extend(&write.entries);
         if let Some(snapshot) = &write.snapshot {
-            name_snapshot(shape, &mut plan, snapshot)?;
+            record_snapshot(shape, &mut plan, snapshot)?;
         }
         if let Some(to) = write.compact_to {
             compact(shape, &mut plan, to)?;
@@ -143,26 +141,26 @@ pub(super) fn plan<'a>(shape: &mut LogShape, writes: &'a [Persist]) -> Result<Pl
     Ok(plan)
 }
 
-fn name_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &PersistSnapshot) -> Result<(), String> {
+fn record_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &PersistSnapshot) -> Result<(), String> {
     let last = snapshot.meta.last;
     if snapshot.discard_log {
         if last.index < shape.base.position.index {
             return Err(format!("snapshot {last} lies below the log, which starts at {}", shape.first()));
         }
-        // Before the install the log has what precedes the snapshot, after it only what the snapshot covers: the end of
-        // what both have is the entry before it, if the log reaches that far, else the end of the log.
+        // Installing the snapshot replaces the log. Treat the entry just before the snapshot's last
+        // one as the last shared position, or the end of the old log if that comes first.
         let shared = last.index.previous().min(shape.last_index());
         let (position, chain) = shape.at(shared).unwrap_or_default();
         if position.index < shape.last_index() {
-            plan.keep_in_common(position, chain);
+            plan.lower_common(position, chain);
         }
         plan.cut_from(shape, Index::ZERO);
         plan.removes.retain(|index| *index > last.index);
         *shape = LogShape::new(Base { position: last, chain: snapshot.meta.chain });
     } else {
         match shape.at(last.index) {
-            Some(here) if here == (last, snapshot.meta.chain) => {}
-            Some((here, _)) => return Err(format!("snapshot {last} differs from the log, which has {here} there")),
+            Some(actual) if actual == (last, snapshot.meta.chain) => {}
+            Some((actual, _)) => return Err(format!("snapshot {last} differs from the log, which has {actual} there")),
             None => return Err(format!("snapshot {last} is not within the log, which ends at {}", shape.last())),
         }
     }
@@ -172,7 +170,7 @@ fn name_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &PersistSn
 
 fn compact(shape: &mut LogShape, plan: &mut Plan<'_>, to: Base) -> Result<(), String> {
     let index = to.position.index;
-    // At or below the base: a snapshot that replaced the log has been there already.
+    // An index at or below the base is fine: an installed snapshot has already compacted it.
     if index > shape.base.position.index && shape.at(index) != Some((to.position, to.chain)) {
         return Err(format!("compaction to {} does not fit the log, which ends at {}", to.position, shape.last()));
     }

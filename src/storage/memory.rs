@@ -4,7 +4,7 @@
 //! [`MemoryDisk::crash`] invalidates the handle and lets the caller choose which unsynced writes
 //! survive. Lost entries are detected by the same checks as in the on-disk store.
 //!
-//! Invariants: an unsynced write survives only if all earlier writes do.
+//! An unsynced write survives a crash only if all earlier writes do.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{Cursor, Read};
@@ -27,7 +27,7 @@ use crate::util::mutants::mutant;
 use crate::util::random;
 use crate::util::sync::lock;
 
-/// Log and snapshot pointer: what a store on disk keeps in its database.
+/// The log and snapshot pointer, corresponding to the on-disk store's database.
 #[derive(Clone, Debug, Default)]
 struct Contents {
     shape: LogShape,
@@ -36,7 +36,7 @@ struct Contents {
 }
 
 impl Contents {
-    /// Applies writes; returns the last common position when the log lost something at its end.
+    /// Applies writes. If they truncate the log, returns the last position that was kept.
     fn apply(&mut self, writes: &[Persist]) -> Result<Option<(LogPosition, Digest)>, String> {
         let plan = plan(&mut self.shape, writes)?;
         self.cut_from(plan.puts.first().map_or_else(|| self.shape.last().index.next(), |entry| entry.index));
@@ -52,7 +52,7 @@ impl Contents {
         while self.entries.pop_back_if(|entry| entry.index >= from).is_some() {}
     }
 
-    /// Applies writes that were accepted before, on top of the same contents.
+    /// Applies writes that have already been validated against identical contents.
     fn apply_accepted(&mut self, writes: &[Persist]) {
         let accepted = self.apply(writes);
         assert!(accepted.is_ok(), "a write that was accepted is refused: {accepted:?}");
@@ -62,35 +62,35 @@ impl Contents {
 #[derive(Clone, Debug, Default)]
 struct Disk {
     owner: Option<Identity>,
-    /// The store ID, drawn at the first opening.
+    /// The store ID, chosen randomly on the first open.
     id: u128,
     committed: Option<Base>,
     epoch: Epoch,
-    /// Synced: survives every crash.
+    /// The synced term and vote. These and `synced` survive every crash.
     synced_hard_state: HardState,
     synced: Contents,
-    /// Written: what a crash may lose is included.
+    /// The latest term and vote. These and `written` include unsynced writes.
     hard_state: HardState,
     written: Contents,
     /// Writes that are not synced, oldest first.
     unsynced: Vec<Persist>,
-    /// How far the log was promised.
+    /// The last acknowledged log position and its hash.
     mark: (LogPosition, Digest),
-    /// It may be older than the last promise.
-    is_mark_doubtful: bool,
+    /// Whether `mark` may lag behind the last acknowledgment.
+    is_mark_inexact: bool,
     vote_lost: bool,
     quarantine: Option<String>,
     bodies: BTreeMap<LogPosition, Bytes>,
-    /// What is here of a snapshot that a leader sends.
+    /// The partial body of a snapshot that is being received from a leader.
     incoming: Option<(LogPosition, Vec<u8>)>,
-    /// Number of the handle that may write.
+    /// The number of the only handle that is allowed to write.
     handle: u64,
     open: bool,
     failed: Option<String>,
 }
 
 impl Disk {
-    fn take_piece(&mut self, piece: &SnapshotPiece) -> Result<(), StorageError> {
+    fn append_piece(&mut self, piece: &SnapshotPiece) -> Result<(), StorageError> {
         if piece.offset == 0 {
             self.incoming = Some((piece.last, Vec::new()));
         }
@@ -155,9 +155,9 @@ impl MemoryDisk {
     pub fn crash(&self, mut choose: impl FnMut(usize) -> Survival) {
         let mut state = self.lock();
         let unsynced = std::mem::take(&mut state.unsynced);
-        for (place, write) in unsynced.iter().enumerate() {
-            let survival = choose(place);
-            // The fence is written and synced before the log's database: a torn write may have left the vote.
+        for (position, write) in unsynced.iter().enumerate() {
+            let survival = choose(position);
+            // The term and vote are synced before the log, so they survive a torn write.
             if mutant!("entries_before_term", survival != Survival::Lost, survival == Survival::Kept)
                 && let Some(hard_state) = write.hard_state
             {
@@ -187,7 +187,8 @@ impl MemoryDisk {
         Self { state: Arc::new(Mutex::new(self.lock().clone())) }
     }
 
-    /// Another disk with what this one would hold if its node crashed now, like a snapshot of a volume that is in use.
+    /// Returns a copy of the disk as if its process had just crashed, like a snapshot of a live
+    /// volume.
     #[must_use]
     pub(crate) fn copy_after_crash(&self) -> Self {
         let copy = self.copy();
@@ -222,7 +223,7 @@ impl MemoryDisk {
 
     /// Marks the last acknowledged log position as possibly stale, as after a power failure.
     pub fn doubt_mark(&self) {
-        self.lock().is_mark_doubtful = true;
+        self.lock().is_mark_inexact = true;
     }
 
     /// Corrupts an entry in the middle of the log and returns a description of the change.
@@ -273,7 +274,7 @@ impl MemoryDisk {
     }
 }
 
-/// Stands for a path in errors.
+/// Returns the placeholder path used in error messages.
 fn path() -> PathBuf {
     PathBuf::from("memory")
 }
@@ -308,13 +309,13 @@ impl MemoryStorage {
         let mut state = self.state()?;
         for write in writes {
             for piece in &write.pieces {
-                state.take_piece(piece)?;
+                state.append_piece(piece)?;
             }
             let Some(meta) = write.snapshot.as_ref().map(|snapshot| &snapshot.meta) else { continue };
-            // The node may have taken a snapshot of the same entry itself while the leader was still sending one.
-            let is_own = state.bodies.get(&meta.last).is_some_and(|body| is_body_of(meta, body));
+            // The node may have taken its own snapshot at this entry while receiving the leader's.
+            let is_local = state.bodies.get(&meta.last).is_some_and(|body| is_body_of(meta, body));
             if let Some((last, body)) = state.incoming.take_if(|(last, _)| *last == meta.last)
-                && !is_own
+                && !is_local
             {
                 state.bodies.insert(last, Bytes::from(body));
             }
@@ -328,7 +329,7 @@ impl MemoryStorage {
         match written {
             Ok((hard_state, common)) => {
                 state.hard_state = hard_state;
-                // The mark is lowered, durably, before the log becomes shorter.
+                // As on disk, the mark is durably lowered before the log is truncated.
                 if let Some(common) = common
                     && state.quarantine.is_none()
                     && state.mark.0.index > common.0.index
@@ -358,7 +359,7 @@ impl MemoryStorage {
     pub fn sync(&mut self) -> Result<(), StorageError> {
         let mut state = self.state()?;
         state.settle();
-        // In quarantine it says how far the log was promised before, or is now.
+        // During quarantine the mark only advances, to remember how much was acknowledged.
         if state.quarantine.is_none() || state.synced.shape.last() > state.mark.0 {
             state.mark = (state.synced.shape.last(), state.synced.shape.chain());
         }
@@ -374,50 +375,50 @@ impl Storage for MemoryStorage {
         let mut notes = Vec::new();
         let contents = state.synced.clone();
         let snapshot = contents.snapshot.filter(|meta| {
-            let sound = state.bodies.get(&meta.last).is_some_and(|body| is_body_of(meta, body));
-            if !sound {
+            let is_intact = state.bodies.get(&meta.last).is_some_and(|body| is_body_of(meta, body));
+            if !is_intact {
                 notes.push(format!("the body of snapshot {} is damaged", meta.last));
             }
-            sound
+            is_intact
         });
-        let judged = judge(StoredLog {
+        let verified = judge(StoredLog {
             base: contents.shape.base(),
             last: contents.shape.last(),
             chain: contents.shape.chain(),
             entries: contents.entries.into(),
             unreadable: None,
             snapshot,
-            // In quarantine it is known already that less is here than was promised.
+            // A quarantined log is already known to be incomplete, so don't compare with the mark.
             promised: Some(if state.quarantine.is_some() {
                 (LogPosition::ZERO, Digest::default())
             } else {
                 state.mark
             }),
         });
-        if let Some(why) = &judged.quarantine {
+        if let Some(why) = &verified.quarantine {
             notes.push(format!("the log is damaged: {why}"));
-            state.quarantine.clone_from(&judged.quarantine);
+            state.quarantine.clone_from(&verified.quarantine);
         }
         state.synced = Contents {
-            shape: judged.shape.clone(),
-            entries: judged.entries.clone().into(),
-            snapshot: judged.snapshot.clone(),
+            shape: verified.shape.clone(),
+            entries: verified.entries.clone().into(),
+            snapshot: verified.snapshot.clone(),
         };
         state.written = state.synced.clone();
         if state.quarantine.is_none() {
-            state.is_mark_doubtful = false;
-            // What survived a crash without having been promised is promised from now on.
+            state.is_mark_inexact = false;
+            // Unacknowledged entries that survived a crash count as acknowledged from now on.
             state.mark = (state.synced.shape.last(), state.synced.shape.chain());
         }
         Ok(Loaded {
             recovered: Recovered {
                 epoch: state.epoch,
                 hard_state: state.synced_hard_state,
-                snapshot: judged.snapshot,
-                base: judged.shape.base(),
-                entries: judged.entries,
+                snapshot: verified.snapshot,
+                base: verified.shape.base(),
+                entries: verified.entries,
                 quarantine: state.quarantine.clone(),
-                promised: (state.quarantine.is_some() && !state.is_mark_doubtful).then_some(state.mark.0),
+                promised: (state.quarantine.is_some() && !state.is_mark_inexact).then_some(state.mark.0),
             },
             notes,
             store: state.id,
@@ -431,7 +432,8 @@ impl Storage for MemoryStorage {
 
     fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
         let mut state = self.state()?;
-        (state.quarantine, state.is_mark_doubtful) = (Some(why.to_owned()), true);
+        state.quarantine = Some(why.to_owned());
+        state.is_mark_inexact = true;
         Ok(())
     }
 
@@ -450,7 +452,7 @@ impl Storage for MemoryStorage {
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         let mut state = self.state()?;
         state.quarantine = None;
-        state.is_mark_doubtful = false;
+        state.is_mark_inexact = false;
         state.mark = (state.synced.shape.last(), state.synced.shape.chain());
         Ok(())
     }
@@ -464,7 +466,7 @@ impl Drop for MemoryStorage {
     fn drop(&mut self) {
         let mut state = self.disk.lock();
         if state.handle == self.handle {
-            // What a process has written stays with the operating system when the process ends.
+            // Unsynced writes survive a process exit, because the OS still has them.
             state.settle();
             state.open = false;
         }
@@ -478,7 +480,7 @@ fn is_body_of(meta: &SnapshotMeta, body: &Bytes) -> bool {
 #[derive(Debug)]
 struct MemorySnapshots {
     disk: MemoryDisk,
-    /// The body that was read last. It stays readable when a newer one replaces it, like an open file.
+    /// The most recently read body. Like an open file, it stays readable after being replaced.
     recent: Mutex<Option<(LogPosition, Bytes)>>,
 }
 

@@ -11,7 +11,7 @@
 //! exception is that a write's term and vote may survive without its log changes. A store is not
 //! used again after an error, and a failed sync is never retried.
 //!
-//! Invariants: a store that has lost acknowledged entries reports it in [`Recovered::quarantine`].
+//! A store that has lost acknowledged entries must report it in [`Recovered::quarantine`].
 
 #[doc(hidden)]
 pub mod backup;
@@ -110,19 +110,21 @@ pub trait Storage: Send {
         Ok(())
     }
 
-    /// Records durably that a leader has found this store to have less than it promised. Every opening then reports the quarantine.
+    /// Durably records that a leader found this store to be missing acknowledged entries. Every
+    /// later load must report the quarantine.
     #[doc(hidden)]
     fn begin_quarantine(&mut self, _why: &str) -> Result<(), StorageError> {
         Ok(())
     }
 
-    /// Records that the log is committed up to this entry, which is durable. The record may be lost in a crash.
+    /// Records that the log is committed up to this durable entry. The record itself may be lost in
+    /// a crash.
     #[doc(hidden)]
     fn note_committed(&mut self, _entry: Base) -> Result<(), StorageError> {
         Ok(())
     }
 
-    /// The newest entry that [`Storage::note_committed`] has recorded, in this run or an earlier one.
+    /// Returns the latest entry recorded by [`Storage::note_committed`], including in earlier runs.
     #[doc(hidden)]
     fn committed(&self) -> Option<Base> {
         None
@@ -184,7 +186,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Refuses to open the store at `path`, which has this identity, for another one.
+    /// Returns an error unless this identity, stored at `path`, matches `wanted`.
     fn check(&self, wanted: &Self, path: &Path) -> Result<(), StorageError> {
         let path = path.to_owned();
         if (self.cluster, self.node) != (wanted.cluster, wanted.node) {
@@ -192,7 +194,8 @@ impl Identity {
             return Err(StorageError::WrongIdentity { path, found: name(self), wanted: name(wanted) });
         }
         if self.configuration != wanted.configuration {
-            let (found, wanted) = (self.configuration.clone(), wanted.configuration.clone());
+            let found = self.configuration.clone();
+            let wanted = wanted.configuration.clone();
             return Err(StorageError::OtherMembers { path, found, wanted });
         }
         Ok(())
@@ -296,7 +299,7 @@ pub enum StorageError {
         /// A description of the problem.
         why: String,
     },
-    /// A newer version of this program wrote the file.
+    /// A newer release wrote the file.
     #[error(
         "{path} has format {found}, but this version of raft-tui supports formats up to {supported}; \
      nothing was changed"
@@ -306,7 +309,7 @@ pub enum StorageError {
         path: PathBuf,
         /// The format of the file.
         found: u32,
-        /// The newest format that this program reads.
+        /// The newest format that this release reads.
         supported: u32,
     },
     /// The store contains unsupported data written by a newer version.
@@ -317,7 +320,7 @@ pub enum StorageError {
         /// A description of the unsupported data.
         why: String,
     },
-    /// Term and vote are lost: the node must never vote again under its id.
+    /// The term and vote are lost, so the node must never vote again under its ID.
     #[error(
         "{path}: the vote of this node is lost ({why}); it must not vote again under its id: remove the \
          node from the cluster, delete its data directory, and add a new node"
@@ -325,7 +328,7 @@ pub enum StorageError {
     Amnesia {
         /// The file that stores the term and vote.
         path: PathBuf,
-        /// How they were lost.
+        /// A description of how the term and vote were lost.
         why: String,
     },
     /// A file is corrupt.

@@ -1,4 +1,4 @@
-//! A store whose content can be inspected before its node loads it.
+//! A storage wrapper that loads eagerly, so its state can be inspected before the node starts.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ impl Preloaded {
         Ok(Self { loaded: Some(store.load()?), store })
     }
 
-    /// The content, until [`Storage::load`] has taken it.
+    /// Returns the loaded state, or `None` once [`Storage::load`] has taken it.
     pub(crate) const fn loaded(&self) -> Option<&Loaded> {
         self.loaded.as_ref()
     }

@@ -1,10 +1,8 @@
-//! The records of the database as bytes, each with its own version and checksum.
+//! The versioned, checksummed encoding of database records.
 //!
-//! They have types of their own, so that a change of a message never changes the disk. An entry's checksum is its chain;
-//! every other record starts with xxh3-64 of the rest.
-//!
-//! Kept true: a record that does not verify is never used.
-//! Not here: the keys of the database (`fjall/database.rs`).
+//! Records have their own types, so that changing a network message never changes the disk format.
+//! Entries are verified by their hash chain, and all other records by an xxh3-64 of the payload. A
+//! record that fails verification is never used.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -18,42 +16,43 @@ use crate::raft::{
 };
 use crate::util::codec;
 
-/// Version of all records, unless another is named below.
+/// The version of every record that has no more specific version below.
 const VERSION: u8 = 1;
-/// Version of a segment of the log. That of [`VERSION`] has one entry, and is still read.
+/// The version of a log segment. Records of [`VERSION`] hold a single entry and are still read.
 const VERSION_OF_SEGMENTS: u8 = 2;
-/// Version of a snapshot of a cluster whose members have changed: a program that does not know such clusters must not open
-/// it.
+/// The version of a snapshot taken after a membership change. It keeps releases that don't support
+/// membership changes from opening the snapshot.
 const VERSION_OF_CHANGED_MEMBERS: u8 = 2;
-/// Version of a snapshot whose members have a log version.
+/// The version of a snapshot whose configuration includes a log version.
 const VERSION_OF_LOG_VERSION: u8 = 3;
 
-/// Configurations with a log version are a kind of their own on disks: a program that cannot read them must not pass them over.
+/// The stored entry kind of a configuration that includes a log version. It is a separate kind so
+/// that older releases reject the entry instead of skipping it.
 const VERSIONED_CONFIGURATION: u8 = 4;
 
 /// Why a record cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Unreadable {
-    /// It is not what was written.
+    /// The record is corrupt.
     Damaged(String),
-    /// A newer version of this program wrote it.
+    /// A newer release wrote the record.
     Newer(String),
-    /// Reading failed for a reason that says nothing about the record.
+    /// Reading failed with no sign that the record is corrupt.
     Failed(String),
 }
 
 impl<T: Into<String>> From<T> for Unreadable {
-    fn from(why: T) -> Self {
-        Self::Damaged(why.into())
+    fn from(reason: T) -> Self {
+        Self::Damaged(reason.into())
     }
 }
 
 impl Unreadable {
-    /// The same, with what it is about in front.
+    /// Prefixes the error message with the name of the unreadable record.
     pub(super) fn of(self, what: &str) -> Self {
         match self {
-            Self::Damaged(why) => Self::Damaged(format!("{what} is {why}")),
-            Self::Newer(why) => Self::Newer(format!("{what} is {why}")),
+            Self::Damaged(reason) => Self::Damaged(format!("{what} is {reason}")),
+            Self::Newer(reason) => Self::Newer(format!("{what} is {reason}")),
             failed @ Self::Failed(_) => failed,
         }
     }
@@ -62,13 +61,13 @@ impl Unreadable {
 /// Where the log in the database starts and ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Bounds {
-    /// The entry before the first.
+    /// The position and hash just before the first entry.
     pub(super) base: Base,
-    /// The last entry, or `base`.
+    /// The position of the last entry, or of `base` if the log is empty.
     pub(super) last: LogPosition,
-    /// Fingerprint of the log up to it.
+    /// The hash of the log up to `last`.
     pub(super) chain: Digest,
-    /// The index of `base`. Only older versions read it: they removed compacted entries one by one, from here on.
+    /// The index of `base`. Only older releases read this, to resume deleting compacted entries.
     pub(super) removed_to: Index,
 }
 
@@ -107,7 +106,7 @@ pub(super) struct Owner {
     pub(super) store: u128,
 }
 
-/// Encodes a record: version, checksum, payload.
+/// Encodes a record as its version, a checksum and the payload.
 pub(super) fn seal<T: Serialize>(record: &T) -> Result<Vec<u8>, String> {
     seal_as(VERSION, record)
 }
@@ -156,7 +155,7 @@ impl<'a> EntryRecord<'a> {
         }
     }
 
-    /// The entry at `index`, which was decoded from `payload`.
+    /// Converts the record to the entry at `index`. The record must borrow from `payload`.
     fn entry(&self, index: Index, payload: &Bytes) -> Result<Entry, Unreadable> {
         let kind = match self.kind {
             0 => EntryKind::NoOp,
@@ -176,13 +175,13 @@ impl<'a> EntryRecord<'a> {
     }
 }
 
-/// Replaces `bytes` by the record of consecutive entries.
+/// Encodes consecutive entries as a segment, overwriting `bytes`.
 pub(super) fn encode_segment(entries: &[&Entry], bytes: &mut Vec<u8>) -> Result<(), String> {
     let records: Vec<_> = entries.iter().copied().map(EntryRecord::of).collect();
     codec::encode_behind(&[VERSION_OF_SEGMENTS], &records, bytes).map_err(|error| error.to_string())
 }
 
-/// Decodes the entries from `first` on. The chain shows whether they are what was written (`log_shape.rs`).
+/// Decodes the segment that starts at `first`. The caller must verify the entries' hash chain.
 pub(super) fn segment_from_bytes(first: Index, bytes: &[u8]) -> Result<Vec<Entry>, Unreadable> {
     let (version, payload) = bytes.split_first().ok_or_else(|| format!("entry {first} is empty"))?;
     let payload = Bytes::copy_from_slice(payload);
@@ -190,7 +189,7 @@ pub(super) fn segment_from_bytes(first: Index, bytes: &[u8]) -> Result<Vec<Entry
         0 => return Err(format!("entry {first} has version 0").into()),
         VERSION => codec::decode(&payload).map(|record| vec![record]),
         VERSION_OF_SEGMENTS => codec::decode(&payload),
-        // The database has verified these bytes already, so they are what was written.
+        // The database has already checksummed these bytes, so an unknown version isn't corruption.
         newer => return Err(Unreadable::Newer(format!("entry {first} has version {newer}"))),
     };
     let records = records.map_err(|error| format!("entry {first}: {error}"))?;
@@ -231,9 +230,11 @@ pub(super) fn snapshot_from_bytes(bytes: &[u8]) -> Result<SnapshotMeta, Unreadab
     })
 }
 
-/// Term and vote, from their two copies in the fence and in the database; with a note when the database was ahead.
+/// Merges the copies of the term and vote in the `fence` file and the database. Also returns a
+/// message if the database was ahead.
 ///
-/// The fence is written first, so it may be ahead. A vote beats none; two different votes in one term are damage.
+/// The fence is written first, so it is normal for it to be ahead. Within a term, a vote takes
+/// precedence over no vote, and two different votes indicate corruption.
 pub(super) fn reconcile(fence: HardState, copy: HardState) -> Result<(HardState, Option<String>), String> {
     if copy.current_term > fence.current_term {
         let note = format!("the fence was at term {}, the database at {}", fence.current_term, copy.current_term);
@@ -253,7 +254,8 @@ pub(super) fn reconcile(fence: HardState, copy: HardState) -> Result<(HardState,
     }
 }
 
-/// Checks that `new` may follow `old` (paper Figure 2: terms rise, one vote in each).
+/// Checks that `new` may follow `old`: the term never decreases, and there is at most one vote per
+/// term (paper Figure 2).
 pub(super) fn may_follow(old: HardState, new: HardState) -> Result<(), String> {
     let vote_stands = old.voted_for.is_none() || new.voted_for == old.voted_for;
     if new.current_term > old.current_term || (new.current_term == old.current_term && vote_stands) {
@@ -270,9 +272,9 @@ mod tests {
         bytes.iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"))
     }
 
-    /// What is on disks already must be read for ever: a change here is a new version, not a new expectation.
+    /// Existing records must stay readable. Add a new version instead of changing these bytes.
     #[test]
-    fn the_bytes_of_every_record_stay_as_they_are() {
+    fn record_encoding_is_stable() {
         let entry = Entry {
             term: Term(300),
             index: Index(7),
@@ -297,13 +299,13 @@ mod tests {
         let owner = Owner { cluster: 1, node: NodeId(2), store: 3 };
         let mut record = b"the entry before".to_vec();
         let next = Entry { index: Index(8), kind: EntryKind::NoOp, command: Bytes::new(), ..entry.clone() };
-        encode_segment(&[&entry, &next], &mut record).expect("encoded");
+        encode_segment(&[&entry, &next], &mut record).unwrap();
         let written = [
             record,
-            snapshot_to_bytes(&snapshot).expect("encoded"),
-            seal(&bounds).expect("encoded"),
-            seal(&hard).expect("encoded"),
-            seal(&owner).expect("encoded"),
+            snapshot_to_bytes(&snapshot).unwrap(),
+            seal(&bounds).unwrap(),
+            seal(&hard).unwrap(),
+            seal(&owner).unwrap(),
         ];
         let golden = [
             "0202fb2c010105fe000000000000000000000000100000000753455420612062fb2c010005fe0000000000000000000000001000000000",
@@ -323,8 +325,8 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_is_refused() {
-        let sealed = seal(&HardState { current_term: Term(3), voted_for: Some(NodeId(2)) }).expect("encoded");
+    fn corrupt_record_is_rejected() {
+        let sealed = seal(&HardState { current_term: Term(3), voted_for: Some(NodeId(2)) }).unwrap();
         for at in 0..sealed.len() {
             let mut damaged = sealed.clone();
             damaged[at] ^= 1;
@@ -333,30 +335,31 @@ mod tests {
         }
     }
 
-    /// An older program must stop at what it does not know, not repair it.
+    /// An older release must stop at unknown data instead of treating it as corrupt and repairing
+    /// it.
     #[test]
-    fn what_a_newer_version_wrote_is_newer_and_not_damaged() {
-        let mut sealed = seal(&HardState::default()).expect("encoded");
+    fn newer_version_is_not_reported_as_corrupt() {
+        let mut sealed = seal(&HardState::default()).unwrap();
         sealed[0] = VERSION + 1;
         assert!(matches!(unseal::<HardState>(&sealed), Err(Unreadable::Newer(_))));
         sealed[10] ^= 1;
         assert!(matches!(unseal::<HardState>(&sealed), Err(Unreadable::Damaged(_))));
         let record = |kind| EntryRecord { term: 1, kind, proposed_at_us: 0, chain: 0, command: &[] };
         for (version, kind) in [(VERSION, 5), (VERSION_OF_SEGMENTS + 1, 0)] {
-            let bytes = [vec![version], codec::encode(&record(kind)).expect("encoded")].concat();
+            let bytes = [vec![version], codec::encode(&record(kind)).unwrap()].concat();
             assert!(matches!(segment_from_bytes(Index(1), &bytes), Err(Unreadable::Newer(_))), "{version} {kind}");
         }
     }
 
     #[test]
-    fn a_vote_beats_none_and_two_votes_are_damage() {
+    fn reconcile_prefers_vote_and_rejects_conflicts() {
         let hard = |term, vote: Option<u64>| HardState { current_term: Term(term), voted_for: vote.map(NodeId) };
-        let certain = |fence, copy| reconcile(fence, copy).map(|(certain, note)| (certain, note.is_some()));
-        assert_eq!(certain(hard(3, Some(1)), hard(3, Some(1))), Ok((hard(3, Some(1)), false)));
-        assert_eq!(certain(hard(3, Some(1)), hard(3, None)), Ok((hard(3, Some(1)), false)));
-        assert_eq!(certain(hard(3, None), hard(3, Some(1))), Ok((hard(3, Some(1)), true)));
-        assert_eq!(certain(hard(4, None), hard(3, Some(1))), Ok((hard(4, None), false)));
-        assert_eq!(certain(hard(3, Some(1)), hard(4, None)), Ok((hard(4, None), true)));
-        assert!(certain(hard(3, Some(1)), hard(3, Some(2))).is_err());
+        let merged = |fence, copy| reconcile(fence, copy).map(|(merged, note)| (merged, note.is_some()));
+        assert_eq!(merged(hard(3, Some(1)), hard(3, Some(1))), Ok((hard(3, Some(1)), false)));
+        assert_eq!(merged(hard(3, Some(1)), hard(3, None)), Ok((hard(3, Some(1)), false)));
+        assert_eq!(merged(hard(3, None), hard(3, Some(1))), Ok((hard(3, Some(1)), true)));
+        assert_eq!(merged(hard(4, None), hard(3, Some(1))), Ok((hard(4, None), false)));
+        assert_eq!(merged(hard(3, Some(1)), hard(4, None)), Ok((hard(4, None), true)));
+        assert!(merged(hard(3, Some(1)), hard(3, Some(2))).is_err());
     }
 }

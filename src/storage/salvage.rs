@@ -1,12 +1,11 @@
-//! Opening a database after an unclean stop.
+//! Opens a database after an unclean shutdown, truncating its journal if necessary.
 //!
-//! A torn tail that was never synced can keep the database from opening although nothing acknowledged is lost. The format
-//! of its journal belongs to fjall, so the longest prefix that opens is found by trying: bisection on copies, in a scratch
-//! database. A prefix opens exactly if it ends before the first bad record, so bisection finds the end of the last good
-//! one. Mark and chain show whether anything was lost by that.
+//! A torn, unsynced tail can prevent the database from opening even though no acknowledged data is
+//! lost. The journal format is private to fjall, so we bisect for the longest prefix that opens,
+//! using copies in a scratch database. A prefix opens if and only if it ends before the first bad
+//! record. The caller then checks the mark and hash chain to see whether anything was lost.
 //!
-//! Kept true: the journal as it was found is kept until the result is known.
-//! Not here: whether the log is what was promised (`judge.rs`).
+//! A copy of the original journal is kept until the result is known.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -19,77 +18,77 @@ use super::fjall::{Database, EngineError};
 use super::folder::{Folder, remove_if_there};
 use super::{StorageError, strays};
 
-/// A database after an attempt to open it.
+/// The result of trying to open a possibly corrupt database.
 pub(super) enum Salvaged {
-    /// It opens, perhaps without the end of its journal.
+    /// The database opened, possibly after its journal was truncated.
     Usable(Database),
-    /// It does not open, whatever is cut off: why.
+    /// The database can't be opened, for this reason, even with a truncated journal.
     Unusable(String),
 }
 
-/// Opens the database in `folder`; cuts off the end of its active journal if that is needed. `was_closed`: the node closed
-/// its store when it last stopped.
-pub(super) fn open(folder: &Folder, was_closed: bool, notes: &mut Vec<String>) -> Result<Salvaged, StorageError> {
-    strays::clear(&folder.database)?;
-    complete(&folder.database)?;
-    if let Some(why) = unfit(&folder.database)? {
-        return Ok(Salvaged::Unusable(why));
+/// Opens the node's database, truncating its active journal if necessary. `was_closed` means that
+/// the store was closed cleanly when the node last stopped.
+pub(super) fn open(node_dir: &Folder, was_closed: bool, notes: &mut Vec<String>) -> Result<Salvaged, StorageError> {
+    strays::clear(&node_dir.database)?;
+    recreate_empty_files(&node_dir.database)?;
+    if let Some(reason) = find_fatal_damage(&node_dir.database)? {
+        return Ok(Salvaged::Unusable(reason));
     }
-    let journal = active_journal(&folder.database)?;
+    let journal = active_journal(&node_dir.database)?;
     if let Some(journal) = journal.as_deref().filter(|_| !was_closed) {
-        forget_cached(journal)?;
-        copy_used(journal, &folder.journal_aside)?;
+        evict_from_cache(journal)?;
+        copy_used(journal, &node_dir.journal_aside)?;
     }
-    let why = match Database::open(&folder.database) {
+    let reason = match Database::open(&node_dir.database) {
         Ok(database) => return Ok(Salvaged::Usable(database)),
         Err(EngineError::Failed(error)) => return Err(error),
-        Err(EngineError::Damaged(why)) => why,
+        Err(EngineError::Damaged(reason)) => reason,
     };
     let Some(journal) = journal else {
-        return Ok(Salvaged::Unusable(why));
+        return Ok(Salvaged::Unusable(reason));
     };
     if was_closed {
-        copy_used(&journal, &folder.journal_aside)?;
+        copy_used(&journal, &node_dir.journal_aside)?;
     }
-    let Some(prefix_bytes) = longest_prefix(folder)? else {
-        // The journal is good: the damage is somewhere else.
-        return Ok(Salvaged::Unusable(why));
+    let Some(prefix_bytes) = longest_prefix(node_dir)? else {
+        // The whole journal is readable, so the corruption is elsewhere.
+        return Ok(Salvaged::Unusable(reason));
     };
-    let aside = File::open(&folder.journal_aside).doing("opening", &folder.journal_aside)?;
-    aside.sync_all().doing("syncing", &folder.journal_aside)?;
-    let found_bytes = aside.metadata().doing("measuring", &folder.journal_aside)?.len();
+    let aside = File::open(&node_dir.journal_aside).doing("opening", &node_dir.journal_aside)?;
+    aside.sync_all().doing("syncing", &node_dir.journal_aside)?;
+    let found_bytes = aside.metadata().doing("measuring", &node_dir.journal_aside)?.len();
     let cut = OpenOptions::new().write(true).open(&journal).doing("opening", &journal)?;
     cut.set_len(prefix_bytes).and_then(|()| cut.sync_all()).doing("cutting", &journal)?;
-    match Database::open(&folder.database) {
+    match Database::open(&node_dir.database) {
         Ok(database) => {
             notes.push(format!(
-                "the database did not open ({why}); {} bytes at the end of its journal, of {found_bytes}, were cut off",
+                "the database did not open ({reason}); {} bytes at the end of its journal, of {found_bytes}, were cut off",
                 found_bytes - prefix_bytes
             ));
             Ok(Salvaged::Usable(database))
         }
         Err(EngineError::Failed(error)) => Err(error),
-        Err(EngineError::Damaged(_)) => Ok(Salvaged::Unusable(why)),
+        Err(EngineError::Damaged(_)) => Ok(Salvaged::Unusable(reason)),
     }
 }
 
-/// Opens a database without cutting its journal.
+/// Opens a database without truncating its journal.
 pub(super) fn open_as_it_is(database: &Path) -> Result<Salvaged, StorageError> {
     strays::clear(database)?;
-    complete(database)?;
-    if let Some(why) = unfit(database)? {
-        return Ok(Salvaged::Unusable(why));
+    recreate_empty_files(database)?;
+    if let Some(reason) = find_fatal_damage(database)? {
+        return Ok(Salvaged::Unusable(reason));
     }
     match Database::open(database) {
         Ok(database) => Ok(Salvaged::Usable(database)),
-        Err(EngineError::Damaged(why)) => Ok(Salvaged::Unusable(why)),
+        Err(EngineError::Damaged(reason)) => Ok(Salvaged::Unusable(reason)),
         Err(EngineError::Failed(error)) => Err(error),
     }
 }
 
-/// Makes again what has no content, and may be missing in a backup: the lock, and folders of keyspaces without tables. fjall
-/// does not open a database without them.
-fn complete(database: &Path) -> Result<(), StorageError> {
+/// Recreates the lock file and empty `tables` directories. Backup tools may skip these because they
+/// are empty, but fjall won't open a database without them.
+fn recreate_empty_files(database: &Path) -> Result<(), StorageError> {
     let Ok(keyspaces) = fs::read_dir(database.join("keyspaces")) else { return Ok(()) };
     for keyspace in keyspaces {
         let tables = keyspace.doing("listing", database)?.path().join("tables");
@@ -105,9 +104,9 @@ fn complete(database: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Why fjall must not even try to open the database: it would panic, remove what is left, or put a new and empty database
-/// in its place.
-fn unfit(database: &Path) -> Result<Option<String>, StorageError> {
+/// Checks for damage on which fjall would panic, delete the remaining files, or silently create an
+/// empty database. Returns a description of the damage, if any.
+fn find_fatal_damage(database: &Path) -> Result<Option<String>, StorageError> {
     if !database.exists() {
         return Ok(Some("the log's database is missing".to_owned()));
     }
@@ -122,25 +121,26 @@ fn unfit(database: &Path) -> Result<Option<String>, StorageError> {
         let found = found.doing("listing", &keyspaces)?;
         let name = found.file_name().to_string_lossy().into_owned();
         if name.parse::<u64>().is_err() {
-            // A file, which fjall skips.
+            // A name that isn't a number is a stray file, which fjall ignores.
             continue;
         }
         if !found.path().join("current").is_file() {
             return Ok(Some(format!("keyspace directory `{name}` of the database is damaged")));
         }
-        if !manifest_is_sound(&found.path())? {
+        if !manifest_is_intact(&found.path())? {
             return Ok(Some(format!("the manifest of keyspace directory `{name}` of the database is damaged")));
         }
     }
     Ok(None)
 }
 
-/// Whether the manifest of a keyspace is what was written. `current` has its version and its checksum, which fjall writes
-/// but does not check: some damage makes it panic, which ends the whole process.
-fn manifest_is_sound(keyspace: &Path) -> Result<bool, StorageError> {
+/// Verifies a keyspace's manifest against the checksum in its `current` file. fjall writes that
+/// checksum but never checks it, and some corruption causes a panic that aborts the process.
+fn manifest_is_intact(keyspace: &Path) -> Result<bool, StorageError> {
     let path = keyspace.join("current");
     let current = fs::read(&path).doing("reading", &path)?;
-    // Version number, xxh3-128, kind of checksum. Anything else is another format, which cannot be checked here.
+    // The file holds a version number, an xxh3-128 and a checksum type. Any other length is an
+    // unknown format that we can't verify.
     let Ok(current) = <[u8; 25]>::try_from(current) else { return Ok(true) };
     let (Some(number), Some(checksum)) = (current.first_chunk::<8>(), current[8..].first_chunk::<16>()) else {
         return Ok(true);
@@ -153,7 +153,7 @@ fn manifest_is_sound(keyspace: &Path) -> Result<bool, StorageError> {
     }
 }
 
-/// The journal that was written last.
+/// Returns the path of the highest-numbered journal, which is the one that was written last.
 fn active_journal(database: &Path) -> Result<Option<PathBuf>, StorageError> {
     let mut newest = None;
     for found in fs::read_dir(database).doing("listing", database)? {
@@ -169,8 +169,9 @@ fn active_journal(database: &Path) -> Result<Option<PathBuf>, StorageError> {
     Ok(newest.map(|(_, path)| path))
 }
 
-/// Makes the system read the file from the device again: after a failed sync, its cache may hold what was never written.
-fn forget_cached(path: &Path) -> Result<(), StorageError> {
+/// Evicts a file from the page cache, which after a failed sync may hold data that never reached
+/// the disk.
+fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
     #[cfg(target_os = "linux")]
     {
         let file = File::open(path).doing("opening", path)?;
@@ -183,7 +184,7 @@ fn forget_cached(path: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Copies a file without the zeros at its end: journals are made 64 MiB long in advance.
+/// Copies a file without its trailing zeros, since journals are preallocated to 64 MiB.
 fn copy_used(from: &Path, to: &Path) -> Result<(), StorageError> {
     let mut source = File::open(from).doing("opening", from)?;
     let mut target = File::create(to).doing("creating", to)?;
@@ -196,7 +197,7 @@ fn copy_used(from: &Path, to: &Path) -> Result<(), StorageError> {
         if read == 0 {
             break;
         }
-        // Nearly all blocks are zeros, and comparing is much faster than searching.
+        // Most blocks are all zeros, and comparing is much faster than searching.
         if block[..read] != zeros[..read]
             && let Some(last) = block[..read].iter().rposition(|byte| *byte != 0)
         {
@@ -209,26 +210,28 @@ fn copy_used(from: &Path, to: &Path) -> Result<(), StorageError> {
     target.set_len(used).doing("writing", to)
 }
 
-/// The length in bytes of the longest prefix of the journal aside that opens; `None` when all of it does.
-fn longest_prefix(folder: &Folder) -> Result<Option<u64>, StorageError> {
-    remove_if_there(&folder.scratch, |path| fs::remove_dir_all(path))?;
-    drop(Database::create(&folder.scratch)?);
-    let Some(scratch) = active_journal(&folder.scratch)? else {
+/// Returns the length in bytes of the longest prefix of the saved journal that fjall can open, or
+/// `None` if the whole journal opens.
+fn longest_prefix(node_dir: &Folder) -> Result<Option<u64>, StorageError> {
+    remove_if_there(&node_dir.scratch, |path| fs::remove_dir_all(path))?;
+    drop(Database::create(&node_dir.scratch)?);
+    let Some(scratch) = active_journal(&node_dir.scratch)? else {
         return Ok(None);
     };
     let opens = |length: u64| {
-        replace_by_prefix(&folder.journal_aside, &scratch, length)?;
-        match Database::open(&folder.scratch) {
+        replace_by_prefix(&node_dir.journal_aside, &scratch, length)?;
+        match Database::open(&node_dir.scratch) {
             Ok(_) => Ok(true),
             Err(EngineError::Damaged(_)) => Ok(false),
             Err(EngineError::Failed(error)) => Err(error),
         }
     };
-    let length = fs::metadata(&folder.journal_aside).doing("measuring", &folder.journal_aside)?.len();
+    let length = fs::metadata(&node_dir.journal_aside).doing("measuring", &node_dir.journal_aside)?.len();
     if opens(length)? {
         return Ok(None);
     }
-    let (mut good, mut bad) = (0, length);
+    let mut good = 0;
+    let mut bad = length;
     while bad - good > 1 {
         let middle = good + (bad - good) / 2;
         if opens(middle)? {

@@ -1,4 +1,4 @@
-//! Adds the commit and quarantine records to a custom store, as files in the server's data directory.
+//! Adds commit and quarantine records to a custom store, as files in the server's data directory.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use crate::util::durable;
 pub(crate) struct WithSideRecords<S> {
     store: S,
     commit: CommitBound,
-    /// This file exists during a quarantine, and holds the reason.
+    /// The path of a file that exists only during a quarantine and contains its reason.
     quarantine: PathBuf,
 }
 
 impl<S: Storage> WithSideRecords<S> {
     pub(crate) fn open(store: S, data_dir: &Path) -> Result<Self, StorageError> {
         let mut commit = CommitBound::open(&OsFiles, &data_dir.join("commit"))?;
-        // Earlier releases left the record to the store, which may be a built-in one.
+        // Earlier releases kept the commit record in the store, which may be a built-in one.
         commit.raise(store.committed().unwrap_or_default())?;
         Ok(Self { store, commit, quarantine: data_dir.join("quarantine") })
     }
@@ -40,7 +40,8 @@ impl<S: Storage> Storage for WithSideRecords<S> {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             read => {
                 let why = String::from_utf8_lossy(&read.doing("reading", &self.quarantine)?).into_owned();
-                (recovered.quarantine, recovered.promised) = (Some(why), None);
+                recovered.quarantine = Some(why);
+                recovered.promised = None;
             }
         }
         Ok(loaded)
@@ -102,8 +103,9 @@ mod tests {
     }
 
     #[test]
-    fn a_quarantine_survives_restarts_until_it_ends() {
-        let (disk, directory) = (MemoryDisk::new(), tempfile::tempdir().unwrap());
+    fn quarantine_survives_restarts_until_ended() {
+        let disk = MemoryDisk::new();
+        let directory = tempfile::tempdir().unwrap();
         open(&disk, directory.path()).begin_quarantine("rolled back").unwrap();
         for _ in 0..2 {
             assert_eq!(load(&mut open(&disk, directory.path())).quarantine.as_deref(), Some("rolled back"));
@@ -113,8 +115,10 @@ mod tests {
     }
 
     #[test]
-    fn the_commit_record_survives_a_restart_and_reveals_an_older_store() {
-        let (disk, directory, mut log) = (MemoryDisk::new(), tempfile::tempdir().unwrap(), Log::default());
+    fn commit_record_detects_rolled_back_store() {
+        let disk = MemoryDisk::new();
+        let directory = tempfile::tempdir().unwrap();
+        let mut log = Log::default();
         put(&mut open(&disk, directory.path()), &[log.append(1, 2, 1)]);
         let older = disk.copy();
         put(&mut open(&disk, directory.path()), &[log.append(1, 1, 1)]);

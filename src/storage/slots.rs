@@ -1,11 +1,10 @@
-//! A small file with two slots, so that one survives when the other is damaged: the format of fence and mark.
+//! A small file with two redundant slots, so that one survives if the other is corrupted. The
+//! `fence`, `mark` and `commit` files use this format.
 //!
-//! A slot is a 4 KiB page: magic, format, the oldest format that a reader must support, a number that rises with each
-//! write, the length of the payload, the payload, zeros, and xxh3-128 of all that. What a reader needs to refuse a newer
-//! file is in front of the payload, and stays there in every later format.
-//!
-//! Kept true: bytes that were not written as one slot are never read as one.
-//! Not here: which slot is written when (`fence.rs`, `mark.rs`).
+//! A slot is a 4 KiB page that contains the magic, the format, the minimum reader format, a
+//! sequence number, the payload length, the payload, zero padding, and an xxh3-128 of all that. The
+//! checksum ensures that a torn slot is never accepted. Later formats must keep the fields before
+//! the payload, so that older releases can recognize and reject a newer file.
 
 use std::path::{Path, PathBuf};
 
@@ -20,10 +19,10 @@ const SLOT_BYTES: usize = 4096;
 const HEAD_BYTES: usize = 8 + 4 + 4 + 8 + 4;
 const CHECKSUM_BYTES: usize = 16;
 
-/// A kind of file with slots.
+/// Identifies the type and format version of a two-slot file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Kind {
-    /// First bytes of each slot, so that one of another kind is not mistaken for one of this.
+    /// The first bytes of each slot, which distinguish the file types.
     pub(super) magic: [u8; 8],
     /// The format that this program writes, and the newest that it reads.
     pub(super) format: u32,
@@ -46,7 +45,7 @@ pub(super) struct Slots {
 }
 
 impl Slots {
-    /// Creates a file with `payload` in both slots, durably and as a whole.
+    /// Atomically and durably creates a file with `payload` in both slots.
     pub(super) fn create(
         files: &dyn Files,
         path: &Path,
@@ -59,13 +58,13 @@ impl Slots {
         Ok(Self { path: path.to_owned(), kind, handle })
     }
 
-    /// Opens a file and reads both slots; `None` for one that is unreadable. Changes nothing.
+    /// Opens a file and reads both slots without modifying it. An unreadable slot is `None`.
     pub(super) fn open(files: &dyn Files, path: &Path, kind: Kind) -> Result<(Self, [Option<Slot>; 2]), StorageError> {
         let handle = files.open(path).doing("opening", path)?;
         let mut found = [None, None];
         for (which, slot) in found.iter_mut().enumerate() {
             let mut page = [0; SLOT_BYTES];
-            // A page with a read error counts as damaged; the other slot exists for that.
+            // Treat a read error as a corrupt slot, so that the other slot is used.
             let read = read_full(handle.as_ref(), (which * SLOT_BYTES) as u64, &mut page).unwrap_or(0);
             if read == SLOT_BYTES {
                 *slot = decode(kind, &page, path)?;
@@ -80,12 +79,12 @@ impl Slots {
         self.handle.write_at((which * SLOT_BYTES) as u64, &page).doing("writing", &self.path)
     }
 
-    /// Makes all that was written durable.
+    /// Makes all previous writes durable.
     pub(super) fn sync(&self) -> Result<(), StorageError> {
         self.handle.sync().doing("syncing", &self.path)
     }
 
-    /// Writes and syncs one slot after the other, so that one of them is whole at every moment.
+    /// Writes and syncs each slot in turn, so that at least one is intact at all times.
     pub(super) fn write_both(&self, first: usize, number: u64, payload: &[u8]) -> Result<(), StorageError> {
         for which in [first, 1 - first] {
             self.write(which, number, payload)?;
@@ -102,12 +101,12 @@ impl Slots {
 /// Encodes a slot.
 ///
 /// # Panics
-/// When the payload does not fit into a slot: the records of fence and mark are far smaller.
+/// Panics if the payload doesn't fit in a slot. All current records are far smaller.
 fn encode(kind: Kind, number: u64, payload: &[u8]) -> Vec<u8> {
     assert!(payload.len() <= SLOT_BYTES - HEAD_BYTES - CHECKSUM_BYTES, "{} bytes do not fit a slot", payload.len());
     let mut page = Vec::with_capacity(SLOT_BYTES);
     page.extend_from_slice(&kind.magic);
-    // Format, and the oldest format that a reader must support.
+    // Write the format, and then the minimum format that a reader must support.
     page.extend_from_slice(&kind.format.to_le_bytes());
     page.extend_from_slice(&kind.format.to_le_bytes());
     page.extend_from_slice(&number.to_le_bytes());
@@ -121,19 +120,19 @@ fn encode(kind: Kind, number: u64, payload: &[u8]) -> Vec<u8> {
 
 fn decode(kind: Kind, page: &[u8; SLOT_BYTES], path: &Path) -> Result<Option<Slot>, StorageError> {
     let (body, checksum) = page.split_at(SLOT_BYTES - CHECKSUM_BYTES);
-    let whole = mutant!("accept_damaged_page", xxh3_128(body).to_le_bytes() == *checksum, true);
-    if body[..8] != kind.magic || !whole {
+    let is_intact = mutant!("accept_damaged_page", xxh3_128(body).to_le_bytes() == *checksum, true);
+    if body[..8] != kind.magic || !is_intact {
         return Ok(None);
     }
-    let four = |at: usize| u32::from_le_bytes([body[at], body[at + 1], body[at + 2], body[at + 3]]);
-    let oldest_reader = four(12);
+    let u32_at = |at: usize| u32::from_le_bytes([body[at], body[at + 1], body[at + 2], body[at + 3]]);
+    let oldest_reader = u32_at(12);
     if oldest_reader > kind.format {
         return Err(StorageError::NewerFormat { path: path.to_owned(), found: oldest_reader, supported: kind.format });
     }
-    let number = u64::from(four(16)) | (u64::from(four(20)) << 32);
-    let length = four(24) as usize;
+    let number = u64::from(u32_at(16)) | (u64::from(u32_at(20)) << 32);
+    let length = u32_at(24) as usize;
     Ok(body.get(HEAD_BYTES..HEAD_BYTES + length).map(|payload| Slot {
-        format: four(8),
+        format: u32_at(8),
         number,
         payload: payload.to_vec(),
     }))

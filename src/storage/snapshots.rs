@@ -1,10 +1,8 @@
-//! Snapshot files (paper §7): one file for each snapshot, named after the last entry that it covers.
+//! Snapshot files, each named after the last entry that it covers (paper §7).
 //!
-//! A file is written under a temporary name, synced and renamed. It is used once the pointer in the database names it. One that
-//! a leader sends grows piece by piece, and is synced now and then, so that the last sync does not take long.
-//!
-//! Kept true: a body whose checksum does not match is never used.
-//! Not here: the pointer (`fjall/`), the content of a body (`machine/`).
+//! A file is written under a temporary name, synced and renamed. It takes effect once the
+//! database's snapshot pointer refers to it. A snapshot from a leader is written piece by piece and
+//! synced periodically, so that the final sync is short. A body with a bad checksum is never used.
 
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
@@ -22,22 +20,23 @@ use crate::util::sync::lock;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Bytes of a snapshot that are written without a sync at most. Syncs of the log wait behind them on the same disk.
+/// The maximum amount of snapshot data written between syncs. Log syncs on the same disk have to
+/// wait for this data.
 const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
 
-/// Counts the bodies that this process has begun to write.
+/// A process-wide counter that makes temporary file names unique.
 static WRITES: AtomicU64 = AtomicU64::new(0);
 
-/// The snapshot files in one folder.
+/// The snapshot files in one directory.
 #[derive(Debug)]
 pub struct SnapshotFiles {
     files: Arc<dyn Files>,
-    folder: PathBuf,
-    /// The file that was read last. It stays open for the next chunk.
+    dir: PathBuf,
+    /// The most recently read file, kept open for reading the next chunk.
     recent: Mutex<Option<(LogPosition, Arc<dyn FileHandle>)>>,
-    /// The snapshot that a leader sends.
+    /// The snapshot that is currently being received from a leader.
     incoming: Mutex<Option<Incoming>>,
-    /// The body that was checked when the store was opened, until the machine is restored from it.
+    /// The snapshot that was verified at startup. Cleared when the state machine is restored.
     verified: Mutex<Option<(LogPosition, Digest)>>,
 }
 
@@ -52,26 +51,27 @@ struct Incoming {
 }
 
 impl SnapshotFiles {
-    /// The files in `folder`, which must exist.
-    pub fn new(files: Arc<dyn Files>, folder: PathBuf) -> Self {
-        Self { files, folder, recent: Mutex::new(None), incoming: Mutex::new(None), verified: Mutex::new(None) }
+    /// Manages the snapshot files in `dir`, which must exist.
+    pub fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
+        Self { files, dir, recent: Mutex::new(None), incoming: Mutex::new(None), verified: Mutex::new(None) }
     }
 
-    /// The file of the snapshot that ends at `last`.
+    /// Returns the path of the snapshot that ends at `last`.
     pub fn path(&self, last: LogPosition) -> PathBuf {
-        self.folder.join(format!("{:020}-{:020}.snap", last.term.0, last.index.0))
+        self.dir.join(format!("{:020}-{:020}.snap", last.term.0, last.index.0))
     }
 
-    /// Writes a piece of a snapshot from a leader. The core has checked that it is the next one.
+    /// Writes a piece of a snapshot from a leader. The Raft core ensures that pieces are in order.
     pub(super) fn write_piece(&self, piece: &SnapshotPiece) -> Result<(), StorageError> {
         let mut incoming = lock(&self.incoming);
         if piece.offset == 0 {
-            if let Some(former) = incoming.take() {
-                self.files.remove(&former.temporary).doing("removing", &former.temporary)?;
+            if let Some(previous) = incoming.take() {
+                self.files.remove(&previous.temporary).doing("removing", &previous.temporary)?;
             }
             let temporary = self.temporary(piece.last);
             let handle = self.files.create(&temporary).doing("creating", &temporary)?;
-            let (last, hash) = (piece.last, BodyHash::default());
+            let last = piece.last;
+            let hash = BodyHash::default();
             *incoming = Some(Incoming { last, temporary, handle, hash, size_bytes: 0, synced_bytes: 0 });
         }
         let fits = |file: &&mut Incoming| (file.last, file.size_bytes) == (piece.last, piece.offset);
@@ -89,26 +89,27 @@ impl SnapshotFiles {
         Ok(())
     }
 
-    /// Makes sure that the body of a snapshot is in its file, durably, before it is named.
+    /// Ensures that a snapshot's body is complete and durable before the database refers to it.
     pub(super) fn complete(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let received = lock(&self.incoming).take_if(|file| file.last.index <= meta.last.index);
         match received {
-            Some(file) if file.last == meta.last => self.put_received(&file, meta),
+            Some(file) if file.last == meta.last => self.finish_received(&file, meta),
             Some(older) => self.files.remove(&older.temporary).doing("removing", &older.temporary),
             None => Ok(()),
         }?;
         self.check_present(meta)
     }
 
-    fn put_received(&self, file: &Incoming, meta: &SnapshotMeta) -> Result<(), StorageError> {
+    fn finish_received(&self, file: &Incoming, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let Incoming { temporary, size_bytes, hash, .. } = file;
         if (*size_bytes, hash.digest()) != (meta.size_bytes, meta.checksum) {
             self.files.remove(temporary).doing("removing", temporary)?;
-            // The node may have taken a snapshot of the same entry itself while the leader was still sending one.
+            // The node may have taken its own snapshot at this entry while receiving the leader's.
             if self.verify(meta).is_ok() {
                 return Ok(());
             }
-            let (path, checksum) = (self.path(meta.last), hash.digest());
+            let path = self.path(meta.last);
+            let checksum = hash.digest();
             let announced = format!("expected {} bytes with checksum {}", meta.size_bytes, meta.checksum);
             let why = format!("the body has {size_bytes} bytes with checksum {checksum}; {announced}");
             return Err(StorageError::Corrupt { path, why });
@@ -117,19 +118,21 @@ impl SnapshotFiles {
         put_in_place(self.files.as_ref(), temporary, &self.path(meta.last))
     }
 
-    /// A thread of the node's last incarnation may still be writing the same snapshot, so each has a name of its own.
+    /// Returns a unique temporary path, since a thread of the node's previous incarnation may still
+    /// be writing the same snapshot.
     fn temporary(&self, last: LogPosition) -> PathBuf {
         self.path(last).with_extension(format!("{}.tmp", WRITES.fetch_add(1, Ordering::Relaxed)))
     }
 
-    /// Checks the body that the node starts from. The first [`Snapshots::open`] of it does not check it again.
+    /// Verifies the snapshot that the node starts from. The first [`Snapshots::open`] of that
+    /// snapshot then skips verification.
     pub(super) fn verify_for_start(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         self.verify(meta)?;
         *lock(&self.verified) = Some((meta.last, meta.checksum));
         Ok(())
     }
 
-    /// Checks that the body exists and is what `meta` says.
+    /// Checks that the body exists and matches the size and checksum in `meta`.
     fn verify(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let path = self.path(meta.last);
         let handle = self.files.open(&path).doing("opening", &path)?;
@@ -157,20 +160,21 @@ impl SnapshotFiles {
         })
     }
 
-    /// Checks that a body of the right length exists: enough for one that this process has just written and hashed.
+    /// Checks only that the body exists with the right length, which is enough if this process has
+    /// just written and hashed it.
     fn check_present(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let path = self.path(meta.last);
         let handle = self.files.open(&path).doing("opening", &path)?;
-        let mut two = [0; 2];
+        let mut probe = [0; 2];
         let from = meta.size_bytes.saturating_sub(1);
-        let read = read_full(handle.as_ref(), from, &mut two).doing("reading", &path)? as u64;
+        let read = read_full(handle.as_ref(), from, &mut probe).doing("reading", &path)? as u64;
         if from + read == meta.size_bytes {
             return Ok(());
         }
         Err(StorageError::Corrupt { path, why: format!("it is not {} bytes long", meta.size_bytes) })
     }
 
-    /// Renames a damaged body, so that it is kept but not used.
+    /// Renames a corrupt body, so that it is kept for inspection but not used.
     pub(super) fn put_aside(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let path = self.path(meta.last);
         let aside = path.with_extension("snap.broken");
@@ -180,28 +184,28 @@ impl SnapshotFiles {
         }
     }
 
-    /// Removes the files that a new snapshot replaces, without waiting until their space is free.
+    /// Removes the snapshots that `new` supersedes, freeing their space in the background.
     pub(super) fn remove_older(&self, new: &SnapshotMeta) -> Result<(), StorageError> {
         if new.size_bytes < UNSYNCED_BYTES_MAX {
             return self.remove_others(Some(new.last), false);
         }
-        // Otherwise the space of a file is freed all at once, by whoever closes it last.
-        let names = self.files.list(&self.folder).doing("listing", &self.folder)?;
+        // Keep the files open across the unlink, or their space would be freed all at once.
+        let names = self.files.list(&self.dir).doing("listing", &self.dir)?;
         let older = names.iter().filter(|name| position_of(name).is_some_and(|last| last < new.last));
-        let open: Vec<_> = older.filter_map(|name| self.files.open(&self.folder.join(name)).ok()).collect();
+        let open: Vec<_> = older.filter_map(|name| self.files.open(&self.dir.join(name)).ok()).collect();
         lock(&self.recent).take_if(|(last, _)| *last != new.last);
         self.remove_others(Some(new.last), false)?;
-        // After an error, or without a thread, closing them frees what is left.
+        // If this fails or the thread can't be spawned, closing the files frees the remainder.
         let free = move || open.iter().try_for_each(|file| file.free_if_removed());
         let _ = std::thread::Builder::new().name("remove".into()).spawn(free);
         Ok(())
     }
 
-    /// Removes the files that `keep` replaces. With `all` newer and temporary ones too: only while the store is being
-    /// opened, since later another thread may be writing them.
+    /// Removes the snapshots older than `keep`. With `all`, also removes newer and temporary files.
+    /// That is only safe while opening the store, since other threads may be writing them later.
     pub(super) fn remove_others(&self, keep: Option<LogPosition>, all: bool) -> Result<(), StorageError> {
-        for name in self.files.list(&self.folder).doing("listing", &self.folder)? {
-            let path = self.folder.join(&name);
+        for name in self.files.list(&self.dir).doing("listing", &self.dir)? {
+            let path = self.dir.join(&name);
             let obsolete = match position_of(&name) {
                 Some(position) => Some(position) != keep && (all || keep.is_some_and(|keep| position < keep)),
                 None => all && path.extension().is_some_and(|extension| extension == "tmp"),
@@ -239,9 +243,10 @@ impl Snapshots for SnapshotFiles {
         let handle = self.files.create(&temporary).doing("creating", &temporary)?;
         let mut writer = BodyWriter { handle: handle.as_ref(), hash: Xxh3::new(), buffer: Vec::new(), written: 0 };
         body(&mut writer).and_then(|()| writer.flush()).doing("writing", &temporary)?;
-        let (size_bytes, checksum) = (writer.written, Digest(writer.hash.digest128()));
+        let size_bytes = writer.written;
+        let checksum = Digest(writer.hash.digest128());
         handle.sync().doing("syncing", &temporary)?;
-        // A file of this name may be open for reading: its readers keep the old content.
+        // If this replaces a file that is open for reading, its readers keep the old content.
         put_in_place(self.files.as_ref(), &temporary, &path)?;
         let mut recent = lock(&self.recent);
         if recent.as_ref().is_some_and(|(known, _)| *known == last) {

@@ -1,7 +1,8 @@
-//! Files that other programs have left in a database's directory.
+//! Handles stray files that other programs have left in a database's directory.
 //!
-//! fjall fails on names that it does not expect, with the same errors as on damaged files. So they are dealt with before it opens
-//! the database: known litter is deleted, and any other name that would make it fail stops the node, which then names the file.
+//! fjall fails on unexpected file names with the same errors as on corruption, so these are handled
+//! before it opens the database. Known junk files are deleted. Any other name that would make fjall
+//! fail stops the node with an error that names the file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,18 +12,20 @@ use super::files::Doing as _;
 use super::folder::remove_if_there;
 use crate::util::durable;
 
-/// Deletes litter where fjall would fail on it, and refuses a database with other names that fjall would fail on.
+/// Deletes junk files that fjall would fail on, and returns an error for any other such file.
 pub(super) fn clear(database: &Path) -> Result<(), StorageError> {
     let is_number = |name: &str| name.parse::<u64>().is_ok();
     let is_journal = |name: &str| Path::new(name).extension().is_some_and(|found| found.eq_ignore_ascii_case("jnl"));
-    check(database, |name, is_file| !is_journal(name) || is_file && name.strip_suffix(".jnl").is_some_and(is_number))?;
+    check(database, |name, is_file| {
+        !is_journal(name) || (is_file && name.strip_suffix(".jnl").is_some_and(is_number))
+    })?;
     for keyspace in check(&database.join("keyspaces"), |name, is_file| is_file || is_number(name))? {
         check(&keyspace.join("tables"), |name, is_file| is_file && is_number(name))?;
     }
     Ok(())
 }
 
-/// Checks each name in one directory, given whether it is a regular file. Returns the subdirectories.
+/// Checks each entry of a directory with `is_harmless(name, is_file)`. Returns the subdirectories.
 fn check(directory: &Path, is_harmless: impl Fn(&str, bool) -> bool) -> Result<Vec<PathBuf>, StorageError> {
     let mut subdirectories = Vec::new();
     if !directory.is_dir() {
@@ -30,7 +33,8 @@ fn check(directory: &Path, is_harmless: impl Fn(&str, bool) -> bool) -> Result<V
     }
     for entry in fs::read_dir(directory).doing("listing", directory)? {
         let entry = entry.doing("listing", directory)?;
-        let (name, path) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let path = entry.path();
         let is_file = entry.file_type().doing("reading", &path)?.is_file();
         if name.to_str().is_some_and(|name| is_harmless(name, is_file)) {
             subdirectories.extend((!is_file).then_some(path));

@@ -30,7 +30,7 @@ use model::{Log, identity, load, put, read_body, write_body};
 pub fn check<L, S: Storage + 'static>(create: impl Fn() -> L, open: impl Fn(&L, &Identity) -> Result<S, StorageError>) {
     for case in CASES {
         let location = create();
-        case(&Place(&|identity| Preloaded::new(Box::new(open(&location, identity)?))));
+        case(&Fixture(&|identity| Preloaded::new(Box::new(open(&location, identity)?))));
     }
     let [first, second] = [create(), create()].map(|location| {
         open(&location, &identity()).and_then(|mut store| store.load()).expect("a new store should load").store
@@ -38,64 +38,64 @@ pub fn check<L, S: Storage + 'static>(create: impl Fn() -> L, open: impl Fn(&L, 
     assert_ne!(first, second, "each new store must get a random ID");
 }
 
-struct Place<'a>(&'a dyn Fn(&Identity) -> Result<Preloaded, StorageError>);
+struct Fixture<'a>(&'a dyn Fn(&Identity) -> Result<Preloaded, StorageError>);
 
-impl Place<'_> {
+impl Fixture<'_> {
     fn open_as(&self, identity: &Identity) -> Result<Preloaded, StorageError> {
         self.0(identity)
     }
 
     fn open(&self) -> Box<dyn Storage> {
-        Box::new(self.open_as(&identity()).expect("the store opens"))
+        Box::new(self.open_as(&identity()).expect("the store should open"))
     }
 }
 
-const CASES: &[fn(&Place<'_>)] = &[
-    the_id_of_a_store_stays,
-    a_new_store_is_empty,
-    what_was_persisted_comes_back,
-    a_group_is_one_write,
-    a_suffix_is_replaced_at_once,
-    term_and_vote_come_back,
-    a_snapshot_is_named_and_the_log_before_it_goes,
-    an_own_snapshot_counts_though_a_leader_was_sending_one_of_the_same_entry,
-    an_installed_snapshot_replaces_the_log,
-    an_install_below_the_end_of_the_log_drops_its_end,
-    the_epoch_rises_with_each_incarnation,
-    only_one_incarnation_at_a_time,
-    another_node_is_refused,
-    a_body_is_read_in_pieces,
-    open_verifies_the_body,
-    a_body_arrives_in_several_writes,
-    ending_a_quarantine_keeps_the_data,
-    any_history_comes_back,
+const CASES: &[fn(&Fixture<'_>)] = &[
+    store_id_is_stable,
+    new_store_is_empty,
+    entries_survive_reopen,
+    batch_is_applied_in_order,
+    log_suffix_is_replaced,
+    term_and_vote_survive_reopen,
+    snapshot_compacts_log,
+    local_snapshot_overrides_partial_transfer,
+    installed_snapshot_replaces_log,
+    installed_snapshot_drops_later_entries,
+    epoch_increments_on_open,
+    open_store_is_locked,
+    wrong_identity_is_rejected,
+    body_is_read_in_chunks,
+    open_verifies_body,
+    body_spans_several_writes,
+    ending_quarantine_keeps_data,
+    random_history_survives_reopen,
 ];
 
-fn a_new_store_is_empty(place: &Place<'_>) {
-    let recovered = load(place.open().as_mut());
+fn new_store_is_empty(fixture: &Fixture<'_>) {
+    let recovered = load(fixture.open().as_mut());
     Log::default().assert_is(&recovered);
     assert_eq!(recovered.epoch, Epoch(1));
 }
 
-fn what_was_persisted_comes_back(place: &Place<'_>) {
+fn entries_survive_reopen(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     load(store.as_mut());
     put(store.as_mut(), &[log.vote(1, Some(1))]);
     put(store.as_mut(), &[log.append(1, 3, 100)]);
     put(store.as_mut(), &[log.append(1, 1, 0)]);
     put(store.as_mut(), &[]);
     drop(store);
-    let mut store = place.open();
+    let mut store = fixture.open();
     log.assert_is(&load(store.as_mut()));
     put(store.as_mut(), &[log.append(2, 2, 70_000)]);
     drop(store);
-    log.assert_is(&load(place.open().as_mut()));
+    log.assert_is(&load(fixture.open().as_mut()));
 }
 
-fn a_group_is_one_write(place: &Place<'_>) {
+fn batch_is_applied_in_order(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     let group = [
         log.vote(1, None),
         log.append(1, 4, 10),
@@ -106,48 +106,48 @@ fn a_group_is_one_write(place: &Place<'_>) {
     ];
     put(store.as_mut(), &group);
     drop(store);
-    log.assert_is(&load(place.open().as_mut()));
+    log.assert_is(&load(fixture.open().as_mut()));
 }
 
-fn a_suffix_is_replaced_at_once(place: &Place<'_>) {
+fn log_suffix_is_replaced(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.append(1, 9, 10)]);
     put(store.as_mut(), &[log.replace(4, 2, 2)]);
     drop(store);
-    let mut store = place.open();
+    let mut store = fixture.open();
     log.assert_is(&load(store.as_mut()));
     assert_eq!(log.last().index, Index(5));
     let write = log.replace(3, 2, 0);
     put(store.as_mut(), &[write]);
     drop(store);
-    let mut store = place.open();
+    let mut store = fixture.open();
     let recovered = load(store.as_mut());
     log.assert_is(&recovered);
     assert_eq!(recovered.entries.len(), 2);
 }
 
-fn term_and_vote_come_back(place: &Place<'_>) {
+fn term_and_vote_survive_reopen(fixture: &Fixture<'_>) {
     let mut log = Log::default();
     for (term, vote) in [(1, None), (1, Some(3)), (4, None), (5, Some(1))] {
-        let mut store = place.open();
+        let mut store = fixture.open();
         load(store.as_mut());
         put(store.as_mut(), &[log.vote(term, vote)]);
         drop(store);
-        log.assert_is(&load(place.open().as_mut()));
+        log.assert_is(&load(fixture.open().as_mut()));
     }
 }
 
-fn a_snapshot_is_named_and_the_log_before_it_goes(place: &Place<'_>) {
+fn snapshot_compacts_log(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.append(1, 20, 10)]);
     let meta = log.meta(15, b"first body");
     assert_eq!(write_body(store.as_ref(), meta.last, b"first body"), (meta.size_bytes, meta.checksum));
     put(store.as_mut(), &[log.take(&meta, 10)]);
     drop(store);
 
-    let mut store = place.open();
+    let mut store = fixture.open();
     let recovered = load(store.as_mut());
     log.assert_is(&recovered);
     assert_eq!(recovered.entries.first().map(|entry| entry.index), Some(Index(11)), "the tail is kept");
@@ -158,7 +158,7 @@ fn a_snapshot_is_named_and_the_log_before_it_goes(place: &Place<'_>) {
     write_body(store.as_ref(), newer.last, b"second");
     put(store.as_mut(), &[log.take(&newer, 30)]);
     drop(store);
-    let mut store = place.open();
+    let mut store = fixture.open();
     let recovered = load(store.as_mut());
     log.assert_is(&recovered);
     assert_eq!(recovered.entries, []);
@@ -166,12 +166,12 @@ fn a_snapshot_is_named_and_the_log_before_it_goes(place: &Place<'_>) {
     assert!(store.snapshots().open(&meta).is_err(), "the older body is gone");
     put(store.as_mut(), &[log.append(2, 3, 10)]);
     drop(store);
-    log.assert_is(&load(place.open().as_mut()));
+    log.assert_is(&load(fixture.open().as_mut()));
 }
 
-fn an_own_snapshot_counts_though_a_leader_was_sending_one_of_the_same_entry(place: &Place<'_>) {
+fn local_snapshot_overrides_partial_transfer(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     load(store.as_mut());
     put(store.as_mut(), &[log.append(1, 10, 10)]);
     let meta = log.meta(10, b"all of it");
@@ -180,95 +180,95 @@ fn an_own_snapshot_counts_though_a_leader_was_sending_one_of_the_same_entry(plac
     put(store.as_mut(), &[log.take(&meta, 5)]);
     assert_eq!(read_body(store.as_ref(), &meta), b"all of it");
     drop(store);
-    let mut store = place.open();
+    let mut store = fixture.open();
     log.assert_is(&load(store.as_mut()));
     assert_eq!(read_body(store.as_ref(), &meta), b"all of it");
 }
 
-fn an_installed_snapshot_replaces_the_log(place: &Place<'_>) {
-    let mut theirs = Log::default();
-    theirs.append(3, 50, 10);
-    let meta = theirs.meta(40, b"theirs");
+fn installed_snapshot_replaces_log(fixture: &Fixture<'_>) {
+    let mut leader_log = Log::default();
+    leader_log.append(3, 50, 10);
+    let meta = leader_log.meta(40, b"theirs");
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.append(1, 10, 10)]);
     put(store.as_mut(), &[log.install(&meta, b"theirs")]);
     put(store.as_mut(), &[log.append(3, 2, 10)]);
     drop(store);
-    let mut store = place.open();
+    let mut store = fixture.open();
     log.assert_is(&load(store.as_mut()));
     assert_eq!(read_body(store.as_ref(), &meta), b"theirs");
 }
 
-fn an_install_below_the_end_of_the_log_drops_its_end(place: &Place<'_>) {
-    let mut theirs = Log::default();
-    theirs.append(3, 50, 10);
-    let meta = theirs.meta(5, b"theirs");
+fn installed_snapshot_drops_later_entries(fixture: &Fixture<'_>) {
+    let mut leader_log = Log::default();
+    leader_log.append(3, 50, 10);
+    let meta = leader_log.meta(5, b"theirs");
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.append(1, 10, 10)]);
     put(store.as_mut(), &[log.install(&meta, b"theirs")]);
     drop(store);
-    let mut store = place.open();
+    let mut store = fixture.open();
     log.assert_is(&load(store.as_mut()));
     put(store.as_mut(), &[log.append(3, 1, 10)]);
     drop(store);
-    log.assert_is(&load(place.open().as_mut()));
+    log.assert_is(&load(fixture.open().as_mut()));
 }
 
-fn the_epoch_rises_with_each_incarnation(place: &Place<'_>) {
+fn epoch_increments_on_open(fixture: &Fixture<'_>) {
     for incarnation in 1..=4 {
-        assert_eq!(load(place.open().as_mut()).epoch, Epoch(incarnation));
+        assert_eq!(load(fixture.open().as_mut()).epoch, Epoch(incarnation));
     }
 }
 
-fn only_one_incarnation_at_a_time(place: &Place<'_>) {
-    let store = place.open();
-    assert!(matches!(place.open_as(&identity()), Err(StorageError::Locked { .. })));
+fn open_store_is_locked(fixture: &Fixture<'_>) {
+    let store = fixture.open();
+    assert!(matches!(fixture.open_as(&identity()), Err(StorageError::Locked { .. })));
     drop(store);
-    assert!(place.open_as(&identity()).is_ok());
+    assert!(fixture.open_as(&identity()).is_ok());
 }
 
-fn another_node_is_refused(place: &Place<'_>) {
+fn wrong_identity_is_rejected(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    put(place.open().as_mut(), &[log.append(1, 1, 10)]);
+    put(fixture.open().as_mut(), &[log.append(1, 1, 10)]);
     let other_node = Identity { node: crate::raft::NodeId(2), ..identity() };
     let other_cluster = Identity { cluster: 2, ..identity() };
     for other in [other_node, other_cluster] {
-        assert!(matches!(place.open_as(&other), Err(StorageError::WrongIdentity { .. })));
+        assert!(matches!(fixture.open_as(&other), Err(StorageError::WrongIdentity { .. })));
     }
-    let recovered = load(place.open().as_mut());
+    let recovered = load(fixture.open().as_mut());
     log.assert_is(&recovered);
-    assert_eq!(recovered.epoch, Epoch(2), "the refused openings were no incarnations");
+    assert_eq!(recovered.epoch, Epoch(2), "a rejected open must not increment the epoch");
 }
 
-fn a_body_is_read_in_pieces(place: &Place<'_>) {
+fn body_is_read_in_chunks(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.append(1, 2, 10)]);
     let meta = log.meta(2, b"0123456789");
     write_body(store.as_ref(), meta.last, b"0123456789");
     put(store.as_mut(), &[log.take(&meta, 2)]);
     let snapshots = store.snapshots();
-    let read = |offset, length| snapshots.read(&meta, offset, length).expect("read");
+    let read = |offset, length| snapshots.read(&meta, offset, length).expect("the body should be readable");
     assert_eq!(read(0, 4), "0123");
     assert_eq!(read(4, 100), "456789");
     assert_eq!(read(10, 5), "");
     assert_eq!(read(99, 5), "");
-    // A follower that is being sent a snapshot is not cut off by a newer one.
+    // Writing a newer snapshot must not interrupt the transfer of an older one to a follower.
     put(store.as_mut(), &[log.append(1, 1, 10)]);
     let newer = log.meta(3, b"x");
     write_body(store.as_ref(), newer.last, b"x");
     assert_eq!(read(4, 1), "4");
 }
 
-/// Histories as cores make them, by seed: groups of appends, replacements, votes, snapshots and installs, with new
-/// incarnations in between.
-fn any_history_comes_back(place: &Place<'_>) {
+/// Writes a seeded random history of appends, truncations, votes, snapshots and snapshot installs,
+/// and reopens the store at random points to check what it loads.
+fn random_history_survives_reopen(fixture: &Fixture<'_>) {
     let mut log = Log::default();
     let mut rng = Rng::new(20_261_122);
     let mut term = 1;
-    let mut store = place.open();
+    let mut store = fixture.open();
     for step in 0..300 {
         let mut group = Vec::new();
         let mut bodies = Vec::new();
@@ -300,12 +300,12 @@ fn any_history_comes_back(place: &Place<'_>) {
                     term += 1;
                     let ahead = log.last().index.0.saturating_sub(3) + rng.below(9);
                     let newest = log.snapshot.as_ref().map_or(0, |meta| meta.last.index.0);
-                    let mut theirs = Log {
+                    let mut leader_log = Log {
                         base: Base { position: LogPosition::new(ahead.max(newest), term), ..log.base },
                         ..Log::default()
                     };
-                    theirs.append(term, 1, 1);
-                    let meta = theirs.meta(ahead.max(newest) + 1, b"theirs");
+                    leader_log.append(term, 1, 1);
+                    let meta = leader_log.meta(ahead.max(newest) + 1, b"theirs");
                     log.install(&meta, b"theirs")
                 }
                 _ => log.vote(log.hard_state.current_term.0 + 1, None),
@@ -318,8 +318,8 @@ fn any_history_comes_back(place: &Place<'_>) {
         put(store.as_mut(), &group);
         if rng.chance(1, 10) {
             drop(store);
-            store = place.open();
-            let loaded = store.load().expect("loaded");
+            store = fixture.open();
+            let loaded = store.load().expect("the store should load");
             log.assert_is(&loaded.recovered);
             assert!(loaded.notes.is_empty(), "step {step}: {:?}", loaded.notes);
         }
@@ -327,17 +327,18 @@ fn any_history_comes_back(place: &Place<'_>) {
     assert!(log.base.position.index.0 > 100, "{}", log.base.position);
 }
 
-fn the_id_of_a_store_stays(place: &Place<'_>) {
-    let id = || place.open().load().expect("the store loads").store;
+fn store_id_is_stable(fixture: &Fixture<'_>) {
+    let id = || fixture.open().load().expect("the store should load").store;
     assert_eq!(id(), id(), "the store ID must survive reopening");
     assert_ne!(id(), 0, "the store ID must not be zero");
 }
 
-fn open_verifies_the_body(place: &Place<'_>) {
+fn open_verifies_body(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.append(1, 3, 10)]);
-    let (meta, missing) = (log.meta(2, b"body"), log.meta(3, b"body"));
+    let meta = log.meta(2, b"body");
+    let missing = log.meta(3, b"body");
     write_body(store.as_ref(), meta.last, b"body");
     put(store.as_mut(), &[log.take(&meta, 1)]);
     for (field, wrong) in [
@@ -353,12 +354,12 @@ fn open_verifies_the_body(place: &Place<'_>) {
     assert_eq!(read_body(store.as_ref(), &meta), b"body", "writing a body must keep the previous one");
 }
 
-fn a_body_arrives_in_several_writes(place: &Place<'_>) {
-    let mut theirs = Log::default();
-    theirs.append(1, 5, 10);
-    let meta = theirs.meta(5, b"theirs");
+fn body_spans_several_writes(fixture: &Fixture<'_>) {
+    let mut leader_log = Log::default();
+    leader_log.append(1, 5, 10);
+    let meta = leader_log.meta(5, b"theirs");
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.receive(meta.last, b"an abandoned attempt")]);
     put(store.as_mut(), &[log.receive(meta.last, b"the")]);
     let mut rest = log.install(&meta, b"theirs");
@@ -367,15 +368,15 @@ fn a_body_arrives_in_several_writes(place: &Place<'_>) {
     assert_eq!(read_body(store.as_ref(), &meta), b"theirs", "offset 0 must start a new body");
 }
 
-fn ending_a_quarantine_keeps_the_data(place: &Place<'_>) {
+fn ending_quarantine_keeps_data(fixture: &Fixture<'_>) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.vote(1, Some(1)), log.append(1, 3, 10)]);
     store.settle().and_then(|()| store.idle()).expect("`settle` and `idle` should succeed");
     store.end_quarantine().expect("`end_quarantine` should succeed on an undamaged store");
     put(store.as_mut(), &[log.append(1, 1, 10)]);
     drop(store);
-    log.assert_is(&load(place.open().as_mut()));
+    log.assert_is(&load(fixture.open().as_mut()));
 }
 
 #[cfg(test)]

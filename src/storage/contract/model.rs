@@ -1,4 +1,4 @@
-//! Logs and writes for the tests of stores.
+//! A model of the Raft log that generates writes for storage tests.
 
 use crate::raft::{
     Base, Batch, Configuration, Digest, Entry, EntryKind, HardState, Index, LogPosition, NodeId, Persist,
@@ -16,7 +16,7 @@ pub fn hard(term: u64, vote: Option<u64>) -> HardState {
     HardState { current_term: Term(term), voted_for: vote.map(NodeId) }
 }
 
-/// A log as a core would hold it, and the writes that it asks for.
+/// An in-memory log. Each mutating method returns the write that the Raft core would issue.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     pub base: Base,
@@ -36,7 +36,7 @@ impl Log {
     }
 
     pub fn entry(&self, index: u64) -> &Entry {
-        self.entries.iter().find(|entry| entry.index.0 == index).expect("in the log")
+        self.entries.iter().find(|entry| entry.index.0 == index).expect("the entry should be in the log")
     }
 
     pub fn persist(&mut self) -> Persist {
@@ -57,7 +57,7 @@ impl Log {
         let mut entries = Vec::new();
         for _ in 0..count {
             let index = self.last().index.next();
-            // Content that does not repeat, so that no two places of a journal look alike.
+            // Use non-repeating content, so that no two regions of a journal look alike.
             let seed = xxh3_128(&[index.0.to_le_bytes(), term.to_le_bytes()].concat());
             let command: Vec<u8> =
                 (0..bytes as u64).map(|at| xxh3_128(&(seed + u128::from(at)).to_le_bytes()) as u8 | 1).collect();
@@ -74,7 +74,7 @@ impl Log {
         Persist { hard_state: Some(self.hard_state), ..self.persist() }
     }
 
-    /// Replaces everything from `from` on by `count` entries of `term`.
+    /// Replaces the entries at and after `from` with `count` entries of `term`.
     pub fn replace(&mut self, from: u64, term: u64, count: usize) -> Persist {
         self.entries.retain(|entry| entry.index.0 < from);
         Persist { truncate_from: Some(Index(from)), ..self.append(term, count, 20) }
@@ -93,7 +93,7 @@ impl Log {
         }
     }
 
-    /// Names a snapshot whose body has been written, and removes the log up to `compact_to`.
+    /// Records a snapshot whose body is already written, and compacts the log up to `compact_to`.
     pub fn take(&mut self, meta: &SnapshotMeta, compact_to: u64) -> Persist {
         if let Some(at) = self.entries.iter().position(|entry| entry.index.0 == compact_to) {
             self.base = Base { position: self.entries[at].position(), chain: self.entries[at].chain };
@@ -104,7 +104,7 @@ impl Log {
         Persist { snapshot, compact_to: Some(self.base), ..self.persist() }
     }
 
-    /// Replaces the whole log by a snapshot of somebody else's.
+    /// Replaces the whole log with a snapshot received from a leader.
     pub fn install(&mut self, meta: &SnapshotMeta, body: &[u8]) -> Persist {
         self.base = Base { position: meta.last, chain: meta.chain };
         self.entries.clear();
@@ -115,13 +115,13 @@ impl Log {
         Persist { pieces, snapshot: Some(PersistSnapshot { meta: meta.clone(), discard_log: true }), ..self.persist() }
     }
 
-    /// The beginning of a snapshot from a leader.
+    /// Returns a write with only the first chunk of a snapshot from a leader.
     pub fn receive(&mut self, last: LogPosition, begin: &'static [u8]) -> Persist {
         let pieces = vec![SnapshotPiece { last, offset: 0, bytes: Bytes::from_static(begin) }];
         Persist { pieces, ..self.persist() }
     }
 
-    /// Asserts that this is what came back.
+    /// Asserts that the recovered state matches this log and is not quarantined.
     pub fn assert_is(&self, recovered: &Recovered) {
         assert_eq!(recovered.quarantine, None);
         self.assert_content_is(recovered);
@@ -139,24 +139,25 @@ impl Log {
     }
 }
 
-/// A store that must do what it is asked.
+/// Persists `writes`, panicking on failure.
 pub fn put(store: &mut dyn Storage, writes: &[Persist]) {
-    store.persist(writes).expect("persisted");
+    store.persist(writes).expect("the writes should be persisted");
 }
 
-/// What it came back with.
+/// Loads the store's recovered state, panicking on failure.
 pub fn load(store: &mut dyn Storage) -> Recovered {
-    store.load().expect("loaded").recovered
+    store.load().expect("the store should load").recovered
 }
 
-/// Writes the body of a snapshot of our own.
+/// Writes the body of a locally taken snapshot.
 pub fn write_body(store: &dyn Storage, last: LogPosition, body: &'static [u8]) -> (u64, Digest) {
-    store.snapshots().write(last, Box::new(move |to| to.write_all(body))).expect("written")
+    store.snapshots().write(last, Box::new(move |to| to.write_all(body))).expect("the body should be written")
 }
 
-/// Reads a body whole.
+/// Reads an entire snapshot body.
 pub fn read_body(store: &dyn Storage, meta: &SnapshotMeta) -> Vec<u8> {
     let mut body = Vec::new();
-    store.snapshots().open(meta).expect("opened").read_to_end(&mut body).expect("read");
+    let mut reader = store.snapshots().open(meta).expect("the body should open");
+    reader.read_to_end(&mut body).expect("the body should be readable");
     body
 }

@@ -1,4 +1,4 @@
-//! The contract tests must reject stores that break the contract.
+//! Checks that the contract test suite rejects flawed stores.
 
 use std::io::{Cursor, Read};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::raft::{Digest, LogPosition, Persist, SnapshotMeta};
 use crate::storage::memory::{MemoryDisk, MemoryStorage};
 use crate::storage::{Loaded, Snapshots, Storage, StorageError};
 
-/// A store with a fixed ID, or else one that does not verify snapshots.
+/// A flawed store. It reports a fixed ID if one is given, and otherwise skips snapshot checks.
 struct Flawed(MemoryStorage, Option<u128>);
 
 struct Unverified(Arc<dyn Snapshots>);
@@ -49,12 +49,12 @@ impl Snapshots for Unverified {
 
 #[test]
 #[should_panic(expected = "random ID")]
-fn a_fixed_id_is_rejected() {
+fn fixed_store_id_fails_contract() {
     super::check(MemoryDisk::new, |disk, identity| Ok(Flawed(disk.open(identity)?, Some(7))));
 }
 
 #[test]
 #[should_panic(expected = "checksum does not match")]
-fn an_unverified_snapshot_is_rejected() {
+fn unverified_snapshot_fails_contract() {
     super::check(MemoryDisk::new, |disk, identity| Ok(Flawed(disk.open(identity)?, None)));
 }

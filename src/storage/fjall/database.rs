@@ -1,11 +1,10 @@
-//! The log and what belongs to it as keys and records, in two keyspaces: `log`, index → segment, and `meta` with bounds, snapshot
-//! pointer, owner and a copy of term and vote.
+//! The layout of the log in the key-value database.
 //!
-//! Both are in every batch, so that neither keeps journals of the other alive, and a journal that is cut cuts both alike.
+//! The `log` keyspace maps an index to a segment of entries. The `meta` keyspace holds the log's
+//! bounds, the snapshot pointer, the owner, and a copy of the term and vote.
 //!
-//! Kept true: what one [`Database::commit`] changes is on disk together, synced, when it returns `Ok`.
-//! Not here: the store below (`engine.rs`), opening a damaged database (`salvage.rs`), the bytes of records (`records.rs`),
-//! segments (`segments.rs`).
+//! Every batch writes to both keyspaces, so that neither pins old journals of the other, and a
+//! truncated journal affects both equally. [`Database::commit`] is atomic and durable.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -21,7 +20,7 @@ use crate::storage::records::{
     Bounds, Owner, Unreadable, encode_segment, seal, segment_from_bytes, snapshot_from_bytes, snapshot_to_bytes, unseal,
 };
 
-/// Bytes of entries in one batch when a new database is filled, about.
+/// The approximate size of each batch of entries when populating a new database.
 const FILL_BYTES: u64 = 4 << 20;
 
 fn open_error(error: fjall::Error, path: &Path) -> EngineError {
@@ -47,28 +46,28 @@ fn unreadable(error: EngineError) -> Unreadable {
 /// An open database.
 pub(in crate::storage) struct Database(Box<dyn KeyValues>);
 
-/// All that a database holds.
+/// The full contents of a log database.
 pub(super) struct Contents {
     pub(super) owner: Owner,
     pub(super) bounds: Bounds,
     pub(super) hard_state: HardState,
     pub(super) snapshot: Option<SnapshotMeta>,
-    /// Up to the first that is unreadable.
+    /// The log entries, up to the first unreadable one.
     pub(super) entries: Vec<Entry>,
     pub(super) unreadable: Option<String>,
 }
 
-/// What one batch changes.
+/// The changes to write in one atomic batch.
 pub(super) struct Change<'a> {
     pub(super) puts: Vec<&'a Entry>,
-    /// All entries that the log loses at its end, also those that `puts` replace.
+    /// The indexes truncated from the end of the log, including those that `puts` overwrites.
     pub(super) removes: Vec<Index>,
     pub(super) bounds: Bounds,
     pub(super) hard_state: HardState,
     pub(super) pointer: SnapshotPointer<'a>,
 }
 
-/// What happens to the pointer to the newest snapshot.
+/// How a batch updates the pointer to the latest snapshot.
 #[derive(Clone, Copy)]
 pub(super) enum SnapshotPointer<'a> {
     Keep,
@@ -82,9 +81,10 @@ impl<'a> SnapshotPointer<'a> {
     }
 }
 
-/// A change of `log` for batches that change no entry: it removes the key after the last entry, which is not in use. A key far
-/// from the end would make the next table overlap all older ones.
-fn touch(bounds: Bounds) -> (Space, Slice, Option<Slice>) {
+/// Returns a no-op write to the `log` keyspace, for batches that change no entry. It removes the
+/// unused key after the last entry, because a key far from the end would make the next table
+/// overlap all older tables.
+fn noop_log_write(bounds: Bounds) -> (Space, Slice, Option<Slice>) {
     (Space::Log, key(bounds.last.index.next()), None)
 }
 
@@ -93,7 +93,7 @@ fn key(index: Index) -> Slice {
 }
 
 impl Database {
-    /// A database in an open store.
+    /// Wraps an open key-value store.
     pub(super) fn new(store: Box<dyn KeyValues>) -> Self {
         Self(store)
     }
@@ -103,7 +103,7 @@ impl Database {
         Ok(Self(Box::new(Fjall::create(path)?)))
     }
 
-    /// Opens a database that exists. A panic of fjall counts as damage.
+    /// Opens an existing database. A panic in fjall is reported as corruption.
     pub(in crate::storage) fn open(path: &Path) -> Result<Self, EngineError> {
         match catch_unwind(AssertUnwindSafe(|| Fjall::open(path))) {
             Ok(Ok(Ok(store))) => Ok(Self(Box::new(store))),
@@ -127,7 +127,8 @@ impl Database {
             self.meta("snap", |bytes| if bytes.is_empty() { Ok(None) } else { snapshot_from_bytes(bytes).map(Some) })?;
         let mut entries = Vec::new();
         let mut unreadable = None;
-        let (first, last) = (bounds.base.position.index.next(), bounds.last.index);
+        let first = bounds.base.position.index.next();
+        let last = bounds.last.index;
         if first <= last {
             self.0.log(segments::lowest_key(first).0, last.0, &mut |found| {
                 let joined = found.map_err(self::unreadable).and_then(|(key, value)| {
@@ -147,12 +148,12 @@ impl Database {
         Ok(Contents { owner, bounds, hard_state, snapshot: snapshot.flatten(), entries, unreadable })
     }
 
-    /// Reads everything; the error says why that is impossible. A panic of fjall counts as damage.
+    /// Reads the whole database. A panic in fjall is reported as corruption.
     pub(super) fn read_all(&self) -> Result<Contents, Unreadable> {
         catch_unwind(AssertUnwindSafe(|| self.read())).unwrap_or_else(|_| Err("reading the database panicked".into()))
     }
 
-    /// Whether the log has the placeholder under key 0 that only the first format wrote.
+    /// Returns whether the log has the placeholder at key 0, which only the first format wrote.
     pub(super) fn is_of_first_format(&self) -> bool {
         let mut found = false;
         self.0.log(0, 0, &mut |placeholder| {
@@ -179,7 +180,7 @@ impl Database {
             }
         }
         if batch.is_empty() {
-            batch.push(touch(change.bounds));
+            batch.push(noop_log_write(change.bounds));
         }
         let mut meta = |key: &str, value: Vec<u8>| batch.push((Space::Meta, key.into(), Some(value.into())));
         match change.pointer {
@@ -192,7 +193,7 @@ impl Database {
         self.0.commit(batch)
     }
 
-    /// Frees the space of compacted entries. Bounds that begin with `first` must be durable already.
+    /// Frees the space of entries before `first`. The compacted bounds must already be durable.
     pub(super) fn discard_before(&self, first: Index) -> Result<(), StorageError> {
         match segments::lowest_key(first).previous() {
             Index::ZERO => Ok(()),
@@ -200,7 +201,8 @@ impl Database {
         }
     }
 
-    /// Fills an empty database with `log`. Its owner is written last: a database without one is not used.
+    /// Populates an empty database with `log`. The owner record is written last, because a database
+    /// without one is treated as incomplete.
     pub(super) fn fill(self, owner: Owner, log: &VerifiedLog, hard_state: HardState) -> Result<Self, StorageError> {
         let bounds = Bounds::of(&log.shape);
         let mut puts = Vec::new();
@@ -217,7 +219,7 @@ impl Database {
         let pointer = SnapshotPointer::to(log.snapshot.as_ref());
         self.commit(&Change { puts, removes: Vec::new(), bounds, hard_state, pointer })?;
         let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
-        self.0.commit(vec![(Space::Meta, "owner".into(), Some(sealed.into())), touch(bounds)])?;
+        self.0.commit(vec![(Space::Meta, "owner".into(), Some(sealed.into())), noop_log_write(bounds)])?;
         Ok(self)
     }
 }
@@ -232,7 +234,8 @@ mod tests {
     use crate::storage::fjall::EachEntry;
     use crate::storage::log_shape::LogShape;
 
-    /// Discards all that it may, and at once. fjall mostly keeps more, which would hide a key that is still needed.
+    /// An in-memory store that discards compacted keys eagerly. fjall usually retains more, which
+    /// would hide the removal of a key that is still needed.
     #[derive(Default)]
     struct Strict(RefCell<BTreeMap<(Space, Slice), Slice>>);
 
@@ -264,24 +267,25 @@ mod tests {
     }
 
     #[test]
-    fn compaction_keeps_the_segment_in_which_the_log_begins() {
+    fn compaction_keeps_first_live_segment() {
         let mut log = VerifiedLog::default();
         for index in 1..=600 {
             let position = LogPosition::new(index, 1);
             let entry = Entry::chained(log.shape.chain(), position, EntryKind::Command, 0, "x".into());
-            log.shape.push(&entry).expect("it is the next one");
+            log.shape.push(&entry).unwrap();
             log.entries.push(entry);
         }
-        let (owner, hard_state) = (Owner { cluster: 1, node: NodeId(1), store: 1 }, HardState::default());
-        let database = Database::new(Box::<Strict>::default()).fill(owner, &log, hard_state).expect("it is written");
+        let owner = Owner { cluster: 1, node: NodeId(1), store: 1 };
+        let hard_state = HardState::default();
+        let database = Database::new(Box::<Strict>::default()).fill(owner, &log, hard_state).unwrap();
         for first in [2, 255, 256, 257, 511, 512, 600] {
-            let (position, chain) = log.shape.at(Index(first - 1)).expect("it is in the log");
+            let (position, chain) = log.shape.at(Index(first - 1)).unwrap();
             let start = Bounds::of(&LogShape::new(crate::raft::Base { position, chain }));
             let bounds = Bounds { last: log.shape.last(), chain: log.shape.chain(), ..start };
             let pointer = SnapshotPointer::Keep;
             let change = Change { puts: Vec::new(), removes: Vec::new(), bounds, hard_state, pointer };
-            database.commit(&change).and_then(|()| database.discard_before(Index(first))).expect("it is written");
-            assert_eq!(database.read().expect("it is whole").entries, log.entries[first as usize - 1..], "{first}");
+            database.commit(&change).and_then(|()| database.discard_before(Index(first))).unwrap();
+            assert_eq!(database.read().unwrap().entries, log.entries[first as usize - 1..], "{first}");
         }
     }
 }

@@ -1,14 +1,12 @@
-//! What the log's database needs of a key-value store: atomic batches with a sync, and reading in order.
+//! The key-value interface under the log database, and its fjall implementation.
 //!
-//! In a node that is fjall. Tests put a journal on simulated files in its place, so that the order of real writes is judged
-//! on disks that lose, tear and reorder them.
+//! The log needs atomic, synced batches and ordered reads. Tests substitute a journal on simulated
+//! files, to check the real write order on disks that lose, tear and reorder writes.
 //!
-//! fjall 3.1.13 needs no `clear()`, no further use after an error, and every handle dropped before it is opened again. It gets
-//! one worker and is told when to flush (`Fjall::flush_if_full`): of two workers, one would spin at 100 % of a core while
-//! the other flushes; and one that gets its requests from commits fills its own queue with them, and deadlocks.
-//!
-//! Kept true: a batch is on disk whole, synced, when [`KeyValues::commit`] returns `Ok`.
-//! Not here: keys and records (`database.rs`), opening a damaged database (`salvage.rs`).
+//! With fjall 3.1.13, avoid `clear()`, don't use a database after an error, and drop every handle
+//! before reopening it. We run a single worker and trigger flushes explicitly
+//! (`Fjall::flush_if_full`). A second worker would spin at 100% CPU while the first one flushes,
+//! and a worker that receives flush requests from commits fills its own queue and deadlocks.
 
 use std::cell::Cell;
 use std::fmt::Debug;
@@ -23,40 +21,43 @@ use crate::storage::StorageError;
 use crate::storage::files::Doing as _;
 use crate::util::{durable, random};
 
-/// Size of a memtable from which on it is flushed, in bytes: 3 MiB, and up to [`FLUSH_SPREAD`] more.
+/// The base memtable size that triggers a flush. A random amount up to [`FLUSH_SPREAD`] is added.
 const FLUSH_BYTES: u64 = 3 << 20;
-/// Replicas write the same, and must not all flush at the same moment.
+/// Random jitter for the flush threshold, so that replicas don't all flush at the same moment.
 const FLUSH_SPREAD: u64 = 768 << 10;
-/// A flush blocks commits for ten syncs. Where a sync takes n times this long, flushes are n times as rare.
+/// The reference duration of a sync. A flush blocks commits for about ten syncs, so on a disk whose
+/// syncs take n times this long, we flush n times less often.
 const FAST_SYNC: Duration = Duration::from_micros(600);
-/// Size from which on a commit asks for a flush itself. It is fixed when a database is made.
+/// The memtable size at which fjall itself requests a flush. Fixed when the database is created.
 const MEMTABLE_BYTES: u64 = 32 << 20;
-/// A database without this key in [`Space::Meta`] was made with 4 MiB instead; fjall does not tell.
+/// A marker key in [`Space::Meta`] for databases created with [`MEMTABLE_BYTES`]. Older databases
+/// use 4 MiB, and fjall doesn't expose the setting.
 const LARGE_MEMTABLES: &str = "large_memtables";
-/// Size of a block of a table.
+/// The size of a data block in fjall's tables.
 const BLOCK_BYTES: u32 = 32 << 10;
 
 /// The two keyspaces of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Space {
-    /// Index → the entries from there on.
+    /// Maps an index to the segment of entries that starts there.
     Log,
-    /// All else.
+    /// Holds all records other than log entries.
     Meta,
 }
 
-/// Changes that become durable together; `None` removes a key.
+/// A set of changes that become durable atomically. A value of `None` removes the key.
 pub type WriteBatch = Vec<(Space, Slice, Option<Slice>)>;
 
-/// Takes keys with their values, and says whether it wants more.
+/// A callback that receives each key and value of a scan, and returns `false` to stop.
 pub type EachEntry<'a> = dyn FnMut(Result<(&[u8], &[u8]), EngineError>) -> bool + 'a;
 
 /// Why a key-value store could not be opened or read.
 #[derive(Debug)]
 pub enum EngineError {
-    /// Its files are not what was written.
+    /// The store's files are corrupt.
     Damaged(String),
-    /// Nothing shows that they are damaged: the disk may be full, or the process may be out of file descriptors.
+    /// The operation failed with no sign of corruption, for example because the disk is full or the
+    /// process is out of file descriptors.
     Failed(StorageError),
 }
 
@@ -76,37 +77,37 @@ impl From<fjall::Error> for EngineError {
 
 /// An open key-value store.
 pub trait KeyValues: Send {
-    /// Writes a batch and syncs it.
+    /// Writes a batch atomically. The batch is durable when this returns `Ok`.
     fn commit(&self, batch: WriteBatch) -> Result<(), StorageError>;
 
-    /// Frees the space of entries of [`Space::Log`] up to `last`, which are never read again. Some may stay, or come back after a
-    /// crash.
+    /// Frees the space of keys up to `last` in [`Space::Log`], which will never be read again. This
+    /// is best effort: some keys may remain, or reappear after a crash.
     fn discard(&self, last: u64) -> Result<(), StorageError>;
 
-    /// The value of a key in [`Space::Meta`].
+    /// Returns the value of a key in [`Space::Meta`].
     fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, EngineError>;
 
-    /// Passes the entries of [`Space::Log`] from `first` to `last` on, in order, until `each` returns false.
+    /// Scans `first..=last` in [`Space::Log`] in order, until `each` returns `false`.
     fn log(&self, first: u64, last: u64, each: &mut EachEntry<'_>);
 }
 
-/// Makes and opens key-value stores somewhere else than in files of fjall.
+/// Creates and opens key-value stores that replace fjall in tests.
 pub trait Engine: Send + Sync + Debug {
-    /// An empty store, in place of what was there.
+    /// Creates an empty store, replacing any existing one at `path`.
     fn create(&self, path: &Path) -> Result<Box<dyn KeyValues>, StorageError>;
 
-    /// What is there; the text says why that cannot be used.
+    /// Opens an existing store. The inner error explains why the store is unusable.
     fn open(&self, path: &Path) -> Result<Result<Box<dyn KeyValues>, String>, StorageError>;
 }
 
-/// fjall.
+/// The fjall implementation of [`KeyValues`].
 pub(super) struct Fjall {
-    // Dropped before `inner`: a surviving keyspace would keep its lock.
+    // The keyspaces must be dropped before `inner`, or they would keep the database locked.
     log: Keyspace,
     meta: Keyspace,
     flush_bytes: u64,
     has_large_memtables: bool,
-    /// The fastest commit since the last flush: about one sync.
+    /// The duration of the fastest commit since the last flush, as an estimate of one sync.
     fastest: Cell<Duration>,
     inner: fjall::Database,
 }
@@ -133,7 +134,8 @@ fn builder(path: &Path) -> fjall::DatabaseBuilder<fjall::Database> {
         .journal_compression(CompressionType::None)
 }
 
-/// How many times larger memtables get where a sync takes so long. They stay below [`MEMTABLE_BYTES`].
+/// Returns the multiplier for the flush threshold on a disk with this sync duration. It is capped
+/// so that memtables stay below [`MEMTABLE_BYTES`].
 fn flush_factor(sync: Duration) -> u64 {
     (sync.div_duration_f64(FAST_SYNC) as u64).clamp(1, MEMTABLE_BYTES / (FLUSH_BYTES + FLUSH_SPREAD))
 }
@@ -148,7 +150,7 @@ impl Fjall {
     pub(super) fn create(path: &Path) -> Result<Self, StorageError> {
         let inner = builder(path).open().map_err(failed("creating the database"))?;
         let keyspace = |name| {
-            // Tables are read once, from start to end, when the node starts: filters and small blocks would only cost time.
+            // Tables are only scanned once, at startup, so filters and small blocks don't help.
             let options = || {
                 KeyspaceCreateOptions::default()
                     .max_memtable_size(MEMTABLE_BYTES)
@@ -158,7 +160,8 @@ impl Fjall {
             };
             inner.keyspace(name, options).map_err(failed("creating a keyspace"))
         };
-        let (log, meta) = (keyspace("log")?, keyspace("meta")?);
+        let log = keyspace("log")?;
+        let meta = keyspace("meta")?;
         meta.insert(LARGE_MEMTABLES, []).map_err(failed("creating a keyspace"))?;
         // fjall syncs this directory before it creates the keyspaces in it, and not afterwards.
         let keyspaces = path.join("keyspaces");
@@ -166,7 +169,7 @@ impl Fjall {
         Ok(Self::new(inner, log, meta))
     }
 
-    /// Opens what exists; `Ok(Err(..))` names a missing keyspace.
+    /// Opens an existing database. The inner error is the name of a missing keyspace.
     pub(super) fn open(path: &Path) -> Result<Result<Self, &'static str>, fjall::Error> {
         let inner = builder(path).open()?;
         for name in ["log", "meta"] {
@@ -175,11 +178,13 @@ impl Fjall {
             }
         }
         let keyspace = |name| inner.keyspace(name, KeyspaceCreateOptions::default);
-        let (log, meta) = (keyspace("log")?, keyspace("meta")?);
+        let log = keyspace("log")?;
+        let meta = keyspace("meta")?;
         Ok(Ok(Self::new(inner, log, meta)))
     }
 
-    /// Waits while fjall would halt a write for its worker. fjall's own wait never ends if the worker fails meanwhile.
+    /// Waits until fjall would accept a write without stalling for its background worker. fjall's
+    /// own wait would hang forever if the worker failed in the meantime.
     fn wait_for_worker(&self) -> Result<(), StorageError> {
         let is_halted =
             |keyspace: &&Keyspace| keyspace.tree.sealed_memtable_count() >= 4 || keyspace.tree.l0_run_count() >= 30;
@@ -190,7 +195,7 @@ impl Fjall {
         Ok(())
     }
 
-    /// Lets the worker write full memtables to tables.
+    /// Hands full memtables to the background worker to be flushed.
     fn flush_if_full(&self) -> Result<(), StorageError> {
         let factor = if self.has_large_memtables { flush_factor(self.fastest.get()) } else { 1 };
         for keyspace in [&self.log, &self.meta] {
@@ -223,10 +228,12 @@ impl KeyValues for Fjall {
         self.flush_if_full()
     }
 
-    /// Drops whole tables. Tombstones would cost a write for each entry, and make the worker merge every table with older ones.
+    /// Drops whole tables instead of writing tombstones, which would cost a write per entry and
+    /// make the worker merge every table with older ones.
     fn discard(&self, last: u64) -> Result<(), StorageError> {
-        let (tree, last) = (&self.log.tree, last.to_be_bytes());
-        // Dropping costs syncs even if there is nothing to drop.
+        let tree = &self.log.tree;
+        let last = last.to_be_bytes();
+        // `drop_range` syncs even if there is nothing to drop, so check first.
         if tree.current_version().iter_tables().all(|table| **table.metadata.key_range.max() > last[..]) {
             return Ok(());
         }
@@ -239,11 +246,11 @@ impl KeyValues for Fjall {
 
     fn log(&self, first: u64, last: u64, each: &mut EachEntry<'_>) {
         for guard in self.log.range(first.to_be_bytes()..=last.to_be_bytes()) {
-            let goes_on = match guard.into_inner() {
+            let keep_going = match guard.into_inner() {
                 Ok((key, value)) => each(Ok((&key, &value))),
                 Err(error) => each(Err(error.into())),
             };
-            if !goes_on {
+            if !keep_going {
                 return;
             }
         }

@@ -1,26 +1,30 @@
 //! Undoes the quarantine that build 8ee281b imposed on intact databases of the first format.
 //!
-//! That build read the placeholder under key 0 as a damaged entry, renamed the database to `db.broken-N`, and started an empty
-//! log. The renamed database still has every entry. `docs/internals/quarantine.md` explains why it is safe to take them back.
+//! That build read the placeholder at key 0 as a corrupt entry, renamed the database to
+//! `db.broken-N`, and started an empty log. The renamed database still has every entry.
+//! `docs/internals/quarantine.md` explains why it is safe to restore them.
 //!
-//! Invariant: the quarantine ends only if the restored log passes the same checks as any other, including the one against the mark.
+//! The quarantine ends only if the restored log passes all of the usual checks, including the
+//! comparison with the last acknowledged position in the `mark` file.
 
 use super::database::Contents;
 use crate::raft::{Digest, LogPosition};
 use crate::storage::judge::{StoredLog, VerifiedLog, judge};
 
-/// The start of the reason that 8ee281b wrote into the fence.
+/// The prefix of the quarantine reason that build 8ee281b wrote to the `fence` file.
 const REASON: &str = "entry 0 is empty";
-/// Part of that reason if the log was compared with the mark: the mark was readable, and there was no earlier quarantine.
+/// Text that appears in the quarantine reason if the log was compared with the `mark` file, which
+/// implies that the mark was readable and that there was no earlier quarantine.
 const COMPARED_WITH_MARK: &str = "it was promised up to";
 
-/// Whether a quarantine with this reason is the false one, and the mark can show that nothing else was lost.
+/// Returns whether `reason` identifies the false quarantine, and the `mark` file is reliable enough
+/// to prove that nothing else was lost.
 pub(super) fn applies(reason: &str, is_mark_exact: bool) -> bool {
     reason.starts_with(REASON) && (is_mark_exact || reason.contains(COMPARED_WITH_MARK))
 }
 
-/// Extends `log` with the later entries of `original`. Returns `None` if the two logs diverge, if `log` is already the longer
-/// one, or if the result ends before `mark`.
+/// Extends `log` with the later entries of `original`. Returns `None` if the two logs diverge, if
+/// `log` is already the longer one, or if the result ends before `mark`.
 pub(super) fn restore(log: &VerifiedLog, original: Contents, mark: (LogPosition, Digest)) -> Option<VerifiedLog> {
     let last = log.shape.last().index;
     let missing = original.entries.into_iter().filter(|entry| entry.index > last);

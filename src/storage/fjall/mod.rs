@@ -13,7 +13,7 @@
 //!
 //! A vote is durable once it is in `fence`. It is copied to the database with the next batch.
 //!
-//! Invariants: either every acknowledged write is recovered, or the node is quarantined.
+//! Either every acknowledged write is recovered, or the node is quarantined.
 
 mod database;
 #[doc(hidden)]
@@ -57,10 +57,10 @@ pub struct FjallOptions {
     pub files: Arc<dyn Files>,
     /// The node's previously recorded store. If `None`, an empty directory becomes a new node.
     pub former: Option<Former>,
-    /// What keeps the log; `None`: fjall. For tests on simulated disks.
+    /// A replacement for fjall as the log's key-value store, for tests on simulated disks.
     #[doc(hidden)]
     pub engine: Option<Arc<dyn Engine>>,
-    /// Tells the time, by which the mark is synced now and then.
+    /// The clock that schedules periodic syncs of the `mark` file.
     #[doc(hidden)]
     pub now: fn() -> Instant,
 }
@@ -82,9 +82,9 @@ impl Default for FjallOptions {
 
 /// A node's store on disk.
 pub struct FjallStorage {
-    // Dropped first, and the lock last.
+    // Field order matters: the database must be dropped first, and the lock last.
     database: Option<Database>,
-    folder: Folder,
+    node_dir: Folder,
     fence: Fence,
     mark: Mark,
     commit_bound: CommitBound,
@@ -92,7 +92,7 @@ pub struct FjallStorage {
     shape: LogShape,
     min_free_bytes: u64,
     now: fn() -> Instant,
-    /// Its disk is simulated, and must see the same order of operations in each run.
+    /// Whether the disk is simulated, in which case I/O must happen in a deterministic order.
     is_simulated: bool,
     loaded: Option<Loaded>,
     failed: Option<String>,
@@ -102,7 +102,7 @@ pub struct FjallStorage {
 impl std::fmt::Debug for FjallStorage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("FjallStorage")
-            .field("folder", &self.folder.path)
+            .field("folder", &self.node_dir.path)
             .field("last", &self.shape.last())
             .field("failed", &self.failed)
             .finish_non_exhaustive()
@@ -116,7 +116,8 @@ impl FjallStorage {
     /// another program, node or cluster.
     pub fn open(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<Self, StorageError> {
         let min_free_bytes = options.min_free_bytes;
-        opening::open(dir, identity, options).map_err(|error| explain(&Folder::new(dir), min_free_bytes, error))
+        opening::open(dir, identity, options)
+            .map_err(|error| explain_full_disk(&Folder::new(dir), min_free_bytes, error))
     }
 
     /// Returns the store ID and epoch.
@@ -134,8 +135,8 @@ impl FjallStorage {
     }
 
     fn write(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
-        self.folder.check_space(self.min_free_bytes)?;
-        let former_base = self.shape.base();
+        self.node_dir.check_space(self.min_free_bytes)?;
+        let old_base = self.shape.base();
         let mut shape = std::mem::take(&mut self.shape);
         let plan = plan(&mut shape, writes).map_err(|why| StorageError::Database { doing: "planning a write", why })?;
         self.shape = shape;
@@ -143,7 +144,7 @@ impl FjallStorage {
         for piece in writes.iter().flat_map(|write| &write.pieces) {
             self.snapshots.write_piece(piece)?;
         }
-        if writes.iter().all(leaves_log_alone) {
+        if writes.iter().all(skips_database) {
             return Ok(());
         }
         if let Some(snapshot) = &plan.snapshot {
@@ -173,19 +174,20 @@ impl FjallStorage {
                 .map_or(SnapshotPointer::Keep, |snapshot| SnapshotPointer::Set(&snapshot.meta)),
         })?;
         self.raise_mark(trusted)?;
-        if self.shape.base() != former_base {
+        if self.shape.base() != old_base {
             self.usable()?.discard_before(self.shape.first())?;
         }
         if let Some(snapshot) = &plan.snapshot
             && let Err(error) = self.snapshots.remove_older(&snapshot.meta)
         {
-            // An old file only costs space; the next opening tries again.
+            // A leftover snapshot only wastes space, and the next open retries the removal.
             tracing::warn!(%error, "an old snapshot was not removed");
         }
         Ok(())
     }
 
-    /// Writes a batch. If the mark is due, it is synced at the same time, so that no write waits for two syncs in a row.
+    /// Commits a batch. If the `mark` file is due for a sync, it is synced concurrently, so that no
+    /// write waits for two syncs in a row.
     fn commit(&mut self, change: &Change<'_>) -> Result<(), StorageError> {
         let now = (self.now)();
         let (Some(database), true) = (&self.database, self.mark.is_due(now)) else {
@@ -198,7 +200,7 @@ impl FjallStorage {
             database.commit(change)?;
             syncing.map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         })?;
-        // Where there was no second thread.
+        // Sync the mark here if no thread was spawned to do it.
         self.mark.catch_up(now)
     }
 
@@ -212,22 +214,24 @@ impl FjallStorage {
         Ok(hard_state)
     }
 
-    fn note<T>(&mut self, done: Result<T, StorageError>) -> Result<T, StorageError> {
-        let done = done.map_err(|error| explain(&self.folder, self.min_free_bytes, error));
-        if let Err(error) = &done {
+    fn poison_on_error<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
+        let result = result.map_err(|error| explain_full_disk(&self.node_dir, self.min_free_bytes, error));
+        if let Err(error) = &result {
             self.failed = Some(error.to_string());
         }
-        done
+        result
     }
 
-    /// The log is durable up to its end, and is acknowledged next.
+    /// Advances the mark to the end of the log, which is durable and about to be acknowledged.
     fn raise_mark(&mut self, trusted: bool) -> Result<(), StorageError> {
-        let (last, chain) = (self.shape.last(), self.shape.chain());
+        let last = self.shape.last();
+        let chain = self.shape.chain();
         if trusted {
             return self.mark.advance(last, chain);
         }
-        // In quarantine nothing counts that was written since. But the core may end it at any moment from here on, and what it
-        // promises then must not be forgotten by a crash before the store has written that down.
+        // Writes made during quarantine don't count as acknowledged. But the core may end the
+        // quarantine at any moment from now on, and what it then acknowledges must be covered by
+        // the mark even if the node crashes before the store records the end of the quarantine.
         let record = self.mark.record();
         if self.mark.is_exact(false) && last > record.last {
             self.mark.set(MarkRecord { last, chain, ..record }, true, (self.now)())?;
@@ -235,8 +239,9 @@ impl FjallStorage {
         Ok(())
     }
 
-    fn trust(&mut self) -> Result<(), StorageError> {
-        let (last, chain) = (self.shape.last(), self.shape.chain());
+    fn clear_quarantine(&mut self) -> Result<(), StorageError> {
+        let last = self.shape.last();
+        let chain = self.shape.chain();
         self.mark.set(MarkRecord { store: self.fence.record().store, last, chain }, false, (self.now)())?;
         self.fence.change(|record| record.quarantine = None)
     }
@@ -262,33 +267,33 @@ impl Storage for FjallStorage {
             return Ok(());
         }
         let written = self.write(writes);
-        self.note(written)
+        self.poison_on_error(written)
     }
 
     fn settle(&mut self) -> Result<(), StorageError> {
         self.usable()?;
         let settled = self.fence.settle();
-        self.note(settled)
+        self.poison_on_error(settled)
     }
 
     fn idle(&mut self) -> Result<(), StorageError> {
         self.usable()?;
         let synced = self.mark.catch_up(Instant::now()).and_then(|()| self.commit_bound.sync());
-        self.note(synced)
+        self.poison_on_error(synced)
     }
 
     fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
         self.usable()?;
-        // The mark first: a node in quarantine with a mark that seems exact would vote.
+        // Update the mark first: a quarantined node whose mark looks exact would vote.
         let begun =
             self.mark.distrust().and_then(|()| self.fence.change(|record| record.quarantine = Some(why.to_owned())));
-        self.note(begun)
+        self.poison_on_error(begun)
     }
 
     fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {
         self.usable()?;
         let raised = self.commit_bound.raise(entry);
-        self.note(raised)
+        self.poison_on_error(raised)
     }
 
     fn committed(&self) -> Option<Base> {
@@ -297,8 +302,8 @@ impl Storage for FjallStorage {
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         self.usable()?;
-        let trusted = self.trust();
-        self.note(trusted)
+        let trusted = self.clear_quarantine();
+        self.poison_on_error(trusted)
     }
 
     fn snapshots(&self) -> Arc<dyn Snapshots> {
@@ -324,18 +329,19 @@ impl Drop for FjallStorage {
     }
 }
 
-/// Says how much room there is where an error comes of a full disk. That is also the likely cause if background work has failed
-/// for an unknown reason.
-fn explain(folder: &Folder, min_free_bytes: u64, error: StorageError) -> StorageError {
+/// Replaces a disk-full error with one that reports the free space. Also checks the free space if
+/// background work failed for an unknown reason, since a full disk is the likely cause.
+fn explain_full_disk(node_dir: &Folder, min_free_bytes: u64, error: StorageError) -> StorageError {
     let is_full = matches!(error, StorageError::Io { .. }) && error.is_no_space();
     if is_full || matches!(error, StorageError::Poisoned(_)) {
-        return folder.check_space(min_free_bytes).err().unwrap_or(error);
+        return node_dir.check_space(min_free_bytes).err().unwrap_or(error);
     }
     error
 }
 
-/// Whether a write changes nothing in the database: term and vote are in the fence, pieces of a snapshot in its file.
-fn leaves_log_alone(write: &Persist) -> bool {
+/// Returns whether a write needs no database batch. The term and vote go to the `fence` file, and
+/// snapshot pieces go to the snapshot's file.
+fn skips_database(write: &Persist) -> bool {
     let Persist { point: _, hard_state: _, truncate_from, entries, snapshot, compact_to, pieces: _ } = write;
     truncate_from.is_none() && entries.is_empty() && snapshot.is_none() && compact_to.is_none()
 }

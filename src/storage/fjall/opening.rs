@@ -1,14 +1,11 @@
-//! Opening a node's folder, in the order that keeps promises.
+//! Opens and recovers a node's directory, in an order that is safe against crashes.
 //!
-//! 1. Lock, free space, fence, mark and owner are checked; nothing has changed yet.
-//! 2. A new folder is formed.
-//! 3. The epoch rises: from here on this is another incarnation of the node.
-//! 4. The database is opened, salvaged if need be, and read; the judge compares the log with what was promised.
-//! 5. If less is there than was promised, the fence notes the quarantine before anything else is repaired.
-//! 6. The mark is brought up to the log, and files that nothing names any more are removed.
-//!
-//! Kept true: a folder that is refused stays as it was.
-//! Not here: opening a damaged database (`salvage.rs`), what counts as damage (`judge.rs`), writing (`mod.rs`).
+//! 1. Check the lock, free space, fence, mark and owner. A rejected directory is left unchanged.
+//! 2. Initialize the directory if it is new.
+//! 3. Increment the epoch, which starts a new incarnation of the node.
+//! 4. Open the database, salvaging it if necessary, and verify the log against the mark.
+//! 5. If acknowledged entries are missing, record a quarantine in the fence before any repair.
+//! 6. Advance the mark to the end of the log, and remove unreferenced files.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -30,9 +27,9 @@ use crate::storage::snapshots::SnapshotFiles;
 use crate::storage::{Identity, Loaded, StorageError};
 use crate::util::random;
 
-/// A folder that is ours and locked, while its store is being opened.
+/// The state of a store that is being opened. Its directory is locked and belongs to this node.
 struct Opening {
-    folder: Folder,
+    node_dir: Folder,
     lock: Lock,
     files: Arc<dyn Files>,
     engine: Option<Arc<dyn Engine>>,
@@ -40,20 +37,20 @@ struct Opening {
     min_free_bytes: u64,
     fence: Fence,
     owner: Owner,
-    /// `None`: it is missing or unreadable.
+    /// The `mark` file, or `None` if it is missing or unreadable.
     mark: Option<Mark>,
     snapshots: Arc<SnapshotFiles>,
-    /// The node closed its store when it last stopped.
+    /// Whether the store was closed cleanly when the node last stopped.
     was_closed: bool,
     notes: Vec<String>,
-    /// One slot of the fence was unreadable: the newest record may have been in it.
+    /// Whether a slot of the `fence` file was unreadable. It may have held the newest record.
     fence_was_torn: bool,
-    /// The log was trusted, and mark and fence were synced, when the node last stopped.
+    /// Whether the node last stopped with the mark and fence synced and no quarantine.
     mark_was_closed: bool,
     now: Instant,
 }
 
-/// What can be used of the database.
+/// The usable part of the database's contents.
 struct StoreContents {
     log: VerifiedLog,
     hard_state: HardState,
@@ -69,20 +66,20 @@ pub(super) fn open(dir: &Path, identity: &Identity, options: FjallOptions) -> Re
 }
 
 impl Opening {
-    /// Steps 1 to 3.
+    /// Validates and initializes the directory, and increments the epoch (steps 1 to 3).
     fn begin(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<Self, StorageError> {
         let FjallOptions { min_free_bytes, files, former, engine, now: clock } = options;
-        let folder = Folder::new(dir);
+        let node_dir = Folder::new(dir);
         if let Some(former) = former {
-            refuse_outdated(files.as_ref(), &folder, former)?;
+            refuse_outdated(files.as_ref(), &node_dir, former)?;
         }
-        let lock = folder.enter()?;
-        folder.check_space(min_free_bytes)?;
+        let lock = node_dir.enter()?;
+        node_dir.check_space(min_free_bytes)?;
         let now = clock();
-        if matches!(files.open(&folder.fence), Err(error) if error.kind() == ErrorKind::NotFound) {
-            Fence::create(files.as_ref(), &folder.fence, identity, random::id())?;
+        if matches!(files.open(&node_dir.fence), Err(error) if error.kind() == ErrorKind::NotFound) {
+            Fence::create(files.as_ref(), &node_dir.fence, identity, random::id())?;
         }
-        let (mut fence, mut mark) = check(files.as_ref(), &folder, identity, now)?;
+        let (mut fence, mut mark) = check(files.as_ref(), &node_dir, identity, now)?;
         let unreadable = fence.unreadable_slot();
         fence.settle()?;
         let mut notes = Vec::new();
@@ -93,20 +90,20 @@ impl Opening {
         let mut was_closed = fence.record().clean;
         let mark_was_closed = was_closed && unreadable.is_none() && fence.record().quarantine.is_none();
         if fence.record().stage == Stage::Forming {
-            form(files.as_ref(), engine.as_deref(), &folder, owner, now)?;
+            initialize(files.as_ref(), engine.as_deref(), &node_dir, owner, now)?;
             fence.change(|record| record.stage = Stage::Formed)?;
-            mark = open_mark(files.as_ref(), &folder, now)?;
+            mark = open_mark(files.as_ref(), &node_dir, now)?;
             was_closed = true;
         }
         fence.change(|record| {
             record.epoch = record.epoch.next();
             record.clean = false;
         })?;
-        files.create_dir(&folder.snapshots).doing("creating", &folder.snapshots)?;
-        let snapshots = Arc::new(SnapshotFiles::new(Arc::clone(&files), folder.snapshots.clone()));
+        files.create_dir(&node_dir.snapshots).doing("creating", &node_dir.snapshots)?;
+        let snapshots = Arc::new(SnapshotFiles::new(Arc::clone(&files), node_dir.snapshots.clone()));
         let fence_was_torn = unreadable.is_some();
         Ok(Self {
-            folder,
+            node_dir,
             lock,
             files,
             engine,
@@ -124,7 +121,7 @@ impl Opening {
         })
     }
 
-    /// Step 4; without a database when that does not open.
+    /// Reads and verifies the log (step 4). Returns no database if it is too corrupt to open.
     fn read(&mut self) -> Result<(Option<Database>, StoreContents), StorageError> {
         if !self.was_closed {
             self.notes.push("the node did not close its store when it last stopped".to_owned());
@@ -139,7 +136,7 @@ impl Opening {
         let found = match contents {
             Ok(contents) => self.verify(contents)?,
             Err(Unreadable::Newer(why)) => {
-                return Err(StorageError::NewerData { path: self.folder.database.clone(), why });
+                return Err(StorageError::NewerData { path: self.node_dir.database.clone(), why });
             }
             Err(Unreadable::Failed(why)) => return Err(StorageError::Database { doing: "loading the log", why }),
             Err(Unreadable::Damaged(why)) => StoreContents {
@@ -153,20 +150,20 @@ impl Opening {
 
     fn open_database(&mut self) -> Result<Salvaged, StorageError> {
         let Some(engine) = &self.engine else {
-            return salvage::open(&self.folder, self.was_closed, &mut self.notes);
+            return salvage::open(&self.node_dir, self.was_closed, &mut self.notes);
         };
-        let opened = engine.open(&self.folder.database)?;
+        let opened = engine.open(&self.node_dir.database)?;
         Ok(opened.map_or_else(Salvaged::Unusable, |store| Salvaged::Usable(Database::new(store))))
     }
 
     fn verify(&mut self, contents: Contents) -> Result<StoreContents, StorageError> {
-        refuse_other_owner(&self.folder.database, contents.owner, self.owner)?;
+        refuse_other_owner(&self.node_dir.database, contents.owner, self.owner)?;
         let (hard_state, note) = reconcile(self.fence.record().hard_state, contents.hard_state)
-            .map_err(|why| StorageError::Corrupt { path: self.folder.path.clone(), why })?;
-        // The fence is written first. Only a slot that was lost can have been ahead of the database.
+            .map_err(|why| StorageError::Corrupt { path: self.node_dir.path.clone(), why })?;
+        // The fence is written first, so the database can only be ahead if a fence slot was lost.
         if let (Some(why), false) = (&note, self.fence_was_torn) {
             return Err(StorageError::Amnesia {
-                path: self.folder.fence.clone(),
+                path: self.node_dir.fence.clone(),
                 why: format!("{why}, so an older copy of the fence was put in its place"),
             });
         }
@@ -182,7 +179,8 @@ impl Opening {
             self.snapshots.put_aside(meta)?;
             snapshot = None;
         }
-        // In quarantine it is known already that less is here than was promised; the mark still says how much that was.
+        // A quarantined log is already known to be incomplete, so don't compare it with the mark,
+        // which still records how much was acknowledged.
         let promised = if self.fence.record().quarantine.is_some() {
             Some((LogPosition::ZERO, Digest::default()))
         } else {
@@ -200,8 +198,8 @@ impl Opening {
         Ok(StoreContents { log, hard_state })
     }
 
-    /// Restores the entries that an earlier release set aside by mistake, and ends the quarantine. If it is interrupted, the next
-    /// opening repeats it.
+    /// Restores the entries that an earlier release set aside by mistake, and ends the quarantine.
+    /// If this is interrupted, the next open repeats it.
     fn undo_false_quarantine(&mut self, database: &Database, found: &mut StoreContents) -> Result<(), StorageError> {
         let (Some(reason), Some(mark)) = (&self.fence.record().quarantine, &mut self.mark) else { return Ok(()) };
         if !false_quarantine::applies(reason, mark.is_exact(false)) {
@@ -209,9 +207,9 @@ impl Opening {
         }
         // An operator may have moved the original database back by hand.
         let (path, original) = if database.is_of_first_format() {
-            (self.folder.database.clone(), database.read_all())
+            (self.node_dir.database.clone(), database.read_all())
         } else {
-            let Some(path) = self.folder.newest_database_aside()? else { return Ok(()) };
+            let Some(path) = self.node_dir.newest_database_aside()? else { return Ok(()) };
             let Salvaged::Usable(aside) = salvage::open_as_it_is(&path)? else { return Ok(()) };
             (path, aside.read_all())
         };
@@ -221,9 +219,11 @@ impl Opening {
             return Ok(());
         };
         let puts = log.entries.iter().skip(found.log.entries.len()).collect();
-        let (bounds, hard_state) = (Bounds::of(&log.shape), found.hard_state);
+        let bounds = Bounds::of(&log.shape);
+        let hard_state = found.hard_state;
         database.commit(&Change { puts, removes: Vec::new(), bounds, hard_state, pointer: SnapshotPointer::Keep })?;
-        let (last, chain) = (log.shape.last(), log.shape.chain());
+        let last = log.shape.last();
+        let chain = log.shape.chain();
         mark.set(MarkRecord { last, chain, ..mark.record() }, false, self.now)?;
         self.fence.change(|record| record.quarantine = None)?;
         self.notes.push(format!(
@@ -234,25 +234,25 @@ impl Opening {
         Ok(())
     }
 
-    /// Puts a database that lost something aside and makes a new one of what can be used.
+    /// Moves a corrupt database aside and builds a new one from the usable part of the log.
     fn rebuild(&mut self, log: &VerifiedLog, hard_state: HardState) -> Result<Database, StorageError> {
-        // First of all the fence says that this node may have lost entries.
+        // Record the quarantine before changing anything else, in case of a crash.
         let why = log.quarantine.clone().unwrap_or_default();
         self.fence.change(|record| record.quarantine = Some(why))?;
-        if let Some(aside) = self.folder.put_database_aside()? {
+        if let Some(aside) = self.node_dir.put_database_aside()? {
             self.notes.push(format!("the damaged database is kept as {}", aside.display()));
         }
-        let database = filled(self.engine.as_deref(), &self.folder, self.owner, log, hard_state)?;
-        self.folder.sync()?;
+        let database = create_database(self.engine.as_deref(), &self.node_dir, self.owner, log, hard_state)?;
+        self.node_dir.sync()?;
         Ok(database)
     }
 
-    /// Steps 5 and 6.
+    /// Rebuilds the database if needed, updates the mark and cleans up (steps 5 and 6).
     fn finish(mut self, database: Option<Database>, found: StoreContents) -> Result<FjallStorage, StorageError> {
         let StoreContents { log, hard_state } = found;
         let database = match (database, &log.quarantine) {
             (Some(database), None) => {
-                // A pointer to a body that is gone must not be followed again.
+                // Rewrite the snapshot pointer, in case it refers to a body that no longer exists.
                 let pointer = SnapshotPointer::to(log.snapshot.as_ref());
                 let bounds = Bounds::of(&log.shape);
                 database.commit(&Change { puts: Vec::new(), removes: Vec::new(), bounds, hard_state, pointer })?;
@@ -266,19 +266,19 @@ impl Opening {
         let is_mark_exact = self.mark.as_ref().is_some_and(|mark| mark.is_exact(self.mark_was_closed));
         let mut mark = match self.mark {
             Some(mark) => mark,
-            None => new_mark(self.files.as_ref(), &self.folder, self.owner, self.now)?,
+            None => new_mark(self.files.as_ref(), &self.node_dir, self.owner, self.now)?,
         };
         let quarantine = self.fence.record().quarantine.clone();
         let mut promised = None;
         if quarantine.is_none() {
-            // What survived a crash without having been promised is promised from now on.
+            // Unacknowledged entries that survived a crash count as acknowledged from now on.
             mark.advance(log.shape.last(), log.shape.chain())?;
         } else if is_mark_exact {
             mark.set(mark.record(), true, self.now)?;
             promised = Some(mark.record().last);
         }
         self.fence.settle()?;
-        self.folder.tidy()?;
+        self.node_dir.tidy()?;
         self.snapshots.remove_others(log.snapshot.as_ref().map(|meta| meta.last), true)?;
         let recovered = Recovered {
             epoch: self.fence.record().epoch,
@@ -292,8 +292,8 @@ impl Opening {
         Ok(FjallStorage {
             is_simulated: self.engine.is_some(),
             database: Some(database),
-            commit_bound: CommitBound::open(self.files.as_ref(), &self.folder.commit_bound)?,
-            folder: self.folder,
+            commit_bound: CommitBound::open(self.files.as_ref(), &self.node_dir.commit_bound)?,
+            node_dir: self.node_dir,
             fence: self.fence,
             mark,
             snapshots: self.snapshots,
@@ -307,18 +307,19 @@ impl Opening {
     }
 }
 
-/// Refuses a folder that has less than the node is known to have had there. One whose fence is damaged is judged later.
-fn refuse_outdated(files: &dyn Files, folder: &Folder, former: Former) -> Result<(), StorageError> {
-    let outdated = |why| Err(StorageError::Outdated { path: folder.path.clone(), why });
-    let Some(found) = fence::peek(files, &folder.fence) else {
-        return if holds_nothing(&folder.path) {
+/// Rejects a directory that is empty, or older than the node's last known store. A corrupt `fence`
+/// file is detected later.
+fn refuse_outdated(files: &dyn Files, node_dir: &Folder, former: Former) -> Result<(), StorageError> {
+    let outdated = |why| Err(StorageError::Outdated { path: node_dir.path.clone(), why });
+    let Some(found) = fence::peek(files, &node_dir.fence) else {
+        return if holds_nothing(&node_dir.path) {
             outdated("is empty, but previously held this node's data".to_owned())
         } else {
             Ok(())
         };
     };
     if let Some(store) = former.store.filter(|store| *store != found.store) {
-        return Err(wrong_store(&folder.fence, found.store, store));
+        return Err(wrong_store(&node_dir.fence, found.store, store));
     }
     if found.epoch < former.epoch {
         let why = format!(
@@ -330,26 +331,27 @@ fn refuse_outdated(files: &dyn Files, folder: &Folder, former: Former) -> Result
     Ok(())
 }
 
-/// Reads fence, mark and owner and refuses a folder that is not ours; changes nothing.
+/// Opens the fence and mark without modifying them, and rejects a directory of another store.
 fn check(
     files: &dyn Files,
-    folder: &Folder,
+    node_dir: &Folder,
     identity: &Identity,
     now: Instant,
 ) -> Result<(Fence, Option<Mark>), StorageError> {
-    let fence = Fence::open(files, &folder.fence, identity)?;
-    let mark = open_mark(files, folder, now)?;
+    let fence = Fence::open(files, &node_dir.fence, identity)?;
+    let mark = open_mark(files, node_dir, now)?;
     let wanted = Owner { cluster: identity.cluster, node: identity.node, store: fence.record().store };
     if fence.record().stage == Stage::Formed {
         if let Some(mark) = &mark
             && mark.record().store != wanted.store
         {
-            return Err(wrong_store(&folder.mark, mark.record().store, wanted.store));
+            return Err(wrong_store(&node_dir.mark, mark.record().store, wanted.store));
         }
-        // Only a hint, so that a wrong database is refused before it is opened; the owner is in the database too.
-        let owner = std::fs::read(folder.database.join("owner")).ok().and_then(|bytes| unseal(&bytes).ok());
+        // The `owner` file is only a hint that lets us reject the wrong database without opening
+        // it. The authoritative owner record is inside the database.
+        let owner = std::fs::read(node_dir.database.join("owner")).ok().and_then(|bytes| unseal(&bytes).ok());
         if let Some(owner) = owner {
-            refuse_other_owner(&folder.database, owner, wanted)?;
+            refuse_other_owner(&node_dir.database, owner, wanted)?;
         }
     }
     Ok((fence, mark))
@@ -367,53 +369,53 @@ fn refuse_other_owner(path: &Path, found: Owner, wanted: Owner) -> Result<(), St
     if found == wanted { Ok(()) } else { Err(wrong_store(path, found.store, wanted.store)) }
 }
 
-fn open_mark(files: &dyn Files, folder: &Folder, now: Instant) -> Result<Option<Mark>, StorageError> {
-    match Mark::open(files, &folder.mark, now) {
+fn open_mark(files: &dyn Files, node_dir: &Folder, now: Instant) -> Result<Option<Mark>, StorageError> {
+    match Mark::open(files, &node_dir.mark, now) {
         Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => Ok(None),
         opened => opened,
     }
 }
 
-fn new_mark(files: &dyn Files, folder: &Folder, owner: Owner, now: Instant) -> Result<Mark, StorageError> {
+fn new_mark(files: &dyn Files, node_dir: &Folder, owner: Owner, now: Instant) -> Result<Mark, StorageError> {
     let record = MarkRecord { store: owner.store, last: LogPosition::ZERO, chain: Digest::default() };
-    Mark::create(files, &folder.mark, record, now)
+    Mark::create(files, &node_dir.mark, record, now)
 }
 
-/// Makes everything but the fence. What an interrupted attempt has left is removed.
-fn form(
+/// Creates all files except the fence, after removing leftovers from an interrupted attempt.
+fn initialize(
     files: &dyn Files,
     engine: Option<&dyn Engine>,
-    folder: &Folder,
+    node_dir: &Folder,
     owner: Owner,
     now: Instant,
 ) -> Result<(), StorageError> {
-    remove_if_there(&folder.database, |path| std::fs::remove_dir_all(path))?;
-    new_mark(files, folder, owner, now)?;
-    files.create_dir(&folder.snapshots).doing("creating", &folder.snapshots)?;
-    drop(filled(engine, folder, owner, &VerifiedLog::default(), HardState::default())?);
-    folder.sync()
+    remove_if_there(&node_dir.database, |path| std::fs::remove_dir_all(path))?;
+    new_mark(files, node_dir, owner, now)?;
+    files.create_dir(&node_dir.snapshots).doing("creating", &node_dir.snapshots)?;
+    drop(create_database(engine, node_dir, owner, &VerifiedLog::default(), HardState::default())?);
+    node_dir.sync()
 }
 
-/// A new database that holds `log`.
-fn filled(
+/// Creates a new database that contains `log`.
+fn create_database(
     engine: Option<&dyn Engine>,
-    folder: &Folder,
+    node_dir: &Folder,
     owner: Owner,
     log: &VerifiedLog,
     hard_state: HardState,
 ) -> Result<Database, StorageError> {
-    let path = &folder.database;
+    let path = &node_dir.database;
     if let Some(engine) = engine {
         return Database::new(engine.create(path)?).fill(owner, log, hard_state);
     }
     let database = Database::create(path)?.fill(owner, log, hard_state)?;
-    // A hint for the next opening, so that it refuses a wrong database before it opens it.
+    // Write a hint that lets the next open reject the wrong database without opening it.
     let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
     std::fs::write(path.join("owner"), sealed).doing("writing", path)?;
     Ok(database)
 }
 
-/// Whether a snapshot's body is lost, rather than unreadable for now.
+/// Returns whether an error means that a snapshot body is lost, rather than briefly unreadable.
 fn is_lost(error: &StorageError) -> bool {
     match error {
         StorageError::Io { source, .. } => {

@@ -1,40 +1,42 @@
-//! The log in segments: entries that are written together share one key of the database, the index of the first.
+//! Groups log entries into segments, each stored under the index of its first entry.
 //!
-//! A key costs fjall more than the bytes of a small entry: in its journal, its memtable and again in its tables. A segment is
-//! never changed. Where the log is cut inside one, the next segment and the bounds of the log say where it ends.
+//! For small entries, a key costs fjall more than the entry itself, in the journal, memtable and
+//! tables. Entries that are written together therefore share a key. Segments are immutable: if the
+//! log is truncated within one, the next segment and the log's bounds determine where it ends.
 //!
-//! Kept true: an entry is in the segment with the highest key at or below its index, and that key is not below [`lowest_key`].
-//! Not here: the bytes of a segment (`records.rs`), batches (`database.rs`).
+//! An entry is in the segment with the highest key at or below its index, and that key is never
+//! below [`lowest_key`].
 
 use std::ops::RangeInclusive;
 
 use crate::raft::{Entry, Index};
 
-/// A segment begins at each multiple of this index. Part of the format on disk.
+/// A new segment starts at every multiple of this index. This is part of the on-disk format.
 const ALIGNED_TO: u64 = 256;
-/// A segment ends with the entry that makes it this large.
+/// A segment ends as soon as it reaches this size.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
-/// The lowest key that the segment with this entry can have. It is never 0: no entry has that index, and databases of the first
-/// format keep an empty placeholder there.
+/// Returns the lowest possible key of the segment that contains `index`. It is never 0: no entry
+/// has that index, and databases of the first format keep an empty placeholder there.
 pub(super) fn lowest_key(index: Index) -> Index {
     Index((index.0 / ALIGNED_TO * ALIGNED_TO).max(1))
 }
 
-/// Splits consecutive entries into segments. None is empty.
+/// Splits consecutive entries into non-empty segments.
 pub(super) fn split<'a>(entries: &'a [&'a Entry]) -> impl Iterator<Item = &'a [&'a Entry]> {
     let mut bytes = 0;
     entries.chunk_by(move |entry, next| {
         bytes += entry.cost_bytes();
-        let goes_on = bytes < SEGMENT_BYTES && lowest_key(next.index) != next.index;
-        if !goes_on {
+        let continues = bytes < SEGMENT_BYTES && lowest_key(next.index) != next.index;
+        if !continues {
             bytes = 0;
         }
-        goes_on
+        continues
     })
 }
 
-/// Adds the segment with the next higher key to a log whose entries are within `bounds`.
+/// Appends a segment to `log`, replacing any entries at or after `key` and skipping those outside
+/// `bounds`. Segments must be passed in key order.
 pub(super) fn join(log: &mut Vec<Entry>, key: Index, segment: Vec<Entry>, bounds: RangeInclusive<Index>) {
     while log.pop_if(|replaced| replaced.index >= key).is_some() {}
     log.extend(segment.into_iter().filter(|entry| bounds.contains(&entry.index)));
@@ -54,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_ends_at_a_round_index_or_when_it_is_large() {
+    fn segment_ends_at_alignment_or_size_limit() {
         let keys = |entries: Vec<Entry>| -> Vec<_> {
             split(&entries.iter().collect::<Vec<_>>()).map(|segment| segment[0].index.0).collect()
         };
@@ -63,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn later_segments_and_the_bounds_cut_a_segment() {
+    fn later_segments_and_bounds_truncate_segment() {
         let mut log = Vec::new();
         for (key, last, term) in [(1, 9, 1), (5, 8, 2)] {
             join(&mut log, Index(key), entries(key..=last, term, 0), Index(4)..=Index(6));

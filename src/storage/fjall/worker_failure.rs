@@ -1,15 +1,16 @@
-//! The error that stopped fjall's background worker.
+//! Captures the error that stopped fjall's background worker.
 //!
-//! fjall only logs that error, and then fails every write with `Poisoned`. The owner of the process's log passes fjall's errors to
-//! [`note`], so that a store can report the cause. Without that, a store checks the free space and otherwise names no cause.
+//! fjall only logs that error, and then fails every write with `Poisoned`. The process's logger
+//! passes fjall's errors to [`record`], so that a store can report the cause. Without this, a store
+//! can only check whether the disk is full.
 
 use std::io;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-/// The operating system's code for the newest failure in this process; zero if there is none.
+/// The OS error code of the latest worker failure in this process, or 0 if there is none.
 static CODE: AtomicI32 = AtomicI32::new(0);
 
-/// Takes note of a logged error, if it is the failure of a worker.
+/// Records a logged error if it reports a crash of fjall's worker.
 pub fn note(target: &str, message: &str) {
     if target == "fjall::worker_pool" && message.contains("crashed") {
         let code = message.split_once("Os { code: ").and_then(|(_, rest)| rest.split(',').next()?.parse().ok());
@@ -17,7 +18,7 @@ pub fn note(target: &str, message: &str) {
     }
 }
 
-/// The newest failure, if it came from the operating system.
+/// Returns the latest worker failure, if it was an OS error.
 pub(super) fn newest() -> Option<io::Error> {
     let code = CODE.load(Ordering::Acquire);
     (code != 0).then(|| io::Error::from_raw_os_error(code))

@@ -1,4 +1,5 @@
-//! What every store owes its node: one suite, run over each store, and over each with a bad disk in front.
+//! Tests that run against both built-in stores, with and without injected disk faults, and tests of
+//! the in-memory store's simulated crashes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,26 +13,26 @@ use crate::storage::{Identity, Storage, StorageError, contract};
 
 use crate::storage::contract::model::{Log, identity, load, put, write_body};
 
-/// A place where a store's incarnations follow one another.
-trait Place {
+/// A location where a store can be opened repeatedly.
+trait Fixture {
     fn open_as(&self, identity: &Identity) -> Result<Box<dyn Storage>, StorageError>;
 
     fn open(&self) -> Box<dyn Storage> {
-        self.open_as(&identity()).expect("opened")
+        self.open_as(&identity()).unwrap()
     }
 }
 
 struct Memory(MemoryDisk);
 
-impl Place for Memory {
+impl Fixture for Memory {
     fn open_as(&self, identity: &Identity) -> Result<Box<dyn Storage>, StorageError> {
         Ok(Box::new(self.0.open(identity)?))
     }
 }
 
-struct Folder(tempfile::TempDir);
+struct OnDisk(tempfile::TempDir);
 
-impl Place for Folder {
+impl Fixture for OnDisk {
     fn open_as(&self, identity: &Identity) -> Result<Box<dyn Storage>, StorageError> {
         let options = FjallOptions { min_free_bytes: 0, ..FjallOptions::default() };
         Ok(Box::new(FjallStorage::open(&self.0.path().join("node-1"), identity, options)?))
@@ -39,49 +40,49 @@ impl Place for Folder {
 }
 
 macro_rules! for_every_store {
-    ($($fact:ident),* $(,)?) => {
+    ($($test:ident),* $(,)?) => {
         mod memory {
             $(#[test]
-            fn $fact() {
-                super::$fact(&super::Memory(crate::storage::memory::MemoryDisk::new()));
+            fn $test() {
+                super::$test(&super::Memory(crate::storage::memory::MemoryDisk::new()));
             })*
         }
         mod fjall {
             $(#[test]
-            fn $fact() {
-                super::$fact(&super::Folder(crate::support::folders::root_folder()));
+            fn $test() {
+                super::$test(&super::OnDisk(crate::support::folders::root_folder()));
             })*
         }
     };
 }
 
 for_every_store!(
-    a_vote_is_not_taken_back,
-    nonsense_is_refused_and_ends_the_store,
-    an_error_is_terminal,
-    other_members_are_refused,
-    an_injected_failure_loses_nothing_acknowledged,
-    a_full_disk_loses_nothing_acknowledged,
-    a_stalled_disk_goes_on_when_it_is_healed,
+    vote_cannot_be_changed,
+    invalid_write_poisons_store,
+    injected_error_poisons_store,
+    different_membership_is_rejected,
+    injected_failure_keeps_acknowledged_writes,
+    full_disk_keeps_acknowledged_writes,
+    stalled_write_resumes_when_healed,
 );
 
-fn a_vote_is_not_taken_back(place: &dyn Place) {
+fn vote_cannot_be_changed(fixture: &dyn Fixture) {
     let mut log = Log::default();
-    let mut store = place.open();
+    let mut store = fixture.open();
     put(store.as_mut(), &[log.vote(5, Some(2))]);
     let kept = log.clone();
     assert!(store.persist(&[log.vote(5, Some(3))]).is_err());
     drop(store);
-    kept.assert_is(&load(place.open().as_mut()));
-    let mut store = place.open();
+    kept.assert_is(&load(fixture.open().as_mut()));
+    let mut store = fixture.open();
     assert!(store.persist(&[log.vote(4, None)]).is_err());
     drop(store);
-    kept.assert_is(&load(place.open().as_mut()));
+    kept.assert_is(&load(fixture.open().as_mut()));
 }
 
-fn nonsense_is_refused_and_ends_the_store(place: &dyn Place) {
+fn invalid_write_poisons_store(fixture: &dyn Fixture) {
     let mut log = Log::default();
-    put(place.open().as_mut(), &[log.append(1, 5, 10)]);
+    put(fixture.open().as_mut(), &[log.append(1, 5, 10)]);
     let mut gap = log.clone();
     gap.append(1, 1, 1);
     let mut other = Log::default();
@@ -101,11 +102,11 @@ fn nonsense_is_refused_and_ends_the_store(place: &dyn Place) {
         ("a snapshot beyond the log", no_such_snapshot),
         ("compaction beyond the log", beyond),
     ] {
-        let mut store = place.open();
+        let mut store = fixture.open();
         assert!(store.persist(&[write]).is_err(), "{what} is accepted");
         assert!(matches!(store.persist(&[log.clone().append(1, 1, 1)]), Err(StorageError::Poisoned(_))), "{what}");
         drop(store);
-        log.assert_is(&load(place.open().as_mut()));
+        log.assert_is(&load(fixture.open().as_mut()));
     }
 }
 
@@ -134,10 +135,10 @@ impl Storage for Boxed {
     }
 }
 
-fn an_error_is_terminal(place: &dyn Place) {
+fn injected_error_poisons_store(fixture: &dyn Fixture) {
     let mut log = Log::default();
     let faults = FaultHandle::new(1);
-    let mut store = Faulty::new(Boxed(place.open()), faults.clone(), no_sleep());
+    let mut store = Faulty::new(Boxed(fixture.open()), faults.clone(), no_sleep());
     put(&mut store, &[log.append(1, 1, 10)]);
     faults.set_rules(failing(Kind::Sync, 1));
     assert!(matches!(store.persist(&[log.clone().append(1, 1, 10)]), Err(StorageError::Injected(_))));
@@ -146,25 +147,26 @@ fn an_error_is_terminal(place: &dyn Place) {
     assert!(store.end_quarantine().is_err());
 }
 
-/// A node that counts another majority than its peers makes a second leader.
-fn other_members_are_refused(place: &dyn Place) {
-    drop(place.open());
+/// A node that disagrees with its peers about the membership could elect a second leader.
+fn different_membership_is_rejected(fixture: &dyn Fixture) {
+    drop(fixture.open());
     for members in [&[1][..], &[1, 2], &[1, 2, 4], &[1, 2, 3, 4]] {
         let configuration = Configuration::new(members.iter().map(|id| crate::raft::NodeId(*id)));
-        match place.open_as(&Identity { configuration, ..identity() }).err() {
+        match fixture.open_as(&Identity { configuration, ..identity() }).err() {
             Some(error @ StorageError::OtherMembers { .. }) => {
                 assert!(error.to_string().contains("n1, n2, n3"), "{error}");
             }
             other => panic!("{members:?}: {other:?}"),
         }
     }
-    assert_eq!(load(place.open().as_mut()).epoch, Epoch(2), "the refused openings were no incarnations");
+    assert_eq!(load(fixture.open().as_mut()).epoch, Epoch(2), "a rejected open must not increment the epoch");
 }
 
-/// Writes one entry at a time until the disk fails; what came back is what was acknowledged, or one write more.
-fn write_until_failure(place: &dyn Place, rules: DiskRules, seed: u64) {
+/// Appends entries until the disk fails, then checks that recovery yields the acknowledged entries
+/// and at most one more.
+fn write_until_failure(fixture: &dyn Fixture, rules: DiskRules, seed: u64) {
     let faults = FaultHandle::new(seed);
-    let mut store = Faulty::new(Boxed(place.open()), faults.clone(), no_sleep());
+    let mut store = Faulty::new(Boxed(fixture.open()), faults.clone(), no_sleep());
     let found = load(&mut store);
     let mut log = Log { entries: found.entries, hard_state: found.hard_state, ..Log::default() };
     faults.set_rules(rules);
@@ -175,10 +177,10 @@ fn write_until_failure(place: &dyn Place, rules: DiskRules, seed: u64) {
             break;
         }
         acknowledged = log.clone();
-        assert!(log.entries.len() < 500, "the rule never struck");
+        assert!(log.entries.len() < 500, "the fault was never triggered");
     }
     drop(store);
-    let recovered = load(place.open().as_mut());
+    let recovered = load(fixture.open().as_mut());
     if recovered.entries.len() == acknowledged.entries.len() {
         acknowledged.assert_is(&recovered);
     } else {
@@ -186,72 +188,72 @@ fn write_until_failure(place: &dyn Place, rules: DiskRules, seed: u64) {
     }
 }
 
-fn an_injected_failure_loses_nothing_acknowledged(place: &dyn Place) {
+fn injected_failure_keeps_acknowledged_writes(fixture: &dyn Fixture) {
     for (seed, kind) in [(1, Kind::Write), (2, Kind::Sync), (3, Kind::Sync), (4, Kind::Sync)] {
-        write_until_failure(place, failing(kind, 3 + seed), seed);
+        write_until_failure(fixture, failing(kind, 3 + seed), seed);
     }
     let rare = Failure { kind: Kind::Sync, when: When::PerMillion(100_000) };
-    write_until_failure(place, DiskRules { failures: vec![rare], ..DiskRules::default() }, 9);
+    write_until_failure(fixture, DiskRules { failures: vec![rare], ..DiskRules::default() }, 9);
 }
 
-fn a_full_disk_loses_nothing_acknowledged(place: &dyn Place) {
-    write_until_failure(place, DiskRules { space_bytes: Some(5_000), ..DiskRules::default() }, 1);
+fn full_disk_keeps_acknowledged_writes(fixture: &dyn Fixture) {
+    write_until_failure(fixture, DiskRules { space_bytes: Some(5_000), ..DiskRules::default() }, 1);
 }
 
-fn a_stalled_disk_goes_on_when_it_is_healed(place: &dyn Place) {
+fn stalled_write_resumes_when_healed(fixture: &dyn Fixture) {
     let mut log = Log::default();
     let faults = FaultHandle::new(1);
     let handle = faults.clone();
     let slept = Arc::new(std::sync::Mutex::new(Vec::new()));
     let sleeps = Arc::clone(&slept);
     let sleep = Arc::new(move |time: Duration| {
-        let mut sleeps = sleeps.lock().expect("not poisoned");
+        let mut sleeps = sleeps.lock().unwrap();
         sleeps.push(time);
         if sleeps.len() == 10 {
             handle.set_rules(DiskRules { latency_us: 7, stall: Some(Stall::OnceUs(100)), ..DiskRules::default() });
         }
     });
-    let mut store = Faulty::new(Boxed(place.open()), faults.clone(), sleep);
+    let mut store = Faulty::new(Boxed(fixture.open()), faults.clone(), sleep);
     faults.set_rules(DiskRules { stall: Some(Stall::UntilHealed), ..DiskRules::default() });
     put(&mut store, &[log.append(1, 1, 10)]);
-    let slept = slept.lock().expect("not poisoned").clone();
+    let slept = slept.lock().unwrap().clone();
     assert_eq!(slept[10..], [Duration::from_micros(107), Duration::from_micros(7)], "a write, then a sync");
 
     faults.set_rules(DiskRules { stall: Some(Stall::UntilHealed), ..DiskRules::default() });
     faults.abandon();
     assert!(matches!(store.persist(&[log.clone().append(1, 1, 10)]), Err(StorageError::Injected(_))));
     drop(store);
-    log.assert_is(&load(place.open().as_mut()));
+    log.assert_is(&load(fixture.open().as_mut()));
 }
 
 #[test]
-fn a_crash_forgets_what_was_not_synced() {
+fn crash_loses_unsynced_writes() {
     let disk = MemoryDisk::new();
     let mut log = Log::default();
-    let mut store = disk.open(&identity()).expect("opened");
+    let mut store = disk.open(&identity()).unwrap();
     put(&mut store, &[log.vote(1, Some(1)), log.append(1, 2, 10)]);
     let synced = log.clone();
     let writes = [log.append(1, 1, 10), log.vote(2, Some(3)), log.append(2, 1, 10)];
     for write in &writes {
-        store.write(std::slice::from_ref(write)).expect("written");
+        store.write(std::slice::from_ref(write)).unwrap();
     }
     assert_eq!(disk.unsynced(), 3);
 
     disk.crash(|_| Survival::Lost);
     assert!(
         matches!(store.persist(&[log.append(2, 1, 10)]), Err(StorageError::Poisoned(_))),
-        "that incarnation is over"
+        "the handle should be unusable after the crash"
     );
     drop(store);
-    let mut store = disk.open(&identity()).expect("opened");
+    let mut store = disk.open(&identity()).unwrap();
     synced.assert_is(&load(&mut store));
 
-    // The first survives, of the second only the vote, so nothing of the third.
+    // The first write survives, only the vote of the second does, and so the third is lost.
     for write in &writes {
-        store.write(std::slice::from_ref(write)).expect("written");
+        store.write(std::slice::from_ref(write)).unwrap();
     }
-    disk.crash(|place| [Survival::Kept, Survival::Torn, Survival::Kept][place]);
-    let recovered = load(&mut disk.open(&identity()).expect("opened"));
+    disk.crash(|position| [Survival::Kept, Survival::Torn, Survival::Kept][position]);
+    let recovered = load(&mut disk.open(&identity()).unwrap());
     let mut expected = synced;
     expected.append(1, 1, 10);
     expected.vote(2, Some(3));
@@ -259,7 +261,7 @@ fn a_crash_forgets_what_was_not_synced() {
 }
 
 #[test]
-fn any_crash_of_the_memory_store_leaves_a_prefix_and_no_quarantine() {
+fn memory_crash_leaves_prefix_without_quarantine() {
     let rules = DiskRules {
         torn_tail: TornTail { lost_per_million: 200_000, torn_per_million: 200_000 },
         ..DiskRules::default()
@@ -268,53 +270,53 @@ fn any_crash_of_the_memory_store_leaves_a_prefix_and_no_quarantine() {
         let mut faults = crate::storage::faults::DiskFaults::new(seed);
         faults.set_rules(rules.clone());
         let disk = MemoryDisk::new();
-        let mut store = disk.open(&identity()).expect("opened");
+        let mut store = disk.open(&identity()).unwrap();
         let mut log = Log::default();
         let mut states = vec![log.clone()];
         let mut acknowledged = 0;
         for step in 0..12 {
             let write = if step % 5 == 4 { log.replace(log.last().index.0, step, 1) } else { log.append(step, 2, 8) };
-            store.write(&[write]).expect("written");
+            store.write(&[write]).unwrap();
             states.push(log.clone());
             if (seed + step) % 3 == 0 {
-                store.sync().expect("synced");
+                store.sync().unwrap();
                 acknowledged = states.len() - 1;
             }
         }
-        let fates = faults.crash(disk.unsynced());
-        disk.crash(|place| fates[place]);
-        let recovered = load(&mut disk.open(&identity()).expect("opened"));
-        let survived = acknowledged + fates.iter().take_while(|fate| **fate == Survival::Kept).count();
+        let outcomes = faults.crash(disk.unsynced());
+        disk.crash(|position| outcomes[position]);
+        let recovered = load(&mut disk.open(&identity()).unwrap());
+        let survived = acknowledged + outcomes.iter().take_while(|outcome| **outcome == Survival::Kept).count();
         states[survived].assert_is(&recovered);
     }
 }
 
 #[test]
-fn damage_to_the_memory_store_is_found() {
+fn memory_store_detects_corruption() {
     let filled = || {
         let disk = MemoryDisk::new();
         let mut log = Log::default();
-        put(&mut disk.open(&identity()).expect("opened"), &[log.vote(1, None), log.append(1, 9, 10)]);
+        put(&mut disk.open(&identity()).unwrap(), &[log.vote(1, None), log.append(1, 9, 10)]);
         (disk, log)
     };
-    let quarantine_of = |disk: &MemoryDisk| load(&mut disk.open(&identity()).expect("opened"));
+    let reload = |disk: &MemoryDisk| load(&mut disk.open(&identity()).unwrap());
 
     let (disk, log) = filled();
     disk.lose_synced_from(Index(6));
-    let recovered = quarantine_of(&disk);
+    let recovered = reload(&disk);
     assert_eq!(recovered.entries, log.entries[..5]);
     assert_eq!(recovered.quarantine.as_deref(), Some("the log ends at 5@1, it was promised up to 9@1"));
-    let mut store = disk.open(&identity()).expect("opened");
+    let mut store = disk.open(&identity()).unwrap();
     let recovered = load(&mut store);
-    assert!(recovered.quarantine.is_some(), "a restart does not end it");
+    assert!(recovered.quarantine.is_some(), "a restart should not end the quarantine");
     put(&mut store, &[Persist { entries: log.entries[5..].to_vec().into(), ..log.clone().persist() }]);
-    store.end_quarantine().expect("ended");
+    store.end_quarantine().unwrap();
     drop(store);
-    log.assert_is(&quarantine_of(&disk));
+    log.assert_is(&reload(&disk));
 
     let (disk, log) = filled();
     disk.rot_entry(Index(3));
-    let recovered = quarantine_of(&disk);
+    let recovered = reload(&disk);
     assert_eq!(recovered.entries, log.entries[..2]);
     assert!(recovered.quarantine.is_some_and(|why| why.contains("the chain breaks at entry 3@1")));
 
@@ -324,10 +326,10 @@ fn damage_to_the_memory_store_is_found() {
 }
 
 #[test]
-fn a_rotten_snapshot_is_not_used() {
+fn memory_store_rejects_corrupt_snapshot() {
     let disk = MemoryDisk::new();
     let mut log = Log::default();
-    let mut store = disk.open(&identity()).expect("opened");
+    let mut store = disk.open(&identity()).unwrap();
     put(&mut store, &[log.append(1, 9, 10)]);
     let meta = log.meta(5, b"body");
     write_body(&store, meta.last, b"body");
@@ -335,13 +337,13 @@ fn a_rotten_snapshot_is_not_used() {
     disk.rot_snapshots();
     assert!(store.snapshots().open(&meta).is_err());
     drop(store);
-    let recovered = load(&mut disk.open(&identity()).expect("opened"));
+    let recovered = load(&mut disk.open(&identity()).unwrap());
     assert_eq!((recovered.snapshot, recovered.entries), (None, Vec::<Entry>::new()));
     assert!(recovered.quarantine.is_some());
 }
 
 #[test]
-fn the_built_in_stores_keep_the_public_contract() {
+fn built_in_stores_pass_contract() {
     contract::check(MemoryDisk::new, MemoryDisk::open);
     let options = || FjallOptions { min_free_bytes: 0, ..FjallOptions::default() };
     contract::check(crate::support::folders::root_folder, |root, identity| {
@@ -351,6 +353,6 @@ fn the_built_in_stores_keep_the_public_contract() {
 
 #[test]
 #[should_panic = "assertion"]
-fn a_store_that_forgets_breaks_the_contract() {
+fn non_persistent_store_fails_contract() {
     contract::check(|| (), |(), identity| MemoryDisk::new().open(identity));
 }

@@ -1,4 +1,5 @@
-//! Every crash of fence, mark and snapshot files: after each operation, with every fate of what was not synced.
+//! Exhaustive crash tests for the fence, mark and snapshot files. They crash after each operation,
+//! with every possible outcome for the unsynced writes.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,14 +30,15 @@ fn open_fence(files: &RecordedFiles) -> Result<Fence, StorageError> {
     Ok(fence)
 }
 
-/// Changes of a fence, with the number of operations after each; `settled`: after its second copy too.
-fn fence_incarnations(files: &RecordedFiles, settled: bool) -> Vec<(usize, FenceRecord)> {
-    let mut fence = Fence::create(files, path(), &identity(), 77).expect("made");
+/// Applies a series of updates to a fence, and returns each record with the operation count at
+/// which it was complete. With `settled`, each update is also copied to the second slot.
+fn fence_history(files: &RecordedFiles, settled: bool) -> Vec<(usize, FenceRecord)> {
+    let mut fence = Fence::create(files, path(), &identity(), 77).unwrap();
     let mut states = vec![(files.steps(), fence.record().clone())];
     let mut change = |change: &dyn Fn(&mut FenceRecord)| {
-        fence.change(change).expect("changed");
+        fence.change(change).unwrap();
         if settled {
-            fence.settle().expect("written twice");
+            fence.settle().unwrap();
         }
         states.push((files.steps(), fence.record().clone()));
     };
@@ -48,95 +50,96 @@ fn fence_incarnations(files: &RecordedFiles, settled: bool) -> Vec<(usize, Fence
 }
 
 #[test]
-fn a_crash_leaves_the_fence_as_it_was_or_as_it_was_to_be() {
+fn fence_update_is_atomic() {
     mutants::activate_from_env();
     let files = RecordedFiles::default();
-    let states = fence_incarnations(&files, false);
+    let states = fence_history(&files, false);
     let mut tried = 0;
     for steps in 0..=files.steps() {
-        // What was promised by then, and what was on its way.
-        let promised = states.iter().rev().find(|(done, _)| *done <= steps).map(|(_, record)| record);
-        let coming = states.iter().find(|(done, _)| *done > steps).map(|(_, record)| record);
+        // The last record that was acknowledged by this step, and the one being written.
+        let acknowledged = states.iter().rev().find(|(done, _)| *done <= steps).map(|(_, record)| record);
+        let pending = states.iter().find(|(done, _)| *done > steps).map(|(_, record)| record);
         for crashed in files.crashes(steps) {
             tried += 1;
             match open_fence(&crashed) {
                 Ok(fence) => {
                     let found = fence.record();
-                    assert!(Some(found) == promised || Some(found) == coming, "after {steps}: {found:?}");
-                    // Once it has been shown it is there for good.
+                    assert!(Some(found) == acknowledged || Some(found) == pending, "after {steps}: {found:?}");
+                    // A record that has been recovered once must survive any further crash.
                     for again in crashed.crashes(crashed.steps()) {
-                        assert_eq!(open_fence(&again).expect("opened").record(), found);
+                        assert_eq!(open_fence(&again).unwrap().record(), found);
                     }
-                    // And a crash in the middle of the repair loses nothing either.
+                    // A crash in the middle of the repair must not lose anything either.
                     for repair in 0..crashed.steps() {
                         for again in crashed.crashes(repair) {
-                            let found = open_fence(&again).expect("opened").record().clone();
-                            assert!(Some(&found) == promised || Some(&found) == coming, "after {steps}+{repair}");
+                            let found = open_fence(&again).unwrap().record().clone();
+                            assert!(Some(&found) == acknowledged || Some(&found) == pending, "after {steps}+{repair}");
                         }
                     }
                 }
-                Err(error) => assert!(promised.is_none() && missing(&error), "after {steps}: {error}"),
+                Err(error) => assert!(acknowledged.is_none() && missing(&error), "after {steps}: {error}"),
             }
         }
     }
     assert!(tried >= 60, "{tried}");
 }
 
-/// First the process dies, which leaves what it wrote in the system's cache; then, during the next opening, the power goes.
+/// The process crashes, leaving its writes in the page cache. The power then fails during the next
+/// open.
 #[test]
-fn a_power_cut_after_the_death_of_the_process_leaves_the_fence() {
+fn fence_survives_crash_then_power_loss() {
     let files = RecordedFiles::default();
-    let states = fence_incarnations(&files, false);
+    let states = fence_history(&files, false);
     let made = states[0].0;
     for steps in made..=files.steps() {
-        let promised = states.iter().rev().find(|(done, _)| *done <= steps).map(|(_, record)| record);
-        let coming = states.iter().find(|(done, _)| *done > steps).map(|(_, record)| record);
-        let died = files.death(steps);
-        let found = open_fence(&died).expect("opened").record().clone();
+        let acknowledged = states.iter().rev().find(|(done, _)| *done <= steps).map(|(_, record)| record);
+        let pending = states.iter().find(|(done, _)| *done > steps).map(|(_, record)| record);
+        let died = files.process_crash(steps);
+        let found = open_fence(&died).unwrap().record().clone();
         for later in steps..=died.steps() {
             for crashed in died.crashes(later) {
-                let again = open_fence(&crashed).expect("opened").record().clone();
-                assert!(Some(&again) == promised || Some(&again) == coming, "after {steps} and {later}");
-                assert!(later < died.steps() || again == found, "after {steps}: what was shown is gone");
+                let again = open_fence(&crashed).unwrap().record().clone();
+                assert!(Some(&again) == acknowledged || Some(&again) == pending, "after {steps} and {later}");
+                assert!(later < died.steps() || again == found, "after {steps}: a recovered record was lost");
             }
         }
     }
 }
 
 #[test]
-fn a_power_cut_after_the_death_of_the_process_leaves_a_mark() {
+fn mark_survives_crash_then_power_loss() {
     let files = RecordedFiles::default();
     let now = Instant::now();
-    let mut mark = Mark::create(&files, path(), record(0), now).expect("made");
+    let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
     let made = files.steps();
     for index in [1, 2] {
-        mark.advance(record(index).last, record(index).chain).expect("advanced");
+        mark.advance(record(index).last, record(index).chain).unwrap();
     }
     for steps in made..=files.steps() {
-        let died = files.death(steps);
-        let mut mark = Mark::open(&died, path(), now).expect("opened").expect("readable");
+        let died = files.process_crash(steps);
+        let mut mark = Mark::open(&died, path(), now).unwrap().unwrap();
         for index in [5, 6] {
-            mark.advance(record(index).last, record(index).chain).expect("advanced");
+            mark.advance(record(index).last, record(index).chain).unwrap();
         }
         for later in steps..=died.steps() {
             for crashed in died.crashes(later) {
-                assert!(Mark::open(&crashed, path(), now).expect("opened").is_some(), "after {steps} and {later}");
+                assert!(Mark::open(&crashed, path(), now).unwrap().is_some(), "after {steps} and {later}");
             }
         }
     }
 }
 
 #[test]
-fn one_rotten_slot_of_the_fence_is_harmless_at_every_step() {
+fn fence_tolerates_one_corrupt_slot() {
     mutants::activate_from_env();
     let files = RecordedFiles::default();
-    let states = fence_incarnations(&files, true);
-    for (steps, promised) in states {
+    let states = fence_history(&files, true);
+    for (steps, acknowledged) in states {
         for crashed in files.crashes(steps) {
-            // In the record, and in the zeros behind it.
+            // Corrupt both the record and the zero padding after it.
             for (slot, at) in [(0, 30), (1, 30), (0, 600), (1, 600)] {
                 crashed.rot(path(), slot * 4096 + at);
-                assert_eq!(open_fence(&crashed).expect("opened").record(), &promised);
+                assert_eq!(open_fence(&crashed).unwrap().record(), &acknowledged);
             }
         }
     }
@@ -146,18 +149,18 @@ fn record(index: u64) -> MarkRecord {
     MarkRecord { store: 1, last: LogPosition::new(index, 1), chain: Digest(u128::from(index)) }
 }
 
-/// What a log and its mark do together.
+/// An operation on a log and its mark.
 #[derive(Clone, Copy, Debug)]
 enum Move {
-    /// The log is synced up to here, then the mark follows; so many milliseconds later.
+    /// The log is synced up to an index, and the mark follows after a delay in milliseconds.
     Advance(u64, u64),
-    /// The mark is lowered, then the log is cut to here.
+    /// The mark is lowered to an index, and then the log is truncated to it.
     Lower(u64),
-    /// No write came for a while.
+    /// The store becomes idle, which syncs the mark.
     Idle,
 }
 
-/// What happens to a mark, one after the other.
+/// The sequence of operations that the mark is tested with.
 const MOVES: [Move; 13] = [
     Move::Advance(3, 10),
     Move::Advance(5, 10),
@@ -175,38 +178,42 @@ const MOVES: [Move; 13] = [
 ];
 
 #[test]
-fn a_crash_leaves_no_mark_ahead_of_the_log_and_none_far_behind() {
+fn mark_stays_within_bounds_after_crash() {
     let files = RecordedFiles::default();
     let mut now = Instant::now();
-    let mut mark = Mark::create(&files, path(), record(0), now).expect("made");
-    // Operations after each move; the log's end while it ran; what is certain from then on.
+    let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
+    // For each move: the operation count afterwards, the log's last index while it ran, and the
+    // lowest mark that a crash may leave from then on.
     let mut history = vec![(files.steps(), 0, 0)];
-    let mut certain = 0;
+    let mut durable = 0;
     let mut synced_at = now;
     for step in &MOVES {
         match *step {
             Move::Advance(to, milliseconds) => {
                 now += Duration::from_millis(milliseconds);
-                mark.advance(record(to).last, record(to).chain).expect("advanced");
+                mark.advance(record(to).last, record(to).chain).unwrap();
                 if mark.is_due(now) {
-                    mark.sync(now).expect("synced");
+                    mark.sync(now).unwrap();
                 }
                 if now - synced_at >= Duration::from_millis(50) {
-                    (certain, synced_at) = (to, now);
+                    durable = to;
+                    synced_at = now;
                 }
-                history.push((files.steps(), to, certain));
+                history.push((files.steps(), to, durable));
             }
             Move::Idle => {
-                mark.catch_up(now).expect("synced");
+                mark.catch_up(now).unwrap();
                 let log_end = history[history.len() - 1].1;
-                (certain, synced_at) = (log_end, now);
-                history.push((files.steps(), log_end, certain));
+                durable = log_end;
+                synced_at = now;
+                history.push((files.steps(), log_end, durable));
             }
             Move::Lower(to) => {
                 let log_end = history[history.len() - 1].1;
-                mark.lower(record(to).last, record(to).chain, now).expect("lowered");
-                (certain, synced_at) = (to, now);
-                // While it is being lowered the log is as long as before; only then it is cut.
+                mark.lower(record(to).last, record(to).chain, now).unwrap();
+                durable = to;
+                synced_at = now;
+                // The log keeps its length while the mark is lowered, and is truncated afterwards.
                 history.push((files.steps(), log_end, to));
                 history.push((files.steps(), to, to));
             }
@@ -216,10 +223,10 @@ fn a_crash_leaves_no_mark_ahead_of_the_log_and_none_far_behind() {
     for steps in 0..=files.steps() {
         let done: Vec<_> = history.iter().filter(|(at, ..)| *at <= steps).collect();
         let running = history.iter().find(|(at, ..)| *at > steps);
-        // The log was synced before its mark was written: it is as long as the running move found it.
+        // The log is synced before the mark is written, so use its length from the current move.
         let log_end = running.or_else(|| done.last().copied()).map_or(0, |(_, end, _)| *end);
         let least =
-            done.last().map(|(_, _, certain)| *certain).min(running.map(|(_, _, certain)| *certain).or(Some(u64::MAX)));
+            done.last().map(|(_, _, durable)| *durable).min(running.map(|(_, _, durable)| *durable).or(Some(u64::MAX)));
         for crashed in files.crashes(steps) {
             tried += 1;
             match Mark::open(&crashed, path(), now) {
@@ -227,7 +234,7 @@ fn a_crash_leaves_no_mark_ahead_of_the_log_and_none_far_behind() {
                     let index = mark.record().last.index.0;
                     assert_eq!(mark.record(), record(index), "a mark that was never written");
                     assert!(index <= log_end, "after {steps}: the mark is at {index}, the log ends at {log_end}");
-                    assert!(Some(index) >= least, "after {steps}: the mark is at {index}, certain was {least:?}");
+                    assert!(Some(index) >= least, "after {steps}: the mark is at {index}, expected at least {least:?}");
                 }
                 Ok(None) => panic!("after {steps}: neither slot is readable"),
                 Err(error) => assert!(done.is_empty() && missing(&error), "after {steps}: {error}"),
@@ -238,33 +245,33 @@ fn a_crash_leaves_no_mark_ahead_of_the_log_and_none_far_behind() {
 }
 
 #[test]
-fn the_death_of_the_process_leaves_the_mark_exact() {
+fn mark_is_exact_after_process_crash() {
     let files = RecordedFiles::default();
     let now = Instant::now();
-    let mut mark = Mark::create(&files, path(), record(0), now).expect("made");
+    let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
     for index in 1..20 {
-        mark.advance(record(index).last, record(index).chain).expect("advanced");
-        let found = Mark::open(&files, path(), now).expect("opened").expect("readable");
+        mark.advance(record(index).last, record(index).chain).unwrap();
+        let found = Mark::open(&files, path(), now).unwrap().unwrap();
         assert_eq!(found.record(), record(index));
     }
 }
 
-/// An incarnation after another keeps one durable slot at every moment.
+/// The mark must always have one durable slot, even across repeated crashes and restarts.
 #[test]
-fn a_mark_survives_crashes_of_several_incarnations() {
+fn mark_survives_repeated_crashes() {
     let mut disks = vec![RecordedFiles::default()];
     let now = Instant::now();
-    Mark::create(&disks[0], path(), record(0), now).expect("made");
+    Mark::create(&disks[0], path(), record(0), now).unwrap();
     for incarnation in 0..3_u64 {
         let mut next = Vec::new();
         for files in &disks {
-            let mut mark = Mark::open(files, path(), now).expect("opened").expect("readable");
+            let mut mark = Mark::open(files, path(), now).unwrap().unwrap();
             let start = mark.record().last.index.0;
             for index in [start + 1, start + 2] {
-                mark.advance(record(index).last, record(index).chain).expect("advanced");
+                mark.advance(record(index).last, record(index).chain).unwrap();
             }
             for crashed in files.crashes(files.steps()) {
-                let found = Mark::open(&crashed, path(), now).expect("opened").expect("readable").record();
+                let found = Mark::open(&crashed, path(), now).unwrap().unwrap().record();
                 assert!(found.last.index.0 >= start, "incarnation {incarnation}");
                 next.push(crashed);
             }
@@ -275,69 +282,71 @@ fn a_mark_survives_crashes_of_several_incarnations() {
 }
 
 #[test]
-fn a_snapshot_file_is_whole_or_not_there() {
+fn snapshot_write_is_atomic() {
     mutants::activate_from_env();
     let mut log = Log::default();
     log.append(1, 9, 4);
     let body = vec![7_u8; 100_000];
     let meta = log.meta(9, &body);
     let files = RecordedFiles::default();
-    let folder = PathBuf::from("folder/snap");
-    let snapshots = SnapshotFiles::new(Arc::new(files.clone()), folder.clone());
+    let dir = PathBuf::from("folder/snap");
+    let snapshots = SnapshotFiles::new(Arc::new(files.clone()), dir.clone());
     let written = body.clone();
-    let told = snapshots.write(meta.last, Box::new(move |to| to.write_all(&written))).expect("written");
-    assert_eq!(told, (meta.size_bytes, meta.checksum));
+    let reported = snapshots.write(meta.last, Box::new(move |to| to.write_all(&written))).unwrap();
+    assert_eq!(reported, (meta.size_bytes, meta.checksum));
     for steps in 0..=files.steps() {
         for crashed in files.crashes(steps) {
-            let found = SnapshotFiles::new(Arc::new(crashed.clone()), folder.clone());
+            let found = SnapshotFiles::new(Arc::new(crashed.clone()), dir.clone());
             match found.open(&meta) {
                 Ok(mut reader) => {
                     let mut read = Vec::new();
-                    reader.read_to_end(&mut read).expect("read");
+                    reader.read_to_end(&mut read).unwrap();
                     assert_eq!(read, body);
                 }
                 Err(error) => {
-                    assert!(steps < files.steps(), "it was told to be durable: {error}");
-                    assert!(missing(&error), "a name without its bytes: {error}");
+                    assert!(steps < files.steps(), "a completed snapshot should be durable: {error}");
+                    assert!(missing(&error), "an incomplete snapshot should not be visible: {error}");
                 }
             }
         }
     }
-    // What rots later is found.
-    files.rot(&found_path(&files, &folder), 99_999);
+    // Corruption after the write is detected too.
+    files.rot(&only_file(&files, &dir), 99_999);
     assert!(matches!(snapshots.open(&meta), Err(StorageError::Corrupt { .. })));
 }
 
-/// A thread of the node's former incarnation may still be writing the snapshot that this one begins.
+/// A thread of the node's previous incarnation may still be writing the same snapshot.
 #[test]
-fn two_writers_of_one_snapshot_do_not_disturb_each_other() {
+fn concurrent_snapshot_writers_do_not_interfere() {
     let body = vec![7_u8; 100_000];
     let files = RecordedFiles::default();
     let snapshots = || SnapshotFiles::new(Arc::new(files.clone()), PathBuf::from("folder/snap"));
     let mut log = Log::default();
     log.append(1, 9, 4);
     let meta = log.meta(9, &body);
-    let (first, second, other) = (body.clone(), body.clone(), snapshots());
+    let first = body.clone();
+    let second = body.clone();
+    let other = snapshots();
     let written = snapshots().write(
         meta.last,
         Box::new(move |to| {
             to.write_all(&first[..70_000])?;
-            // All of the other one, while this one is in the middle.
-            let told =
+            // Run the second writer to completion while the first is partway through.
+            let reported =
                 other.write(meta.last, Box::new(move |to| to.write_all(&second))).map_err(std::io::Error::other)?;
-            assert_eq!(told.0, 100_000);
+            assert_eq!(reported.0, 100_000);
             to.write_all(&first[70_000..])
         }),
     );
-    assert_eq!(written.expect("both are written"), (meta.size_bytes, meta.checksum));
+    assert_eq!(written.unwrap(), (meta.size_bytes, meta.checksum));
     let mut read = Vec::new();
-    snapshots().open(&meta).expect("it is whole").read_to_end(&mut read).expect("read");
+    snapshots().open(&meta).unwrap().read_to_end(&mut read).unwrap();
     assert_eq!(read, body);
-    found_path(&files, Path::new("folder/snap"));
+    only_file(&files, Path::new("folder/snap"));
 }
 
-fn found_path(files: &RecordedFiles, folder: &Path) -> PathBuf {
-    let names = files.list(folder).expect("listed");
+fn only_file(files: &RecordedFiles, dir: &Path) -> PathBuf {
+    let names = files.list(dir).unwrap();
     assert_eq!(names.len(), 1);
-    folder.join(&names[0])
+    dir.join(&names[0])
 }

@@ -1,4 +1,4 @@
-//! A node's folder: whose it is, who may open it, and what becomes of a damaged fence.
+//! Tests of a node directory's ownership checks, locking, and handling of a corrupt `fence` file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,14 +13,14 @@ use crate::support::folders::{
     copy, lived, load_all, made, open, options, overwrite, recover, root_folder, tree, try_open, write_as_format,
 };
 
-// Whose it is.
+// Tests of permissions, ownership and locking.
 
 #[test]
 fn files_are_private() {
     use std::os::unix::fs::PermissionsExt;
     let root = root_folder();
     let (dir, _) = lived(root.path());
-    let mode = |path: PathBuf| fs::metadata(path).expect("there").permissions().mode() & 0o777;
+    let mode = |path: PathBuf| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(dir.clone()), 0o700);
     assert_eq!(mode(dir.join("snap")), 0o700);
     for name in ["fence", "mark", "lock"] {
@@ -29,62 +29,65 @@ fn files_are_private() {
 }
 
 #[test]
-fn a_foreign_folder_is_refused_unchanged() {
+fn foreign_directory_is_rejected_unchanged() {
     let root = root_folder();
     let dir = root.path().join("node-1");
-    fs::create_dir(&dir).expect("made");
-    fs::write(dir.join("thesis.tex"), "precious").expect("written");
+    fs::create_dir(&dir).unwrap();
+    fs::write(dir.join("thesis.tex"), "precious").unwrap();
     let before = tree(root.path());
-    let error = try_open(&dir).expect_err("refused");
+    let error = try_open(&dir).unwrap_err();
     assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
     assert!(error.to_string().contains("thesis.tex"), "{error}");
     assert_eq!(tree(root.path()), before);
 }
 
 #[test]
-fn a_symbolic_link_is_the_folder_that_it_names_and_a_file_is_refused() {
+fn symlink_is_followed_and_file_is_rejected() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let link = root.path().join("link");
-    std::os::unix::fs::symlink(&dir, &link).expect("linked");
+    std::os::unix::fs::symlink(&dir, &link).unwrap();
     for path in [link.clone(), link.join("")] {
         let store = open(&path);
-        assert!(matches!(try_open(&dir), Err(StorageError::Locked { .. })), "it is the same folder");
+        assert!(
+            matches!(try_open(&dir), Err(StorageError::Locked { .. })),
+            "the link should share the directory's lock"
+        );
         drop(store);
         log.assert_is(&recover(&path));
     }
     let file = root.path().join("file");
-    fs::write(&file, "").expect("written");
+    fs::write(&file, "").unwrap();
     assert!(matches!(try_open(&file), Err(StorageError::Foreign { .. })));
 }
 
 #[test]
-fn an_empty_folder_and_an_interrupted_beginning_are_taken() {
+fn empty_or_half_created_directory_is_accepted() {
     let root = root_folder();
     for names in [&[][..], &["lock"], &["lock", "fence.tmp"]] {
         let dir = root.path().join(format!("node-{}", names.len()));
-        fs::create_dir(&dir).expect("made");
+        fs::create_dir(&dir).unwrap();
         for name in names {
-            fs::write(dir.join(name), "torn").expect("written");
+            fs::write(dir.join(name), "torn").unwrap();
         }
         Log::default().assert_is(&recover(&dir));
     }
 }
 
 #[test]
-fn a_folder_in_use_is_refused_unchanged() {
+fn locked_directory_is_rejected_unchanged() {
     let root = root_folder();
     let (dir, _) = lived(root.path());
     let store = open(&dir);
     let before = tree(&dir);
-    let error = try_open(&dir).expect_err("refused");
+    let error = try_open(&dir).unwrap_err();
     assert!(matches!(error, StorageError::Locked { .. }), "{error}");
     assert_eq!(tree(&dir), before);
     drop(store);
 
-    // As another process would hold it.
-    let lock = fs::OpenOptions::new().write(true).open(dir.join("lock")).expect("opened");
-    lock.lock().expect("locked");
+    // Take the lock directly, as another process would.
+    let lock = fs::OpenOptions::new().write(true).open(dir.join("lock")).unwrap();
+    lock.lock().unwrap();
     let before = tree(&dir);
     assert!(matches!(try_open(&dir), Err(StorageError::Locked { .. })));
     assert_eq!(tree(&dir), before);
@@ -93,12 +96,12 @@ fn a_folder_in_use_is_refused_unchanged() {
 }
 
 #[test]
-fn another_cluster_and_another_node_are_refused_unchanged() {
+fn wrong_identity_is_rejected_unchanged() {
     let root = root_folder();
     let (dir, _) = lived(root.path());
     let before = tree(&dir);
     for other in [Identity { cluster: 5, ..identity() }, Identity { node: NodeId(2), ..identity() }] {
-        let error = FjallStorage::open(&dir, &other, options()).expect_err("refused");
+        let error = FjallStorage::open(&dir, &other, options()).unwrap_err();
         assert!(matches!(error, StorageError::WrongIdentity { .. }), "{error}");
         assert!(error.to_string().contains("n1"), "{error}");
         assert_eq!(tree(&dir), before);
@@ -106,7 +109,7 @@ fn another_cluster_and_another_node_are_refused_unchanged() {
 }
 
 #[test]
-fn files_of_another_store_are_refused_unchanged() {
+fn files_from_another_store_are_rejected() {
     let root = root_folder();
     let (dir, _) = lived(root.path());
     let other_root = root_folder();
@@ -115,51 +118,51 @@ fn files_of_another_store_are_refused_unchanged() {
         let mixed = root.path().join(format!("mixed-{name}"));
         copy(&dir, &mixed);
         if name == "db" {
-            fs::remove_dir_all(mixed.join("db")).expect("removed");
+            fs::remove_dir_all(mixed.join("db")).unwrap();
             copy(&other.join("db"), &mixed.join("db"));
         } else {
-            fs::copy(other.join(name), mixed.join(name)).expect("copied");
+            fs::copy(other.join(name), mixed.join(name)).unwrap();
         }
         let before = tree(&mixed);
-        let error = try_open(&mixed).expect_err("refused");
+        let error = try_open(&mixed).unwrap_err();
         assert!(matches!(error, StorageError::WrongIdentity { .. }), "{error}");
         assert_eq!(tree(&mixed), before);
     }
 }
 
 #[test]
-fn a_newer_format_is_refused_unchanged() {
+fn newer_format_is_rejected_unchanged() {
     let root = root_folder();
     for (name, newest) in [("fence", 1), ("mark", 2)] {
         let (dir, _) = lived(&made(root.path().join(name)));
         write_as_format(&dir.join(name), newest + 1);
         let before = tree(&dir);
-        let error = try_open(&dir).expect_err("refused");
+        let error = try_open(&dir).unwrap_err();
         let StorageError::NewerFormat { found, supported, .. } = error else { panic!("{error}") };
         assert_eq!((found, supported), (newest + 1, newest));
         assert_eq!(tree(&dir), before);
     }
 }
 
-/// Changes the first byte of a record in the database, its version.
+/// Rewrites the version byte of a database record.
 fn write_as_version(dir: &Path, keyspace: &str, key: &[u8], version: impl Fn(u8) -> u8) {
-    let database = fjall::Database::builder(dir.join("db")).open().expect("opened");
-    let keyspace = database.keyspace(keyspace, fjall::KeyspaceCreateOptions::default).expect("it is there");
-    let mut record = keyspace.get(key).expect("read").expect("it is there").to_vec();
+    let database = fjall::Database::builder(dir.join("db")).open().unwrap();
+    let keyspace = database.keyspace(keyspace, fjall::KeyspaceCreateOptions::default).unwrap();
+    let mut record = keyspace.get(key).unwrap().unwrap().to_vec();
     record[0] = version(record[0]);
-    keyspace.insert(key, record).expect("written");
-    database.persist(fjall::PersistMode::SyncAll).expect("synced");
+    keyspace.insert(key, record).unwrap();
+    database.persist(fjall::PersistMode::SyncAll).unwrap();
 }
 
-/// An older program must not take what it does not know for damage, and put it aside.
+/// An older release must not mistake newer records for corruption and move the database aside.
 #[test]
-fn a_database_with_records_of_a_newer_version_is_refused_and_left_whole() {
+fn newer_database_records_are_rejected_intact() {
     let root = root_folder();
     for (keyspace, key) in [("meta", &b"hard"[..]), ("meta", b"bounds"), ("log", &1_u64.to_be_bytes())] {
         let (dir, log) = lived(&made(root.path().join(format!("{keyspace}-{}", key.len()))));
         write_as_version(&dir, keyspace, key, |version| version + 1);
         for _ in 0..2 {
-            let error = try_open(&dir).expect_err("refused");
+            let error = try_open(&dir).unwrap_err();
             assert!(matches!(error, StorageError::NewerData { .. }), "{error}");
             assert_eq!(Trouble::of(&error), Trouble::Newer);
         }
@@ -172,12 +175,12 @@ fn a_database_with_records_of_a_newer_version_is_refused_and_left_whole() {
 }
 
 #[test]
-fn a_full_disk_is_refused_unchanged_and_ends_a_store() {
+fn open_fails_unchanged_on_full_disk() {
     let root = root_folder();
     let (dir, mut log) = lived(root.path());
     let before = tree(&dir);
     let greedy = FjallOptions { min_free_bytes: u64::MAX, ..options() };
-    let error = FjallStorage::open(&dir, &identity(), greedy).expect_err("refused");
+    let error = FjallStorage::open(&dir, &identity(), greedy).unwrap_err();
     assert!(matches!(error, StorageError::NoSpace { needed_bytes: u64::MAX, .. }), "{error}");
     assert_eq!(tree(&dir), before);
     let mut store = open(&dir);
@@ -186,18 +189,18 @@ fn a_full_disk_is_refused_unchanged_and_ends_a_store() {
     log.assert_is(&recover(&dir));
 }
 
-/// Some backups leave out lock files, empty files and empty folders.
+/// Some backup tools skip lock files, empty files and empty directories.
 #[test]
-fn what_is_empty_may_be_missing() {
+fn missing_empty_files_are_recreated() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let mut removed = Vec::new();
     for (path, _) in tree(&dir).into_iter().rev() {
-        let is_empty_folder = || fs::read_dir(&path).is_ok_and(|mut found| found.next().is_none());
-        if path.is_file() && fs::metadata(&path).expect("there").len() == 0 {
-            fs::remove_file(&path).expect("removed");
-        } else if is_empty_folder() {
-            fs::remove_dir(&path).expect("removed");
+        let is_empty_dir = || fs::read_dir(&path).is_ok_and(|mut found| found.next().is_none());
+        if path.is_file() && fs::metadata(&path).unwrap().len() == 0 {
+            fs::remove_file(&path).unwrap();
+        } else if is_empty_dir() {
+            fs::remove_dir(&path).unwrap();
         } else {
             continue;
         }
@@ -209,10 +212,10 @@ fn what_is_empty_may_be_missing() {
     log.assert_is(&loaded.recovered);
 }
 
-// Fence.
+// Tests of a corrupt, missing or outdated `fence` file.
 
 #[test]
-fn a_rotten_slot_of_the_fence_is_written_again() {
+fn corrupt_fence_slot_is_repaired() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     for (incarnation, slot) in [(2, 0), (4, 1)] {
@@ -225,66 +228,67 @@ fn a_rotten_slot_of_the_fence_is_written_again() {
             "{:?}",
             loaded.notes
         );
-        assert!(load_all(&dir).notes.is_empty(), "it was repaired");
+        assert!(load_all(&dir).notes.is_empty(), "the slot should have been repaired");
     }
 }
 
 #[test]
-fn a_rotten_fence_is_amnesia() {
+fn corrupt_fence_is_amnesia() {
     let root = root_folder();
     let (dir, _) = lived(root.path());
     for slot in 0..2 {
         overwrite(&dir.join("fence"), slot * 4096 + 40, &[0xAA; 8]);
     }
     let before = tree(&dir);
-    let error = try_open(&dir).expect_err("refused");
+    let error = try_open(&dir).unwrap_err();
     assert!(matches!(error, StorageError::Amnesia { .. }), "{error}");
     assert!(error.to_string().contains("must not vote again"), "{error}");
     assert_eq!(tree(&dir), before);
 }
 
 #[test]
-fn a_missing_fence_is_amnesia() {
+fn missing_fence_is_amnesia() {
     let root = root_folder();
     let (dir, _) = lived(root.path());
-    fs::remove_file(dir.join("fence")).expect("removed");
+    fs::remove_file(dir.join("fence")).unwrap();
     let before = tree(&dir);
     assert!(matches!(try_open(&dir), Err(StorageError::Amnesia { .. })));
     assert_eq!(tree(&dir), before);
 }
 
 #[test]
-fn a_folder_of_which_only_the_list_of_peers_is_left_is_amnesia() {
+fn peers_file_without_fence_is_amnesia() {
     let root = root_folder();
     let dir = made(root.path().join("node-1"));
-    fs::write(dir.join("peers"), "").expect("written");
+    fs::write(dir.join("peers"), "").unwrap();
     let before = tree(&dir);
     assert!(matches!(try_open(&dir), Err(StorageError::Amnesia { .. })));
     assert_eq!(tree(&dir), before);
 }
 
-/// The fence is written first. If it is behind, then it is an older copy, and later votes may be forgotten.
+/// The fence is written first, so one that is behind the database is an older copy and may be
+/// missing later votes.
 #[test]
-fn a_fence_behind_the_database_is_amnesia() {
+fn fence_behind_database_is_amnesia() {
     let root = root_folder();
     let (dir, mut log) = lived(root.path());
-    let old = fs::read(dir.join("fence")).expect("read");
+    let old = fs::read(dir.join("fence")).unwrap();
     put(&mut open(&dir), &[log.vote(4, None), log.append(4, 1, 9)]);
-    fs::write(dir.join("fence"), &old).expect("written");
-    let error = try_open(&dir).expect_err("refused");
+    fs::write(dir.join("fence"), &old).unwrap();
+    let error = try_open(&dir).unwrap_err();
     assert!(matches!(error, StorageError::Amnesia { .. }), "{error}");
     assert!(error.to_string().contains("the fence was at term 3, the database at 4"), "{error}");
 }
 
 #[test]
-fn two_votes_in_a_term_are_corruption() {
+fn two_votes_in_one_term_are_corruption() {
     let root = root_folder();
     let (dir, mut log) = lived(root.path());
     let other = root.path().join("other");
     copy(&dir, &other);
     put(&mut open(&dir), &[log.vote(4, Some(1)), log.append(4, 1, 9)]);
     put(&mut open(&other), &[log.vote(4, Some(3))]);
-    fs::copy(other.join("fence"), dir.join("fence")).expect("copied");
-    let error = try_open(&dir).expect_err("refused");
+    fs::copy(other.join("fence"), dir.join("fence")).unwrap();
+    let error = try_open(&dir).unwrap_err();
     assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
 }

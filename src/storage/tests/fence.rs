@@ -1,5 +1,5 @@
-//! Any sequence of changes of a fence, with crashes between and inside them, torn and garbled slots: what a node promised
-//! is there in its next incarnation, or the fence says that it is lost.
+//! Property tests of the `fence` file under random updates, crashes and corrupt slots. After a
+//! restart, it must either hold every acknowledged update or report that the vote is lost.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ use crate::support::mutants;
 
 const SLOT: u64 = 4096;
 
-/// What an incarnation changes; each keeps to the rules of the fence.
+/// A valid update to a fence record.
 #[derive(Clone, Debug)]
 enum Change {
     Term(u64),
@@ -26,30 +26,30 @@ enum Change {
     Quarantine(Option<String>),
 }
 
-/// What happens to one slot of a file that nobody has open.
+/// Damage to one slot of a closed `fence` file.
 #[derive(Clone, Debug)]
-enum Harm {
-    /// Some bytes are others.
+enum Damage {
+    /// Some of the slot's bytes are overwritten.
     Garbled { slot: u64, at: Choice, bytes: Vec<u8> },
-    /// The page is one that was there before.
+    /// The slot reverts to an earlier version of a page.
     Stale { slot: u64, which: Choice },
 }
 
 #[derive(Clone, Debug)]
 enum Step {
     Change(Change),
-    /// The power goes in the middle of a change; then one slot may be harmed.
+    /// The power fails during an update, after which one slot may be damaged.
     Torn {
         change: Change,
         cut: Choice,
         image: Choice,
-        harm: Option<Harm>,
+        damage: Option<Damage>,
     },
-    /// The process dies, or the power goes, between changes; then one slot may be harmed.
-    Again {
+    /// The process crashes or the power fails between updates, after which one slot may be damaged.
+    Restart {
         power: bool,
         image: Choice,
-        harm: Option<Harm>,
+        damage: Option<Damage>,
     },
 }
 
@@ -59,30 +59,34 @@ fn change() -> impl Strategy<Value = Change> {
         (1..4_u64).prop_map(Change::Vote),
         Just(Change::Incarnation),
         Just(Change::Clean),
-        // Longer than a slot keeps.
+        // The reason can be longer than the fence stores, to test truncation.
         prop::option::of("[a-zé]{0,900}").prop_map(Change::Quarantine),
     ]
 }
 
-fn harm() -> impl Strategy<Value = Harm> {
+fn damage() -> impl Strategy<Value = Damage> {
     prop_oneof![
         3 => (0..2_u64, any::<Choice>(), prop::collection::vec(any::<u8>(), 1..600))
-            .prop_map(|(slot, at, bytes)| Harm::Garbled { slot, at, bytes }),
-        1 => (0..2_u64, any::<Choice>()).prop_map(|(slot, which)| Harm::Stale { slot, which }),
+            .prop_map(|(slot, at, bytes)| Damage::Garbled { slot, at, bytes }),
+        1 => (0..2_u64, any::<Choice>()).prop_map(|(slot, which)| Damage::Stale { slot, which }),
     ]
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let harm = || prop::option::of(harm());
+    let damage = || prop::option::of(damage());
     prop_oneof![
         change().prop_map(Step::Change),
-        (change(), any::<Choice>(), any::<Choice>(), harm()).prop_map(|(change, cut, image, harm)| Step::Torn {
+        (change(), any::<Choice>(), any::<Choice>(), damage()).prop_map(|(change, cut, image, damage)| Step::Torn {
             change,
             cut,
             image,
-            harm
+            damage
         }),
-        (any::<bool>(), any::<Choice>(), harm()).prop_map(|(power, image, harm)| Step::Again { power, image, harm }),
+        (any::<bool>(), any::<Choice>(), damage()).prop_map(|(power, image, damage)| Step::Restart {
+            power,
+            image,
+            damage
+        }),
     ]
 }
 
@@ -96,27 +100,27 @@ fn apply(change: &Change, record: &mut FenceRecord) {
         Change::Term(more) => {
             record.hard_state = HardState { current_term: Term(current_term.0 + more), voted_for: None }
         }
-        Change::Vote(for_whom) => record.hard_state.voted_for = voted_for.or(Some(NodeId(*for_whom))),
+        Change::Vote(candidate) => record.hard_state.voted_for = voted_for.or(Some(NodeId(*candidate))),
         Change::Incarnation => record.epoch = record.epoch.next(),
         Change::Clean => record.clean = !record.clean,
-        Change::Quarantine(why) => record.quarantine.clone_from(why),
+        Change::Quarantine(reason) => record.quarantine.clone_from(reason),
     }
 }
 
 fn page(files: &RecordedFiles, slot: u64) -> Vec<u8> {
     let mut page = vec![0; SLOT as usize];
-    files.open(path()).expect("there").read_at(slot * SLOT, &mut page).expect("read");
+    files.open(path()).unwrap().read_at(slot * SLOT, &mut page).unwrap();
     page
 }
 
 fn overwrite(files: &RecordedFiles, offset: u64, bytes: &[u8]) {
-    let handle = files.open(path()).expect("there");
-    handle.write_at(offset, bytes).expect("written");
-    handle.sync().expect("synced");
+    let handle = files.open(path()).unwrap();
+    handle.write_at(offset, bytes).unwrap();
+    handle.sync().unwrap();
 }
 
-impl Harm {
-    fn befalls(&self, files: &RecordedFiles, pages: &[Vec<u8>]) {
+impl Damage {
+    fn apply(&self, files: &RecordedFiles, pages: &[Vec<u8>]) {
         match self {
             Self::Garbled { slot, at, bytes } => {
                 let at = at.index(SLOT as usize - bytes.len()) as u64;
@@ -127,83 +131,83 @@ impl Harm {
     }
 }
 
-/// A new incarnation; what it finds is one of `may`.
-fn opens(files: &RecordedFiles, may: &[&FenceRecord]) -> Fence {
+/// Reopens the fence and asserts that its record is one of `allowed`.
+fn reopen(files: &RecordedFiles, allowed: &[&FenceRecord]) -> Fence {
     let seen = peek(files, path());
-    let mut fence = Fence::open(files, path(), &identity()).expect("one slot is whole");
-    assert_eq!(seen.as_ref(), Some(fence.record()), "looking from outside shows the same");
-    assert!(may.contains(&fence.record()), "{:?} instead of one of {may:?}", fence.record());
+    let mut fence = Fence::open(files, path(), &identity()).expect("one slot should be intact");
+    assert_eq!(seen.as_ref(), Some(fence.record()), "`peek` should return the same record");
+    assert!(allowed.contains(&fence.record()), "{:?} instead of one of {allowed:?}", fence.record());
     let found = fence.record().clone();
-    fence.settle().expect("repaired");
+    fence.settle().unwrap();
     assert_eq!(fence.record(), &found);
-    assert_eq!(page(files, 0), page(files, 1), "both slots hold it from now on");
+    assert_eq!(page(files, 0), page(files, 1), "both slots should hold the record");
     fence
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// The newest whole slot wins; never an older one where a newer had been promised.
+    /// The newest intact slot wins, and an acknowledged record is never replaced by an older one.
     #[test]
-    fn what_a_fence_promised_outlives_crashes_and_one_bad_slot(steps in prop::collection::vec(step(), 1..14)) {
+    fn fence_survives_crashes_and_one_bad_slot(steps in prop::collection::vec(step(), 1..14)) {
         mutants::activate_from_env();
         let mut files = RecordedFiles::default();
-        let mut fence = Fence::create(&files, path(), &identity(), 77).expect("made");
+        let mut fence = Fence::create(&files, path(), &identity(), 77).unwrap();
         let mut pages = vec![page(&files, 0)];
         for step in steps {
             let before = fence.record().clone();
             match step {
                 Step::Change(change) => {
-                    fence.change(|record| apply(&change, record)).expect("changed");
-                    fence.settle().expect("written twice");
+                    fence.change(|record| apply(&change, record)).unwrap();
+                    fence.settle().unwrap();
                     pages.extend([page(&files, 0), page(&files, 1)]);
                 }
-                Step::Torn { change, cut, image, harm } => {
+                Step::Torn { change, cut, image, damage } => {
                     let start = files.steps();
-                    fence.change(|record| apply(&change, record)).expect("changed");
+                    fence.change(|record| apply(&change, record)).unwrap();
                     let after = fence.record().clone();
-                    let promised = files.steps();
-                    fence.settle().expect("written twice");
+                    let acknowledged = files.steps();
+                    fence.settle().unwrap();
                     let cut = start + cut.index(files.steps() - start + 1);
                     let done = cut == files.steps();
                     files = image.get(&files.crashes(cut)).clone();
-                    if let Some(harm) = &harm {
-                        harm.befalls(&files, &pages);
+                    if let Some(damage) = &damage {
+                        damage.apply(&files, &pages);
                     }
-                    let may: &[&FenceRecord] = match (done, cut == start) {
+                    let allowed: &[&FenceRecord] = match (done, cut == start) {
                         (true, _) => &[&after],
-                        // One copy is durable, which is enough for a promise, as long as nothing befalls that one.
-                        (false, _) if cut >= promised && harm.is_none() => &[&after],
+                        // One durable copy is enough for an acknowledgment, unless it gets damaged.
+                        (false, _) if cut >= acknowledged && damage.is_none() => &[&after],
                         (false, true) => &[&before],
                         (false, false) => &[&before, &after],
                     };
-                    // A torn slot and a harmed one may be both there are.
+                    // One slot may be torn and the other damaged, leaving none readable.
                     let both_bad = peek(&files, path()).is_none();
                     if both_bad {
                         let lost = Fence::open(&files, path(), &identity());
                         prop_assert!(matches!(lost, Err(StorageError::Amnesia { .. })), "{lost:?}");
-                        prop_assert!(harm.is_some() && !done && cut != start);
+                        prop_assert!(damage.is_some() && !done && cut != start);
                         return Ok(());
                     }
-                    // Nor is an older page beside a torn one told from what it was.
-                    if matches!(harm, Some(Harm::Stale { .. })) && may.len() > 1 {
+                    // A stale page next to a torn one can't be detected, so skip that case.
+                    if matches!(damage, Some(Damage::Stale { .. })) && allowed.len() > 1 {
                         return Ok(());
                     }
-                    fence = opens(&files, may);
+                    fence = reopen(&files, allowed);
                 }
-                Step::Again { power, image, harm } => {
+                Step::Restart { power, image, damage } => {
                     let steps = files.steps();
-                    files = if power { image.get(&files.crashes(steps)).clone() } else { files.death(steps) };
-                    if let Some(harm) = &harm {
-                        harm.befalls(&files, &pages);
+                    files = if power { image.get(&files.crashes(steps)).clone() } else { files.process_crash(steps) };
+                    if let Some(damage) = &damage {
+                        damage.apply(&files, &pages);
                     }
-                    fence = opens(&files, &[&before]);
+                    fence = reopen(&files, &[&before]);
                 }
             }
         }
     }
 
-    /// With both slots garbled the vote is lost, and that is what it says.
+    /// If both slots are corrupt, opening the fence reports that the vote is lost.
     #[test]
     fn two_bad_slots_are_amnesia(
         at in prop::array::uniform2(any::<Choice>()),
@@ -211,7 +215,7 @@ proptest! {
     ) {
         mutants::activate_from_env();
         let files = RecordedFiles::default();
-        Fence::create(&files, path(), &identity(), 77).expect("made");
+        Fence::create(&files, path(), &identity(), 77).unwrap();
         for (slot, (at, bytes)) in at.iter().zip(&bytes).enumerate() {
             let mut page = page(&files, slot as u64);
             let at = at.index(SLOT as usize - bytes.len());

@@ -1,4 +1,4 @@
-//! Damage to a node's log and snapshots, and what comes back.
+//! Tests of how the on-disk store recovers from corrupt logs and snapshots.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,22 +12,22 @@ use crate::support::folders::{
     load_all, made, open, overwrite, recover, root_folder, tree,
 };
 
-// Log.
+// Tests of log corruption.
 
 #[test]
-fn a_cut_journal_is_quarantine() {
+fn truncated_journal_quarantines() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let bytes = journal_bytes(&dir);
-    // Before the ninth group: eight of two entries are left.
+    // Truncate within the ninth batch, which leaves eight batches of two entries.
     let cut = find(&bytes, &log.entries[16].command);
-    fs::write(journal(&dir), &bytes[..cut]).expect("written");
+    fs::write(journal(&dir), &bytes[..cut]).unwrap();
     assert_quarantined_then_healed(&dir, &log, 16, "it was promised up to 20@3");
     assert!(dir.join("db.broken-1").is_dir());
 }
 
 #[test]
-fn a_zeroed_sector_in_the_synced_journal_is_quarantine() {
+fn zeroed_journal_sector_quarantines() {
     for (cut, kept) in [(8, 8), (9, 8), (0, 0), (19, 18)] {
         let root = root_folder();
         let (dir, log) = lived(root.path());
@@ -38,20 +38,20 @@ fn a_zeroed_sector_in_the_synced_journal_is_quarantine() {
 }
 
 #[test]
-fn a_flipped_bit_in_the_synced_journal_keeps_the_database_from_opening_and_is_quarantine() {
+fn flipped_journal_bit_quarantines() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let bytes = journal_bytes(&dir);
     let at = find(&bytes, &log.entries[11].command) + 300;
     overwrite(&journal(&dir), at as u64, &[bytes[at] ^ 4]);
     assert_quarantined_then_healed(&dir, &log, 10, "promised up to 20@3");
-    assert!(dir.join("db.broken-1").join("journal.aside").is_file(), "the evidence is kept");
+    assert!(dir.join("db.broken-1").join("journal.aside").is_file(), "the original journal should be kept");
 }
 
-/// A batch that was being written when the power went: its frame is there, its content is not all there. The database
-/// refuses to open; nothing that was acknowledged is in it.
+/// A power failure leaves the last batch with a valid frame but incomplete content, so fjall
+/// refuses to open the database. The batch was never acknowledged, so nothing is lost.
 #[test]
-fn a_torn_unsynced_tail_costs_nothing() {
+fn torn_unsynced_tail_loses_nothing() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let mut store = open(&dir);
@@ -69,7 +69,7 @@ fn a_torn_unsynced_tail_costs_nothing() {
         copy(&crashed, &copied);
         let mut after = bytes.clone();
         after[used + torn.start..used + torn.end].fill(0);
-        fs::write(journal(&copied), &after).expect("written");
+        fs::write(journal(&copied), &after).unwrap();
         let loaded = load_all(&copied);
         log.assert_is(&loaded.recovered);
         assert!(loaded.notes.iter().any(|note| note.contains("did not close")), "{:?}", loaded.notes);
@@ -78,23 +78,23 @@ fn a_torn_unsynced_tail_costs_nothing() {
         assert!(!copied.join("salvage.tmp").exists());
         assert_takes_a_thousand_writes(&copied, log.clone());
     }
-    // A byte inside a value: this one the database never opens by itself.
+    // Flip a bit inside a value. fjall can never open this journal without truncation.
     let copied = root.path().join("flip");
     copy(&crashed, &copied);
     let mut after = bytes.clone();
     let at = find(&bytes, &next.entries[40].command) + 100;
     after[at] ^= 1;
-    fs::write(journal(&copied), &after).expect("written");
+    fs::write(journal(&copied), &after).unwrap();
     let loaded = load_all(&copied);
     log.assert_is(&loaded.recovered);
     torn_opened += usize::from(loaded.notes.iter().any(|note| note.contains("were cut off")));
-    assert!(torn_opened > 0, "the database opened all of them by itself: this test shows nothing");
+    assert!(torn_opened > 0, "no case needed salvaging, so the test is ineffective");
     assert_takes_a_thousand_writes(&copied, log);
 }
 
-/// A power cut at any byte of the tail that was written after the last acknowledgement.
+/// Simulates power failures at various offsets of the journal's unacknowledged tail.
 #[test]
-fn a_tail_cut_anywhere_leaves_what_was_acknowledged() {
+fn truncated_tail_keeps_acknowledged_entries() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let mut store = open(&dir);
@@ -107,37 +107,37 @@ fn a_tail_cut_anywhere_leaves_what_was_acknowledged() {
     for cut in (used..=bytes.len()).step_by(23).chain([bytes.len()]) {
         let copied = root.path().join(format!("cut-{cut}"));
         copy(&crashed, &copied);
-        fs::write(journal(&copied), &bytes[..cut]).expect("written");
+        fs::write(journal(&copied), &bytes[..cut]).unwrap();
         let recovered = recover(&copied);
         if cut < bytes.len() { log.assert_is(&recovered) } else { next.assert_is(&recovered) }
     }
 }
 
 #[test]
-fn a_missing_keyspace_is_quarantine() {
+fn missing_keyspace_quarantines() {
     for keyspace in ["1", "2"] {
         let root = root_folder();
         let (dir, log) = lived(root.path());
-        fs::remove_dir_all(dir.join("db/keyspaces").join(keyspace)).expect("removed");
+        fs::remove_dir_all(dir.join("db/keyspaces").join(keyspace)).unwrap();
         assert_quarantined_then_healed(&dir, &log, 0, "is missing");
     }
 }
 
 #[test]
-fn a_missing_or_emptied_database_is_quarantine() {
+fn missing_or_empty_database_quarantines() {
     for emptied in [false, true] {
         let root = root_folder();
         let (dir, log) = lived(root.path());
-        fs::remove_dir_all(dir.join("db")).expect("removed");
+        fs::remove_dir_all(dir.join("db")).unwrap();
         if emptied {
-            fs::create_dir(dir.join("db")).expect("made");
+            fs::create_dir(dir.join("db")).unwrap();
         }
         assert_quarantined_then_healed(&dir, &log, 0, "the");
     }
 }
 
 #[test]
-fn any_missing_file_of_the_database_is_noticed() {
+fn missing_database_file_is_detected() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let files: Vec<_> = tree(&dir.join("db")).into_iter().filter(|(path, _)| path.is_file()).collect();
@@ -145,8 +145,8 @@ fn any_missing_file_of_the_database_is_noticed() {
     for (number, (path, _)) in files.iter().enumerate() {
         let copied = root.path().join(format!("copy-{number}"));
         copy(&dir, &copied);
-        let gone = path.strip_prefix(&dir).expect("below");
-        fs::remove_file(copied.join(gone)).expect("removed");
+        let gone = path.strip_prefix(&dir).unwrap();
+        fs::remove_file(copied.join(gone)).unwrap();
         let recovered = recover(&copied);
         if recovered.quarantine.is_none() {
             log.assert_is(&recovered);
@@ -155,40 +155,41 @@ fn any_missing_file_of_the_database_is_noticed() {
     }
 }
 
-/// Two incarnations of one folder that went apart, and the log of the one beside the mark of the other: every entry
-/// verifies, the log is long enough, and yet it is not what was promised.
+/// Combines the log and the mark of two diverged copies of a directory. Every entry verifies and
+/// the log is long enough, but it isn't the log that was acknowledged.
 #[test]
-fn another_history_than_the_promised_is_quarantine() {
+fn diverged_log_quarantines() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let other = root.path().join("other");
     copy(&dir, &other);
-    let (mut mine, mut theirs) = (log.clone(), log);
+    let mut mine = log.clone();
+    let mut theirs = log;
     put(&mut open(&dir), &[mine.append(4, 2, 10)]);
     put(&mut open(&other), &[theirs.append(5, 9, 10)]);
-    fs::remove_dir_all(dir.join("db")).expect("removed");
+    fs::remove_dir_all(dir.join("db")).unwrap();
     copy(&other.join("db"), &dir.join("db"));
     let recovered = recover(&dir);
     assert_eq!(recovered.quarantine.as_deref(), Some("the log differs from what was promised at 22@4"));
 }
 
 #[test]
-fn an_unreadable_mark_is_quarantine() {
+fn unreadable_mark_quarantines() {
     for missing in [false, true] {
         let root = root_folder();
         let (dir, log) = lived(root.path());
         if missing {
-            fs::remove_file(dir.join("mark")).expect("removed");
+            fs::remove_file(dir.join("mark")).unwrap();
         } else {
-            fs::write(dir.join("mark"), vec![1; 8192]).expect("written");
+            fs::write(dir.join("mark"), vec![1; 8192]).unwrap();
         }
         assert_quarantined_then_healed(&dir, &log, 20, "the mark is unreadable");
     }
 }
 
-/// Bytes that were written and synced, anywhere in the journal: healed, quarantined or harmless, never silent.
+/// A bit flip anywhere in the synced journal must be harmless, repaired or quarantined.
 #[test]
-fn no_rot_in_the_synced_journal_is_silent() {
+fn journal_corruption_is_never_silent() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let bytes = journal_bytes(&dir);
@@ -197,13 +198,13 @@ fn no_rot_in_the_synced_journal_is_silent() {
     for number in 0..count {
         let copied = root.path().join(format!("rot-{number}"));
         copy(&dir, &copied);
-        let mut rotten = bytes.clone();
+        let mut corrupt = bytes.clone();
         let at = number * bytes.len() / count;
-        rotten[at] ^= 1 << (number % 8);
-        fs::write(journal(&copied), &rotten).expect("written");
+        corrupt[at] ^= 1 << (number % 8);
+        fs::write(journal(&copied), &corrupt).unwrap();
         let recovered = recover(&copied);
         assert_eq!(recovered.hard_state, log.hard_state);
-        assert!(log.entries.starts_with(&recovered.entries), "byte {at}: what is left is not what was written");
+        assert!(log.entries.starts_with(&recovered.entries), "byte {at}: the recovered log is not a prefix");
         if recovered.quarantine.is_some() {
             quarantined += 1;
         } else {
@@ -213,9 +214,9 @@ fn no_rot_in_the_synced_journal_is_silent() {
     assert!(quarantined > count / 2, "{quarantined} of {count}");
 }
 
-// Snapshots.
+// Tests of snapshots and compaction.
 
-/// A folder with a snapshot at 15 and a log from 11 on (`compact_to` 10) or from 1 on (0).
+/// Creates a node directory with a snapshot at index 15 and a log compacted up to `compact_to`.
 fn with_snapshot(root: &Path, compact_to: u64) -> (PathBuf, Log) {
     let (dir, mut log) = lived(root);
     let mut store = open(&dir);
@@ -230,31 +231,33 @@ fn body(dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn a_rotten_snapshot_is_not_loaded() {
+fn corrupt_snapshot_is_not_loaded() {
     for missing in [false, true] {
         let root = root_folder();
         let (dir, log) = with_snapshot(root.path(), 10);
         if missing {
-            fs::remove_file(body(&dir)).expect("removed");
+            fs::remove_file(body(&dir)).unwrap();
         } else {
             overwrite(&body(&dir), 5, b"?");
         }
         let loaded = load_all(&dir);
         let recovered = loaded.recovered;
-        assert!(recovered.quarantine.expect("in quarantine").contains("there is no snapshot before it"));
+        assert!(
+            recovered.quarantine.expect("the store should be quarantined").contains("there is no snapshot before it")
+        );
         assert_eq!((recovered.snapshot, recovered.base, recovered.entries), (None, Base::default(), Vec::new()));
         assert_eq!(recovered.hard_state, log.hard_state);
         assert!(loaded.notes.iter().any(|note| note.contains("snapshot 15@3")), "{:?}", loaded.notes);
-        assert_eq!(body(&dir).with_extension("snap.broken").exists(), !missing, "the file is kept for a look");
+        assert_eq!(body(&dir).with_extension("snap.broken").exists(), !missing, "a corrupt body should be kept");
 
-        // The leader sends its own.
+        // The node recovers by installing a snapshot from the leader.
         let mut theirs = lived(&made(root.path().join("theirs"))).1;
         theirs.append(3, 5, 10);
         let meta = theirs.meta(22, b"sent");
         let mut healed = Log { hard_state: log.hard_state, ..Log::default() };
         let mut store = open(&dir);
         put(&mut store, &[healed.install(&meta, b"sent"), healed.append(3, 1, 10)]);
-        store.end_quarantine().expect("ended");
+        store.end_quarantine().unwrap();
         drop(store);
         let mut store = open(&dir);
         healed.assert_is(&load(&mut store));
@@ -263,7 +266,7 @@ fn a_rotten_snapshot_is_not_loaded() {
 }
 
 #[test]
-fn a_rotten_snapshot_costs_nothing_while_the_whole_log_is_there() {
+fn corrupt_snapshot_is_harmless_with_full_log() {
     let root = root_folder();
     let (dir, mut log) = with_snapshot(root.path(), 0);
     overwrite(&body(&dir), 5, b"?");
@@ -277,42 +280,42 @@ fn a_rotten_snapshot_costs_nothing_while_the_whole_log_is_there() {
 }
 
 #[test]
-fn a_journal_cut_before_the_pointer_knows_nothing_of_the_snapshot() {
+fn truncated_journal_loses_snapshot_pointer() {
     let root = root_folder();
     let (dir, log) = with_snapshot(root.path(), 10);
     let bytes = journal_bytes(&dir);
-    fs::write(journal(&dir), &bytes[..find(&bytes, &log.entry(19).command)]).expect("written");
+    fs::write(journal(&dir), &bytes[..find(&bytes, &log.entry(19).command)]).unwrap();
     let recovered = recover(&dir);
-    assert!(recovered.quarantine.expect("in quarantine").contains("promised up to 20@3"));
+    assert!(recovered.quarantine.expect("the store should be quarantined").contains("promised up to 20@3"));
     assert_eq!((recovered.snapshot, recovered.base), (None, Base::default()));
     assert_eq!(recovered.entries.len(), 18);
     assert_eq!(recovered.entries[10..], log.entries[..8]);
 }
 
 #[test]
-fn a_snapshot_that_is_not_what_was_announced_is_refused() {
+fn mismatched_snapshot_body_is_rejected() {
     let root = root_folder();
     let (dir, log) = lived(root.path());
     let mut theirs = log.clone();
     theirs.append(3, 20, 10);
     let meta = theirs.meta(30, b"announced");
     let mut store = open(&dir);
-    let error = store.persist(&[log.clone().install(&meta, b"delivered")]).expect_err("refused");
+    let error = store.persist(&[log.clone().install(&meta, b"delivered")]).unwrap_err();
     assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
     drop(store);
     log.assert_is(&recover(&dir));
-    assert_eq!(fs::read_dir(dir.join("snap")).expect("listed").count(), 0, "no body is left behind");
+    assert_eq!(fs::read_dir(dir.join("snap")).unwrap().count(), 0, "no body is left behind");
 }
 
 #[test]
-fn compaction_frees_the_disk_and_keeps_the_rest_of_the_log() {
+fn compaction_frees_space_and_keeps_tail() {
     let root = root_folder();
     let dir = root.path().join("node-1");
     let mut log = Log::default();
     let mut store = open(&dir);
     let tables = || {
-        let folders = fs::read_dir(dir.join("db/keyspaces")).expect("there are keyspaces").flatten();
-        let files = folders.flat_map(|keyspace| fs::read_dir(keyspace.path().join("tables"))).flatten().flatten();
+        let keyspaces = fs::read_dir(dir.join("db/keyspaces")).unwrap().flatten();
+        let files = keyspaces.flat_map(|keyspace| fs::read_dir(keyspace.path().join("tables"))).flatten().flatten();
         files.flat_map(|file| file.metadata()).map(|file| file.len()).sum::<u64>()
     };
     // Each round writes 1 MiB. Tables are written and removed in the background.
@@ -335,7 +338,7 @@ fn compaction_frees_the_disk_and_keeps_the_rest_of_the_log() {
 }
 
 #[test]
-fn compacted_entries_do_not_come_back() {
+fn compacted_entries_stay_removed() {
     let root = root_folder();
     let dir = root.path().join("node-1");
     let mut log = Log::default();
@@ -354,10 +357,10 @@ fn compacted_entries_do_not_come_back() {
     log.assert_is(&recover(&dir));
 }
 
-// Incarnations.
+// Tests of restarts.
 
 #[test]
-fn a_copy_of_a_folder_in_use_has_all_that_was_acknowledged() {
+fn live_copy_has_all_acknowledged_writes() {
     let root = root_folder();
     let (dir, mut log) = lived(root.path());
     let mut store = open(&dir);
@@ -378,24 +381,23 @@ fn a_copy_of_a_folder_in_use_has_all_that_was_acknowledged() {
 }
 
 #[test]
-fn incarnations_leave_nothing_behind() {
+fn restarts_leave_no_extra_files() {
     let root = root_folder();
     let (dir, _) = lived(root.path());
     for _ in 0..5 {
         let recovered = recover(&dir);
         assert_eq!(recovered.entries.last().map(|entry: &Entry| entry.index), Some(Index(20)));
     }
-    let mut names: Vec<_> =
-        fs::read_dir(&dir).expect("listed").map(|entry| entry.expect("listed").file_name()).collect();
+    let mut names: Vec<_> = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     names.sort();
     assert_eq!(names, ["commit", "db", "fence", "lock", "mark", "snap"]);
 }
 
 #[test]
-fn a_quarantine_that_a_leader_orders_survives_a_restart_and_trusts_no_mark() {
+fn leader_imposed_quarantine_survives_restart() {
     let root = root_folder();
     let (dir, _) = lived(root.path());
-    open(&dir).begin_quarantine("the leader says so").expect("it is written");
+    open(&dir).begin_quarantine("the leader says so").unwrap();
     for _ in 0..2 {
         let recovered = recover(&dir);
         assert_eq!((recovered.quarantine.as_deref(), recovered.promised), (Some("the leader says so"), None));

@@ -1,4 +1,4 @@
-//! The space of large files is freed in steps, and only when they have no name any more.
+//! Tests that large files are freed gradually, and only after their last link is removed.
 
 use std::fs::{self, File};
 
@@ -9,13 +9,14 @@ use crate::storage::contract::model::{Log, put, read_body, write_body};
 use crate::support::folders::{open, root_folder};
 use crate::support::wait::until;
 
-/// More than is freed in one step.
+/// A file size that takes more than one step to free.
 const LARGE_BYTES: usize = 5 << 20;
 
 #[test]
-fn a_file_is_freed_only_when_its_last_name_is_gone() {
+fn file_is_freed_after_last_unlink() {
     let root = root_folder();
-    let (path, link) = (root.path().join("file"), root.path().join("link"));
+    let path = root.path().join("file");
+    let link = root.path().join("link");
     let file = OsFiles.create(&path).unwrap();
     file.write_at(LARGE_BYTES as u64, b"x").unwrap();
     fs::hard_link(&path, &link).unwrap();
@@ -29,13 +30,15 @@ fn a_file_is_freed_only_when_its_last_name_is_gone() {
 }
 
 #[test]
-fn a_large_snapshot_that_was_sent_is_freed_when_it_is_replaced() {
+fn replaced_large_snapshot_is_freed() {
     let root = root_folder();
     let dir = root.path().join("node-1");
-    let (mut store, mut log) = (open(&dir), Log::default());
+    let mut store = open(&dir);
+    let mut log = Log::default();
     let body: &'static [u8] = vec![7; LARGE_BYTES].leak();
     put(&mut store, &[log.append(1, 2, 10)]);
-    let (old, new) = (log.meta(1, body), log.meta(2, body));
+    let old = log.meta(1, body);
+    let new = log.meta(2, body);
     write_body(&store, old.last, body);
     put(&mut store, &[log.take(&old, 1)]);
     store.snapshots().read(&old, 0, 1).unwrap();
@@ -44,7 +47,7 @@ fn a_large_snapshot_that_was_sent_is_freed_when_it_is_replaced() {
 
     write_body(&store, new.last, body);
     put(&mut store, &[log.take(&new, 2)]);
-    assert!(store.snapshots().read(&old, 0, 1).is_err(), "it is not kept open");
-    until("its space is freed", || (file.metadata().unwrap().len() == 0).then_some(()));
+    assert!(store.snapshots().read(&old, 0, 1).is_err(), "the old snapshot should not be kept open");
+    until("the old snapshot is freed", || (file.metadata().unwrap().len() == 0).then_some(()));
     assert_eq!(read_body(&store, &new).len(), LARGE_BYTES);
 }

@@ -1,4 +1,4 @@
-//! The operating system's files behind a gate that sees every change and may refuse it.
+//! A wrapper around the real file system that lets a test observe or fail every modification.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use crate::storage::files::{FileHandle, Files, OsFiles};
 
-/// Refuses by an error; a write that it refuses with `WriteZero` is torn.
+/// A hook that runs before each modification, and fails it by returning an error. Failing a write
+/// with `WriteZero` tears the write.
 type Gate = Arc<dyn Fn(&Path) -> io::Result<()> + Send + Sync>;
 
 #[derive(Clone)]

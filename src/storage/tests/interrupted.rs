@@ -1,6 +1,6 @@
-//! A store that stops in the middle: after every single operation on its own files, of an opening and of every kind of
-//! write. What comes back is what was acknowledged, or that and the write that was on its way; never a quarantine,
-//! which would mean that the order of a write is wrong.
+//! Interrupts the on-disk store after each file operation, while opening and during every kind of
+//! write. Recovery must yield the acknowledged writes, plus at most the write in progress. A
+//! quarantine would mean that the store writes in the wrong order.
 
 use std::fs;
 use std::io;
@@ -16,11 +16,11 @@ use crate::storage::contract::model::{Log, identity, put};
 use crate::storage::tests::gated_files::GatedFiles;
 use crate::support::folders::{copy, find_in, journal_bytes, options, recover, root_folder};
 
-/// How many changes are allowed; then the power is gone.
+/// The number of file operations that succeed before a simulated power failure.
 #[derive(Clone, Debug)]
 struct Budget {
     left: Arc<AtomicI64>,
-    /// Whether the write at which it ends is torn, or not there at all.
+    /// Whether the failing write is torn rather than lost entirely.
     torn: bool,
 }
 
@@ -48,7 +48,8 @@ fn open_with(dir: &Path, budget: &Budget) -> Result<FjallStorage, StorageError> 
     FjallStorage::open(dir, &identity(), FjallOptions { files: Arc::new(budget.files()), ..options() })
 }
 
-/// All kinds of writes; each with the log before and after it. Bodies that the node writes itself come with theirs.
+/// Returns one write of each kind, with its locally written snapshot body, if any, and the
+/// resulting log.
 fn script() -> Vec<(Option<Vec<u8>>, Persist, Log)> {
     let mut log = Log::default();
     let mut steps = Vec::new();
@@ -80,7 +81,8 @@ fn script() -> Vec<(Option<Vec<u8>>, Persist, Log)> {
     steps
 }
 
-/// Runs the script until it is over or the budget is; gives what was acknowledged and what was on its way.
+/// Runs the script until it ends or the budget runs out. Returns the acknowledged log, and the log
+/// including the write in progress.
 fn run(dir: &Path, budget: &Budget) -> (Log, Log) {
     let mut acknowledged = Log::default();
     let Ok(mut store) = open_with(dir, budget) else { return (acknowledged.clone(), acknowledged) };
@@ -99,19 +101,19 @@ fn run(dir: &Path, budget: &Budget) -> (Log, Log) {
     (acknowledged.clone(), acknowledged)
 }
 
-fn is(log: &Log, recovered: &Recovered) -> bool {
+fn log_matches(log: &Log, recovered: &Recovered) -> bool {
     recovered.base == log.base && recovered.entries == log.entries && recovered.snapshot == log.snapshot
 }
 
-/// A folder in which nothing was written yet.
+/// Creates an initialized node directory with an empty log.
 fn fresh(root: &Path) -> PathBuf {
     let dir = root.join("fresh");
-    drop(open_with(&dir, &Budget::unlimited()).expect("opened"));
+    drop(open_with(&dir, &Budget::unlimited()).unwrap());
     dir
 }
 
 #[test]
-fn whatever_operation_of_a_beginning_is_the_last_the_next_one_begins_anew() {
+fn interrupted_creation_starts_over() {
     let root = root_folder();
     for changes in 0.. {
         let dir = root.path().join(format!("node-{changes}"));
@@ -126,7 +128,7 @@ fn whatever_operation_of_a_beginning_is_the_last_the_next_one_begins_anew() {
 }
 
 #[test]
-fn whatever_operation_of_a_write_is_the_last_the_log_is_whole() {
+fn interrupted_write_leaves_log_intact() {
     let root = root_folder();
     let fresh = fresh(root.path());
     for torn in [false, true] {
@@ -134,71 +136,71 @@ fn whatever_operation_of_a_write_is_the_last_the_log_is_whole() {
             let dir = root.path().join(format!("node-{torn}-{changes}"));
             copy(&fresh, &dir);
             let budget = Budget::new(changes, torn);
-            let (acknowledged, coming) = run(&dir, &budget);
+            let (acknowledged, pending) = run(&dir, &budget);
             let recovered = recover(&dir);
             assert_eq!(recovered.quarantine, None, "after {changes} changes");
             assert!(
-                is(&acknowledged, &recovered) || is(&coming, &recovered),
-                "after {changes} changes: {recovered:?} is neither {acknowledged:?} nor {coming:?}"
+                log_matches(&acknowledged, &recovered) || log_matches(&pending, &recovered),
+                "after {changes} changes: {recovered:?} is neither {acknowledged:?} nor {pending:?}"
             );
-            assert!([acknowledged.hard_state, coming.hard_state].contains(&recovered.hard_state), "{changes} changes");
+            assert!([acknowledged.hard_state, pending.hard_state].contains(&recovered.hard_state), "{changes} changes");
             if !budget.is_spent() {
-                assert!(is(&coming, &recovered));
+                assert!(log_matches(&pending, &recovered));
                 assert!(changes > 50, "{changes}");
                 break;
             }
-            fs::remove_dir_all(&dir).expect("removed");
+            fs::remove_dir_all(&dir).unwrap();
         }
     }
 }
 
-/// The same for the opening of a folder that has lived, and of one whose database is lost.
+/// Interrupts the opening of a populated directory, and of one whose database is lost.
 #[test]
-fn whatever_operation_of_an_opening_is_the_last_the_next_one_finds_the_same() {
+fn interrupted_open_recovers_same_state() {
     let root = root_folder();
-    let lived = fresh(root.path());
-    let (log, _) = run(&lived, &Budget::unlimited());
+    let template = fresh(root.path());
+    let (log, _) = run(&template, &Budget::unlimited());
     for lost in [false, true] {
         for changes in 0.. {
             let dir = root.path().join(format!("node-{lost}-{changes}"));
-            copy(&lived, &dir);
+            copy(&template, &dir);
             if lost {
-                fs::remove_dir_all(dir.join("db")).expect("removed");
+                fs::remove_dir_all(dir.join("db")).unwrap();
             }
             let budget = Budget::new(changes, changes % 2 == 0);
             let opened = open_with(&dir, &budget).is_ok();
             let recovered = recover(&dir);
             assert_eq!(recovered.quarantine.is_some(), lost, "after {changes} changes");
             assert_eq!(recovered.hard_state, log.hard_state);
-            assert!(lost || is(&log, &recovered), "after {changes} changes");
+            assert!(lost || log_matches(&log, &recovered), "after {changes} changes");
             if opened && !budget.is_spent() {
                 break;
             }
-            fs::remove_dir_all(&dir).expect("removed");
+            fs::remove_dir_all(&dir).unwrap();
         }
     }
 }
 
-/// The end of a quarantine is a promise too: half of it is none of it, or all.
+/// An interrupted `end_quarantine` must either take full effect or none.
 #[test]
-fn a_quarantine_ends_whole_or_not_at_all() {
+fn ending_quarantine_is_atomic() {
     let root = root_folder();
-    let lived = fresh(root.path());
-    put(&mut open_with(&lived, &Budget::unlimited()).expect("opened"), &[Log::default().append(1, 5, 10)]);
+    let template = fresh(root.path());
+    put(&mut open_with(&template, &Budget::unlimited()).unwrap(), &[Log::default().append(1, 5, 10)]);
     for changes in 0.. {
         let dir = root.path().join(format!("node-{changes}"));
-        copy(&lived, &dir);
-        fs::remove_dir_all(dir.join("db")).expect("removed");
+        copy(&template, &dir);
+        fs::remove_dir_all(dir.join("db")).unwrap();
         let budget = Budget::unlimited();
-        let mut store = open_with(&dir, &budget).expect("opened");
-        // A leader may have brought back less than there was: what was not committed is gone for good.
+        let mut store = open_with(&dir, &budget).unwrap();
+        // The leader may restore a shorter log, since uncommitted entries are never restored.
         let mut log = Log::default();
         put(&mut store, &[log.append(2, 3, 10)]);
         budget.left.store(changes, Ordering::Relaxed);
         let ended = store.end_quarantine().is_ok();
         drop(store);
         let recovered = recover(&dir);
-        assert!(is(&log, &recovered));
+        assert!(log_matches(&log, &recovered));
         match recovered.quarantine {
             None => {}
             Some(why) => assert_eq!(why, "the log's database is missing", "after {changes} changes"),
@@ -211,22 +213,24 @@ fn a_quarantine_ends_whole_or_not_at_all() {
     }
 }
 
-/// The order of a write, seen from the files beside the database: fence and body before the batch, the mark after it.
+/// The fence and snapshot body must be written before the database batch, and the mark after it.
 #[test]
-fn the_fence_is_written_before_the_log_and_the_mark_after_it() {
+fn write_order_is_fence_log_mark() {
     let root = root_folder();
     let dir = root.path().join("node-1");
     let expected: Arc<Mutex<Option<Vec<u8>>>> = Arc::default();
     let seen: Arc<Mutex<Vec<&str>>> = Arc::default();
     let files = {
-        let (dir, expected, seen) = (dir.clone(), Arc::clone(&expected), Arc::clone(&seen));
+        let dir = dir.clone();
+        let expected = Arc::clone(&expected);
+        let seen = Arc::clone(&seen);
         GatedFiles::new(move |path| {
-            let Some(needle) = expected.lock().expect("not poisoned").clone() else { return Ok(()) };
+            let Some(needle) = expected.lock().unwrap().clone() else { return Ok(()) };
             let is_in_log = find_in(&journal_bytes(&dir), &needle).is_some();
-            let mut seen = seen.lock().expect("not poisoned");
-            let fits = match path.strip_prefix(&dir).ok().and_then(|path| path.iter().next()?.to_str()) {
+            let mut seen = seen.lock().unwrap();
+            let in_order = match path.strip_prefix(&dir).ok().and_then(|path| path.iter().next()?.to_str()) {
                 Some("fence") => !is_in_log,
-                // Old bodies are removed when all else is done.
+                // Old snapshot bodies are removed last, after the mark is written.
                 Some("snap") => !is_in_log || seen.contains(&"mark"),
                 Some("mark") => is_in_log,
                 _ => false,
@@ -235,21 +239,21 @@ fn the_fence_is_written_before_the_log_and_the_mark_after_it() {
             seen.push(
                 ["fence", "snap", "mark"]
                     .into_iter()
-                    .find(|known| *known == name && fits)
+                    .find(|known| *known == name && in_order)
                     .unwrap_or("too early or late"),
             );
             Ok(())
         })
     };
     let options = FjallOptions { files: Arc::new(files), ..options() };
-    let mut store = FjallStorage::open(&dir, &identity(), options).expect("opened");
+    let mut store = FjallStorage::open(&dir, &identity(), options).unwrap();
     let mut log = Log::default();
     let put = |store: &mut FjallStorage, needle: &[u8], write: Persist| {
-        seen.lock().expect("not poisoned").clear();
-        *expected.lock().expect("not poisoned") = Some(needle.to_vec());
-        store.persist(&[write]).expect("persisted");
-        *expected.lock().expect("not poisoned") = None;
-        let mut seen = seen.lock().expect("not poisoned").clone();
+        seen.lock().unwrap().clear();
+        *expected.lock().unwrap() = Some(needle.to_vec());
+        store.persist(&[write]).unwrap();
+        *expected.lock().unwrap() = None;
+        let mut seen = seen.lock().unwrap().clone();
         seen.dedup();
         seen
     };
@@ -267,17 +271,17 @@ fn the_fence_is_written_before_the_log_and_the_mark_after_it() {
 }
 
 #[test]
-fn the_mark_is_synced_beside_a_write_and_its_failure_fails_that_write() {
+fn failed_mark_sync_fails_concurrent_write() {
     let root = root_folder();
-    let is_beside = || std::thread::current().name() == Some("mark");
-    let files = GatedFiles::new(move |_| if is_beside() { Err(io::Error::other("no sync")) } else { Ok(()) });
+    let on_mark_thread = || std::thread::current().name() == Some("mark");
+    let files = GatedFiles::new(move |_| if on_mark_thread() { Err(io::Error::other("no sync")) } else { Ok(()) });
     let options = FjallOptions { files: Arc::new(files), ..options() };
-    let mut store = FjallStorage::open(&root.path().join("node"), &identity(), options).expect("it opens");
+    let mut store = FjallStorage::open(&root.path().join("node"), &identity(), options).unwrap();
     let mut log = Log::default();
-    store.persist(&[log.vote(1, Some(1))]).expect("a vote needs no mark");
+    store.persist(&[log.vote(1, Some(1))]).expect("a vote should not touch the mark");
     let began = std::time::Instant::now();
     let error = loop {
-        assert!(began.elapsed().as_secs() < 60, "the mark is never synced beside a write");
+        assert!(began.elapsed().as_secs() < 60, "the mark was never synced concurrently with a write");
         if let Err(error) = store.persist(&[log.append(1, 1, 10)]) {
             break error;
         }

@@ -1,8 +1,8 @@
-//! Files in memory that remember every operation, so that every crash can be tried.
+//! An in-memory file system that records every operation, so that tests can enumerate crashes.
 //!
-//! A crash is a place in the trace of operations and a fate for each write that was not synced by then: kept, lost, or
-//! torn at a sector. Names are durable once their folder is synced; before that a crash may leave any beginning of the
-//! changes of names.
+//! A crash is a position in the operation trace plus an outcome for each unsynced write: kept,
+//! lost, or torn at sector boundaries. Directory changes are durable once the directory is synced.
+//! Until then, a crash may keep any prefix of them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +22,7 @@ pub(crate) enum Op {
     SyncDir { path: PathBuf },
 }
 
-/// What is on a disk: names, and the bytes of files.
+/// The state of a disk: its file names and file contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Image {
     names: BTreeMap<PathBuf, usize>,
@@ -59,8 +59,8 @@ impl Image {
 }
 
 impl Image {
-    /// What becomes of a write that was not synced.
-    fn meet(&mut self, fate: Fate, write: &Op) {
+    /// Applies the sectors of an unsynced write that survive a crash under `fate`.
+    fn apply_unsynced(&mut self, fate: Fate, write: &Op) {
         let Op::Write { file, offset, bytes } = write else { return };
         for (at, sector) in bytes.chunks(SECTOR).enumerate() {
             let kept = match fate {
@@ -81,8 +81,8 @@ impl Image {
     }
 }
 
-/// The folder whose sync makes a change of names durable.
-fn folder(op: &Op) -> Option<&Path> {
+/// Returns the directory that must be synced to make `op` durable, if it changes a directory.
+fn dir_to_sync(op: &Op) -> Option<&Path> {
     match op {
         Op::Create { path, .. } | Op::Remove { path } | Op::Rename { to: path, .. } => path.parent(),
         Op::Write { .. } | Op::Sync { .. } | Op::SyncDir { .. } => None,
@@ -99,13 +99,13 @@ struct State {
 pub(crate) struct RecordedFiles {
     start: Image,
     state: Arc<Mutex<State>>,
-    /// How often the machine has crashed.
+    /// The simulated boot ID, which increments on every power failure.
     boot: u128,
 }
 
 const SECTOR: usize = 512;
 
-/// The fates of a write that was not synced.
+/// What a crash does to an unsynced write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Kept,
@@ -123,19 +123,19 @@ impl RecordedFiles {
         Self { start: image.clone(), state: Arc::new(Mutex::new(State { image, trace: Vec::new() })), boot }
     }
 
-    /// What a crash of the machine has left.
+    /// Turns disk images into file systems as they would appear after a reboot.
     fn after_crash(&self, images: Vec<Image>) -> Vec<Self> {
         images.into_iter().map(|image| Self::on(image, self.boot + 1)).collect()
     }
 
-    /// How many operations there were.
+    /// Returns the number of operations recorded so far.
     pub(crate) fn steps(&self) -> usize {
-        self.state.lock().expect("not poisoned").trace.len()
+        self.state.lock().unwrap().trace.len()
     }
 
-    /// The death of the process after `steps` operations: the system keeps all that was written, synced or not.
-    pub(crate) fn death(&self, steps: usize) -> Self {
-        let trace = self.state.lock().expect("not poisoned").trace[..steps].to_vec();
+    /// Simulates a process crash after `steps` operations. The OS keeps all writes, synced or not.
+    pub(crate) fn process_crash(&self, steps: usize) -> Self {
+        let trace = self.state.lock().unwrap().trace[..steps].to_vec();
         let mut image = self.start.clone();
         for op in &trace {
             image.apply(op);
@@ -143,9 +143,10 @@ impl RecordedFiles {
         Self { start: self.start.clone(), state: Arc::new(Mutex::new(State { image, trace })), boot: self.boot }
     }
 
-    /// What is durable after `steps` operations, and the writes and changes of names that are not.
+    /// Returns the durable image after `steps` operations, the unsynced writes, and the unsynced
+    /// directory changes.
     fn unsynced(&self, steps: usize) -> (Image, Vec<Op>, Vec<Op>) {
-        let trace = self.state.lock().expect("not poisoned").trace[..steps].to_vec();
+        let trace = self.state.lock().unwrap().trace[..steps].to_vec();
         let mut durable = self.start.clone();
         let mut writes: Vec<Op> = Vec::new();
         let mut names: Vec<Op> = Vec::new();
@@ -164,7 +165,7 @@ impl RecordedFiles {
                     }
                 }
                 Op::SyncDir { path } => {
-                    for op in names.extract_if(.., |name| folder(name) == Some(path)) {
+                    for op in names.extract_if(.., |name| dir_to_sync(name) == Some(path)) {
                         durable.apply(&op);
                     }
                 }
@@ -173,7 +174,7 @@ impl RecordedFiles {
         (durable, writes, names)
     }
 
-    /// Every disk that a crash after `steps` operations may leave.
+    /// Returns every disk state that a power failure after `steps` operations can leave.
     pub(crate) fn crashes(&self, steps: usize) -> Vec<Self> {
         let (durable, writes, names) = self.unsynced(steps);
         assert!(writes.len() <= 5, "{} writes without a sync are too many to try", writes.len());
@@ -182,12 +183,12 @@ impl RecordedFiles {
             let mut image = durable.clone();
             let mut rest = fates;
             for write in &writes {
-                image.meet(FATES[rest % FATES.len()], write);
+                image.apply_unsynced(FATES[rest % FATES.len()], write);
                 rest /= FATES.len();
             }
-            for beginning in 0..=names.len() {
+            for prefix_len in 0..=names.len() {
                 let mut image = image.clone();
-                names[..beginning].iter().for_each(|op| image.apply(op));
+                names[..prefix_len].iter().for_each(|op| image.apply(op));
                 if !images.contains(&image) {
                     images.push(image);
                 }
@@ -196,20 +197,20 @@ impl RecordedFiles {
         self.after_crash(images)
     }
 
-    /// The same, if there are at most `most`, else so many of them at random.
-    pub(crate) fn crashes_at_most(&self, steps: usize, most: usize, rng: &mut Rng) -> Vec<Self> {
+    /// Like [`Self::crashes`], but returns a random sample if there are more than `limit` states.
+    pub(crate) fn crashes_at_most(&self, steps: usize, limit: usize, rng: &mut Rng) -> Vec<Self> {
         let (durable, writes, names) = self.unsynced(steps);
-        if FATES.len().saturating_pow(writes.len() as u32).saturating_mul(names.len() + 1) <= most {
+        if FATES.len().saturating_pow(writes.len() as u32).saturating_mul(names.len() + 1) <= limit {
             return self.crashes(steps);
         }
         let mut images = Vec::new();
-        for _ in 0..most {
+        for _ in 0..limit {
             let mut image = durable.clone();
             for write in &writes {
-                image.meet(FATES[rng.below(FATES.len() as u64) as usize], write);
+                image.apply_unsynced(FATES[rng.below(FATES.len() as u64) as usize], write);
             }
-            let beginning = rng.below(names.len() as u64 + 1) as usize;
-            names[..beginning].iter().for_each(|op| image.apply(op));
+            let prefix_len = rng.below(names.len() as u64 + 1) as usize;
+            names[..prefix_len].iter().for_each(|op| image.apply(op));
             if !images.contains(&image) {
                 images.push(image);
             }
@@ -217,15 +218,15 @@ impl RecordedFiles {
         self.after_crash(images)
     }
 
-    /// The same disk, all of it synced, in other hands.
+    /// Returns an independent copy of the disk, with all writes synced.
     pub(crate) fn copy(&self) -> Self {
-        Self::on(self.state.lock().expect("not poisoned").image.clone(), self.boot)
+        Self::on(self.state.lock().unwrap().image.clone(), self.boot)
     }
 
-    /// Flips some bit of some file; returns where.
+    /// Flips a bit at a random offset in a random file, and returns the path and offset.
     pub(crate) fn flip(&self, rng: &mut Rng) -> (PathBuf, usize) {
         let (path, length) = {
-            let image = &self.state.lock().expect("not poisoned").image;
+            let image = &self.state.lock().unwrap().image;
             let files: Vec<_> = image.names.iter().filter(|(_, file)| !image.files[*file].is_empty()).collect();
             let (path, file) = files[rng.below(files.len() as u64) as usize];
             (path.clone(), image.files[file].len())
@@ -235,15 +236,15 @@ impl RecordedFiles {
         (path, at)
     }
 
-    /// Flips a bit.
+    /// Flips a bit of the byte at `offset` in the given file.
     pub(crate) fn rot(&self, path: &Path, offset: usize) {
-        let mut state = self.state.lock().expect("not poisoned");
+        let mut state = self.state.lock().unwrap();
         let file = state.image.names[path];
-        state.image.files.get_mut(&file).expect("there")[offset] ^= 0x10;
+        state.image.files.get_mut(&file).unwrap()[offset] ^= 0x10;
     }
 
     fn record(&self, op: Op) {
-        let mut state = self.state.lock().expect("not poisoned");
+        let mut state = self.state.lock().unwrap();
         state.image.apply(&op);
         state.trace.push(op);
     }
@@ -255,18 +256,18 @@ impl RecordedFiles {
 
 impl Files for RecordedFiles {
     fn open(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
-        let file = self.state.lock().expect("not poisoned").image.names.get(path).copied();
+        let file = self.state.lock().unwrap().image.names.get(path).copied();
         file.map(|file| self.handle(file)).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
-        let file = self.state.lock().expect("not poisoned").image.files.len();
+        let file = self.state.lock().unwrap().image.files.len();
         self.record(Op::Create { path: path.to_owned(), file });
         Ok(self.handle(file))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        if !self.state.lock().expect("not poisoned").image.names.contains_key(from) {
+        if !self.state.lock().unwrap().image.names.contains_key(from) {
             return Err(io::ErrorKind::NotFound.into());
         }
         self.record(Op::Rename { from: from.to_owned(), to: to.to_owned() });
@@ -288,7 +289,7 @@ impl Files for RecordedFiles {
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        let state = self.state.lock().expect("not poisoned");
+        let state = self.state.lock().unwrap();
         let within = state.image.names.keys().filter(|name| name.parent() == Some(path));
         Ok(within.filter_map(|name| Some(name.file_name()?.to_string_lossy().into_owned())).collect())
     }
@@ -306,7 +307,7 @@ struct RecordedHandle {
 
 impl FileHandle for RecordedHandle {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        let state = self.files.state.lock().expect("not poisoned");
+        let state = self.files.state.lock().unwrap();
         let content = &state.image.files[&self.file];
         let from = (offset as usize).min(content.len());
         let length = buffer.len().min(content.len() - from);

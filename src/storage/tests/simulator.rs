@@ -1,14 +1,13 @@
-//! The store of a node on a simulated disk, under the real code of its writer thread: fence, mark, batches and snapshot
-//! files together.
+//! Runs the real store and writer thread on a simulated disk, to test the fence, mark, batches and
+//! snapshot files together.
 //!
-//! An incarnation opens the store and makes groups of random writes durable. Whatever operation is the last, and
-//! whatever becomes of the writes and names that were not synced (kept, lost, torn, in any order), the next incarnation
-//! must find all that was promised by then, whole, and no reason to distrust itself. Then it goes on from there. One
-//! flipped bit is found or harmless. An incarnation in quarantine that says how far the log was promised says it
-//! exactly, even if the mark was not synced.
+//! Each incarnation opens the store and persists batches of random writes. For every crash point,
+//! and for any mix of kept, lost and torn unsynced operations, the next incarnation must recover
+//! every acknowledged write without a quarantine. It then continues from that state. A flipped bit
+//! must be detected or harmless. If a quarantined store reports its last acknowledged position,
+//! that position must be exact even if the mark wasn't synced.
 //!
-//! `RAFT_TUI_DISKS=2000 tests/full.sh threads::storage_simulator --nocapture` tries that many disks;
-//! `RAFT_TUI_DISK=17` repeats one.
+//! Set `RAFT_TUI_DISKS=2000` to try that many seeds, or `RAFT_TUI_DISK=17` to repeat one seed.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -29,45 +28,45 @@ use crate::storage::tests::recorded_files::RecordedFiles;
 use crate::support::folders::root_folder;
 use crate::support::mutants;
 
-/// Disks that every test run tries.
+/// The default number of simulated disks, each with its own seed.
 const DISKS: u64 = 8;
-/// Incarnations of each disk.
+/// The number of times that the store is restarted on each disk.
 const INCARNATIONS: usize = 3;
-/// Groups of writes in an incarnation.
+/// The maximum number of write batches per incarnation.
 const GROUPS: u64 = 7;
-/// Fates of unsynced operations that are tried at each crash point, at most.
+/// The maximum number of crash outcomes to try at each crash point.
 const FATES_MAX: usize = 24;
 
 thread_local! {
     static NOW: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
-/// The time of the store, which passes between groups.
+/// The store's simulated clock, which advances between batches.
 fn now() -> Instant {
     NOW.get().unwrap_or_else(Instant::now)
 }
 
-/// What a node wants written, and what its log is afterwards.
+/// A batch of writes and the logs that result from them.
 struct Group {
     writes: Vec<Persist>,
-    /// After each write.
+    /// The expected log after each write.
     logs: Vec<Log>,
-    /// Bodies that the node writes itself before it names them.
+    /// Local snapshot bodies to write before the batch that refers to them.
     bodies: Vec<(LogPosition, Vec<u8>)>,
-    /// Time that passes before it.
+    /// The simulated time that passes before the batch.
     pause: Duration,
 }
 
-/// One incarnation on one disk: what was asked for and what was promised, with the number of operations by then.
+/// The writes that one incarnation requested and acknowledged, by disk operation count.
 #[derive(Default)]
 struct History {
-    /// The log after each write, the first is what the incarnation found.
+    /// The log as recovered at startup, followed by the log after each write.
     logs: Vec<Log>,
-    /// Operations, and how many of `logs` the disk had been asked for by then.
-    asked: Vec<(usize, usize)>,
-    /// Operations, and the last of `logs` that was promised by then.
+    /// Pairs of an operation count and the position in `logs` that had been requested by then.
+    requested: Vec<(usize, usize)>,
+    /// Pairs of an operation count and the position in `logs` that had been acknowledged by then.
     promised: Vec<(usize, usize)>,
-    /// Operations after which nothing was left to do for the last promise.
+    /// The operation counts at which all follow-up work for the last acknowledged write was done.
     settled: Vec<usize>,
     epoch: Epoch,
 }
@@ -77,21 +76,22 @@ impl History {
         list.iter().rev().find(|(at, _)| *at <= steps).map(|(_, count)| *count)
     }
 
-    /// Whether an incarnation that begins after `steps` operations may find this.
+    /// Returns whether `found` is a valid state to recover after a crash at operation `steps`.
     fn allows(&self, steps: usize, found: &Recovered) -> bool {
         let Some(promised) = Self::at(&self.promised, steps) else { return false };
-        let asked = Self::at(&self.asked, steps).unwrap_or(promised).max(promised);
-        (promised..=asked).any(|at| {
+        let requested = Self::at(&self.requested, steps).unwrap_or(promised).max(promised);
+        (promised..=requested).any(|at| {
             let log = &self.logs[at];
             let is_log = (found.base, &found.entries, &found.snapshot) == (log.base, &log.entries, &log.snapshot);
-            // Term and vote are written first.
-            is_log && self.logs[at..=asked].iter().any(|later| later.hard_state == found.hard_state)
+            // The term and vote are written first, so they may be ahead of the log.
+            is_log && self.logs[at..=requested].iter().any(|later| later.hard_state == found.hard_state)
         })
     }
 }
 
 impl History {
-    /// Whether nothing that was promised is missing. An older snapshot, with the entries that a newer one covers, is no loss.
+    /// Returns whether `found` contains every acknowledged write. An older snapshot is acceptable
+    /// if the log still has the entries that the newer one covers.
     fn has_all(&self, steps: usize, found: &Recovered) -> bool {
         let Some(promised) = Self::at(&self.promised, steps).map(|last| &self.logs[last]) else { return false };
         let end = (promised.last(), promised.chain());
@@ -101,13 +101,13 @@ impl History {
 }
 
 impl History {
-    /// The last entry that was promised after `steps` operations, and that no leader has replaced since.
-    fn owed(&self, steps: usize) -> LogPosition {
-        let promised = Self::at(&self.promised, steps).expect("the incarnation has begun");
-        let asked = Self::at(&self.asked, steps).unwrap_or(promised).max(promised);
+    /// Returns the last entry acknowledged by operation `steps` that wasn't being overwritten.
+    fn acknowledged(&self, steps: usize) -> LogPosition {
+        let promised = Self::at(&self.promised, steps).unwrap();
+        let requested = Self::at(&self.requested, steps).unwrap_or(promised).max(promised);
         let log = &self.logs[promised];
         let is_kept = |entry: &&Entry| {
-            self.logs[promised..=asked].iter().all(|later| {
+            self.logs[promised..=requested].iter().all(|later| {
                 let (index, base) = (entry.index, &later.base);
                 index < base.position.index
                     || (entry.position(), entry.chain) == (base.position, base.chain)
@@ -118,7 +118,7 @@ impl History {
     }
 }
 
-/// Feeds the writer, one group after the other, and sees when it promises what.
+/// A store wrapper that feeds batches to the writer and records when each is acknowledged.
 struct Watched {
     store: FjallStorage,
     files: RecordedFiles,
@@ -129,22 +129,22 @@ struct Watched {
 }
 
 impl Watched {
-    /// Notes answers that have come since the last operation.
+    /// Records the acknowledgments that have arrived since the last operation.
     fn listen(&mut self) {
-        let mut history = self.history.lock().expect("not poisoned");
+        let mut history = self.history.lock().unwrap();
         while let Ok(answer) = self.answers.try_recv() {
             match answer {
                 DiskAnswer::Persisted { point, .. } => {
-                    let place = history.logs.iter().rposition(|log| log.number == point.number).expect("it was asked");
+                    let place = history.logs.iter().rposition(|log| log.number == point.number).unwrap();
                     history.promised.push((self.files.steps(), place));
                 }
                 DiskAnswer::Opened(..) => {}
-                DiskAnswer::Failed(error) => panic!("a disk without faults fails: {error}"),
+                DiskAnswer::Failed(error) => panic!("a disk without faults should not fail: {error}"),
             }
         }
     }
 
-    /// Asks for the next group; without one the writer ends.
+    /// Submits the next batch, or closes the job channel to stop the writer if none is left.
     fn feed(&mut self) {
         let Some(Group { writes, logs, bodies, pause }) = self.groups.next() else {
             self.jobs = None;
@@ -152,12 +152,12 @@ impl Watched {
         };
         NOW.set(Some(now() + pause));
         for (last, body) in bodies {
-            self.store.snapshots().write(last, Box::new(move |to| to.write_all(&body))).expect("written");
+            self.store.snapshots().write(last, Box::new(move |to| to.write_all(&body))).unwrap();
         }
-        self.history.lock().expect("not poisoned").logs.extend(logs);
-        let jobs = self.jobs.as_ref().expect("there was a group");
+        self.history.lock().unwrap().logs.extend(logs);
+        let jobs = self.jobs.as_ref().unwrap();
         for write in writes {
-            jobs.send(Job::Persist(Box::new(write))).expect("the writer listens");
+            jobs.send(Job::Persist(Box::new(write))).unwrap();
         }
     }
 }
@@ -165,7 +165,7 @@ impl Watched {
 impl Storage for Watched {
     fn load(&mut self) -> Result<Loaded, StorageError> {
         let loaded = self.store.load()?;
-        let mut history = self.history.lock().expect("not poisoned");
+        let mut history = self.history.lock().unwrap();
         history.epoch = loaded.recovered.epoch;
         history.promised.push((self.files.steps(), 0));
         drop(history);
@@ -175,8 +175,8 @@ impl Storage for Watched {
 
     fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
         self.listen();
-        let last = self.history.lock().expect("not poisoned").logs.len() - 1;
-        self.history.lock().expect("not poisoned").asked.push((self.files.steps(), last));
+        let last = self.history.lock().unwrap().logs.len() - 1;
+        self.history.lock().unwrap().requested.push((self.files.steps(), last));
         let persisted = self.store.persist(writes);
         self.listen();
         persisted
@@ -185,7 +185,7 @@ impl Storage for Watched {
     fn settle(&mut self) -> Result<(), StorageError> {
         self.listen();
         self.store.settle()?;
-        self.history.lock().expect("not poisoned").settled.push(self.files.steps());
+        self.history.lock().unwrap().settled.push(self.files.steps());
         self.feed();
         Ok(())
     }
@@ -199,13 +199,15 @@ impl Storage for Watched {
     }
 }
 
-/// A random group: what a follower or leader may ask for at once.
+/// Generates a random batch of writes that a follower or leader could issue.
 fn group(rng: &mut Rng, log: &mut Log) -> Group {
     let pause = Duration::from_millis(rng.below(40));
     let mut group = Group { writes: Vec::new(), logs: Vec::new(), bodies: Vec::new(), pause };
     for _ in 0..=rng.below(3) {
-        let (first, last, term) = (log.base.position.index.0 + 1, log.last().index.0, log.hard_state.current_term.0);
-        // What a snapshot covers is committed, and never replaced.
+        let first = log.base.position.index.0 + 1;
+        let last = log.last().index.0;
+        let term = log.hard_state.current_term.0;
+        // Entries covered by a snapshot are committed, so they are never replaced.
         let open = log.snapshot.as_ref().map_or(0, |newest| newest.last.index.0 + 1).max(first);
         let write = match rng.below(12) {
             0 | 1 => log.vote(term + 1, rng.chance(1, 2).then_some(2)),
@@ -213,7 +215,7 @@ fn group(rng: &mut Rng, log: &mut Log) -> Group {
             3 | 4 if last >= open => {
                 let from = open + rng.below(last - open + 1);
                 let newer = log.vote(term + 1, None).hard_state;
-                // Entries are removed only to make room for others.
+                // Raft only truncates the log when it appends conflicting entries.
                 Persist { hard_state: newer, ..log.replace(from, term + 1, 1 + rng.below(3) as usize) }
             }
             5 if last >= first && group.bodies.is_empty() => {
@@ -228,10 +230,10 @@ fn group(rng: &mut Rng, log: &mut Log) -> Group {
                 }
             }
             6 => {
-                let mut theirs = Log::default();
-                theirs.append(term, last as usize + 1 + rng.below(4) as usize, 9);
+                let mut leader_log = Log::default();
+                leader_log.append(term, last as usize + 1 + rng.below(4) as usize, 9);
                 let body = vec![last as u8; 40 + rng.below(900) as usize];
-                log.install(&theirs.meta(theirs.last().index.0, &body), &body)
+                log.install(&leader_log.meta(leader_log.last().index.0, &body), &body)
             }
             _ => log.append(term, 1 + rng.below(3) as usize, 20 + rng.below(600) as usize),
         };
@@ -246,133 +248,146 @@ fn log_of(recovered: &Recovered, number: u64) -> Log {
     Log { base, entries, hard_state, snapshot, number }
 }
 
-/// A place in the operating system's own files, for the lock.
+/// A simulated disk, with a real temporary directory for the lock file.
 struct Disk {
-    folder: tempfile::TempDir,
-    tried: Tried,
+    dir: tempfile::TempDir,
+    stats: Stats,
 }
 
-/// What was tried.
+/// Counts the cases that the simulation has covered.
 #[derive(Debug, Default)]
-struct Tried {
+struct Stats {
     crash_points: u64,
-    /// Disks that crashes left: each another fate or order of what was not synced.
+    /// The number of distinct post-crash disk states that were checked.
     disks: u64,
     flipped_bits: u64,
     found: u64,
     harmless: u64,
-    /// Disks in quarantine that know how far their log was promised, and that do not.
+    /// The number of quarantined disks whose mark was exact. `inexact` counts the others.
     exact: u64,
-    doubtful: u64,
+    inexact: u64,
 }
 
 impl Disk {
     fn open(&self, files: &RecordedFiles) -> Result<FjallStorage, StorageError> {
         let engine = Some(Arc::new(Journals(files.clone())) as Arc<_>);
         let options = FjallOptions { min_free_bytes: 0, files: Arc::new(files.clone()), former: None, engine, now };
-        FjallStorage::open(self.folder.path(), &identity(), options)
+        FjallStorage::open(self.dir.path(), &identity(), options)
     }
 
-    /// What an incarnation would find, without leaving a trace.
-    fn look(&self, files: &RecordedFiles) -> Result<Recovered, StorageError> {
+    /// Recovers the state from a copy of the disk, leaving the original unchanged.
+    fn recover(&self, files: &RecordedFiles) -> Result<Recovered, StorageError> {
         self.open(&files.copy()).and_then(|mut store| store.load()).map(|loaded| loaded.recovered)
     }
 
-    /// One incarnation, to its end.
-    fn live(&self, files: &RecordedFiles, rng: &mut Rng) -> History {
-        let found = self.look(files).expect("the last incarnation left a sound disk");
+    /// Runs one incarnation to completion.
+    fn run_incarnation(&self, files: &RecordedFiles, rng: &mut Rng) -> History {
+        let found = self.recover(files).expect("the previous incarnation should leave a valid disk");
         let mut log = log_of(&found, 0);
         let history = Arc::new(std::sync::Mutex::new(History { logs: vec![log.clone()], ..History::default() }));
         let groups: Vec<_> = (0..=rng.below(GROUPS)).map(|_| group(rng, &mut log)).collect();
         let (jobs, queue) = mpsc::channel();
         let (answer, answers) = tokio::sync::mpsc::unbounded_channel();
-        let store = self.open(files).expect("opened");
+        let store = self.open(files).unwrap();
         let groups = groups.into_iter();
-        let (watched, seen) = (files.clone(), Arc::clone(&history));
+        let watched = files.clone();
+        let seen = Arc::clone(&history);
         let open = move |_| {
             let history = Arc::clone(&seen);
             let watched = Watched { store, files: watched, groups, jobs: Some(jobs), answers, history };
             Ok(Box::new(watched) as Box<dyn Storage>)
         };
         run(Box::new(open), &queue, &Arc::new(AtomicBool::new(false)), &answer);
-        Arc::try_unwrap(history).unwrap_or_else(|_| panic!("the writer has ended")).into_inner().expect("not poisoned")
+        Arc::try_unwrap(history).unwrap_or_else(|_| panic!("the writer should have exited")).into_inner().unwrap()
     }
 
-    /// All crash points of an incarnation; returns one of the disks that they left.
+    /// Checks every crash point of an incarnation, and returns one resulting disk at random.
     fn crash(&mut self, files: &RecordedFiles, before: usize, history: &History, rng: &mut Rng) -> RecordedFiles {
-        let shown = history.promised[0].0;
-        let next = shown + rng.below((files.steps() - shown + 1) as u64) as usize;
+        let loaded_at = history.promised[0].0;
+        let next = loaded_at + rng.below((files.steps() - loaded_at + 1) as u64) as usize;
         let mut left = None;
         for steps in before..=files.steps() {
-            self.tried.crash_points += 1;
+            self.stats.crash_points += 1;
             let crashes = files.crashes_at_most(steps, FATES_MAX, rng);
             for crashed in &crashes {
-                self.tried.disks += 1;
-                let found = self.look(crashed).unwrap_or_else(|error| panic!("after {steps} operations: {error}"));
+                self.stats.disks += 1;
+                let found = self.recover(crashed).unwrap_or_else(|error| panic!("after {steps} operations: {error}"));
                 assert_eq!(found.quarantine, None, "after {steps} operations");
-                // Until the incarnation has looked, it is what the one before left; and that is what it found.
-                let steps = steps.max(shown);
-                assert!(history.allows(steps, &found), "after {steps} operations: {}", told(history, steps, &found));
+                // A crash before loading finishes must leave the state that this incarnation
+                // loaded.
+                let steps = steps.max(loaded_at);
                 assert!(
-                    found.epoch > history.epoch || steps == shown,
-                    "after {steps} operations an incarnation is repeated"
+                    history.allows(steps, &found),
+                    "after {steps} operations: {}",
+                    describe(history, steps, &found)
                 );
-                if steps > shown {
-                    self.doubt(crashed, history.owed(steps), rng);
+                assert!(
+                    found.epoch > history.epoch || steps == loaded_at,
+                    "after {steps} operations: an epoch was reused"
+                );
+                if steps > loaded_at {
+                    self.check_mark(crashed, history.acknowledged(steps), rng);
                 }
             }
             if steps == next {
                 left = Some(crashes[rng.below(crashes.len() as u64) as usize].clone());
             }
         }
-        left.expect("there is a next incarnation")
+        left.unwrap()
     }
 
-    /// A disk that crashed, or whose process died, is damaged too. If it still knows how far the log was promised, that is no less
-    /// than it owes; and it knows that in all incarnations that follow in quarantine, whatever is written and lost there.
-    fn doubt(&mut self, left: &RecordedFiles, owed: LogPosition, rng: &mut Rng) {
+    /// Flips a bit on a crashed disk. If the store then reports its last acknowledged position,
+    /// checks that it is at least `acknowledged`, and that it survives more writes and crashes
+    /// during the quarantine.
+    fn check_mark(&mut self, left: &RecordedFiles, acknowledged: LogPosition, rng: &mut Rng) {
         let files = left.copy();
         files.flip(rng);
-        let Ok(found) = self.look(&files) else { return };
+        let Ok(found) = self.recover(&files) else { return };
         let Some(promised) = found.promised else {
-            self.tried.doubtful += u64::from(found.quarantine.is_some());
+            self.stats.inexact += u64::from(found.quarantine.is_some());
             return;
         };
-        assert!(promised >= owed, "{owed} was promised, and it says {promised}");
-        self.tried.exact += 1;
-        let mut store = self.open(&files).expect("it opened before");
-        let mut log = log_of(&store.load().expect("loaded").recovered, 0);
+        assert!(promised >= acknowledged, "{acknowledged} was acknowledged, but the store reports {promised}");
+        self.stats.exact += 1;
+        let mut store = self.open(&files).unwrap();
+        let mut log = log_of(&store.load().unwrap().recovered, 0);
         let write = log.append(found.hard_state.current_term.0.max(1), 1 + rng.below(3) as usize, 20);
-        store.persist(&[write]).expect("persisted");
+        store.persist(&[write]).unwrap();
         let steps = files.steps();
         drop(store);
         for crashed in files.crashes_at_most(steps, 2, rng) {
-            let again = self.look(&crashed).expect("it opened before");
+            let again = self.recover(&crashed).unwrap();
             let is_known = again.promised.is_some_and(|known| known >= promised.max(log.last()));
-            assert!(is_known, "{promised} was promised, then {}, and it says {:?}", log.last(), again.promised);
+            assert!(
+                is_known,
+                "acknowledged {promised} and then {}, but the store reports {:?}",
+                log.last(),
+                again.promised
+            );
         }
     }
 
-    /// One flipped bit anywhere, in a disk that a dead process left after all was settled.
+    /// Flips single bits on disks left by a process crash after each settled write, and checks that
+    /// each flip is detected or harmless.
     fn rot(&mut self, files: &RecordedFiles, history: &History, rng: &mut Rng) {
         for &steps in &history.settled {
-            self.doubt(&files.death(steps), history.owed(steps), rng);
+            self.check_mark(&files.process_crash(steps), history.acknowledged(steps), rng);
             for _ in 0..4 {
-                let rotten = files.death(steps);
-                let (path, at) = rotten.flip(rng);
+                let corrupt = files.process_crash(steps);
+                let (path, at) = corrupt.flip(rng);
                 let path = path.display();
-                self.tried.flipped_bits += 1;
-                match self.look(&rotten) {
+                self.stats.flipped_bits += 1;
+                match self.recover(&corrupt) {
                     Ok(found) if found.quarantine.is_none() => {
-                        self.tried.harmless += 1;
-                        let told = || told(history, steps, &found);
+                        self.stats.harmless += 1;
+                        let describe = || describe(history, steps, &found);
                         assert!(
                             history.has_all(steps, &found),
-                            "silent: byte {at} of {path} after {steps}: {}",
-                            told()
+                            "undetected corruption at byte {at} of {path} after {steps}: {}",
+                            describe()
                         );
                     }
-                    Ok(_) | Err(StorageError::Corrupt { .. } | StorageError::Amnesia { .. }) => self.tried.found += 1,
+                    Ok(_) | Err(StorageError::Corrupt { .. } | StorageError::Amnesia { .. }) => self.stats.found += 1,
                     Err(error) => panic!("byte {at} of {path}: {error}"),
                 }
             }
@@ -380,11 +395,12 @@ impl Disk {
     }
 }
 
-fn told(history: &History, steps: usize, found: &Recovered) -> String {
-    let (promised, asked) = (History::at(&history.promised, steps), History::at(&history.asked, steps));
+fn describe(history: &History, steps: usize, found: &Recovered) -> String {
+    let promised = History::at(&history.promised, steps);
+    let requested = History::at(&history.requested, steps);
     let log = &history.logs[promised.unwrap_or(0)];
     format!(
-        "writes {promised:?} to {asked:?} may be there, {} of {:?} were promised; found are {:?} of {:?}, snapshot {:?}",
+        "expected writes {promised:?} to {requested:?}, acknowledged {} with {:?}; recovered {:?} with {:?}, snapshot {:?}",
         log.last(),
         log.hard_state,
         found.entries.last().map_or(found.base.position, Entry::position),
@@ -393,41 +409,46 @@ fn told(history: &History, steps: usize, found: &Recovered) -> String {
     )
 }
 
-fn try_disk(seed: u64, tried: &mut Tried) {
+fn try_disk(seed: u64, stats: &mut Stats) {
     let mut rng = Rng::new(seed);
-    let mut disk = Disk { folder: root_folder(), tried: std::mem::take(tried) };
+    let mut disk = Disk { dir: root_folder(), stats: std::mem::take(stats) };
     let mut files = RecordedFiles::default();
-    drop(disk.open(&files).expect("formed"));
+    drop(disk.open(&files).unwrap());
     files = files.copy();
     for _ in 0..INCARNATIONS {
         let before = files.steps();
-        let history = disk.live(&files, &mut rng);
+        let history = disk.run_incarnation(&files, &mut rng);
         disk.rot(&files, &history, &mut rng);
-        files =
-            if rng.below(3) == 0 { files.death(files.steps()) } else { disk.crash(&files, before, &history, &mut rng) };
+        files = if rng.below(3) == 0 {
+            files.process_crash(files.steps())
+        } else {
+            disk.crash(&files, before, &history, &mut rng)
+        };
     }
-    *tried = disk.tried;
+    *stats = disk.stats;
 }
 
 #[test]
-#[expect(clippy::print_stdout, clippy::print_stderr, reason = "what was tried, and how to repeat what failed")]
+#[expect(clippy::print_stdout, clippy::print_stderr, reason = "prints coverage and the seed of a failure")]
 #[ignore = "slow"]
-fn whatever_a_crash_leaves_of_a_disk_all_that_was_promised_is_there() {
+fn acknowledged_writes_survive_any_crash() {
     mutants::activate_from_env();
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
+    let number = |name| {
+        std::env::var(name).ok().map(|text| text.parse::<u64>().expect("the environment variable should be a number"))
+    };
     let seeds = match number("RAFT_TUI_DISK") {
         Some(seed) => seed..seed + 1,
         None => 0..number("RAFT_TUI_DISKS").unwrap_or(DISKS),
     };
-    let mut tried = Tried::default();
+    let mut stats = Stats::default();
     for seed in seeds {
-        let disk = std::panic::AssertUnwindSafe(|| try_disk(seed, &mut tried));
-        if let Err(why) = std::panic::catch_unwind(disk) {
+        let disk = std::panic::AssertUnwindSafe(|| try_disk(seed, &mut stats));
+        if let Err(panic) = std::panic::catch_unwind(disk) {
             eprintln!("to repeat it: RAFT_TUI_DISK={seed} tests/full.sh threads::storage_simulator");
-            std::panic::resume_unwind(why);
+            std::panic::resume_unwind(panic);
         }
     }
-    println!("{tried:?}");
-    assert!(tried.crash_points > 0 && tried.found > 0 && tried.harmless > 0);
-    assert!(tried.exact > 0 && tried.doubtful > 0);
+    println!("{stats:?}");
+    assert!(stats.crash_points > 0 && stats.found > 0 && stats.harmless > 0);
+    assert!(stats.exact > 0 && stats.inexact > 0);
 }

@@ -1,6 +1,5 @@
-//! Rot, anywhere: one bit of one byte that was written and synced, in any file of a node's folder. Every outcome has a
-//! name and is counted; silence, which is to come back with less or with something else and not to say so, is the one
-//! that there must not be.
+//! Flips single bits of synced data anywhere in a node's directory. Each flip must be harmless,
+//! repaired, quarantined or rejected. The store must never silently return missing or altered data.
 
 use std::fs;
 use std::io::Write;
@@ -24,7 +23,7 @@ struct Outcomes {
     refused: usize,
 }
 
-/// A folder with a snapshot and a short log.
+/// Creates a node directory with a snapshot and a short log.
 fn small(root: &Path) -> (PathBuf, Log) {
     let (dir, mut log) = lived(root);
     let mut store = open(&dir);
@@ -34,12 +33,12 @@ fn small(root: &Path) -> (PathBuf, Log) {
     put(&mut store, &[log.take(&meta, 10)]);
     put(&mut store, &[log.append(3, 10, 300)]);
     drop(store);
-    // One more incarnation: the journal loses the zeros that it was made with.
+    // Reopen the store once, which trims the journal's preallocated zeros.
     drop(open(&dir));
     (dir, log)
 }
 
-/// A folder whose log has gone to tables.
+/// Creates a node directory whose log is large enough to have been flushed to tables.
 fn large(root: &Path) -> (PathBuf, Log) {
     let (dir, mut log) = lived(root);
     let tables = |dir: &Path| {
@@ -55,65 +54,65 @@ fn large(root: &Path) -> (PathBuf, Log) {
             put(&mut store, &[log.append(3, 4, 100_000)]);
         }
         drop(store);
-        assert!(log.entries.len() < 1_000, "nothing goes to tables");
+        assert!(log.entries.len() < 1_000, "the log was never flushed to tables");
     }
     (dir, log)
 }
 
-/// Flips one bit in a file that `hits` chooses, `count` times, and says what became of it.
-fn torture(template: &Path, log: &Log, count: u64, seed: u64, hits: impl Fn(&Path) -> bool) -> Outcomes {
+/// Runs `count` trials, each flipping one bit in a file selected by `filter`, and tallies them.
+fn torture(template: &Path, log: &Log, count: u64, seed: u64, filter: impl Fn(&Path) -> bool) -> Outcomes {
     let files: Vec<_> = tree(template)
         .into_iter()
-        .map(|(path, _)| path.strip_prefix(template).expect("below").to_owned())
-        .filter(|path| template.join(path).is_file() && path.as_os_str() != "lock" && hits(path))
-        .filter(|path| used(&fs::read(template.join(path)).expect("read")) > 0)
+        .map(|(path, _)| path.strip_prefix(template).unwrap().to_owned())
+        .filter(|path| template.join(path).is_file() && path.as_os_str() != "lock" && filter(path))
+        .filter(|path| used(&fs::read(template.join(path)).unwrap()) > 0)
         .collect();
     assert!(files.len() > 3, "{files:?}");
     let mut rng = Rng::new(seed);
     let mut outcomes = Outcomes::default();
-    let place = template.parent().expect("a parent").join("rotten");
+    let target = template.parent().unwrap().join("rotten");
     for number in 0..count {
-        copy(template, &place);
+        copy(template, &target);
         let file = &files[rng.below(files.len() as u64) as usize];
-        let mut bytes = fs::read(place.join(file)).expect("read");
+        let mut bytes = fs::read(target.join(file)).unwrap();
         let at = rng.below(used(&bytes) as u64) as usize;
         bytes[at] ^= 1 << rng.below(8);
-        fs::write(place.join(file), &bytes).expect("written");
-        let hit = format!("injection {number}: byte {at} of {}", file.display());
-        judge(&place, log, &hit, number % 20 == 0, &mut outcomes);
-        fs::remove_dir_all(&place).expect("removed");
+        fs::write(target.join(file), &bytes).unwrap();
+        let context = format!("injection {number}: byte {at} of {}", file.display());
+        check_recovery(&target, log, &context, number % 20 == 0, &mut outcomes);
+        fs::remove_dir_all(&target).unwrap();
     }
     outcomes
 }
 
-fn judge(place: &Path, log: &Log, hit: &str, write_on: bool, outcomes: &mut Outcomes) {
-    let mut store = match try_open(place) {
+fn check_recovery(target: &Path, log: &Log, context: &str, keep_writing: bool, outcomes: &mut Outcomes) {
+    let mut store = match try_open(target) {
         Ok(store) => store,
         Err(error) => {
-            // Only where a vote may be lost, or somebody else's files are here, is a refusal the answer.
-            let named = matches!(
+            // Opening may only fail if the vote may be lost or the files belong to another store.
+            let is_expected = matches!(
                 error,
                 StorageError::Amnesia { .. } | StorageError::Corrupt { .. } | StorageError::WrongIdentity { .. }
             );
-            assert!(named, "{hit}: {error}");
+            assert!(is_expected, "{context}: {error}");
             outcomes.refused += 1;
             return;
         }
     };
-    let loaded = store.load().expect("loaded");
+    let loaded = store.load().unwrap();
     let recovered = loaded.recovered;
-    assert_eq!(recovered.hard_state, log.hard_state, "{hit}: the vote");
+    assert_eq!(recovered.hard_state, log.hard_state, "{context}: the vote");
     if let Some(meta) = &recovered.snapshot {
-        assert_eq!(read_body(&store, meta).len() as u64, meta.size_bytes, "{hit}");
+        assert_eq!(read_body(&store, meta).len() as u64, meta.size_bytes, "{context}");
     }
     if recovered.quarantine.is_some() {
         outcomes.quarantined += 1;
         for entry in &recovered.entries {
             let old = log.entries.iter().find(|old| old.index == entry.index);
-            assert!(old.is_none_or(|old| old == entry), "{hit}: an entry that was never written");
+            assert!(old.is_none_or(|old| old == entry), "{context}: an entry that was never written");
         }
-        if write_on {
-            // A leader goes on from what is left.
+        if keep_writing {
+            // Simulate a leader that appends to what is left of the log.
             let mut whole = Log {
                 base: recovered.base,
                 entries: recovered.entries,
@@ -122,9 +121,9 @@ fn judge(place: &Path, log: &Log, hit: &str, write_on: bool, outcomes: &mut Outc
                 ..Log::default()
             };
             put(&mut store, &[whole.append(50, 30, 30)]);
-            store.end_quarantine().expect("ended");
+            store.end_quarantine().unwrap();
             drop(store);
-            assert_takes_a_thousand_writes(place, whole);
+            assert_takes_a_thousand_writes(target, whole);
         }
         return;
     }
@@ -134,14 +133,14 @@ fn judge(place: &Path, log: &Log, hit: &str, write_on: bool, outcomes: &mut Outc
     } else {
         outcomes.healed += 1;
     }
-    if write_on {
+    if keep_writing {
         drop(store);
-        assert_takes_a_thousand_writes(place, log.clone());
+        assert_takes_a_thousand_writes(target, log.clone());
     }
 }
 
-fn tell(what: &str, found: &Outcomes) {
-    // Shown with --nocapture, or when something fails.
+fn report(what: &str, found: &Outcomes) {
+    // The output is visible with `--nocapture` or when the test fails.
     let _ = writeln!(std::io::stderr(), "{what}: {found:?}");
 }
 
@@ -149,79 +148,79 @@ fn run(count: u64) {
     let root = root_folder();
     let (dir, log) = small(root.path());
     let found = torture(&dir, &log, count, 1, |_| true);
-    tell("anywhere", &found);
+    report("anywhere", &found);
     assert!(found.quarantined > 0 && found.healed > 0 && found.harmless > 0, "{found:?}");
-    assert!(found.refused * 20 <= count as usize, "where quarantine could heal, refusal is no answer: {found:?}");
+    assert!(found.refused * 20 <= count as usize, "too many opens failed instead of quarantining: {found:?}");
     let found = torture(&dir, &log, count, 2, |path| path.starts_with("db"));
-    tell("in the database", &found);
+    report("in the database", &found);
     assert!(found.quarantined > 0, "{found:?}");
 
     let root = root_folder();
     let (dir, log) = large(root.path());
     let found = torture(&dir, &log, count / 4, 3, |path| path.starts_with("db/keyspaces"));
-    tell("in tables", &found);
+    report("in tables", &found);
     assert!(found.quarantined > 0, "{found:?}");
 }
 
-/// `RAFT_TUI_ROT=4000` makes so many injections in each kind of file; a quarter of that in tables.
+/// `RAFT_TUI_ROT` sets the number of bit flips per group of files. Tables get a quarter as many.
 #[test]
-fn no_rot_is_silent() {
+fn bit_flips_are_never_silent() {
     mutants::activate_from_env();
-    let asked = std::env::var("RAFT_TUI_ROT").ok();
-    run(asked.map_or_else(|| sweep(60, 100), |count| count.parse().expect("RAFT_TUI_ROT is a number")));
+    let requested = std::env::var("RAFT_TUI_ROT").ok();
+    run(requested.map_or_else(|| sweep(60, 100), |count| count.parse().expect("RAFT_TUI_ROT should be a number")));
 }
 
-/// The manifest of a keyspace, byte by byte: the database stops the process at some of them.
+/// Corrupts bytes throughout a keyspace's manifest, some of which would make fjall abort.
 #[test]
-fn no_rot_in_a_manifest_is_silent() {
+fn manifest_corruption_is_never_silent() {
     let root = root_folder();
     let (dir, log) = small(root.path());
     let manifest = Path::new("db/keyspaces/1/v0");
-    let bytes = fs::read(dir.join(manifest)).expect("read");
+    let bytes = fs::read(dir.join(manifest)).unwrap();
     let mut outcomes = Outcomes::default();
-    let place = root.path().join("rotten");
+    let target = root.path().join("rotten");
     for at in (0..bytes.len()).step_by(5) {
-        copy(&dir, &place);
-        let mut rotten = bytes.clone();
-        rotten[at] ^= 0x80;
-        fs::write(place.join(manifest), &rotten).expect("written");
-        judge(&place, &log, &format!("byte {at} of the manifest"), false, &mut outcomes);
-        fs::remove_dir_all(&place).expect("removed");
+        copy(&dir, &target);
+        let mut corrupt = bytes.clone();
+        corrupt[at] ^= 0x80;
+        fs::write(target.join(manifest), &corrupt).unwrap();
+        check_recovery(&target, &log, &format!("byte {at} of the manifest"), false, &mut outcomes);
+        fs::remove_dir_all(&target).unwrap();
     }
     assert!(outcomes.quarantined > 20 && outcomes.harmless == 0, "{outcomes:?}");
 }
 
-/// Files of the database that are not there any more, or are empty.
+/// Deletes or empties each file of the database in turn.
 #[test]
-fn no_lost_file_is_silent() {
+fn lost_files_are_never_silent() {
     let root = root_folder();
     let (dir, log) = small(root.path());
     let files = tree(&dir.join("db")).into_iter().map(|(path, _)| path).filter(|path| path.is_file());
     let mut outcomes = Outcomes::default();
     for path in files {
-        let file = path.strip_prefix(&dir).expect("below");
-        let place = root.path().join("lossy");
+        let file = path.strip_prefix(&dir).unwrap();
+        let target = root.path().join("lossy");
         for emptied in [false, true] {
-            copy(&dir, &place);
+            copy(&dir, &target);
             if emptied {
-                fs::write(place.join(file), []).expect("emptied");
+                fs::write(target.join(file), []).unwrap();
             } else {
-                fs::remove_file(place.join(file)).expect("removed");
+                fs::remove_file(target.join(file)).unwrap();
             }
-            judge(&place, &log, &format!("{} (emptied: {emptied})", file.display()), true, &mut outcomes);
-            fs::remove_dir_all(&place).expect("removed");
+            check_recovery(&target, &log, &format!("{} (emptied: {emptied})", file.display()), true, &mut outcomes);
+            fs::remove_dir_all(&target).unwrap();
         }
     }
     assert!(outcomes.quarantined > 5 && outcomes.refused == 0, "{outcomes:?}");
 }
 
-/// After all that, an ordinary write still is one.
+/// Checks that the directory used by the corruption tests is itself valid and writable.
 #[test]
-fn the_template_of_the_torture_is_whole() {
+fn uncorrupted_template_is_valid() {
     let root = root_folder();
     let (dir, mut log) = small(root.path());
     let mut store = open(&dir);
-    log.assert_is(&store.load().expect("loaded").recovered);
+    log.assert_is(&store.load().unwrap().recovered);
     let write: Persist = log.append(3, 1, 1);
     put(&mut store, &[write]);
 }

@@ -1,4 +1,4 @@
-//! Folders of nodes, and ways to damage them.
+//! Helpers for creating, copying and corrupting node directories.
 
 use std::fs;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -11,11 +11,11 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use raft_tui::storage::contract::model::{Log, identity, load, put};
 
-/// A folder for a test; in memory where there is such a place: these tests sync thousands of times, and what a sync is
-/// worth is not what they are about.
+/// Creates a temporary directory, in memory if possible. These tests sync thousands of times and
+/// don't depend on real durability.
 pub fn root_folder() -> tempfile::TempDir {
     raft_tui::util::open_files::raise_limit();
-    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder")
+    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a temporary directory should be created")
 }
 
 pub fn options() -> FjallOptions {
@@ -27,18 +27,18 @@ pub fn try_open(dir: &Path) -> Result<FjallStorage, StorageError> {
 }
 
 pub fn open(dir: &Path) -> FjallStorage {
-    try_open(dir).expect("opened")
+    try_open(dir).expect("the store should open")
 }
 
 pub fn load_all(dir: &Path) -> Loaded {
-    open(dir).load().expect("loaded")
+    open(dir).load().expect("the store should load")
 }
 
 pub fn recover(dir: &Path) -> Recovered {
     load(&mut open(dir))
 }
 
-/// A folder that lived once: a vote, twenty entries in ten groups.
+/// Creates a node directory that contains a vote and twenty entries, written in ten batches.
 pub fn lived(root: &Path) -> (PathBuf, Log) {
     let dir = root.join("node-1");
     let mut log = Log::default();
@@ -51,20 +51,20 @@ pub fn lived(root: &Path) -> (PathBuf, Log) {
 }
 
 pub fn made(path: PathBuf) -> PathBuf {
-    fs::create_dir_all(&path).expect("made");
+    fs::create_dir_all(&path).expect("the directory should be created");
     path
 }
 
-/// Every file below `dir`, with the hash of its bytes.
+/// Lists every path below `dir`, with a hash of each file's contents.
 pub fn tree(dir: &Path) -> Vec<(PathBuf, u64)> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(dir).expect("listed") {
-        let path = entry.expect("listed").path();
+    for entry in fs::read_dir(dir).expect("the directory should be readable") {
+        let path = entry.expect("the directory should be readable").path();
         if path.is_dir() {
             found.push((path.clone(), 0));
             found.extend(tree(&path));
         } else {
-            let hash = xxh3_64(&fs::read(&path).expect("read"));
+            let hash = xxh3_64(&fs::read(&path).expect("the file should be readable"));
             found.push((path, hash));
         }
     }
@@ -72,42 +72,46 @@ pub fn tree(dir: &Path) -> Vec<(PathBuf, u64)> {
     found
 }
 
-/// Copies what a power cut would leave, at worst, of a folder that is in use: all that was written.
+/// Recursively copies a directory, which may be in use. The copy includes unsynced writes.
 pub fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("made");
-    for entry in fs::read_dir(from).expect("listed") {
-        let path = entry.expect("listed").path();
-        let target = to.join(path.file_name().expect("a name"));
+    fs::create_dir_all(to).expect("the directory should be created");
+    for entry in fs::read_dir(from).expect("the directory should be readable") {
+        let path = entry.expect("the directory should be readable").path();
+        let target = to.join(path.file_name().expect("the path should have a file name"));
         if path.is_dir() {
             copy(&path, &target);
         } else {
-            // Journals are long and empty: what is empty stays a hole.
-            let mut bytes = fs::read(&path).expect("read");
+            // Journals are mostly preallocated zeros, so copy them as sparse files.
+            let mut bytes = fs::read(&path).expect("the file should be readable");
             let length = bytes.len() as u64;
             bytes.truncate(used(&bytes));
-            fs::write(&target, &bytes).expect("written");
-            fs::OpenOptions::new().write(true).open(&target).and_then(|file| file.set_len(length)).expect("as long");
+            fs::write(&target, &bytes).expect("the file should be writable");
+            fs::OpenOptions::new()
+                .write(true)
+                .open(&target)
+                .and_then(|file| file.set_len(length))
+                .expect("the copy should be resizable");
         }
     }
 }
 
 pub fn overwrite(path: &Path, offset: u64, bytes: &[u8]) {
-    let mut file = fs::OpenOptions::new().write(true).open(path).expect("opened");
-    file.seek(SeekFrom::Start(offset)).expect("sought");
-    file.write_all(bytes).expect("written");
+    let mut file = fs::OpenOptions::new().write(true).open(path).expect("the file should open");
+    file.seek(SeekFrom::Start(offset)).expect("the seek should succeed");
+    file.write_all(bytes).expect("the file should be writable");
 }
 
 pub fn journal(dir: &Path) -> PathBuf {
     let mut journals: Vec<_> = fs::read_dir(dir.join("db"))
-        .expect("listed")
-        .map(|entry| entry.expect("listed").path())
+        .expect("the directory should be readable")
+        .map(|entry| entry.expect("the directory should be readable").path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "jnl"))
         .collect();
     journals.sort();
-    journals.pop().expect("a journal")
+    journals.pop().expect("the database should have a journal")
 }
 
-/// How long `bytes` are without the zeros at their end, which may be many.
+/// Returns the length of `bytes` without trailing zeros, skipping long runs of them quickly.
 pub fn used(bytes: &[u8]) -> usize {
     let zeros = [0; 4096];
     let mut end = bytes.len();
@@ -117,10 +121,13 @@ pub fn used(bytes: &[u8]) -> usize {
     bytes[..end].iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
-/// The bytes of the journal without the zeros at its end.
+/// Reads the active journal, without its trailing zeros.
 pub fn journal_bytes(dir: &Path) -> Vec<u8> {
     let mut bytes = Vec::new();
-    fs::File::open(journal(dir)).expect("opened").read_to_end(&mut bytes).expect("read");
+    fs::File::open(journal(dir))
+        .expect("the file should open")
+        .read_to_end(&mut bytes)
+        .expect("the file should be readable");
     bytes.truncate(used(&bytes));
     bytes
 }
@@ -130,33 +137,38 @@ pub fn find_in(haystack: &[u8], needle: &[u8]) -> Option<usize> {
 }
 
 pub fn find(haystack: &[u8], needle: &[u8]) -> usize {
-    find_in(haystack, needle).expect("found")
+    find_in(haystack, needle).expect("the byte sequence should be present")
 }
 
-/// The damaged store is in quarantine with `kept` entries of `log`, knows the vote, takes writes, stays in quarantine
-/// over restarts and is whole when the core says so.
-pub fn assert_quarantined_then_healed(dir: &Path, log: &Log, kept: usize, why: &str) {
+/// Asserts that a damaged store is quarantined with its vote and the first `kept` entries of `log`,
+/// accepts writes, stays quarantined across restarts, and is healthy after `end_quarantine`.
+pub fn assert_quarantined_then_healed(dir: &Path, log: &Log, kept: usize, expected_reason: &str) {
     let loaded = load_all(dir);
     let recovered = loaded.recovered;
-    let reason = recovered.quarantine.clone().expect("in quarantine");
-    assert!(reason.contains(why), "`{reason}` does not say `{why}`");
+    let reason = recovered.quarantine.clone().expect("the store should be quarantined");
+    assert!(reason.contains(expected_reason), "`{reason}` should contain `{expected_reason}`");
     assert_eq!(recovered.entries, log.entries[..kept]);
     assert_eq!(recovered.hard_state, log.hard_state);
-    let broken = fs::read_dir(dir)
-        .expect("listed")
-        .filter(|entry| entry.as_ref().expect("listed").file_name().to_string_lossy().starts_with("db.broken-"));
+    let broken = fs::read_dir(dir).expect("the directory should be readable").filter(|entry| {
+        entry
+            .as_ref()
+            .expect("the directory should be readable")
+            .file_name()
+            .to_string_lossy()
+            .starts_with("db.broken-")
+    });
     assert!(broken.count() <= 1);
 
     let mut store = open(dir);
     let again = load(&mut store);
-    assert_eq!(again.quarantine, Some(reason), "a restart does not end it");
+    assert_eq!(again.quarantine, Some(reason), "a restart should not end the quarantine");
     assert_eq!(again.entries, log.entries[..kept]);
     let mut healed = Log { base: again.base, snapshot: again.snapshot, ..log.clone() };
     put(&mut store, &[Persist { entries: log.entries[kept..].to_vec().into(), ..healed.persist() }]);
     drop(store);
     let mut store = open(dir);
-    assert!(load(&mut store).quarantine.is_some(), "having all entries does not end it");
-    store.end_quarantine().expect("ended");
+    assert!(load(&mut store).quarantine.is_some(), "restoring the entries should not end the quarantine");
+    store.end_quarantine().expect("the quarantine should end");
     drop(store);
     healed.assert_is(&recover(dir));
     assert_takes_a_thousand_writes(dir, healed);
@@ -172,14 +184,14 @@ pub fn assert_takes_a_thousand_writes(dir: &Path, mut log: Log) {
     log.assert_is(&recover(dir));
 }
 
-/// Changes the format that both slots of a fence or mark say they have.
+/// Rewrites the format version in both slots of a `fence` or `mark` file, with valid checksums.
 pub fn write_as_format(path: &Path, format: u32) {
-    let mut bytes = fs::read(path).expect("read");
+    let mut bytes = fs::read(path).expect("the file should be readable");
     for slot in bytes.chunks_exact_mut(4096) {
         let (content, checksum) = slot.split_at_mut(4096 - 16);
         content[8..12].copy_from_slice(&format.to_le_bytes());
         content[12..16].copy_from_slice(&format.to_le_bytes());
         checksum.copy_from_slice(&xxh3_128(content).to_le_bytes());
     }
-    fs::write(path, bytes).expect("written");
+    fs::write(path, bytes).expect("the file should be writable");
 }
