@@ -1,7 +1,7 @@
-//! The disk of a core that is moved by hand: what is synced survives a crash, what is queued does not.
+//! The simulated disk of the harness. Synced writes survive a crash, and queued writes do not.
 //!
-//! Kept true: a write continues the log without a gap, and no entry is written before its term (paper Figure 2).
-//! Not here: when a write is synced (`mod.rs`), real disks (`storage/`).
+//! Each write must continue the log without a gap, and no entry may be written before its term
+//! (paper Figure 2).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,7 +19,7 @@ use crate::raft::{
 pub struct Stored {
     /// The number of times the node has started.
     pub epoch: Epoch,
-    /// Term and vote.
+    /// The current term and vote.
     pub hard_state: HardState,
     /// The newest snapshot and its body.
     pub snapshot: Option<(SnapshotMeta, Bytes)>,
@@ -39,9 +39,9 @@ impl Stored {
     pub fn from_terms(terms: &[u64], commands: &[Bytes]) -> Self {
         let mut stored = Self::default();
         let mut chain = Digest::default();
-        for (place, term) in terms.iter().enumerate() {
-            let position = LogPosition::new(place as u64 + 1, *term);
-            let command = commands.get(place).cloned().unwrap_or_else(|| Bytes::from(position.to_string()));
+        for (offset, term) in terms.iter().enumerate() {
+            let position = LogPosition::new(offset as u64 + 1, *term);
+            let command = commands.get(offset).cloned().unwrap_or_else(|| Bytes::from(position.to_string()));
             let entry = Entry::chained(chain, position, EntryKind::Command, 0, command);
             chain = entry.chain;
             stored.entries.push(entry);
@@ -76,8 +76,8 @@ impl Stored {
     pub fn holds(&self, index: Index, chain: Digest) -> bool {
         let base = &self.base;
         let entry = self.entries.iter().find(|entry| entry.index == index);
-        let here = entry.map(|entry| entry.chain).or_else(|| (index == base.position.index).then_some(base.chain));
-        here.map_or(index < base.position.index, |here| here == chain)
+        let found = entry.map(|entry| entry.chain).or_else(|| (index == base.position.index).then_some(base.chain));
+        found.map_or(index < base.position.index, |found| found == chain)
     }
 
     /// Returns the initial state for a core. `quarantine` is the reason the log may be incomplete.
@@ -131,14 +131,14 @@ pub struct Disk {
     pub synced: Stored,
     /// Writes that are not synced yet, oldest first.
     pub queue: VecDeque<Persist>,
-    /// Whether writes wait in the queue until they are synced by hand.
+    /// Whether writes wait in the queue until they are explicitly synced.
     pub held: bool,
     /// Whether the store knows that it lost entries which no leader has restored yet.
     pub lost: bool,
     /// If `lost` is set, the last entry before the loss, if known exactly.
     pub promised: Option<LogPosition>,
-    /// Bodies of the newest snapshot and of those that are not named in `synced` yet, by their last
-    /// entry.
+    /// The bodies of the newest snapshot and of any snapshots not yet recorded in `synced`, keyed
+    /// by the position of their last entry.
     pub files: BTreeMap<LogPosition, Bytes>,
     /// A partially received snapshot. It is separate from `files` because the node may take its own
     /// snapshot at the same position.
@@ -153,7 +153,8 @@ impl Disk {
             if *offset == 0 {
                 self.incoming = Some((*last, Vec::new()));
             }
-            let body = self.incoming.as_mut().filter(|(of, body)| (*of, body.len() as u64) == (*last, *offset));
+            let body =
+                self.incoming.as_mut().filter(|(position, body)| (*position, body.len() as u64) == (*last, *offset));
             body.expect("a piece continues those before it").1.extend_from_slice(bytes);
         }
         if let Some(PersistSnapshot { meta, .. }) = &write.snapshot
@@ -171,7 +172,7 @@ impl Disk {
         Some(write)
     }
 
-    /// The answer to a request for a piece of a snapshot.
+    /// Reads a chunk of a snapshot, and returns the result as an input for the core.
     pub(super) fn read_chunk(&self, request: ChunkRequest) -> Input {
         let ChunkRequest { meta, to, offset, length } = request;
         let last = meta.last;
@@ -186,7 +187,7 @@ impl Disk {
     }
 }
 
-/// What a core says of a snapshot whose last entry is `last`.
+/// Builds the request that a core would make for a snapshot whose last entry is `last`.
 pub(super) fn request_at(last: &Entry, configuration: Configuration) -> SnapshotRequest {
     SnapshotRequest { last: last.position(), chain: last.chain, configuration, proposed_at_us: last.proposed_at_us }
 }

@@ -1,7 +1,6 @@
-//! The state machine of a core that is moved by hand: it remembers its commands, and its digest is a hash over them.
+//! The state machine of the harness, which records its commands and hashes them into a digest.
 //!
-//! Kept true: entries are applied in the order of the log, each once (paper §5.3).
-//! Not here: machines of real nodes (`machine/`).
+//! Entries must be applied in log order, each exactly once (paper §5.3).
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
@@ -12,11 +11,11 @@ use crate::util::codec;
 /// A state machine that records the commands it applies.
 #[derive(Clone, Debug, Default)]
 pub struct Machine {
-    /// Every command that was applied, with its place in the log.
+    /// Every command that was applied, with its log index.
     pub commands: Vec<(Index, Bytes)>,
-    /// Hash over all commands.
+    /// A hash of all applied commands.
     pub digest: Digest,
-    /// The last entry that was applied.
+    /// The index of the last applied entry.
     pub applied: Index,
     /// Whether committed entries wait in the queue until the machine is released.
     pub held: bool,

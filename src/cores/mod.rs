@@ -31,7 +31,7 @@ use crate::raft::{
     Ticks,
 };
 
-/// Deliveries after which [`Cores::stabilize`] gives up.
+/// The number of deliveries after which [`Cores::stabilize`] gives up.
 const DELIVERIES_MAX: usize = 100_000;
 
 /// A Raft core with its simulated environment.
@@ -39,21 +39,21 @@ const DELIVERIES_MAX: usize = 100_000;
 pub struct Core {
     /// The options the node was started with.
     pub options: Options,
-    /// `None` while the node is crashed.
+    /// The Raft core, or `None` while the node is crashed.
     pub raft: Option<Raft>,
-    /// Its clock, in microseconds. It moves only with [`Cores::tick`].
+    /// The node's clock, in microseconds. It advances only when the node receives a tick.
     pub clock_us: u64,
     /// The simulated disk.
     pub disk: Disk,
     /// The state machine.
     pub machine: Machine,
-    /// Messages that wait for a write, oldest first.
+    /// Messages that wait for a write to be synced, oldest first.
     pub outbox: Vec<Send>,
     /// All responses to clients, oldest first.
     pub answers: Vec<(Ticket, Outcome)>,
     /// All events, oldest first.
     pub events: Vec<EventKind>,
-    /// Whether the core's own requests for snapshots are ignored.
+    /// Whether the core's requests to take a snapshot are ignored.
     pub snapshots_held: bool,
     /// Whether a received snapshot stays on disk and is not installed.
     pub installs_held: bool,
@@ -88,7 +88,7 @@ impl Core {
         indexes.filter_map(|index| raft.entry(index)).map(Entry::position).collect()
     }
 
-    /// Everything but what was synced is gone.
+    /// Discards all state except the synced contents of the disk.
     fn crash(&mut self) {
         self.raft = None;
         self.machine = Machine::default();
@@ -121,7 +121,7 @@ pub struct Cores<O = ()> {
     pub nodes: BTreeMap<NodeId, Core>,
     /// Messages in flight, oldest first.
     pub wire: Vec<Envelope>,
-    /// Links that lose every message: sender and receiver.
+    /// The links that drop every message, as pairs of sender and receiver.
     pub cuts: BTreeSet<(NodeId, NodeId)>,
     /// The observer that is notified of all activity.
     pub observer: O,
@@ -361,9 +361,9 @@ impl<O: Observer> Cores<O> {
 
 // Messages.
 impl<O: Observer> Cores<O> {
-    /// Delivers the message at index `place` of `wire`.
-    pub fn deliver_at(&mut self, place: usize) {
-        let envelope = self.wire.remove(place);
+    /// Delivers the message at index `position` of `wire`.
+    pub fn deliver_at(&mut self, position: usize) {
+        let envelope = self.wire.remove(position);
         self.deliver_message(envelope);
     }
 
@@ -379,9 +379,9 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Drops the message at index `place` of `wire`.
-    pub fn drop_at(&mut self, place: usize) {
-        let envelope = self.wire.remove(place);
+    /// Drops the message at index `position` of `wire`.
+    pub fn drop_at(&mut self, position: usize) {
+        let envelope = self.wire.remove(position);
         self.lose(&envelope, LossReason::Dropped);
     }
 
@@ -424,16 +424,16 @@ impl<O: Observer> Cores<O> {
     pub fn stabilize_among(&mut self, ids: &[NodeId]) -> bool {
         for _ in 0..DELIVERIES_MAX {
             let moves = |envelope: &Envelope| ids.contains(&envelope.from) || !ids.contains(&envelope.to);
-            let Some(place) = self.wire.iter().position(moves) else { return true };
-            if ids.contains(&self.wire[place].to) { self.deliver_at(place) } else { self.drop_at(place) }
+            let Some(position) = self.wire.iter().position(moves) else { return true };
+            if ids.contains(&self.wire[position].to) { self.deliver_at(position) } else { self.drop_at(position) }
         }
         false
     }
 
     /// Cuts all links between nodes of different sides.
     pub fn partition(&mut self, sides: &[Vec<NodeId>]) {
-        for (place, side) in sides.iter().enumerate() {
-            for (a, b) in side.iter().flat_map(|a| sides[place + 1..].iter().flatten().map(move |b| (*a, *b))) {
+        for (position, side) in sides.iter().enumerate() {
+            for (a, b) in side.iter().flat_map(|a| sides[position + 1..].iter().flatten().map(move |b| (*a, *b))) {
                 self.cuts.extend([(a, b), (b, a)]);
             }
         }
@@ -455,7 +455,7 @@ impl<O: Observer> Cores<O> {
     }
 }
 
-// What a core asks for.
+// Performing the effects of a core.
 impl<O: Observer> Cores<O> {
     fn observe(&mut self, id: NodeId, activity: Activity<'_>) {
         self.observer.observe(id, activity, &self.nodes);
@@ -472,7 +472,7 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Does what a core asks for until it asks for nothing more.
+    /// Performs a core's effects until it produces no more.
     fn settle(&mut self, id: NodeId) {
         while let Some(raft) = &mut self.node_mut(id).raft {
             let effects = raft.take_effects();
@@ -485,14 +485,15 @@ impl<O: Observer> Cores<O> {
         }
     }
 
-    /// Does what a core asks for. Returns what it has to learn of that.
+    /// Performs one batch of effects, and returns the inputs that report their completion.
     fn carry_out(&mut self, id: NodeId, effects: Effects) -> Vec<Input> {
         let Effects { sends, persist, apply, replies, events, take_snapshot, read_chunks } = effects;
         for event in events {
             self.observe(id, Activity::Event(&event));
             let node = self.node_mut(id);
             if event.kind == EventKind::QuarantineLeft {
-                (node.disk.lost, node.disk.promised) = (false, None);
+                node.disk.lost = false;
+                node.disk.promised = None;
             }
             node.events.push(event.kind);
         }
@@ -522,7 +523,7 @@ impl<O: Observer> Cores<O> {
         inputs
     }
 
-    /// Makes the oldest `count` writes durable, as one group, and lets the messages leave that waited for them.
+    /// Syncs the oldest `count` writes as one group, and sends the messages that waited for them.
     fn sync_writes(&mut self, id: NodeId, count: usize) -> Vec<Input> {
         let mut synced = None;
         for _ in 0..count {
@@ -537,12 +538,12 @@ impl<O: Observer> Cores<O> {
             self.observe(id, Activity::Synced(&write));
             synced = Some(Input::Persisted(write.point));
         }
-        self.send_what_is_promised(id);
+        self.flush_outbox(id);
         synced.into_iter().chain(self.install(id)).collect()
     }
 
-    /// Messages leave whose write is synced.
-    fn send_what_is_promised(&mut self, id: NodeId) {
+    /// Sends the messages in the outbox whose write is synced.
+    fn flush_outbox(&mut self, id: NodeId) {
         let node = self.node_mut(id);
         if node.outbox.is_empty() {
             return;

@@ -1,8 +1,8 @@
-//! What an observer of [`Cores`](super::Cores) sees, in the order in which it happens.
+//! Lets an observer follow all activity in [`Cores`](super::Cores), in the order in which it
+//! occurs.
 //!
-//! Kept true: an observer sees the nodes as they are at that moment: a message leaves while what it promises is on disk,
-//! not later.
-//! Not here: the words of events and messages (their `Display` in `raft/`).
+//! The observer sees each node's state at the time of the activity. For example, when a message is
+//! sent, the observer can check that the write it depends on is already on disk.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ pub enum Activity<'a> {
     Input(&'a Input),
     /// All effects of an input have been performed.
     Settled,
-    /// Its core reports an event.
+    /// The core emitted an event.
     Event(&'a Event),
     /// The core responded to a client request.
     Answer(Ticket, &'a Outcome),
-    /// Its core asks for this write.
+    /// The core requested this write.
     Write(&'a Persist),
-    /// Its disk has synced this write.
+    /// The node's disk has synced this write.
     Synced(&'a Persist),
     /// The node sent this message.
     Sent(&'a Send),
@@ -33,11 +33,11 @@ pub enum Activity<'a> {
 /// The reason a message was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LossReason {
-    /// It was dropped by hand.
+    /// The message was explicitly dropped.
     Dropped,
-    /// Its link is cut.
+    /// The link to the receiver is cut.
     Cut,
-    /// Its receiver has crashed.
+    /// The receiver has crashed.
     ReceiverCrashed,
 }
 

@@ -1,7 +1,6 @@
-//! The commands: what each reads, does and answers.
+//! Parses and executes the commands of the JSON interface.
 //!
-//! Kept true: all fields of a command are read and checked before anything happens.
-//! Not here: how nodes and messages behave (`cores/mod.rs`).
+//! All fields of a command are read and validated before the command has any effect.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +15,7 @@ use crate::cores::{Cores, DELIVERIES_MAX, Stored};
 use crate::raft::{Configuration, Envelope, HardState, Index, LogPosition, MemberChange, NodeId, Options, Term, Ticks};
 use crate::util::codec;
 
-/// All commands.
+/// The names of all commands.
 pub(super) const NAMES: [&str; 19] = [
     "nodes",
     "log",
@@ -40,17 +39,17 @@ pub(super) const NAMES: [&str; 19] = [
 ];
 
 const NODES_MAX: u64 = 99;
-/// Entries of a log given by hand.
+/// The maximum number of entries that the `log` command accepts.
 const ENTRIES_MAX: usize = 10_000;
-/// Ticks of one command.
+/// The maximum number of ticks that one `tick` command may run.
 const TICKS_MAX: u64 = 100_000;
-/// Entries after which a node would take a snapshot by itself: it never does.
+/// An entry count that is never reached, used to disable automatic snapshots.
 const NEVER: u64 = 1 << 40;
 
-/// The fields of an answer, after `cmd`.
+/// The fields of a command's response that follow `cmd`, or the command's error.
 pub(super) type Answered = Result<Vec<(&'static str, Json)>, CommandError>;
 
-/// Carries out one command.
+/// Executes one command.
 pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut Fields) -> Answered {
     match name {
         "nodes" => return nodes(cores, fields),
@@ -69,7 +68,7 @@ pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut 
         "tick" => tick(cores, fields),
         "propose" => propose(cores, fields),
         "read" => {
-            let id = running(cores, fields)?;
+            let id = running_node(cores, fields)?;
             let ticket = cores.read(id);
             Ok(vec![("node", id.into()), ("ticket", ticket.0.into())])
         }
@@ -82,7 +81,7 @@ pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut 
         "release_disk" => on_running(cores, fields, Cores::release_disk),
         "crash" => on_running(cores, fields, Cores::crash),
         "restart" => {
-            let id = known(cores, fields)?;
+            let id = known_node(cores, fields)?;
             cores.restart(id);
             Ok(vec![("node", id.into())])
         }
@@ -99,7 +98,8 @@ pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut 
     Ok(answer)
 }
 
-/// Adds what happened: all of it, or numbers only. `moves`: whether the command is one that moves messages.
+/// Adds a command's effects to its response. If `quiet` is set, messages are only counted and
+/// events are omitted. `moves` is set for commands that deliver or drop messages.
 fn add_report(answer: &mut Vec<(&'static str, Json)>, report: Report, quiet: bool, moves: bool) {
     let messages = |messages: Messages| {
         if quiet {
@@ -111,15 +111,15 @@ fn add_report(answer: &mut Vec<(&'static str, Json)>, report: Report, quiet: boo
         }
         Json::List(messages.into_iter().map(|(_, message)| message).collect())
     };
-    let Report { moved, sent, happened, answers } = report;
+    let Report { moved, sent, events, answers } = report;
     if moves {
         answer.push(("moved", messages(moved)));
     }
     if !sent.is_empty() {
         answer.push(("sent", messages(sent)));
     }
-    if !happened.is_empty() && !quiet {
-        answer.push(("happened", Json::List(happened)));
+    if !events.is_empty() && !quiet {
+        answer.push(("happened", Json::List(events)));
     }
     if !answers.is_empty() {
         answer.push(("answers", Json::List(answers)));
@@ -137,34 +137,34 @@ fn check_running(cores: &Cores<Recorder>, ids: &[NodeId]) -> Result<(), CommandE
     ids.iter().find(|id| !cores.is_up(**id)).map_or(Ok(()), |id| Err(CommandError::NodeCrashed(*id)))
 }
 
-/// The node that a command is about.
-fn known(cores: &Cores<Recorder>, fields: &mut Fields) -> Result<NodeId, CommandError> {
+/// Reads the `node` field, and checks that the node exists.
+fn known_node(cores: &Cores<Recorder>, fields: &mut Fields) -> Result<NodeId, CommandError> {
     let id = fields.need("node", "a node such as \"n1\"", node)?;
     check_known(cores, &[id])?;
     Ok(id)
 }
 
-/// The same for commands that need a running node.
-fn running(cores: &Cores<Recorder>, fields: &mut Fields) -> Result<NodeId, CommandError> {
-    let id = known(cores, fields)?;
+/// Reads the `node` field, and checks that the node is running.
+fn running_node(cores: &Cores<Recorder>, fields: &mut Fields) -> Result<NodeId, CommandError> {
+    let id = known_node(cores, fields)?;
     check_running(cores, &[id])?;
     Ok(id)
 }
 
-/// Does something to a running node and answers with its name.
+/// Applies `act` to the running node that the command names, and responds with the node's id.
 fn on_running(
     cores: &mut Cores<Recorder>,
     fields: &mut Fields,
     act: impl Fn(&mut Cores<Recorder>, NodeId),
 ) -> Answered {
-    let id = running(cores, fields)?;
+    let id = running_node(cores, fields)?;
     act(cores, id);
     Ok(vec![("node", id.into())])
 }
 
 fn nodes(cores: &mut Option<Cores<Recorder>>, fields: &mut Fields) -> Answered {
-    let wanted = "the number of nodes, 1 to 99";
-    let count = fields.count("n", NODES_MAX, wanted)?.ok_or(CommandError::MissingField { field: "n", wanted })?;
+    let expected = "the number of nodes, 1 to 99";
+    let count = fields.count("n", NODES_MAX, expected)?.ok_or(CommandError::MissingField { field: "n", expected })?;
     let all: Vec<_> = (1..=count).map(NodeId).collect();
     let voters = fields.nodes("voters")?.unwrap_or_else(|| all.clone());
     if let Some(unknown) = voters.iter().find(|voter| !all.contains(voter)) {
@@ -190,10 +190,10 @@ fn nodes(cores: &mut Option<Cores<Recorder>>, fields: &mut Fields) -> Answered {
     Ok(answer)
 }
 
-/// The options of all nodes, but for their names.
+/// Reads the Raft options that all nodes share.
 fn options(fields: &mut Fields, default: Options) -> Result<Options, CommandError> {
-    let wanted = "the minimum and maximum election timeout in ticks, both at least 1, such as [10,20]";
-    let range = fields.read("election_timeout_ticks", wanted, |value| {
+    let expected = "the minimum and maximum election timeout in ticks, both at least 1, such as [10,20]";
+    let range = fields.read("election_timeout_ticks", expected, |value| {
         let [shortest, longest] = value.as_array()?.as_slice() else { return None };
         let range = (number(shortest)?, number(longest)?);
         (1 <= range.0 && range.0 <= range.1 && u32::try_from(range.1).is_ok()).then_some(range)
@@ -224,10 +224,10 @@ fn options(fields: &mut Fields, default: Options) -> Result<Options, CommandErro
 }
 
 fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
-    let id = known(cores, fields)?;
-    let wanted = "the term of each entry starting at index 1, such as [1,1,2]: positive, non-decreasing, at most \
+    let id = known_node(cores, fields)?;
+    let expected = "the term of each entry starting at index 1, such as [1,1,2]: positive, non-decreasing, at limit \
      10,000 entries";
-    let terms: Vec<u64> = fields.need("terms", wanted, |value| {
+    let terms: Vec<u64> = fields.need("terms", expected, |value| {
         let terms: Vec<u64> = value.as_array()?.iter().map(number).collect::<Option<_>>()?;
         (terms.is_sorted() && terms.first() != Some(&0) && terms.len() <= ENTRIES_MAX).then_some(terms)
     })?;
@@ -250,9 +250,9 @@ fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     Ok(vec![("node", id.into()), ("term", term.into()), ("last", last.into())])
 }
 
-/// Lets the time of one node pass until its election timer fires.
+/// Advances one node's clock until its election timer fires.
 fn campaign(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
-    let id = running(cores, fields)?;
+    let id = running_node(cores, fields)?;
     let raft = cores.raft(id);
     if let Some(why) = raft.halted() {
         return Err(CommandError::NodeHalted { id, why: why.to_owned() });
@@ -281,21 +281,23 @@ fn tick(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
 }
 
 fn propose(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
-    let id = running(cores, fields)?;
+    let id = running_node(cores, fields)?;
     let command = fields.need("data", "the command to replicate, as text or {\"b64\":\"…\"}", bytes)?;
     let ticket = cores.propose(id, command);
     Ok(vec![("node", id.into()), ("ticket", ticket.0.into())])
 }
 
-/// Asks for all changes at once.
+/// Requests all membership changes of a `conf` command as a single change.
 fn change_members(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     let mut named = |field| {
         let nodes = fields.nodes(field)?.unwrap_or_default();
         check_known(cores, &nodes).map(|()| nodes)
     };
-    let (added, promoted) = (named("add")?, named("promote")?);
-    let (demoted, removed) = (named("demote")?, named("remove")?);
-    let id = running(cores, fields)?;
+    let added = named("add")?;
+    let promoted = named("promote")?;
+    let demoted = named("demote")?;
+    let removed = named("remove")?;
+    let id = running_node(cores, fields)?;
     let changes = added
         .into_iter()
         .map(|node| MemberChange::Add { node, address: String::new() })
@@ -309,21 +311,22 @@ fn change_members(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered 
 fn transfer(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     let to = fields.read("to", "a node such as \"n2\"", node)?;
     check_known(cores, to.as_slice())?;
-    let id = running(cores, fields)?;
+    let id = running_node(cores, fields)?;
     let ticket = cores.transfer(id, to);
     Ok(vec![("node", id.into()), ("ticket", ticket.0.into())])
 }
 
-/// Moves the wanted messages that are on the wire now, not those that follow from them.
+/// Delivers or drops the matching messages that are already in flight, but not their replies.
 fn deliver(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
-    let (to, from) = (fields.nodes("to")?, fields.nodes("from")?);
+    let to = fields.nodes("to")?;
+    let from = fields.nodes("from")?;
     check_known(cores, to.as_deref().unwrap_or_default())?;
     check_known(cores, from.as_deref().unwrap_or_default())?;
     let kinds = fields.kinds("type")?;
     let ids = fields.read("id", "the id of a message such as \"n1/1/2\", or a list of ids", |value| {
         one_or_many(value, |value| value.as_str().map(str::to_owned))
     })?;
-    let most = fields.number("n")?.unwrap_or(u64::MAX);
+    let limit = fields.number("n")?.unwrap_or(u64::MAX);
     let drop = fields.flag("drop", false)?;
     let keep = fields.flag("keep", false)?;
     if drop && keep {
@@ -335,22 +338,24 @@ fn deliver(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
             && kinds.as_ref().is_none_or(|kinds| kinds.contains(&envelope.message.kind()))
             && ids.as_ref().is_none_or(|ids| ids.contains(&message::id(envelope)))
     };
-    let (mut place, mut end, mut moved) = (0, cores.wire.len(), 0);
-    while place < end && moved < most {
-        if !is_wanted(&cores.wire[place]) {
-            place += 1;
+    let mut position = 0;
+    let mut end = cores.wire.len();
+    let mut moved = 0;
+    while position < end && moved < limit {
+        if !is_wanted(&cores.wire[position]) {
+            position += 1;
             continue;
         }
         moved += 1;
         if keep {
-            cores.deliver_message(cores.wire[place].clone());
-            place += 1;
+            cores.deliver_message(cores.wire[position].clone());
+            position += 1;
             continue;
         }
         if drop {
-            cores.drop_at(place);
+            cores.drop_at(position);
         } else {
-            cores.deliver_at(place);
+            cores.deliver_at(position);
         }
         end -= 1;
     }
@@ -363,9 +368,9 @@ fn stabilize(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     if cores.stabilize_among(&ids) { Ok(Vec::new()) } else { Err(CommandError::NotStable(DELIVERIES_MAX)) }
 }
 
-/// Syncs the oldest writes of a disk that is held.
+/// Syncs the oldest queued writes of a held disk.
 fn sync_disk(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
-    let id = running(cores, fields)?;
+    let id = running_node(cores, fields)?;
     let waiting = cores.node(id).disk.queue.len();
     let count = fields.number("n")?.map_or(waiting, |count| waiting.min(count as usize));
     cores.sync(id, count);
@@ -373,14 +378,14 @@ fn sync_disk(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
 }
 
 fn snapshot(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
-    let id = running(cores, fields)?;
+    let id = running_node(cores, fields)?;
     let at = fields.number("to")?.map_or_else(|| cores.raft(id).applied(), Index);
     take_snapshot(cores, id, at)
 }
 
-/// Takes the snapshot after which exactly the entries up to `to` leave the log.
+/// Takes a snapshot that compacts exactly the entries up to the index `to`.
 fn compact(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
-    let id = running(cores, fields)?;
+    let id = running_node(cores, fields)?;
     let to = fields.need("to", "the last index to remove from the log", number)?;
     let keep = cores.node(id).options.keep_entries;
     take_snapshot(cores, id, Index(to.saturating_add(keep)))
@@ -388,7 +393,8 @@ fn compact(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
 
 fn take_snapshot(cores: &mut Cores<Recorder>, id: NodeId, at: Index) -> Answered {
     let status = cores.status(id);
-    let (applied, snapshot) = (status.applied, status.snapshot);
+    let applied = status.applied;
+    let snapshot = status.snapshot;
     if at == Index::ZERO {
         return Err(CommandError::NothingApplied(id));
     }

@@ -1,7 +1,6 @@
-//! The command `dump`: the state of nodes and the messages between them.
+//! The `dump` command, which shows the state of the nodes and the messages in flight.
 //!
-//! Kept true: of a crashed node it shows what its disk holds, and `null` for what only a running node knows.
-//! Not here: where the numbers come from (`raft/status.rs`).
+//! For a crashed node, it shows the contents of the disk, and `null` for volatile state.
 
 use super::commands::Answered;
 use super::fields::{Fields, one_or_many};
@@ -10,7 +9,7 @@ use crate::check::trace::Json;
 use crate::cores::{Core, Cores};
 use crate::raft::{PeerStatus, Persist, Raft, Role, Status, Ticks};
 
-/// Fields of a node that are shown unless others are asked for.
+/// The node fields that are shown by default.
 const DEFAULT_FIELDS: [&str; 15] = [
     "id",
     "role",
@@ -29,7 +28,7 @@ const DEFAULT_FIELDS: [&str; 15] = [
     "heartbeat_in_ticks",
 ];
 
-/// Fields that are shown when they are asked for.
+/// The fields that can be requested in addition to the default node fields.
 const MORE_FIELDS: [&str; 11] = [
     "voters_before",
     "members_index",
@@ -121,7 +120,7 @@ fn is_leader(status: &Status) -> bool {
     status.role == Role::Leader
 }
 
-/// A leader has no election timer.
+/// Returns a value of the election timer, or `null` for a leader or a crashed node.
 fn election_timer(status: Option<&Status>, ticks: impl Fn(&Status) -> Ticks) -> Json {
     status.filter(|status| !is_leader(status)).map(ticks).into()
 }
@@ -136,7 +135,7 @@ fn peer(peer: &PeerStatus) -> Json {
     ])
 }
 
-/// What waits for a sync: writes, and the messages that promise what is in them.
+/// Describes a node's unsynced writes and the messages that wait for them.
 fn disk(core: &Core, recorder: &Recorder) -> Json {
     let messages = core.outbox.iter().map(|send| {
         let mut message = recorder.waiting_json(send);

@@ -1,12 +1,11 @@
-//! Why a command was not carried out: a sentence for people and a code for programs.
+//! The errors of the JSON interface. Each has a message for people and a code for programs.
 //!
-//! Kept true: a code keeps its meaning; each is listed in `docs/internals/core-harness.md`, "Errors".
-//! Not here: how an error is written (`mod.rs`).
+//! The codes are stable, and are listed under "Errors" in `docs/internals/core-harness.md`.
 
 use super::commands;
 use crate::raft::{Index, NodeId};
 
-/// An error in a command, or in what it was asked of.
+/// The reason why a command is malformed or cannot be executed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CommandError {
     #[error("{0}; write one command per line, such as {{\"cmd\":\"nodes\",\"n\":3}}")]
@@ -15,10 +14,10 @@ pub(super) enum CommandError {
     NoCommand,
     #[error("there is no command `{0}`; the commands are {names}", names = commands::NAMES.join(", "))]
     UnknownCommand(String),
-    #[error("the field `{field}` is missing; it should be {wanted}")]
-    MissingField { field: &'static str, wanted: &'static str },
-    #[error("the field `{field}` is {value}; it should be {wanted}")]
-    InvalidValue { field: &'static str, value: String, wanted: &'static str },
+    #[error("the field `{field}` is missing; it should be {expected}")]
+    MissingField { field: &'static str, expected: &'static str },
+    #[error("the field `{field}` is {value}; it should be {expected}")]
+    InvalidValue { field: &'static str, value: String, expected: &'static str },
     #[error("`{0}` and `{1}` are mutually exclusive; omit one of them")]
     ConflictingFields(&'static str, &'static str),
     #[error("there are no nodes yet; begin with {{\"cmd\":\"nodes\",\"n\":3}}")]
@@ -46,7 +45,7 @@ pub(super) enum CommandError {
 }
 
 impl CommandError {
-    /// What programs match on.
+    /// Returns the stable, machine-readable code of the error.
     pub(super) const fn code(&self) -> &'static str {
         match self {
             Self::NotAnObject(_) => "invalid_json",

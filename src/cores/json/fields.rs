@@ -1,7 +1,7 @@
-//! The fields of one command, taken out one by one.
+//! Reads and validates the fields of a JSON command.
 //!
-//! Kept true: `null` is the same as a field that is missing; numbers are read as text too, nodes as `"n1"` and as `1`.
-//! Not here: which fields a command has (`commands.rs`).
+//! A `null` field counts as missing. Numbers may also be given as strings, and a node may be given
+//! as `"n1"` or as `1`.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use crate::raft::{MessageKind, NodeId};
 use crate::util::codec::no_object;
 use crate::util::text::without_bom;
 
-/// Characters of an invalid value that its error repeats.
+/// The maximum number of characters of an invalid value that its error message repeats.
 const ECHO_CHARS_MAX: usize = 100;
 
-/// The fields that were not taken yet.
+/// The fields of a command that have not yet been read.
 pub(super) struct Fields {
     fields: Map<String, Value>,
 }
@@ -29,7 +29,7 @@ impl Fields {
         Ok(Self { fields })
     }
 
-    /// Names of the fields that no command has taken.
+    /// Returns the names of the fields that have not been read.
     pub(super) fn left(&self) -> Vec<String> {
         self.fields.keys().cloned().collect()
     }
@@ -38,25 +38,26 @@ impl Fields {
         self.fields.get(field).is_some_and(|value| !value.is_null())
     }
 
-    /// The value of a field, read by `read`; `wanted` says what it should be when that fails.
+    /// Removes an optional field and parses it with `read`. `expected` describes a valid value for
+    /// the error message.
     pub(super) fn read<T>(
         &mut self,
         field: &'static str,
-        wanted: &'static str,
+        expected: &'static str,
         read: impl Fn(&Value) -> Option<T>,
     ) -> Result<Option<T>, CommandError> {
         let Some(value) = self.fields.remove(field).filter(|value| !value.is_null()) else { return Ok(None) };
-        read(&value).map(Some).ok_or_else(|| invalid(field, &value.to_string(), wanted))
+        read(&value).map(Some).ok_or_else(|| invalid(field, &value.to_string(), expected))
     }
 
-    /// The same for a field that has to be there.
+    /// Removes a required field and parses it with `read`.
     pub(super) fn need<T>(
         &mut self,
         field: &'static str,
-        wanted: &'static str,
+        expected: &'static str,
         read: impl Fn(&Value) -> Option<T>,
     ) -> Result<T, CommandError> {
-        self.read(field, wanted, read)?.ok_or(CommandError::MissingField { field, wanted })
+        self.read(field, expected, read)?.ok_or(CommandError::MissingField { field, expected })
     }
 
     pub(super) fn flag(&mut self, field: &'static str, default: bool) -> Result<bool, CommandError> {
@@ -67,39 +68,39 @@ impl Fields {
         self.read(field, "a non-negative integer", number)
     }
 
-    /// A number from 1 to `max`.
+    /// Reads an optional number from 1 to `max`.
     pub(super) fn count(
         &mut self,
         field: &'static str,
         max: u64,
-        wanted: &'static str,
+        expected: &'static str,
     ) -> Result<Option<u64>, CommandError> {
-        self.read(field, wanted, |value| number(value).filter(|count| (1..=max).contains(count)))
+        self.read(field, expected, |value| number(value).filter(|count| (1..=max).contains(count)))
     }
 
-    /// One node, or a list of nodes.
+    /// Reads an optional field that holds one node or a list of nodes.
     pub(super) fn nodes(&mut self, field: &'static str) -> Result<Option<Vec<NodeId>>, CommandError> {
         self.read(field, "a node or a list of nodes, such as [\"n1\",\"n2\"]", |value| one_or_many(value, node))
     }
 
-    /// One type of message, or a list of types.
+    /// Reads an optional field that holds one message type or a list of types.
     pub(super) fn kinds(&mut self, field: &'static str) -> Result<Option<Vec<MessageKind>>, CommandError> {
         self.read(field, "a message type such as \"AppendEntries\", or a list of types", |value| {
             one_or_many(value, |value| {
-                let word = value.as_str()?;
-                MessageKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(word))
+                let name = value.as_str()?;
+                MessageKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name))
             })
         })
     }
 }
 
-/// The error for a value that is not what it should be.
-pub(super) fn invalid(field: &'static str, value: &str, wanted: &'static str) -> CommandError {
+/// Builds the error for an invalid field value, truncating the value if it is long.
+pub(super) fn invalid(field: &'static str, value: &str, expected: &'static str) -> CommandError {
     let mut shown: String = value.chars().take(ECHO_CHARS_MAX).collect();
     if shown.len() < value.len() {
         shown.push('…');
     }
-    CommandError::InvalidValue { field, value: shown, wanted }
+    CommandError::InvalidValue { field, value: shown, expected }
 }
 
 pub(super) fn one_or_many<T>(value: &Value, one: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {
@@ -120,13 +121,13 @@ pub(super) fn node(value: &Value) -> Option<NodeId> {
     }
 }
 
-/// An object with a value for each node, such as `{"n1":101}`.
+/// Parses an object with a value for each node, such as `{"n1":101}`.
 pub(super) fn by_node<T>(value: &Value, read: impl Fn(&Value) -> Option<T>) -> Option<BTreeMap<NodeId, T>> {
     let fields = value.as_object()?;
     fields.iter().map(|(id, value)| Some((id.parse().ok()?, read(value)?))).collect()
 }
 
-/// Bytes as text, or as `{"b64":"…"}`.
+/// Parses bytes given as a string or as `{"b64":"…"}`.
 pub(super) fn bytes(value: &Value) -> Option<Bytes> {
     match value {
         Value::String(text) => Some(Bytes::copy_from_slice(text.as_bytes())),

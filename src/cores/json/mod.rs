@@ -26,7 +26,7 @@ pub const VERSION: u64 = 1;
 /// The response to one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The object to be written.
+    /// The response as a JSON object.
     pub json: Json,
     /// Whether the command succeeded.
     pub ok: bool,
@@ -36,7 +36,7 @@ pub struct Response {
 #[derive(Clone, Debug, Default)]
 pub struct Interpreter {
     cores: Option<Cores<Recorder>>,
-    /// Lines that were read.
+    /// The number of lines read so far.
     lines: u64,
 }
 
@@ -53,12 +53,13 @@ impl Interpreter {
     }
 
     /// Returns an error response for a line that could not be read.
-    pub fn reject_line(&mut self, why: &str) -> Response {
+    pub fn reject_line(&mut self, reason: &str) -> Response {
         self.lines += 1;
-        self.error(None, &CommandError::NotAnObject(why.to_owned()))
+        self.error(None, &CommandError::NotAnObject(reason.to_owned()))
     }
 
-    /// Carries out a command and puts its name into `name` once that is known.
+    /// Executes a command. Stores the command's name in `name` once it is parsed, for error
+    /// responses.
     fn run_command(&mut self, line: &str, name: &mut Option<String>) -> Result<Response, CommandError> {
         let mut fields = Fields::parse(line)?;
         let command = fields.read("cmd", "text", |value| value.as_str().map(str::to_owned))?;

@@ -1,10 +1,10 @@
-//! The command `quorum`: what a majority has reached, by the same code that the core counts with (paper §5.2, §5.3).
+//! The `quorum` command, which computes commit indexes and vote results with the core's majority
+//! code (paper §5.2, §5.3).
 //!
-//! Several configurations are joint (thesis 4.3): each needs a majority of its own. One without voters has no say, so that
-//! a joint configuration with an empty half counts as the other half; when all are empty, everything is committed and
-//! every vote is won. That is etcd's convention too (`quorum/majority.go`).
-//!
-//! Not here: majorities themselves (`raft/configuration.rs`).
+//! Several configurations form a joint configuration, which needs a majority in each (thesis 4.3).
+//! A configuration without voters is ignored, so a joint configuration with an empty half behaves
+//! like its other half. If all are empty, everything is committed and every vote is won. This
+//! matches etcd's convention (`quorum/majority.go`).
 
 use serde_json::Value;
 
@@ -28,19 +28,19 @@ pub(super) fn quorum(fields: &mut Fields) -> Answered {
     Ok(vec![("kind", kind.into()), result])
 }
 
-/// The highest index that a majority of each configuration has acknowledged.
+/// Returns the highest index that a majority of every configuration has acknowledged.
 fn committed(halves: &[Configuration], fields: &mut Fields) -> Result<Index, CommandError> {
-    let wanted = "an index for each node, such as {\"1\":101}";
-    let acked = fields.read("acked", wanted, |value| by_node(value, number))?.unwrap_or_default();
+    let expected = "an index for each node, such as {\"1\":101}";
+    let acked = fields.read("acked", expected, |value| by_node(value, number))?.unwrap_or_default();
     let reached = |voter| Index(acked.get(&voter).copied().unwrap_or(0));
     Ok(halves.iter().map(|half| half.reached_by_majority(reached)).min().unwrap_or(Index(u64::MAX)))
 }
 
 fn vote_result(halves: &[Configuration], fields: &mut Fields) -> Result<&'static str, CommandError> {
-    let wanted = "true or false for each node that has responded, such as {\"1\":true}";
-    let votes = fields.read("votes", wanted, |value| by_node(value, Value::as_bool))?.unwrap_or_default();
+    let expected = "true or false for each node that has responded, such as {\"1\":true}";
+    let votes = fields.read("votes", expected, |value| by_node(value, Value::as_bool))?.unwrap_or_default();
     let is_won = halves.iter().all(|half| half.is_majority(|voter| votes.get(&voter) == Some(&true)));
-    // Lost when even the missing answers could not make a majority.
+    // The vote is lost if even the outstanding votes could not complete a majority.
     let is_lost = halves.iter().any(|half| !half.is_majority(|voter| votes.get(&voter) != Some(&false)));
     Ok(match (is_won, is_lost) {
         (true, _) => "won",

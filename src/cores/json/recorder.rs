@@ -1,7 +1,6 @@
-//! Collects what a command made happen, for its answer.
+//! Records the effects of a command for its response.
 //!
-//! Kept true: each thing is in one answer, that of the command which made it happen.
-//! Not here: how a message looks as an object (`check/trace/message.rs`).
+//! Each effect appears in exactly one response: that of the command that caused it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,47 +8,48 @@ use crate::check::trace::{Json, message};
 use crate::cores::{Activity, Core, LossReason, Observer};
 use crate::raft::{Envelope, Epoch, EventKind, Input, MessageKind, NodeId, Outcome, Send, Ticket};
 
-/// Messages as objects.
+/// A list of messages, each as its kind and its JSON form.
 pub(super) type Messages = Vec<(MessageKind, Json)>;
 
-/// Sender, its epoch, and the number of the message in that epoch.
+/// Identifies a message by its sender, the sender's epoch and its number in that epoch.
 type MessageId = (NodeId, Epoch, u64);
 
 const fn id(envelope: &Envelope) -> MessageId {
     (envelope.from, envelope.epoch, envelope.number)
 }
 
-/// What one command made happen.
+/// The effects of one command.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Report {
     /// Messages that were delivered or lost.
     pub(super) moved: Messages,
-    /// Messages that left and are still on the wire.
+    /// Messages that were sent and are still in flight.
     pub(super) sent: Messages,
-    /// Events of the cores.
-    pub(super) happened: Vec<Json>,
-    /// Answers to clients.
+    /// The events that the cores emitted.
+    pub(super) events: Vec<Json>,
+    /// The answers to client requests.
     pub(super) answers: Vec<Json>,
 }
 
-/// An observer that remembers what has happened since the last answer.
+/// An observer that collects all activity since the last response.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Recorder {
     report: Report,
     sent: BTreeSet<MessageId>,
-    /// What made the sender send each message on the wire.
+    /// The cause of each message in flight, such as the message that it replies to.
     causes: BTreeMap<MessageId, String>,
-    /// For each node, in which epoch it heard from each other node last.
+    /// For each node, the newest epoch that it has seen from each other node.
     epochs: BTreeMap<NodeId, BTreeMap<NodeId, Epoch>>,
 }
 
 impl Recorder {
-    /// All that has happened since this was called last.
+    /// Returns all activity since the last call.
     pub(super) fn take_report(&mut self, wire: &[Envelope]) -> Report {
         let sent = std::mem::take(&mut self.sent);
         let is_new = |envelope: &&Envelope| sent.contains(&id(envelope));
         let sent = wire.iter().filter(is_new).map(|envelope| (envelope.message.kind(), self.json(envelope))).collect();
-        // Causes of messages that are gone; not each time, for the wire may be long.
+        // Drop the causes of messages that are no longer in flight. Do so only occasionally,
+        // because scanning many messages is expensive.
         if self.causes.len() > 2 * wire.len() + 100 {
             let on_wire: BTreeSet<_> = wire.iter().map(id).collect();
             self.causes.retain(|id, _| on_wire.contains(id));
@@ -57,12 +57,12 @@ impl Recorder {
         Report { sent, ..std::mem::take(&mut self.report) }
     }
 
-    /// A message that is on the wire, or was a moment ago.
+    /// Converts a message that is in flight, or was just delivered or dropped, to JSON.
     pub(super) fn json(&self, envelope: &Envelope) -> Json {
         message::message(envelope, self.causes.get(&id(envelope)).cloned())
     }
 
-    /// A message that waits for its sender's disk.
+    /// Converts a message that is waiting for its sender's disk sync to JSON.
     pub(super) fn waiting_json(&self, send: &Send) -> Json {
         message::message(&send.envelope, Some(self.cause(send)))
     }
@@ -72,10 +72,10 @@ impl Recorder {
         message::cause(&send.cause, |from| epochs?.get(&from).copied())
     }
 
-    fn moved(&mut self, envelope: &Envelope, fate: &str, why: Option<String>) {
+    fn moved(&mut self, envelope: &Envelope, fate: &str, reason: Option<String>) {
         let Json::Object(mut fields) = self.json(envelope) else { return };
         fields.push(("fate", fate.into()));
-        fields.extend(why.map(|why| ("why", why.into())));
+        fields.extend(reason.map(|reason| ("why", reason.into())));
         self.report.moved.push((envelope.message.kind(), Json::Object(fields)));
     }
 }
@@ -85,22 +85,22 @@ impl Observer for Recorder {
         match activity {
             Activity::Input(Input::Receive(envelope)) => {
                 self.moved(envelope, "delivered", None);
-                let heard = self.epochs.entry(node).or_default().entry(envelope.from).or_default();
-                *heard = envelope.epoch.max(*heard);
+                let newest = self.epochs.entry(node).or_default().entry(envelope.from).or_default();
+                *newest = envelope.epoch.max(*newest);
             }
-            Activity::Lost(envelope, reason) => {
-                let why = match reason {
+            Activity::Lost(envelope, loss) => {
+                let detail = match loss {
                     LossReason::Dropped => None,
                     LossReason::Cut => Some("the link is cut".to_owned()),
                     LossReason::ReceiverCrashed => Some(format!("{} has crashed", envelope.to)),
                 };
-                self.moved(envelope, "dropped", why);
+                self.moved(envelope, "dropped", detail);
             }
             Activity::Event(event) => {
                 if matches!(event.kind, EventKind::Started { .. }) {
                     self.epochs.remove(&node);
                 }
-                self.report.happened.push(Json::Object(vec![
+                self.report.events.push(Json::Object(vec![
                     ("node", node.into()),
                     ("term", event.term.into()),
                     ("what", event.kind.to_string().into()),
@@ -117,7 +117,7 @@ impl Observer for Recorder {
     }
 }
 
-/// What a client is answered.
+/// Converts the answer to a client request to JSON.
 fn answer(id: NodeId, ticket: Ticket, outcome: &Outcome) -> Json {
     let mut fields: Vec<(&'static str, Json)> = vec![("node", id.into()), ("ticket", ticket.0.into())];
     match outcome {
@@ -136,7 +136,7 @@ fn answer(id: NodeId, ticket: Ticket, outcome: &Outcome) -> Json {
             fields.extend([("refused", "read given up".into()), ("leader", Json::from(*leader))]);
         }
         Outcome::Transferred(Ok(leader)) => fields.push(("transferred", (*leader).into())),
-        Outcome::Transferred(Err(why)) => fields.push(("refused", why.to_string().into())),
+        Outcome::Transferred(Err(reason)) => fields.push(("refused", reason.to_string().into())),
     }
     Json::Object(fields)
 }

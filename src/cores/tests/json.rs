@@ -1,6 +1,7 @@
-//! The sessions in `tests/golden/core/` and the examples of `docs/internals/core-harness.md`, through the interpreter of `raft-tui core`.
+//! Runs the sessions in `tests/golden/core/` and the examples in `docs/internals/core-harness.md`
+//! through the interpreter of `raft-tui core`.
 //!
-//! `BLESS=1 cargo test --test it pure::formats_core` writes the answers anew; review the difference.
+//! `BLESS=1 cargo test --lib cores::tests::json` rewrites the expected responses. Review the diff.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -17,38 +18,38 @@ fn root(name: &str) -> PathBuf {
 
 fn answer(interpreter: &mut Interpreter, line: &str) -> Option<String> {
     interpreter.run_line(line).map(|answer| {
-        let text = serde_json::to_string(&answer.json).expect("it can be written");
-        let read: Value = serde_json::from_str(&text).expect("an answer is JSON");
+        let text = serde_json::to_string(&answer.json).unwrap();
+        let read: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(read.get("error").is_none(), answer.ok, "{text}");
         text
     })
 }
 
-/// Compares with what is in the file, or writes it there.
-fn compare(path: &Path, now: &str) {
-    let before = fs::read_to_string(path).unwrap_or_default();
-    if before == now {
+/// Compares `actual` with the contents of a file, or overwrites the file if `BLESS` is set.
+fn compare(path: &Path, actual: &str) {
+    let expected = fs::read_to_string(path).unwrap_or_default();
+    if expected == actual {
         return;
     }
     if std::env::var_os("BLESS").is_some() {
-        return fs::write(path, now).expect("it can be written");
+        return fs::write(path, actual).unwrap();
     }
-    let place = before.lines().zip(now.lines()).take_while(|(a, b)| a == b).count();
-    let was = before.lines().nth(place).unwrap_or("(the end)");
-    let is = now.lines().nth(place).unwrap_or("(the end)");
-    let same = was.chars().zip(is.chars()).take_while(|(a, b)| a == b).count();
+    let line_index = expected.lines().zip(actual.lines()).take_while(|(a, b)| a == b).count();
+    let expected_line = expected.lines().nth(line_index).unwrap_or("(the end)");
+    let actual_line = actual.lines().nth(line_index).unwrap_or("(the end)");
+    let same = expected_line.chars().zip(actual_line.chars()).take_while(|(a, b)| a == b).count();
     let around = |line: &str| line.chars().skip(same.saturating_sub(60)).take(160).collect::<String>();
     panic!(
-        "{}: line {} differs after {same} characters\n- {}\n+ {}\nto accept: BLESS=1 cargo test --test it pure::formats_core",
+        "{}: line {} differs after {same} characters\n- {}\n+ {}\nto accept: BLESS=1 cargo test --lib cores::tests::json",
         path.display(),
-        place + 1,
-        around(was),
-        around(is)
+        line_index + 1,
+        around(expected_line),
+        around(actual_line)
     );
 }
 
 fn session(name: &str) {
-    let commands = fs::read_to_string(root("tests/golden/core").join(format!("{name}.jsonl"))).expect("it is there");
+    let commands = fs::read_to_string(root("tests/golden/core").join(format!("{name}.jsonl"))).unwrap();
     let mut interpreter = Interpreter::default();
     let mut answers = String::new();
     for line in commands.lines() {
@@ -72,8 +73,8 @@ macro_rules! sessions {
         #[test]
         fn every_session_is_checked() {
             let known = [$(stringify!($name)),*];
-            for file in fs::read_dir(root("tests/golden/core")).expect("a folder") {
-                let name = file.expect("a file").file_name().into_string().expect("text");
+            for file in fs::read_dir(root("tests/golden/core")).unwrap() {
+                let name = file.unwrap().file_name().into_string().unwrap();
                 let name = name.trim_end_matches(".jsonl").trim_end_matches(".answers");
                 assert!(known.contains(&name), "{name} has no test");
             }
@@ -92,12 +93,15 @@ sessions! {
     snapshot
 }
 
-/// In blocks of `raft-tui core` a command begins with `> `, and its answer follows.
+/// In the documentation's `core` blocks, each command begins with `> ` and its response follows.
 #[test]
-fn the_examples_in_the_documentation_are_what_the_program_says() {
+fn documented_examples_match_output() {
     let path = root("docs/internals/core-harness.md");
-    let text = fs::read_to_string(&path).expect("it is there");
-    let (mut now, mut interpreter, mut inside, mut commands) = (String::new(), Interpreter::default(), false, 0);
+    let text = fs::read_to_string(&path).unwrap();
+    let mut actual = String::new();
+    let mut interpreter = Interpreter::default();
+    let mut inside = false;
+    let mut commands = 0;
     for line in text.lines() {
         match line {
             "```core" => inside = true,
@@ -105,24 +109,24 @@ fn the_examples_in_the_documentation_are_what_the_program_says() {
             _ if inside && !line.starts_with("> ") && !line.starts_with('#') => continue,
             _ => {}
         }
-        writeln!(now, "{line}").expect("it is text");
+        writeln!(actual, "{line}").unwrap();
         if let Some(command) = line.strip_prefix("> ").filter(|_| inside) {
-            let answer = answer(&mut interpreter, command).expect("a command is answered");
-            writeln!(now, "{answer}").expect("it is text");
+            let answer = answer(&mut interpreter, command).unwrap();
+            writeln!(actual, "{answer}").unwrap();
             commands += 1;
         }
     }
     assert!(commands > 20, "there are only {commands} examples");
-    compare(&path, &now);
+    compare(&path, &actual);
 }
 
-/// Whatever a line holds, it is answered; nothing panics, and the next line is answered too.
+/// The interpreter must survive arbitrarily corrupted lines, and still answer a valid one.
 #[test]
-fn damaged_commands_are_answered() {
+fn corrupted_commands_do_not_panic() {
     let mut rng = Rng::new(3);
     let mut lines = Vec::new();
     for name in ["disk", "errors", "figure_8", "messages", "snapshot"] {
-        let text = fs::read_to_string(root("tests/golden/core").join(format!("{name}.jsonl"))).expect("it is there");
+        let text = fs::read_to_string(root("tests/golden/core").join(format!("{name}.jsonl"))).unwrap();
         lines.extend(text.lines().map(str::to_owned));
     }
     let mut interpreter = Interpreter::default();
@@ -141,7 +145,7 @@ fn damaged_commands_are_answered() {
                 }
             }
         }
-        // Time of its own is tried elsewhere; here it would only take long.
+        // Skip tick commands, which are tested elsewhere and would only slow this test down.
         let line = String::from_utf8_lossy(&bytes);
         if !line.contains("tick") {
             answer(&mut interpreter, &line);
@@ -151,21 +155,21 @@ fn damaged_commands_are_answered() {
 }
 
 #[test]
-fn election_timeouts_come_from_the_whole_range_and_no_other() {
-    let mut met = BTreeSet::new();
+fn election_timeouts_cover_configured_range() {
+    let mut seen = BTreeSet::new();
     for seed in 0..20 {
         let mut interpreter = Interpreter::default();
         let nodes = format!(r#"{{"cmd":"nodes","n":3,"election_timeout_ticks":[10,12],"seed":{seed}}}"#);
         interpreter.run_line(&nodes);
-        let dump = answer(&mut interpreter, r#"{"cmd":"dump"}"#).expect("a command is answered");
-        let dump: Value = serde_json::from_str(&dump).expect("an answer is JSON");
-        met.extend(dump["nodes"].as_array().expect("nodes").iter().map(|node| node["election_timeout_ticks"].as_u64()));
+        let dump = answer(&mut interpreter, r#"{"cmd":"dump"}"#).unwrap();
+        let dump: Value = serde_json::from_str(&dump).unwrap();
+        seen.extend(dump["nodes"].as_array().unwrap().iter().map(|node| node["election_timeout_ticks"].as_u64()));
     }
-    assert_eq!(met, BTreeSet::from([Some(10), Some(11), Some(12)]));
+    assert_eq!(seen, BTreeSet::from([Some(10), Some(11), Some(12)]));
 }
 
 #[test]
-fn a_state_that_no_snapshot_can_hold_is_an_error() {
+fn oversized_snapshot_is_rejected() {
     let mut interpreter = Interpreter::default();
     interpreter.run_line(r#"{"cmd":"nodes","n":1}"#);
     interpreter.run_line(r#"{"cmd":"campaign","node":"n1"}"#);
@@ -173,21 +177,22 @@ fn a_state_that_no_snapshot_can_hold_is_an_error() {
     for _ in 0..17 {
         interpreter.run_line(&command);
     }
-    let answer = answer(&mut interpreter, r#"{"cmd":"snapshot","node":"n1"}"#).expect("a command is answered");
+    let answer = answer(&mut interpreter, r#"{"cmd":"snapshot","node":"n1"}"#).unwrap();
     assert!(answer.contains(r#""code":"snapshot_too_large""#), "{answer}");
 }
 
-/// The codes that the session `errors` meets, and two that take long to meet, are those of the documentation.
+/// The documented error codes must be those of the `errors` session, plus two that are too slow to
+/// provoke there.
 #[test]
 fn every_error_code_is_documented() {
-    let text = fs::read_to_string(root("docs/internals/core-harness.md")).expect("it is there");
-    let table = text.split("| code | when |").nth(1).and_then(|rest| rest.split("\n\n").next()).expect("a table");
+    let text = fs::read_to_string(root("docs/internals/core-harness.md")).unwrap();
+    let table = text.split("| code | when |").nth(1).and_then(|rest| rest.split("\n\n").next()).unwrap();
     let rows = table.lines().filter_map(|row| row.strip_prefix("| `"));
     let codes = rows.flat_map(|row| row.split(" |").next().unwrap_or_default().split(", "));
     let documented: BTreeSet<_> = codes.map(|code| code.trim_matches('`').to_owned()).collect();
-    let answers = fs::read_to_string(root("tests/golden/core/errors.answers.jsonl")).expect("it is there");
-    let answers = answers.lines().map(|line| serde_json::from_str::<Value>(line).expect("an answer is JSON"));
-    let mut met: BTreeSet<_> = answers.filter_map(|answer| Some(answer["code"].as_str()?.to_owned())).collect();
-    met.extend(["snapshot_too_large", "not_stable"].map(str::to_owned));
-    assert_eq!(documented, met);
+    let answers = fs::read_to_string(root("tests/golden/core/errors.answers.jsonl")).unwrap();
+    let answers = answers.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let mut seen: BTreeSet<_> = answers.filter_map(|answer| Some(answer["code"].as_str()?.to_owned())).collect();
+    seen.extend(["snapshot_too_large", "not_stable"].map(str::to_owned));
+    assert_eq!(documented, seen);
 }
