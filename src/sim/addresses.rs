@@ -1,8 +1,9 @@
-//! Nodes that move to other addresses.
+//! Simulates nodes that move to new network addresses.
 //!
-//! In a run with such faults, a message arrives only if its sender knows where the receiver is now. Each node has the
-//! [`Directory`] of the TCP transport, and dials all its peers twice a second. A node that is moved gets the complete current list
-//! as its `--peers`; the others keep theirs.
+//! In a run with such faults, a message arrives only if its sender knows the receiver's current
+//! address. Each node uses the TCP transport's [`Directory`] and dials all its peers twice a
+//! second. A moved node gets the complete current address list as its `--peers`, while the other
+//! nodes keep their old lists.
 
 use std::collections::BTreeMap;
 
@@ -13,61 +14,64 @@ use crate::check::CheckResult;
 use crate::raft::NodeId;
 use crate::transport::tcp::Directory;
 
-/// Virtual time between two attempts to dial every peer, in microseconds.
-const DIAL_EVERY_US: u64 = 500_000;
+/// The interval at which every node dials its peers, in virtual microseconds.
+const DIAL_INTERVAL_US: u64 = 500_000;
 
-/// Where each host listens, and what it knows of the others.
+/// The listen address of each host, and the peer addresses that each host knows.
 pub(super) struct Addresses {
-    listens: Vec<String>,
-    /// The `--peers` of each host.
-    flags: Vec<BTreeMap<NodeId, String>>,
+    listen_addresses: Vec<String>,
+    /// The `--peers` flag of each host.
+    peer_flags: Vec<BTreeMap<NodeId, String>>,
     directories: Vec<Directory>,
-    /// For each sender and receiver: their incarnations when the connection was made.
+    /// The incarnations of both ends when a connection was made, indexed by sender and receiver.
     connections: Vec<Vec<Option<(u64, u64)>>>,
     moves: u64,
 }
 
 impl Addresses {
-    /// For a run whose plan has moves.
+    /// Returns the initial addresses, or `None` if the plan never changes an address.
     pub(super) fn new(plan: &RunPlan) -> Option<Self> {
         let hosts = plan.all_nodes() as usize;
-        let listens: Vec<_> = (0..hosts).map(|host| format!("{}:7000", World::id(host))).collect();
+        let listen_addresses: Vec<_> = (0..hosts).map(|host| format!("{}:7000", World::id(host))).collect();
         plan.moves.then(|| Self {
-            flags: vec![by_id(&listens); hosts],
+            peer_flags: vec![by_id(&listen_addresses); hosts],
             directories: vec![Directory::default(); hosts],
             connections: vec![vec![None; hosts]; hosts],
             moves: 0,
-            listens,
+            listen_addresses,
         })
     }
 }
 
-fn by_id(listens: &[String]) -> BTreeMap<NodeId, String> {
-    listens.iter().enumerate().map(|(host, address)| (World::id(host), address.clone())).collect()
+fn by_id(listen_addresses: &[String]) -> BTreeMap<NodeId, String> {
+    listen_addresses.iter().enumerate().map(|(host, address)| (World::id(host), address.clone())).collect()
 }
 
 impl World<'_> {
-    /// Where a node listens; empty if the run has no addresses.
+    /// Returns a node's listen address, or an empty string if the run does not model addresses.
     pub(super) fn address_of(&self, node: NodeId) -> String {
-        self.addresses.as_ref().and_then(|all| all.listens.get(node.0 as usize - 1).cloned()).unwrap_or_default()
+        self.addresses
+            .as_ref()
+            .and_then(|addresses| addresses.listen_addresses.get(node.0 as usize - 1).cloned())
+            .unwrap_or_default()
     }
 
-    /// A node that starts knows only its `--peers`.
+    /// Resets a starting node's address directory to its `--peers` flag.
     pub(super) fn read_peers(&mut self, host: usize) {
-        if let Some(all) = &mut self.addresses {
-            all.directories[host] = Directory::new(all.flags[host].clone(), BTreeMap::new());
+        if let Some(addresses) = &mut self.addresses {
+            addresses.directories[host] = Directory::new(addresses.peer_flags[host].clone(), BTreeMap::new());
         }
     }
 
-    /// Stops these nodes and starts them again at new addresses.
+    /// Stops the given nodes and restarts them at new addresses after `down_us`.
     pub(super) fn move_hosts(&mut self, hosts: &[usize], down_us: u64) -> CheckResult {
-        let Some(all) = &mut self.addresses else { return Ok(()) };
-        all.moves += 1;
+        let Some(addresses) = &mut self.addresses else { return Ok(()) };
+        addresses.moves += 1;
         for host in hosts {
-            all.listens[*host] = format!("{}:{}", Self::id(*host), 7000 + all.moves);
+            addresses.listen_addresses[*host] = format!("{}:{}", Self::id(*host), 7000 + addresses.moves);
         }
         for host in hosts {
-            all.flags[*host] = by_id(&all.listens);
+            addresses.peer_flags[*host] = by_id(&addresses.listen_addresses);
         }
         self.coverage.hit_if(Situation::AllMoved, hosts.len() == self.hosts.len() && hosts.len() > 1);
         hosts.iter().try_for_each(|host| self.crash_for(*host, false, Some(down_us)))
@@ -75,11 +79,11 @@ impl World<'_> {
 
     pub(super) fn schedule_dialing(&mut self) {
         if self.addresses.is_some() {
-            self.after(DIAL_EVERY_US, SimEvent::Dial);
+            self.after(DIAL_INTERVAL_US, SimEvent::Dial);
         }
     }
 
-    /// Every node dials the peers that it is not connected to.
+    /// Makes every node dial the peers that it is not connected to.
     pub(super) fn dial_all(&mut self) {
         self.schedule_dialing();
         for (from, to) in self.pairs(|_, _| true) {
@@ -87,23 +91,27 @@ impl World<'_> {
         }
     }
 
-    /// Whether `from` has a connection to `to`, or can make one now.
+    /// Returns whether `from` is connected to `to`, connecting first if possible.
     pub(super) fn reaches(&mut self, from: NodeId, to: NodeId) -> bool {
-        let Some(all) = &mut self.addresses else { return true };
-        let (sender, receiver) = (from.0 as usize - 1, to.0 as usize - 1);
+        let Some(addresses) = &mut self.addresses else { return true };
+        let sender = from.0 as usize - 1;
+        let receiver = to.0 as usize - 1;
         let incarnations = Some((self.hosts[sender].incarnation, self.hosts[receiver].incarnation));
-        if all.connections[sender][receiver] == incarnations {
+        if addresses.connections[sender][receiver] == incarnations {
             return true;
         }
         let is_open = self.hosts[receiver].is_up() && !self.net.rules().is_cut(from, to);
         let Some(members) = self.hosts[sender].members().filter(|_| is_open) else { return false };
-        let candidates = all.directories[sender].route(members, to).candidates(None, None);
-        let Some(place) = candidates.iter().position(|address| *address == all.listens[receiver]) else { return false };
-        self.coverage.hit_if(Situation::ReachedAtFallback, place > 0);
-        all.connections[sender][receiver] = incarnations;
-        // The handshake tells each side where the other one listens.
-        all.directories[receiver].hear_claim(from, vec![all.listens[sender].clone()]);
-        all.directories[sender].hear_claim(to, vec![all.listens[receiver].clone()]);
+        let candidates = addresses.directories[sender].route(members, to).candidates(None, None);
+        let Some(position) = candidates.iter().position(|address| *address == addresses.listen_addresses[receiver])
+        else {
+            return false;
+        };
+        self.coverage.hit_if(Situation::ReachedAtFallback, position > 0);
+        addresses.connections[sender][receiver] = incarnations;
+        // In the handshake, each side learns the other side's listen address.
+        addresses.directories[receiver].hear_claim(from, vec![addresses.listen_addresses[sender].clone()]);
+        addresses.directories[sender].hear_claim(to, vec![addresses.listen_addresses[receiver].clone()]);
         true
     }
 }

@@ -1,10 +1,9 @@
-//! The climate of a run: slow disks, long round trips, loss, a wrong clock, a busy processor.
+//! The baseline conditions of a run: slow disks, long round trips, message loss, a skewed clock and
+//! CPU stalls.
 //!
-//! None of it is a fault, so it stays when the cluster has been healed. A majority that is up and connected must work in it,
-//! only more slowly (`liveness.rs` scales its bounds).
-//!
-//! Kept true: half of the seeds have a fair climate, in which everything takes milliseconds.
-//! Not here: faults, which come and go (`fault.rs`, `nemesis.rs`).
+//! These conditions are not faults, so they persist after the cluster is healed. A connected
+//! majority must still make progress under them, and the liveness check extends its deadlines
+//! accordingly. Half of the seeds use the default baseline, where everything takes milliseconds.
 
 use super::plan::Profile;
 use super::world::{SimEvent, World};
@@ -12,33 +11,34 @@ use crate::raft::NodeId;
 use crate::raft::rng::Rng;
 use crate::transport::faults::{LinkRule, Links, Rules};
 
-/// The slowest disk, and the longest round trip, in microseconds.
-const SLOWEST_US: u64 = 400_000;
+/// The maximum extra latency of a disk write or a round trip, in microseconds.
+const MAX_EXTRA_LATENCY_US: u64 = 400_000;
 
-/// What lasts through a whole run.
+/// Adverse conditions that last for a whole run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Climate {
-    /// How much longer a durable write takes, on every disk, in microseconds.
+pub struct Baseline {
+    /// The extra latency of a durable write on every disk, in microseconds.
     pub disk_us: u64,
-    /// How much longer a round trip takes, on every link, in microseconds.
+    /// The extra latency of a round trip on every link, in microseconds.
     pub round_trip_us: u64,
-    /// How many messages of a million are lost.
+    /// The message loss rate, in parts per million.
     pub loss_per_million: u32,
-    /// A node whose clock is wrong, and how many thousandths of its usual length a tick takes there.
+    /// The host with a skewed clock, and its tick length in thousandths of the normal length.
     pub clock: Option<(usize, u64)>,
-    /// For how long nodes stand still, every now and then, in microseconds.
+    /// The maximum duration of an occasional CPU stall, in microseconds.
     pub stall_us: u64,
 }
 
-impl Climate {
+impl Baseline {
     pub(super) fn draw(rng: &mut Rng, profile: Profile, nodes: u64) -> Self {
         if profile == Profile::Quiet || rng.chance(1, 2) {
             return Self::default();
         }
-        let mut some = |most: u64| if rng.chance(1, 2) { 1 + rng.below(most) } else { 0 };
-        let (disk_us, round_trip_us) = (some(SLOWEST_US), some(SLOWEST_US));
-        // Shorter than a heartbeat is late before an election.
-        let stall_us = some(40_000);
+        let mut maybe_draw = |max: u64| if rng.chance(1, 2) { 1 + rng.below(max) } else { 0 };
+        let disk_us = maybe_draw(MAX_EXTRA_LATENCY_US);
+        let round_trip_us = maybe_draw(MAX_EXTRA_LATENCY_US);
+        // A stall must be too short to delay a heartbeat past the election timeout.
+        let stall_us = maybe_draw(40_000);
         Self {
             disk_us,
             round_trip_us,
@@ -48,22 +48,22 @@ impl Climate {
         }
     }
 
-    /// How much longer things take that need several writes and round trips, with elections among them.
+    /// Returns the extra time needed for `steps` steps of one disk write and one round trip each.
     pub(super) fn slack_us(&self, steps: u64) -> u64 {
         steps * (self.disk_us + self.round_trip_us)
     }
 
-    /// Whether no message is lost, so that a working leader stays leader.
+    /// Returns whether the network loses no messages, so that a healthy leader is never deposed.
     pub(super) fn keeps_leaders(&self) -> bool {
         self.loss_per_million == 0
     }
 
-    /// The length of a tick on a host whose clock has no fault, in thousandths.
+    /// Returns a host's tick length without clock faults, in thousandths of the normal length.
     pub(super) fn clock_permille(&self, host: usize) -> u64 {
-        self.clock.filter(|(wrong, _)| *wrong == host).map_or(1000, |(_, permille)| permille)
+        self.clock.filter(|(skewed, _)| *skewed == host).map_or(1000, |(_, permille)| permille)
     }
 
-    /// Puts it on links that have no rules.
+    /// Applies the baseline message loss to the given links, which must have no other rules.
     pub(super) fn settle(&self, rules: &mut Rules, pairs: &[(NodeId, NodeId)]) {
         if self.loss_per_million > 0 {
             for (from, to) in pairs {
@@ -76,18 +76,18 @@ impl Climate {
 
 impl World<'_> {
     pub(super) fn schedule_cpu_stall(&mut self) {
-        if self.plan.climate.stall_us > 0 {
+        if self.plan.baseline.stall_us > 0 {
             let wait_us = 1 + self.timing.below(500_000);
             self.after(wait_us, SimEvent::CpuStall);
         }
     }
 
-    /// A node gets no processor for a moment.
+    /// Briefly pauses a random node, as if it were starved of CPU time.
     pub(super) fn stall_cpu(&mut self) {
         self.schedule_cpu_stall();
         let host = self.timing.below(self.hosts.len() as u64) as usize;
         if !self.hosts[host].is_paused() {
-            let stall_us = 1 + self.timing.below(self.plan.climate.stall_us);
+            let stall_us = 1 + self.timing.below(self.plan.baseline.stall_us);
             self.pause(host, stall_us);
         }
     }

@@ -1,12 +1,13 @@
-//! A folder that is not what it was: one node starts on an older copy of its folder, or on an empty one.
+//! Restarts one node on an older copy of its data directory, or on an empty one.
 //!
-//! In one seed of six that has faults and does not change members. The copy was made while the node was down. By then the others
-//! have met a newer start of it, so their handshakes refuse it for good: nothing that it votes or acknowledges may count. The
-//! rules of the handshake are those of the wire ([`MetStore`]).
+//! This happens in one of six eligible seeds: those with node faults, more than two nodes and no
+//! membership changes. The copy is taken while the node is down. Its peers have since seen a newer
+//! start of the node, so their handshakes refuse it permanently, and none of its votes or
+//! acknowledgements may count. The handshake uses the real transport's rules ([`MetStore`]).
 //!
-//! Kept true: this happens only when every other node has met the newest start, and a majority can do without the node.
-//! Not here: the handshake (`transport/tcp/`); a peer that never met the newest start, which nothing can protect
-//! (`docs/internals/design-notes.md`).
+//! The directory is replaced only when every other node has seen the newest start and a majority
+//! remains without the node. Nothing can protect a peer that never saw the newest start (see
+//! `docs/internals/design-notes.md`).
 
 use super::coverage::Situation;
 use super::handshakes::{Handshakes, PeerRecords};
@@ -17,22 +18,22 @@ use crate::raft::rng::Rng;
 use crate::storage::memory::MemoryDisk;
 use crate::transport::tcp::MetStore;
 
-/// Virtual time until it is tried again, in microseconds.
-const AGAIN_US: u64 = 100_000;
+/// The delay before the replacement is attempted again, in virtual microseconds.
+const RETRY_DELAY_US: u64 = 100_000;
 
 /// The plan to replace one data directory.
 pub(super) struct Copies {
     rng: Rng,
     victim: usize,
-    /// The folder is emptied, not replaced by a copy.
+    /// Whether the data directory is wiped rather than replaced by an older copy.
     is_wiped: bool,
-    /// An older copy of the victim's folder, with its disk.
+    /// An older copy of the victim's disk and peer records.
     copy: Option<(MemoryDisk, PeerRecords)>,
     is_done: bool,
 }
 
 impl Copies {
-    /// For a run whose plan has it.
+    /// Chooses the victim, or returns `None` if the plan replaces no data directory.
     pub(super) fn new(plan: &RunPlan) -> Option<Self> {
         if !plan.copies {
             return None;
@@ -48,12 +49,12 @@ impl Copies {
         })
     }
 
-    /// Whether the folder of this host was replaced: nobody counts on its node any more.
+    /// Returns whether this host's data directory was replaced, which makes its node unusable.
     pub(super) fn is_replaced(&self, host: usize) -> bool {
         self.is_done && self.victim == host
     }
 
-    /// Whether all others have met the victim's current start, and a replacement exists.
+    /// Returns whether every peer has seen the victim's newest start, and a replacement exists.
     fn is_ready(&self, Handshakes { records, .. }: &Handshakes) -> bool {
         let newest = records[self.victim].starts.last().copied();
         let mut others = (0..records.len()).filter(|host| *host != self.victim);
@@ -63,7 +64,7 @@ impl Copies {
 }
 
 impl RunPlan {
-    /// Whether the folder of a node is replaced in this run.
+    /// Randomly decides whether a node's data directory is replaced in this run.
     pub(super) fn draw_copies(rng: &mut Rng, profile: Profile, nodes: u64, spares: u64) -> bool {
         !matches!(profile, Profile::Quiet | Profile::Network) && nodes > 2 && spares == 0 && rng.chance(1, 6)
     }
@@ -71,15 +72,15 @@ impl RunPlan {
 
 impl World<'_> {
     pub(super) fn schedule_folder(&mut self) {
-        let is_watched = self.is_observed();
+        let is_observed = self.is_observed();
         let faults_us = self.plan.faults_us;
-        if let Some(copies) = self.copies.as_mut().filter(|_| !is_watched) {
+        if let Some(copies) = self.copies.as_mut().filter(|_| !is_observed) {
             let wait_us = copies.rng.below(faults_us);
             self.after(wait_us, SimEvent::Folder);
         }
     }
 
-    /// Whether nobody counts on this host any more, because its folder was replaced.
+    /// Returns whether this host's data directory was replaced, which makes its node unusable.
     pub(super) fn is_replaced(&self, host: usize) -> bool {
         self.copies.as_ref().is_some_and(|copies| copies.is_replaced(host))
     }
@@ -99,15 +100,12 @@ impl World<'_> {
 
     pub(super) fn note_refused_store(&mut self) {
         if let Some(copies) = &self.copies {
-            self.coverage.hit(if copies.is_wiped {
-                Situation::WipedFolderRefused
-            } else {
-                Situation::OlderCopyRefused
-            });
+            self.coverage.hit(if copies.is_wiped { Situation::WipedDirRefused } else { Situation::OlderCopyRefused });
         }
     }
 
-    /// Crashes the node and replaces its folder, if the others can do without it.
+    /// Crashes the victim and replaces its data directory, or retries later if that is not yet
+    /// safe.
     pub(super) fn replace_folder(&mut self) -> CheckResult {
         let Some(copies) = self.copies.as_ref().filter(|_| !self.healing.has_begun()) else { return Ok(()) };
         let host = copies.victim;
@@ -115,7 +113,7 @@ impl World<'_> {
             || !self.hosts[host].is_settled()
             || !self.may_damage(host)
         {
-            self.after(AGAIN_US, SimEvent::Folder);
+            self.after(RETRY_DELAY_US, SimEvent::Folder);
             return Ok(());
         }
         let down_us = 10_000 + self.timing.below(200_000);
@@ -124,8 +122,9 @@ impl World<'_> {
         copies.is_done = true;
         (self.hosts[host].disk, handshakes.records[host]) =
             copies.copy.take().filter(|_| !copies.is_wiped).unwrap_or_default();
-        let what = if copies.is_wiped { "an empty data directory" } else { "an older copy of its data directory" };
-        self.trace.line(self.now_us, || format!("{} starts again on {what}", Self::id(host)));
+        let description =
+            if copies.is_wiped { "an empty data directory" } else { "an older copy of its data directory" };
+        self.trace.line(self.now_us, || format!("{} starts again on {description}", Self::id(host)));
         Ok(())
     }
 }

@@ -1,7 +1,6 @@
-//! Situations that must occur sometimes: a batch of runs in which one never did has not tested what it should.
+//! Counts the situations that a batch of runs must reach to have tested what it should.
 //!
-//! Kept true: every situation is counted somewhere in `sim/`; the printed names do not change.
-//! Not here: what causes them (`plan.rs`, `nemesis.rs`).
+//! Every situation is counted somewhere in the simulator. The printed names must stay stable.
 
 macro_rules! situations {
     ($($name:ident $text:literal),* $(,)?) => {
@@ -14,7 +13,7 @@ macro_rules! situations {
             /// All situations, in the order of their declaration.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
-            /// Its name in reports.
+            /// Returns the name of the situation as printed in reports.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => $text),* }
@@ -30,29 +29,29 @@ situations! {
     TwoCandidates "two candidates campaign in one term",
     SingleNodeCluster "a cluster of one works",
     EvenCluster "a cluster of an even number works",
-    PreVoteHearsLeader "a pre-vote is refused because a leader is heard",
+    PreVoteHasLeader "a pre-vote is refused because a leader is heard",
     PreVoteLogBehind "a pre-vote is refused because the log is behind",
     PreVoteOldTerm "a pre-vote is refused because its term is old",
     PreVoteTeachesTerm "a refused pre-vote frees a node that is behind",
     VoteAlreadyGiven "a vote is refused because it was given",
     VoteLogBehind "a vote is refused because the log is behind",
-    VoteHearsLeader "a vote is refused because a leader is heard",
+    VoteHasLeader "a vote is refused because a leader is heard",
     VoteQuarantined "a vote is refused in quarantine",
     VoterJustStarted "a node that has just started refuses its vote",
     StepDownHigherTerm "a leader or candidate steps down before a higher term",
     StepDownLostQuorum "a leader steps down because it lost its quorum",
     StepDownDiskStalled "a leader steps down because its disk stalls",
-    StepDownLeaderSpoke "a candidate steps down before a leader",
+    StepDownLeaderExists "a candidate steps down before a leader",
     StepDownHandedOver "a leader steps down because it has handed over",
     TransferDone "leadership is transferred",
     TransferRefused "a transfer is refused",
     TransferFailed "a transfer runs out of time",
     TransferNotReady "a node that is told to lead is not ready",
     NextLeaderCrashed "a node crashes to which leadership is handed over",
-    MembersAsked "an operator asks for other members",
+    MembershipChangeRequested "an operator asks for other members",
     SeveralMembersAtOnce "several members change at once",
     JointLeft "voters have changed through a joint configuration",
-    MembersTakenBack "a configuration that was not committed is taken back",
+    ConfigurationReverted "a configuration that was not committed is taken back",
     JointAtElection "a leader is elected while voters change",
     LearnerPromoted "a learner becomes a voter",
     PromotedInPartition "a learner becomes a voter while links are cut",
@@ -140,8 +139,8 @@ situations! {
     LocalReadBehind "a local read is older than what is committed",
     LocalReadAlone "a node that hears no leader answers a local read",
     LocalReadOfNewIncarnation "a node answers a local read before it has applied anything in its incarnation",
-    FormerLeaderAsked "a former leader is asked for a read after a newer one has acknowledged a write",
-    FormerFollowerAsked "a follower of a former leader is asked for a read after a newer one has acknowledged a write",
+    ReadAtFormerLeader "a former leader is asked for a read after a newer one has acknowledged a write",
+    ReadAtFormerFollower "a follower of a former leader is asked for a read after a newer one has acknowledged a write",
     ReadBeforeOwnCommit "a new leader is asked before it has committed",
     CasSwapped "a compare-and-set swaps",
     CasNotSwapped "a compare-and-set finds something else",
@@ -149,15 +148,15 @@ situations! {
     DeleteFound "a delete finds its key",
     ListAnswered "a list is answered",
     CoreSmallerThanCluster "a minority stays dead and the rest goes on",
-    ClimateOfSlowDisks "a core works although each durable write takes 200 ms or more",
-    ClimateOfLongTrips "a core works although each round trip takes 200 ms or more",
-    ClimateOfLoss "a core works although one message in twenty is lost",
-    ClimateOfStalls "a core works although its processors are busy",
-    ClimateOfWrongClock "a core works although one of its clocks is wrong",
+    BaselineSlowDisks "a core works although each durable write takes 200 ms or more",
+    BaselineLongTrips "a core works although each round trip takes 200 ms or more",
+    BaselineLoss "a core works although one message in twenty is lost",
+    BaselineStalls "a core works although its processors are busy",
+    BaselineWrongClock "a core works although one of its clocks is wrong",
     CoreWithStalledDisk "a healed core works although one of its disks never answers again",
     StickinessNeeded "a follower that hears its leader refuses a candidate that does not",
     OlderCopyRefused "a node starts on an older copy of its folder, and is refused",
-    WipedFolderRefused "a node starts on an empty folder, and is refused",
+    WipedDirRefused "a node starts on an empty folder, and is refused",
     DamageNoticed "a node's memory goes wrong, and the nodes notice",
     SearchDecided "a history is judged by search",
     SessionOpened "a client opens a session",
@@ -170,7 +169,7 @@ situations! {
     SessionRestored "sessions are restored from a snapshot",
     VersionHeldBack "newer kinds of entries wait for a member that runs an older version",
     VersionRaised "all members read newer kinds of entries",
-    FaultAtMoment "a fault strikes just after the event that it waited for",
+    TriggeredFault "a fault strikes just after the event that it waited for",
     StrandedWithLearners "a leader is cut off with learners",
     StrandedWhileJoint "a leader is cut off with a part of its voters while they change",
     MessageOfEarlierTerm "messages of earlier terms arrive when their node campaigns or leads again",
@@ -202,7 +201,8 @@ situations! {
 }
 
 impl Situation {
-    /// Those that a batch may miss. `tests/it/simulated/regressions.rs` has a seed for each.
+    /// The situations that are rare enough for a batch to miss. `tests/it/simulated/regressions.rs`
+    /// has a seed for each.
     pub const RARE: [Self; 10] = [
         Self::SnapshotTakenWhileInstalling,
         Self::VoteRequestOvertaken,
@@ -230,20 +230,20 @@ impl Default for Coverage {
 }
 
 impl Coverage {
-    /// Counts a situation.
-    pub(super) fn hit(&mut self, mark: Situation) {
-        self.counts[mark as usize] += 1;
+    /// Counts one occurrence of a situation.
+    pub(super) fn hit(&mut self, situation: Situation) {
+        self.counts[situation as usize] += 1;
     }
 
     /// Counts a situation if `condition` holds.
-    pub(super) fn hit_if(&mut self, mark: Situation, condition: bool) {
-        self.counts[mark as usize] += u64::from(condition);
+    pub(super) fn hit_if(&mut self, situation: Situation, condition: bool) {
+        self.counts[situation as usize] += u64::from(condition);
     }
 
-    /// How often a situation occurred.
+    /// Returns how often a situation occurred.
     #[must_use]
-    pub fn count(&self, mark: Situation) -> u64 {
-        self.counts[mark as usize]
+    pub fn count(&self, situation: Situation) -> u64 {
+        self.counts[situation as usize]
     }
 
     /// Adds the counts of another run.
@@ -253,13 +253,13 @@ impl Coverage {
         }
     }
 
-    /// The situations that never occurred, apart from the rare ones.
+    /// Returns the situations that never occurred, excluding the rare ones.
     #[must_use]
     pub fn missing(&self) -> Vec<Situation> {
         Situation::ALL
             .iter()
             .copied()
-            .filter(|mark| self.count(*mark) == 0 && !Situation::RARE.contains(mark))
+            .filter(|situation| self.count(*situation) == 0 && !Situation::RARE.contains(situation))
             .collect()
     }
 }

@@ -1,7 +1,7 @@
-//! Single messages of a driven cluster: the next one of a kind is kept until somebody releases it, or is only watched for.
+//! Holds, releases and watches for individual messages in an externally driven cluster.
 //!
-//! Kept true: a message that is kept arrives when it is released, and never before; all others are as without it.
-//! Not here: rules of links (`transport/faults.rs`), who asks for it (`engine/native/simulated/exact/`).
+//! A held message is delivered when it is released, and never before. Other messages are
+//! unaffected.
 
 use std::collections::VecDeque;
 
@@ -11,7 +11,7 @@ use crate::node::NodeInput;
 use crate::raft::{Envelope, Index, MessageKind, NodeId, Role, Term};
 use crate::transport::faults::MessagePattern;
 
-/// A message, in a few words.
+/// The sender, receiver and kind of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessageLabel {
     pub from: NodeId,
@@ -25,22 +25,22 @@ impl MessageLabel {
     }
 }
 
-/// What is kept, and what is watched for.
+/// The messages that are being held or watched for.
 #[derive(Debug, Default)]
-pub(super) struct Custody {
-    /// The next message of each is kept.
-    wanted: Vec<MessagePattern>,
-    /// The oldest first.
-    kept: VecDeque<Envelope>,
-    /// Those that were kept since this was asked last.
-    news: Vec<MessageLabel>,
+pub(super) struct HeldMessages {
+    /// Each pattern holds the next message that matches it.
+    patterns: Vec<MessagePattern>,
+    /// The held messages, oldest first.
+    held: VecDeque<Envelope>,
+    /// The messages that were held since the last call to `take_newly_held`.
+    newly_held: Vec<MessageLabel>,
     watched: Option<MessagePattern>,
     was_seen: bool,
-    /// The messages that arrived, if somebody wants to know.
+    /// The delivered messages, or `None` if deliveries are not being recorded.
     arrived: Option<Vec<MessageLabel>>,
 }
 
-/// How far a node has come.
+/// The role, term and commit index of a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     pub role: Role,
@@ -49,64 +49,67 @@ pub struct Standing {
 }
 
 impl DrivenWorld {
-    /// Keeps the next message of this kind.
+    /// Holds the next message that matches `pattern` until it is released.
     pub fn hold_next(&mut self, pattern: MessagePattern) {
-        self.custody(|custody| custody.wanted.push(pattern));
+        self.with_held_messages(|state| state.patterns.push(pattern));
     }
 
-    /// Lets the message go that has been kept for the longest time, in so many copies; `None`: there is none.
+    /// Delivers the oldest held message `copies` times. Returns `None` if no message is held.
     pub fn release(&mut self, copies: usize) -> Option<MessageLabel> {
-        let envelope = self.custody(|custody| custody.kept.pop_front())??;
+        let envelope = self.with_held_messages(|state| state.held.pop_front())??;
         let label = MessageLabel::of(&envelope);
         let receiver_incarnation = self.world.hosts[envelope.to.0 as usize - 1].incarnation;
         for envelope in std::iter::repeat_n(envelope, copies) {
-            // Not at this very moment: the clock may stand still.
+            // Deliver a microsecond later, because the simulation may be paused at the current
+            // time.
             self.world.after(1, SimEvent::Deliver { envelope, receiver_incarnation });
         }
         Some(label)
     }
 
-    /// Messages that were kept since this was asked last.
+    /// Returns the messages that were held since the last call.
     pub fn take_kept(&mut self) -> Vec<MessageLabel> {
-        self.custody(|custody| std::mem::take(&mut custody.news)).unwrap_or_default()
+        self.with_held_messages(|state| std::mem::take(&mut state.newly_held)).unwrap_or_default()
     }
 
-    /// Watches for a message; `None`: no more.
+    /// Starts watching for a message that matches `pattern`, or stops watching if it is `None`.
     pub fn watch_for(&mut self, pattern: Option<MessagePattern>) {
-        self.custody(|custody| (custody.watched, custody.was_seen) = (pattern, false));
+        self.with_held_messages(|state| (state.watched, state.was_seen) = (pattern, false));
     }
 
-    /// Whether such a message was sent since it is watched for.
+    /// Returns whether a matching message was sent since the last call to `watch_for`.
     pub fn was_seen(&mut self) -> bool {
-        self.custody(|custody| custody.was_seen).unwrap_or(false)
+        self.with_held_messages(|state| state.was_seen).unwrap_or(false)
     }
 
-    /// Messages that arrived since this was asked last; from the first time on they are noted.
+    /// Returns the messages that were delivered since the last call. The first call starts
+    /// recording.
     pub fn take_arrived(&mut self) -> Vec<MessageLabel> {
-        self.custody(|custody| custody.arrived.replace(Vec::new())).flatten().unwrap_or_default()
+        self.with_held_messages(|state| state.arrived.replace(Vec::new())).flatten().unwrap_or_default()
     }
 
-    /// Notes no more messages that arrive.
+    /// Stops recording delivered messages.
     pub fn ignore_arrivals(&mut self) {
-        self.custody(|custody| custody.arrived = None);
+        self.with_held_messages(|state| state.arrived = None);
     }
 
-    /// Ends a node in the middle of its work: after so many more effects, which are writes, messages and answers. False: it does
-    /// not run.
+    /// Schedules a node to crash after `effects` more outputs, such as writes, messages and
+    /// answers. Returns false if the node is not running.
     pub fn crash_after(&mut self, node: NodeId, effects: u64) -> bool {
         let host = &mut self.world.hosts[node.0 as usize - 1];
         host.crash_after = host.is_up().then_some((effects, false, 0));
         host.is_up()
     }
 
-    /// How far a node has come; `None` while it does not run.
+    /// Returns a node's role, term and commit index, or `None` if it is not running.
     #[must_use]
     pub fn standing(&self, node: NodeId) -> Option<Standing> {
         let host = self.world.hosts.get(node.0 as usize - 1)?;
         Some(Standing { role: host.role()?, term: host.term()?, commit: host.commit()? })
     }
 
-    /// Lets the election timeout of a node run out now: its clock goes on as far as it takes. An error says why it has none.
+    /// Advances a node's clock until its election timeout fires. Returns the reason as an error if
+    /// the node cannot campaign.
     pub fn campaign(&mut self, node: NodeId) -> Result<(), &'static str> {
         let host = node.0 as usize - 1;
         match self.standing(node).map(|standing| standing.role) {
@@ -127,35 +130,35 @@ impl DrivenWorld {
         Err("cannot campaign: it is not a voter, or is not eligible to lead right now")
     }
 
-    fn custody<T>(&mut self, ask: impl FnOnce(&mut Custody) -> T) -> Option<T> {
-        self.world.driven.as_mut().map(|driven| ask(&mut driven.custody))
+    fn with_held_messages<T>(&mut self, f: impl FnOnce(&mut HeldMessages) -> T) -> Option<T> {
+        self.world.driven.as_mut().map(|driven| f(&mut driven.held_messages))
     }
 }
 
 impl World<'_> {
-    /// A node has ended in the middle of its work, and nobody outside knows yet.
+    /// Notifies the driver that a node has crashed between two outputs.
     pub(super) fn note_cut_off(&mut self, host: usize) {
         if self.is_driven() {
             self.tell_driver(host, HostEventKind::Crashed);
         }
     }
 
-    /// Whether a message waits until it is released, and so does not arrive by itself.
+    /// Holds a message if it matches a pending pattern, and returns whether it did.
     pub(super) fn keeps(&mut self, envelope: &Envelope) -> bool {
         let Some(driven) = &mut self.driven else { return false };
         let label = MessageLabel::of(envelope);
-        let is_meant = |pattern: &MessagePattern| pattern.covers(label.from, label.to, label.kind);
-        let custody = &mut driven.custody;
-        custody.was_seen |= custody.watched.as_ref().is_some_and(is_meant);
-        let Some(place) = custody.wanted.iter().position(is_meant) else { return false };
-        custody.wanted.remove(place);
-        custody.kept.push_back(envelope.clone());
-        custody.news.push(label);
+        let is_match = |pattern: &MessagePattern| pattern.covers(label.from, label.to, label.kind);
+        let held_messages = &mut driven.held_messages;
+        held_messages.was_seen |= held_messages.watched.as_ref().is_some_and(is_match);
+        let Some(position) = held_messages.patterns.iter().position(is_match) else { return false };
+        held_messages.patterns.remove(position);
+        held_messages.held.push_back(envelope.clone());
+        held_messages.newly_held.push(label);
         true
     }
 
     pub(super) fn note_arrived(&mut self, envelope: &Envelope) {
-        if let Some(arrived) = self.driven.as_mut().and_then(|driven| driven.custody.arrived.as_mut()) {
+        if let Some(arrived) = self.driven.as_mut().and_then(|driven| driven.held_messages.arrived.as_mut()) {
             arrived.push(MessageLabel::of(envelope));
         }
     }

@@ -1,19 +1,18 @@
-//! A cluster that somebody outside drives: its clients, operators and faults are asked for, not drawn.
+//! A simulated cluster whose clients, operators and faults are controlled by an external driver.
 //!
-//! Whoever drives it says how far time has come, asks nodes, puts rules on links and disks, and takes what happened. Only what
-//! machines do by themselves comes from the seed: election timeouts, and how long disks take.
+//! The driver advances time, sends requests, sets link and disk rules, and collects the events. The
+//! seed determines only election timeouts and disk latencies.
 //!
-//! Kept true: the judge sees every event, as in a run from a seed; after a violation nothing happens any more; equal seeds and
-//! equal requests at equal times give equal events.
-//! Not here: who drives it (`engine/native/simulated/`).
+//! The safety checker sees every event, as it does in a seeded run, and the first violation stops
+//! the cluster. The same seed and the same requests at the same times give the same events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::climate::Climate;
-use super::custody::Custody;
+use super::climate::Baseline;
+use super::custody::HeldMessages;
 use super::plan::RunPlan;
 use super::world::World;
 use crate::check::{CheckResult, Violation};
@@ -29,23 +28,23 @@ use crate::storage::faults::{DiskRules, TornTail};
 use crate::transport::faults::Rules;
 use crate::transport::sent::{REMEMBERED_US, SentMessage};
 
-/// How long a write takes without faults, and a sync, in microseconds: at least, and how much longer at most.
+/// The minimum latency and the maximum jitter of a healthy write or sync, in microseconds.
 const DISK_US: (u64, u64) = (200, 600);
 
 /// How long it takes to start a node, in microseconds.
 const START_US: u64 = 50_000;
 
-/// The cluster to be driven.
+/// The configuration of an externally driven cluster.
 #[derive(Clone, Debug)]
 pub struct DrivenPlan {
     pub seed: u64,
-    /// Members at first.
+    /// The number of initial members.
     pub nodes: u64,
-    /// Nodes that can be started and added later.
+    /// The number of extra nodes that can be started and added later.
     pub spares: u64,
-    /// Of every node, except for its id.
+    /// The Raft options of every node. Each node substitutes its own id.
     pub options: Options,
-    /// After how many ticks a node answers a waiting client that the outcome is unknown.
+    /// The number of ticks after which a node answers a waiting client with an unknown outcome.
     pub client_timeout_ticks: Ticks,
     /// How long each message takes, in microseconds.
     pub link_delay_us: u64,
@@ -60,21 +59,21 @@ pub struct HostEvent {
     pub what: HostEventKind,
 }
 
-/// See [`HostEvent`].
+/// The kinds of event that a simulated host reports to the driver.
 pub enum HostEventKind {
-    /// It has started and takes part.
+    /// The node has started.
     Started,
-    /// It ended because of a fault of the plan.
+    /// The node crashed because of a planned fault.
     Crashed,
-    /// The plan does something, in words.
+    /// The run's plan injected the fault that this text describes.
     Planned(String),
-    /// It stopped itself, for a reason.
+    /// The node stopped itself for the given reason.
     Halted(String, Trouble),
     Event(Event),
-    /// It applied a client's command.
+    /// The node applied a client's command.
     Applied(Index, Bytes),
     Answered(Ticket, ClientOutcome),
-    /// The state that a client asked for; the answer follows.
+    /// The node captured its state for a client. The answer follows as a separate event.
     Frozen(Ticket, Box<FrozenState>),
     Transferred(Ticket, Result<NodeId, TransferError>),
 }
@@ -84,8 +83,8 @@ impl std::fmt::Debug for HostEventKind {
         match self {
             Self::Started => write!(f, "started"),
             Self::Crashed => write!(f, "crashed"),
-            Self::Planned(what) => write!(f, "planned: {what}"),
-            Self::Halted(why, _) => write!(f, "halted: {why}"),
+            Self::Planned(description) => write!(f, "planned: {description}"),
+            Self::Halted(reason, _) => write!(f, "halted: {reason}"),
             Self::Event(event) => write!(f, "{event:?}"),
             Self::Applied(index, _) => write!(f, "applied {index}"),
             Self::Answered(ticket, outcome) => write!(f, "{ticket:?}: {outcome:?}"),
@@ -95,7 +94,7 @@ impl std::fmt::Debug for HostEventKind {
     }
 }
 
-/// What a node that runs tells of itself.
+/// The status and metrics of a running node, as reported to the driver.
 #[derive(Clone, Debug)]
 pub struct DrivenReport {
     pub status: Status,
@@ -103,16 +102,16 @@ pub struct DrivenReport {
     pub facts: LogFacts,
     pub tail: Vec<Entry>,
     pub(crate) histograms: Histograms,
-    /// Clients that wait for an outcome.
+    /// The number of clients that are waiting for an outcome.
     pub waiting: usize,
     pub present_version: u16,
-    /// What was found on its disk at its start.
+    /// The store's notes about what it found on disk when the node started.
     pub notes: Arc<[String]>,
-    /// Why it cannot go on, if it cannot.
+    /// The reason why the node cannot continue, if it has stopped itself.
     pub ended: Option<(String, Trouble)>,
 }
 
-/// What a node was asked for, for the judge.
+/// An unanswered request, kept so that the safety checker can verify the answer.
 enum PendingRequest {
     Command { operation: u64, command: Bytes },
     InSession { operation: u64, stamp: Stamp, command: Bytes },
@@ -121,41 +120,41 @@ enum PendingRequest {
     Other,
 }
 
-/// A command of a session, which may be sent to several nodes.
-struct Numbered {
+/// A session command, which its client may send to several nodes.
+struct SessionCommand {
     operation: u64,
-    /// Its client was told the outcome.
+    /// Whether the client has received the command's outcome.
     is_answered: bool,
 }
 
-/// Messages from one node that have reached another.
+/// Counts the messages that one node has received from another.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Received {
     pub messages: u64,
     pub bytes: u64,
 }
 
-/// What is kept of a world that is driven.
+/// The extra state of a world that has an external driver.
 #[derive(Default)]
 pub(super) struct Driven {
     pub(super) happened: Vec<HostEvent>,
     /// The newest message of each kind on each link.
     sent: BTreeMap<(NodeId, NodeId, MessageKind), SentMessage>,
-    /// Messages that reached each node, by sender and receiver.
+    /// The counts of delivered messages, by sender and receiver.
     received: BTreeMap<(NodeId, NodeId), Received>,
-    /// Messages that reached each node damaged.
+    /// The number of corrupted messages that reached each node.
     damaged: BTreeMap<NodeId, u64>,
-    /// Messages that a rule dropped and that were not told yet.
+    /// The number of messages dropped by link rules since the driver last collected the counts.
     dropped: BTreeMap<(NodeId, NodeId, MessageKind), u64>,
-    asked: BTreeMap<(usize, Ticket), PendingRequest>,
-    /// By session and number.
-    numbered: BTreeMap<(u64, u64), Numbered>,
+    pending: BTreeMap<(usize, Ticket), PendingRequest>,
+    /// The session commands, by session id and sequence number.
+    session_commands: BTreeMap<(u64, u64), SessionCommand>,
     operations: u64,
-    /// The node that did something last.
-    last: usize,
-    /// Clients and faults come from a seed; who drives it only looks on, or does more.
+    /// The host that ran the most recent turn.
+    last_host: usize,
+    /// Whether clients and faults come from a seeded plan, which the driver observes or adds to.
     follows_plan: bool,
-    pub(super) custody: Custody,
+    pub(super) held_messages: HeldMessages,
 }
 
 impl Driven {
@@ -165,7 +164,7 @@ impl Driven {
     }
 }
 
-/// See the module.
+/// A simulated cluster that advances only when an external driver calls its methods.
 pub struct DrivenWorld {
     pub(super) world: World<'static>,
     violation: Option<(Violation, NodeId)>,
@@ -183,11 +182,11 @@ impl DrivenPlan {
             options: self.options.clone(),
             limits: FixedLimits::DEFAULT,
             mixed: false,
-            climate: Climate::default(),
+            baseline: Baseline::default(),
             client_timeout_ticks: self.client_timeout_ticks,
             session_clients: 0,
             session_limits: SessionLimits::DEFAULT,
-            patience_us: u64::MAX,
+            response_timeout_us: u64::MAX,
             think_us: 1,
             keys: 1,
             value_bytes: 0,
@@ -212,12 +211,12 @@ impl DrivenPlan {
     }
 }
 
-const fn place(node: NodeId) -> usize {
+const fn host_index(node: NodeId) -> usize {
     node.0 as usize - 1
 }
 
 impl DrivenWorld {
-    /// A cluster at time 0 whose nodes do not run yet.
+    /// Creates a cluster at time 0 whose nodes are not yet running.
     #[must_use]
     pub fn new(plan: &DrivenPlan) -> Self {
         let mut world = World::new(plan.run_plan(), None);
@@ -225,30 +224,31 @@ impl DrivenWorld {
         Self { world, violation: None }
     }
 
-    /// The run of a seed, with its clients and faults, for somebody who looks on. As long as nothing else is asked it is the
-    /// same as [`World::run`] of that plan.
+    /// Creates a cluster that follows a seeded plan, with its clients and faults. Unless the driver
+    /// intervenes, the run is identical to [`World::run`] of that plan.
     #[must_use]
     pub fn of_plan(plan: RunPlan) -> Self {
         let mut world = World::new(plan, None);
-        // The judge knows the operations of its clients by number.
+        // Number the driver's operations far above those of the plan's clients, because the safety
+        // checker identifies operations by number.
         world.driven = Some(Driven { follows_plan: true, operations: 1 << 40, ..Driven::default() });
         world.schedule_plan();
         Self { world, violation: None }
     }
 
-    /// Whether its faults come from a seed: then links are as they are there.
+    /// Returns whether the faults, including the link rules, come from a seeded plan.
     #[must_use]
     pub fn follows_plan(&self) -> bool {
         self.world.driven.as_ref().is_some_and(|driven| driven.follows_plan)
     }
 
-    /// Whether the run of a seed has come to its end; then nothing happens any more.
+    /// Returns whether a seeded run has finished, after which no more events occur.
     #[must_use]
     pub const fn is_over(&self) -> bool {
         self.world.is_over()
     }
 
-    /// What is done to links.
+    /// Returns the current link rules.
     #[must_use]
     pub const fn links(&self) -> &Rules {
         self.world.net.rules()
@@ -256,44 +256,44 @@ impl DrivenWorld {
 
     #[must_use]
     pub fn is_paused(&self, node: NodeId) -> bool {
-        self.world.hosts[place(node)].is_paused()
+        self.world.hosts[host_index(node)].is_paused()
     }
 
-    /// The broken property, and the node that did something last.
+    /// Returns the first violation, if any, and the node that ran the last turn before it.
     #[must_use]
     pub const fn violation(&self) -> Option<&(Violation, NodeId)> {
         self.violation.as_ref()
     }
 
-    /// Hash of all events so far.
+    /// Returns the hash of all events so far.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.world.trace.fingerprint()
     }
 
-    /// When something happens next by itself, in microseconds of virtual time.
+    /// Returns the time of the next scheduled event, in virtual microseconds.
     #[must_use]
     pub fn next_us(&self) -> Option<u64> {
         self.world.next_us().filter(|_| self.violation.is_none() && !self.world.is_over())
     }
 
-    /// Lets all happen that is due; then it is `now_us`.
+    /// Runs all events that are due by `now_us`, and advances the virtual time to it.
     pub fn run_until(&mut self, now_us: u64) {
         self.change(|world| world.run_until(now_us));
     }
 
-    /// Changes something, unless a rule was broken before.
+    /// Applies `change` to the world and records any violation. Does nothing after a violation.
     pub(super) fn change(&mut self, change: impl FnOnce(&mut World<'static>) -> CheckResult) {
         if self.violation.is_some() {
             return;
         }
         if let Err(violation) = change(&mut self.world) {
-            let last = self.world.driven.as_ref().map_or(0, |driven| driven.last);
-            self.violation = Some((*violation, World::id(last)));
+            let last_host = self.world.driven.as_ref().map_or(0, |driven| driven.last_host);
+            self.violation = Some((*violation, World::id(last_host)));
         }
     }
 
-    /// What happened since this was asked last.
+    /// Returns the events since the last call.
     pub fn take_happened(&mut self) -> Vec<HostEvent> {
         self.world.driven.as_mut().map(|driven| std::mem::take(&mut driven.happened)).unwrap_or_default()
     }
@@ -303,7 +303,7 @@ impl DrivenWorld {
         self.world.driven.as_ref().and_then(|driven| driven.received.get(&(from, to)).copied()).unwrap_or_default()
     }
 
-    /// The messages that a node has sent recently: the newest of each kind on each link.
+    /// Returns a node's recently sent messages: the newest of each kind on each link.
     #[must_use]
     pub fn sent(&self, node: NodeId) -> Vec<SentMessage> {
         let all = self.world.driven.iter().flat_map(|driven| &driven.sent);
@@ -314,20 +314,22 @@ impl DrivenWorld {
             .collect()
     }
 
-    /// Messages that reached a node damaged.
+    /// Returns the number of corrupted messages that reached a node.
     #[must_use]
     pub fn damaged(&self, node: NodeId) -> u64 {
         self.world.driven.as_ref().and_then(|driven| driven.damaged.get(&node).copied()).unwrap_or(0)
     }
 
-    /// Messages that rules dropped since this was asked last, by sender, receiver and kind.
+    /// Returns how many messages link rules dropped since the last call, by sender, receiver and
+    /// kind.
     pub fn take_dropped(&mut self) -> BTreeMap<(NodeId, NodeId, MessageKind), u64> {
         self.world.driven.as_mut().map(|driven| std::mem::take(&mut driven.dropped)).unwrap_or_default()
     }
 
-    /// Asks a node; `input` gets the ticket of the answer. `None`: it does not run.
+    /// Sends a request to a node, which `input` builds from a new ticket. Returns the ticket, or
+    /// `None` if the node is not running or a violation has stopped the cluster.
     pub fn ask(&mut self, node: NodeId, input: impl FnOnce(Ticket) -> NodeInput) -> Option<Ticket> {
-        let host = place(node);
+        let host = host_index(node);
         if self.violation.is_some() || !self.world.hosts[host].is_up() {
             return None;
         }
@@ -337,31 +339,31 @@ impl DrivenWorld {
         | NodeInput::InSession { request: SessionRequest::Submit { command, .. }, .. } = &input
             && let Err(why) = KvCommand::decode(command)
         {
-            // The judge could not follow it.
+            // Reject the command here, because the safety checker could not model it.
             let why = format!("it is not a valid command for the simulated state machine: {why}").into();
             self.world.tell_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { why }));
             return Some(ticket);
         }
         self.change(|world| {
-            world.note_asked(host, ticket, &input);
+            world.record_request(host, ticket, &input);
             world.give(host, input)
         });
         Some(ticket)
     }
 
-    /// Starts a node that does not run; a moment later it does.
+    /// Starts a stopped node after a short startup delay.
     pub fn start(&mut self, node: NodeId) {
-        self.world.start_later(place(node), START_US);
+        self.world.start_later(host_index(node), START_US);
     }
 
-    /// Ends a node as if its process were killed.
+    /// Crashes a node as if its process were killed.
     pub fn crash(&mut self, node: NodeId) {
-        self.change(|world| world.crash_for(place(node), false, None));
+        self.change(|world| world.crash_for(host_index(node), false, None));
     }
 
-    /// Freezes a node, or lets it go on. What reaches it meanwhile waits.
+    /// Pauses or resumes a node. Inputs are queued while the node is paused.
     pub fn set_paused(&mut self, node: NodeId, paused: bool) {
-        let host = place(node);
+        let host = host_index(node);
         if paused {
             self.world.hosts[host].set_paused(true);
         } else {
@@ -369,87 +371,89 @@ impl DrivenWorld {
         }
     }
 
-    /// Puts these rules on links, in the place of all others.
+    /// Replaces all link rules.
     pub fn set_links(&mut self, rules: Rules) {
         self.world.net.set_rules(rules);
     }
 
-    /// Links without faults between all nodes.
+    /// Returns link rules without any faults.
     #[must_use]
     pub fn clean_links(&self) -> Rules {
         Rules::new(self.world.hosts.iter().map(|host| host.id), self.world.plan.base_delay_us)
     }
 
-    /// Does this to a disk, beyond what it is like without faults.
+    /// Sets the faults of a node's disk. Their latencies add to the disk's normal latency.
     pub fn set_disk(&mut self, node: NodeId, faults: DiskRules) {
-        let usual = &self.world.plan.disk;
+        let normal = &self.world.plan.disk;
         let rules = DiskRules {
-            latency_us: usual.latency_us + faults.latency_us,
-            jitter_us: usual.jitter_us + faults.jitter_us,
-            torn_tail: usual.torn_tail,
+            latency_us: normal.latency_us + faults.latency_us,
+            jitter_us: normal.jitter_us + faults.jitter_us,
+            torn_tail: normal.torn_tail,
             ..faults
         };
-        let host = place(node);
+        let host = host_index(node);
         self.world.hosts[host].disk_faults.set_rules(rules);
         self.change(|world| world.start_writing(host));
     }
 
-    /// Lets the clock of a node run so that a tick takes so many thousandths of its usual length.
+    /// Sets the length of a node's tick, in thousandths of the normal length.
     pub fn set_clock(&mut self, node: NodeId, permille: u64) {
         let now_us = self.world.now_us;
-        self.world.hosts[place(node)].clock.set_pace(permille, now_us);
+        self.world.hosts[host_index(node)].clock.set_pace(permille, now_us);
     }
 
-    /// Flips a byte on the disk of a node that does not run, in its log or in its snapshot; says where.
+    /// Corrupts a byte in the log or snapshot of a stopped node, and returns a description of the
+    /// location.
     pub fn flip_byte(&mut self, node: NodeId, in_snapshot: bool) -> Result<String, String> {
-        let host = place(node);
+        let host = host_index(node);
         if !self.world.may_damage(host) {
             return Err("the cluster cannot tolerate another damaged disk".to_owned());
         }
         let disk = self.world.hosts[host].disk.clone();
         let flipped = if in_snapshot { disk.flip_snapshot_byte()? } else { disk.flip_log_byte()? };
-        self.world.judge.damaged(node);
+        self.world.checker.damaged(node);
         self.world.hosts[host].damaged = true;
         Ok(flipped)
     }
 
-    /// Removes all entries from the disk of a node that does not run, and does not tell the judge.
+    /// Removes all entries from a stopped node's disk without notifying the safety checker.
     #[cfg(test)]
     pub(crate) fn lose_log(&mut self, node: NodeId) {
-        self.world.hosts[place(node)].disk.lose_synced_from(Index(1));
+        self.world.hosts[host_index(node)].disk.lose_synced_from(Index(1));
     }
 
-    /// What a node tells of itself; `None` while it does not run.
+    /// Returns a node's status and metrics, or `None` if it is not running.
     pub fn report(&mut self, node: NodeId) -> Option<DrivenReport> {
         let now_us = self.world.now_us;
-        self.world.hosts[place(node)].driven_report(now_us)
+        self.world.hosts[host_index(node)].driven_report(now_us)
     }
 }
 
-// What a world tells whoever drives it.
+// Hooks that report the world's activity to an external driver.
 impl World<'_> {
-    pub(super) fn tell_driver(&mut self, host: usize, what: HostEventKind) {
-        let (node, at_us) = (Self::id(host), self.now_us);
+    pub(super) fn tell_driver(&mut self, host: usize, event_kind: HostEventKind) {
+        let node = Self::id(host);
+        let at_us = self.now_us;
         if let Some(driven) = &mut self.driven {
-            driven.happened.push(HostEvent { node, at_us, what });
+            driven.happened.push(HostEvent { node, at_us, what: event_kind });
         }
     }
 
-    /// Whether nothing is done to it but what is asked for.
+    /// Returns whether the external driver is the only source of requests and faults.
     pub(super) fn is_driven(&self) -> bool {
         self.driven.as_ref().is_some_and(|driven| !driven.follows_plan)
     }
 
-    /// Tells who looks on what the plan does.
-    pub(super) fn note_planned(&mut self, host: usize, what: impl FnOnce() -> HostEventKind) {
+    /// Reports an event caused by the seeded plan, if a driver is observing that plan.
+    pub(super) fn note_planned(&mut self, host: usize, event: impl FnOnce() -> HostEventKind) {
         if self.driven.as_ref().is_some_and(|driven| driven.follows_plan) {
-            self.tell_driver(host, what());
+            self.tell_driver(host, event());
         }
     }
 
     pub(super) fn note_stepped(&mut self, host: usize) {
         if let Some(driven) = &mut self.driven {
-            driven.last = host;
+            driven.last_host = host;
         }
     }
 
@@ -486,42 +490,44 @@ impl World<'_> {
         self.tell_driver(host, HostEventKind::Started);
     }
 
-    pub(super) fn note_halted(&mut self, host: usize, why: &str, trouble: Trouble) {
-        self.tell_driver(host, HostEventKind::Halted(why.to_owned(), trouble));
+    pub(super) fn note_halted(&mut self, host: usize, reason: &str, halt_reason: Trouble) {
+        self.tell_driver(host, HostEventKind::Halted(reason.to_owned(), halt_reason));
     }
 
-    /// What nobody waits for any more, as the node is gone.
+    /// Discards the driver's pending requests to a node that has crashed.
     pub(super) fn forget_asked(&mut self, host: usize) {
         if let Some(driven) = &mut self.driven {
-            driven.asked.retain(|(of, _), _| *of != host);
+            driven.pending.retain(|(owner, _), _| *owner != host);
         }
     }
 
-    /// Tells the judge of a request that a node is about to get.
-    fn note_asked(&mut self, host: usize, ticket: Ticket, input: &NodeInput) {
+    /// Registers a request with the safety checker before a node receives it.
+    fn record_request(&mut self, host: usize, ticket: Ticket, input: &NodeInput) {
         let Some(driven) = &mut self.driven else { return };
-        let asked = match input {
+        let pending = match input {
             NodeInput::Submit { command, .. } => {
                 let operation = driven.new_operation();
-                self.judge.invoked(operation, Some(command));
+                self.checker.invoked(operation, Some(command));
                 PendingRequest::Command { operation, command: command.clone() }
             }
             NodeInput::InSession { request: SessionRequest::Submit { stamp, command }, .. } => {
-                // What the client does not wait for any more.
-                driven.numbered.retain(|(session, number), _| *session != stamp.session || *number >= stamp.unanswered);
+                // Forget the commands of this session that the client no longer waits for.
+                driven
+                    .session_commands
+                    .retain(|(session, number), _| *session != stamp.session || *number >= stamp.unanswered);
                 let key = (stamp.session, stamp.number);
-                let known = driven.numbered.get(&key).map(|numbered| numbered.operation);
+                let known = driven.session_commands.get(&key).map(|session_commands| session_commands.operation);
                 let operation = known.unwrap_or_else(|| driven.new_operation());
                 if known.is_none() {
-                    self.judge.invoked(operation, Some(command));
-                    driven.numbered.insert(key, Numbered { operation, is_answered: false });
+                    self.checker.invoked(operation, Some(command));
+                    driven.session_commands.insert(key, SessionCommand { operation, is_answered: false });
                 }
                 PendingRequest::InSession { operation, stamp: *stamp, command: command.clone() }
             }
             NodeInput::Read { query, .. } => match KvQuery::decode(query) {
                 Ok(query) => {
                     let operation = driven.new_operation();
-                    self.judge.invoked(operation, None);
+                    self.checker.invoked(operation, None);
                     PendingRequest::Query { operation, query }
                 }
                 Err(_) => PendingRequest::Other,
@@ -531,61 +537,61 @@ impl World<'_> {
             }
             _ => PendingRequest::Other,
         };
-        driven.asked.insert((host, ticket), asked);
+        driven.pending.insert((host, ticket), pending);
     }
 
-    /// Judges what a client is told.
-    fn judge_answer(&mut self, host: usize, ticket: Ticket, outcome: &ClientOutcome) -> CheckResult {
+    /// Passes the answer to a driver's request to the safety checker.
+    fn check_answer(&mut self, host: usize, ticket: Ticket, outcome: &ClientOutcome) -> CheckResult {
         let Some(driven) = &mut self.driven else { return Ok(()) };
-        let Some(asked) = driven.asked.remove(&(host, ticket)) else { return Ok(()) };
-        match (asked, outcome) {
+        let Some(pending) = driven.pending.remove(&(host, ticket)) else { return Ok(()) };
+        match (pending, outcome) {
             (PendingRequest::Command { operation, command }, ClientOutcome::Applied { position, reply }) => {
-                self.judge.write_returned(operation, &command, *position, reply)
+                self.checker.write_returned(operation, &command, *position, reply)
             }
             (
                 PendingRequest::Command { operation, command },
                 ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::NotApplied { .. },
-            ) => self.judge.refused(operation, Some(&command)),
+            ) => self.checker.refused(operation, Some(&command)),
             (PendingRequest::Command { operation, .. }, _) => {
-                self.judge.unknown(operation);
+                self.checker.unknown(operation);
                 Ok(())
             }
             (PendingRequest::InSession { operation, stamp, command }, ClientOutcome::Applied { position, reply }) => {
-                self.judge.replied_in_session(operation, *position, reply)?;
-                let numbered = driven.numbered.get_mut(&(stamp.session, stamp.number));
-                match numbered.filter(|numbered| !numbered.is_answered) {
-                    Some(numbered) => {
-                        numbered.is_answered = true;
-                        self.judge.write_returned(operation, &command, *position, reply)
+                self.checker.replied_in_session(operation, *position, reply)?;
+                let session_commands = driven.session_commands.get_mut(&(stamp.session, stamp.number));
+                match session_commands.filter(|session_commands| !session_commands.is_answered) {
+                    Some(session_commands) => {
+                        session_commands.is_answered = true;
+                        self.checker.write_returned(operation, &command, *position, reply)
                     }
                     None => Ok(()),
                 }
             }
             (PendingRequest::Query { operation, query }, ClientOutcome::Value { index, reply }) => {
-                self.judge.read_returned(operation, &query, *index, reply)
+                self.checker.read_returned(operation, &query, *index, reply)
             }
-            (PendingRequest::Query { operation, .. }, _) => self.judge.refused(operation, None),
+            (PendingRequest::Query { operation, .. }, _) => self.checker.refused(operation, None),
             (PendingRequest::LocalQuery(query), ClientOutcome::Value { index, reply }) => {
-                self.judge.local_read(Self::id(host), &query, *index, reply)
+                self.checker.local_read(Self::id(host), &query, *index, reply)
             }
             (PendingRequest::InSession { .. } | PendingRequest::LocalQuery(_) | PendingRequest::Other, _) => Ok(()),
         }
     }
 
-    /// Takes the outputs that are for whoever drives the world; gives what the world has to carry out itself.
+    /// Reports an output to the driver, and returns it if the world must still carry it out.
     pub(super) fn for_driver(&mut self, host: usize, output: NodeOutput) -> Result<Option<NodeOutput>, Box<Violation>> {
         let Some(driven) = &self.driven else { return Ok(Some(output)) };
         if driven.follows_plan
             && let NodeOutput::Answer(ticket, _) | NodeOutput::Frozen(ticket, _) | NodeOutput::Transferred(ticket, _) =
                 &output
-            && !driven.asked.contains_key(&(host, *ticket))
+            && !driven.pending.contains_key(&(host, *ticket))
         {
-            // The world's own clients asked for it.
+            // This answers a request of the plan's simulated clients, not one of the driver.
             return Ok(Some(output));
         }
-        let what = match output {
+        let kind = match output {
             NodeOutput::Answer(ticket, outcome) => {
-                self.judge_answer(host, ticket, &outcome)?;
+                self.check_answer(host, ticket, &outcome)?;
                 HostEventKind::Answered(ticket, outcome)
             }
             NodeOutput::Frozen(ticket, state) => HostEventKind::Frozen(ticket, state),
@@ -600,7 +606,7 @@ impl World<'_> {
             }
             output => return Ok(Some(output)),
         };
-        self.tell_driver(host, what);
+        self.tell_driver(host, kind);
         Ok(None)
     }
 }

@@ -1,11 +1,11 @@
-//! How long a cluster is without a leader when its leader crashes: many trials, each drawn from the seed (paper §9.3, Figure 16).
+//! Measures how long a cluster has no leader after its leader crashes (paper §9.3, Figure 16).
 //!
-//! Each trial is as hard as in the paper. Logs have different lengths, so some servers cannot win. The leader sends a heartbeat to
-//! all at the same time, so that their timers start together, and crashes at a random moment before the next one is due. What it
-//! would hear and send meanwhile is left out.
+//! Each trial uses the paper's worst case. The logs have different lengths, so some servers cannot
+//! win. The leader sends a heartbeat to all followers at once, so that their timers start together,
+//! and crashes at a random time before the next heartbeat. The messages that it would send and
+//! receive in between are omitted.
 //!
-//! Kept true: a trial is a function of the setting, the seed and its number.
-//! Not here: faults and clients (`world.rs`), percentiles and output (`cli/elections.rs`).
+//! A trial's result depends only on the settings, the seed and the trial number.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -22,50 +22,51 @@ use crate::raft::{
     Options, Raft, Recovered, SyncPoint, TICK_US, Term,
 };
 
-/// A trial that has no leader after so long is given up, in microseconds.
-const TRIAL_US: u64 = 120_000_000;
+/// The time after which a trial without a new leader is abandoned, in microseconds.
+const TRIAL_TIMEOUT_US: u64 = 120_000_000;
 
-/// The setting of all trials. Times are in microseconds.
+/// The settings shared by all election trials. Times are in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ElectionSetting {
     pub seed: u64,
     pub nodes: u64,
-    /// How many nodes crash, with the leader.
+    /// The number of nodes that crash, including the leader.
     pub failed: u64,
-    /// How long a message takes: at least, at most.
+    /// The minimum and maximum latency of a message.
     pub latency_us: (u64, u64),
-    /// How long an election timeout is: at least, at most. Heartbeats come after half of the shortest.
+    /// The minimum and maximum election timeout. The heartbeat interval is half of the minimum.
     pub timeout_us: (u64, u64),
-    /// How often a node looks at its timers.
+    /// The interval at which a node checks its timers.
     pub tick_us: u64,
-    /// PreVote and CheckQuorum.
+    /// Whether PreVote and CheckQuorum are both enabled.
     pub pre_vote: bool,
 }
 
-/// What came of one trial.
+/// The result of one election trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ElectionTrial {
-    /// From the crash until another node leads, in microseconds; `None`: none did within two minutes.
+    /// The time from the crash until a new leader was elected, in microseconds, or `None` if none
+    /// was elected within two minutes.
     pub without_leader_us: Option<u64>,
-    /// Terms that began.
+    /// The number of terms that began after the crash.
     pub terms: u64,
-    /// Terms in which several candidates asked for votes and none won.
+    /// The number of terms in which several candidates campaigned and none won.
     pub split_votes: u64,
 }
 
 impl ElectionSetting {
-    /// Why there can be no such trial, if there cannot.
+    /// Validates the settings, and returns a message for the user if they are invalid.
     pub fn check(&self) -> Result<(), String> {
         let Self { nodes, failed, latency_us, timeout_us, tick_us, .. } = *self;
-        let is_whole = |us: u64| tick_us > 0 && us > 0 && us.is_multiple_of(tick_us);
+        let is_tick_multiple = |us: u64| tick_us > 0 && us > 0 && us.is_multiple_of(tick_us);
         if latency_us.0 > latency_us.1 || timeout_us.0 > timeout_us.1 {
             return Err("a range must start with the lower time, for example 150ms-300ms".into());
         }
-        if !is_whole(timeout_us.0) || !is_whole(timeout_us.1) {
+        if !is_tick_multiple(timeout_us.0) || !is_tick_multiple(timeout_us.1) {
             return Err("election timeouts must be multiples of a tick: set a smaller tick with --tick".into());
         }
         if timeout_us.0 < 2 * tick_us {
-            return Err("the shortest election timeout must be at least two ticks, because the heartbeat interval is \
+            return Err("the shortest election timeout must be at min two ticks, because the heartbeat interval is \
              half of it"
                 .into());
         }
@@ -99,7 +100,7 @@ impl ElectionSetting {
     }
 }
 
-/// The log of the node that is this far behind the longest.
+/// Builds a log of `length` no-op entries in term 1.
 fn log(length: u64) -> Vec<Entry> {
     let mut chain = Digest::default();
     let entry = |index: u64| {
@@ -116,14 +117,14 @@ enum RaceEvent {
     Persisted(usize, SyncPoint),
 }
 
-/// Nodes that wait for a leader. The first node leads before the crash.
+/// The cluster of one election trial. The first node is the leader until it crashes.
 struct Race {
     setting: ElectionSetting,
     rng: Rng,
     now_us: u64,
     nodes: Vec<Node>,
-    /// Nodes that have crashed, or do not take part yet.
-    silent: BTreeSet<usize>,
+    /// The nodes that have crashed.
+    crashed: BTreeSet<usize>,
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, RaceEvent>,
     scheduled: u64,
@@ -131,23 +132,24 @@ struct Race {
     leader: Option<(usize, Term)>,
     /// How many candidates each term had.
     campaigns: BTreeMap<Term, u64>,
-    /// The first message of the first leader to each other node.
+    /// The first heartbeat from the initial leader to each follower.
     heartbeats: BTreeMap<NodeId, Envelope>,
-    /// Messages arrive at once, and the first leader is not heard.
+    /// Whether the initial leader is still being elected. Until then, messages have no latency and
+    /// heartbeats are withheld.
     is_warming_up: bool,
 }
 
 impl Race {
     fn new(setting: ElectionSetting, mut rng: Rng) -> Self {
-        let node = |place: u64| {
+        let node = |host: u64| {
             let recovered = Recovered {
                 epoch: Epoch(1),
                 hard_state: HardState { current_term: Term(1), voted_for: None },
-                // Each has one entry less than the one before it.
-                entries: log(setting.nodes - place),
+                // Each node has one entry fewer than the previous node.
+                entries: log(setting.nodes - host),
                 ..Recovered::default()
             };
-            let raft = Raft::new(setting.options(NodeId(place + 1)), recovered, rng.next_u64());
+            let raft = Raft::new(setting.options(NodeId(host + 1)), recovered, rng.next_u64());
             let state = ReplicatedState::with_limits(Box::new(KvStore::new()), SessionLimits::DEFAULT);
             Node::new(raft, state, u64::MAX / TICK_US)
         };
@@ -156,7 +158,7 @@ impl Race {
             setting,
             rng,
             now_us: 0,
-            silent: BTreeSet::new(),
+            crashed: BTreeSet::new(),
             queue: BinaryHeap::new(),
             events: BTreeMap::new(),
             scheduled: 0,
@@ -173,42 +175,42 @@ impl Race {
         self.events.insert(self.scheduled, event);
     }
 
-    /// The next event happens; false: there is none.
+    /// Runs the next event. Returns false if there is none.
     fn step(&mut self) -> bool {
         let Some(Reverse((at_us, number))) = self.queue.pop() else { return false };
         self.now_us = at_us;
         match self.events.remove(&number) {
-            Some(RaceEvent::Tick(place)) if !self.silent.contains(&place) => {
-                self.after(self.setting.tick_us, RaceEvent::Tick(place));
-                self.turn(place, NodeInput::Tick);
+            Some(RaceEvent::Tick(host)) if !self.crashed.contains(&host) => {
+                self.after(self.setting.tick_us, RaceEvent::Tick(host));
+                self.turn(host, NodeInput::Tick);
             }
             Some(RaceEvent::Deliver(envelope)) => {
-                let place = envelope.to.0 as usize - 1;
-                if !self.silent.contains(&place) {
-                    self.turn(place, NodeInput::Receive(envelope));
+                let host = envelope.to.0 as usize - 1;
+                if !self.crashed.contains(&host) {
+                    self.turn(host, NodeInput::Receive(envelope));
                 }
             }
-            Some(RaceEvent::Persisted(place, point)) => self.turn(place, NodeInput::Persisted(point)),
+            Some(RaceEvent::Persisted(host, point)) => self.turn(host, NodeInput::Persisted(point)),
             Some(RaceEvent::Tick(_)) | None => {}
         }
         true
     }
 
-    fn turn(&mut self, place: usize, input: NodeInput) {
-        // A node counts its ticks by a clock on which each has the usual length.
+    fn turn(&mut self, host: usize, input: NodeInput) {
+        // Nodes assume ticks of `TICK_US`, so scale their clock to the configured tick length.
         let clock_us = self.now_us * TICK_US / self.setting.tick_us;
         let mut outputs = Vec::new();
-        self.nodes[place].turn(clock_us, [input], &mut |output| outputs.push(output));
+        self.nodes[host].turn(clock_us, [input], &mut |output| outputs.push(output));
         for output in outputs {
             match output {
                 NodeOutput::Send(envelope) => self.send(envelope),
-                NodeOutput::Persist(persist) => self.after(0, RaceEvent::Persisted(place, persist.point)),
+                NodeOutput::Persist(persist) => self.after(0, RaceEvent::Persisted(host, persist.point)),
                 NodeOutput::Event(event) => match event.kind {
-                    EventKind::BecameLeader => self.leader = Some((place, event.term)),
+                    EventKind::BecameLeader => self.leader = Some((host, event.term)),
                     EventKind::BecameCandidate => *self.campaigns.entry(event.term).or_default() += 1,
                     _ => {}
                 },
-                // No client asks for anything, and logs are short.
+                // Other outputs do not matter, because there are no clients and the logs are short.
                 _ => {}
             }
         }
@@ -219,37 +221,38 @@ impl Race {
             self.heartbeats.entry(envelope.to).or_insert(envelope);
             return;
         }
-        let (least, most) = self.setting.latency_us;
-        let latency_us = if self.is_warming_up { 0 } else { least + self.rng.below(most - least + 1) };
+        let (min, max) = self.setting.latency_us;
+        let latency_us = if self.is_warming_up { 0 } else { min + self.rng.below(max - min + 1) };
         self.after(latency_us, RaceEvent::Deliver(envelope));
     }
 
-    /// The first node, which alone has a clock at first, is elected; gives its first heartbeats, which have not arrived yet.
+    /// Elects the first node by ticking only its clock. Returns its first heartbeats, undelivered.
     fn elect_first(&mut self) -> BTreeMap<NodeId, Envelope> {
         self.after(self.setting.tick_us, RaceEvent::Tick(0));
         while self.heartbeats.len() + 1 < self.nodes.len() && self.step() {}
         std::mem::take(&mut self.heartbeats)
     }
 
-    /// The heartbeats are on their way, and the leader crashes.
+    /// Sends the withheld heartbeats, crashes the leader and runs until a new leader is elected.
     fn crash(mut self, heartbeats: BTreeMap<NodeId, Envelope>) -> ElectionTrial {
         self.is_warming_up = false;
         let old_term = self.leader.map_or(Term(1), |(_, term)| term);
-        (self.leader, self.campaigns) = (None, BTreeMap::new());
-        self.silent.insert(0);
-        while (self.silent.len() as u64) < self.setting.failed {
-            self.silent.insert(1 + self.rng.below(self.setting.nodes - 1) as usize);
+        self.leader = None;
+        self.campaigns = BTreeMap::new();
+        self.crashed.insert(0);
+        while (self.crashed.len() as u64) < self.setting.failed {
+            self.crashed.insert(1 + self.rng.below(self.setting.nodes - 1) as usize);
         }
         let began_us = self.now_us;
         for heartbeat in heartbeats.into_values() {
             self.send(heartbeat);
         }
-        for place in 1..self.nodes.len() {
+        for host in 1..self.nodes.len() {
             let phase_us = self.rng.below(self.setting.tick_us);
-            self.after(phase_us, RaceEvent::Tick(place));
+            self.after(phase_us, RaceEvent::Tick(host));
         }
         let crashed_us = began_us + self.rng.below(self.setting.timeout_us.0 / 2);
-        while self.leader.is_none() && self.now_us < began_us + TRIAL_US && self.step() {}
+        while self.leader.is_none() && self.now_us < began_us + TRIAL_TIMEOUT_US && self.step() {}
         let won = self.leader.map(|(_, term)| term);
         let is_split = |(term, candidates): &(&Term, &u64)| Some(**term) != won && **candidates > 1;
         ElectionTrial {

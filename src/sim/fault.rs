@@ -1,8 +1,8 @@
-//! The faults of a run as a list that can be read, shortened and replayed.
+//! Describes the faults of a run as a list that can be printed, shrunk and replayed.
 //!
-//! Kept true: a fault names its victim by role (the leader, the second follower), so that it still has one when the
-//! shrinker has removed other faults.
-//! Not here: injecting them (`nemesis.rs`), drawing them (`plan.rs`).
+//! A fault names its victim by role, such as the leader or the second follower, so that it still
+//! has a victim after the shrinker has removed other faults. The `Debug` output of several of these
+//! types appears in traces.
 
 use std::fmt;
 
@@ -15,26 +15,28 @@ use crate::transport::faults::LinkRule;
 pub enum Victim {
     /// The leader of the highest term.
     Leader,
-    /// The n-th running node that does not lead; counts from 0 and wraps.
+    /// The n-th running node other than the leader, counting from 0 and wrapping around.
     Follower(u64),
-    /// The n-th node; counts from 0 and wraps.
+    /// The n-th node, counting from 0 and wrapping around.
     Node(u64),
-    /// The node that the fault's moment concerns; the leader if the fault waits for none.
+    /// The node involved in the event that triggered the fault, or the leader if there is no
+    /// trigger.
     Involved,
 }
 
-/// The nodes that stay with a leader that is cut off. Each could make a wrong count of the voters look right.
+/// The nodes that stay connected to a leader that is cut off. Each choice could make an incorrect
+/// quorum calculation find a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Company {
-    /// Every node that does not vote, and one voter less than a majority.
+pub enum Companions {
+    /// Every non-voter, and one voter fewer than a majority.
     Learners,
-    /// The voters before the change that is in progress.
+    /// The outgoing voters of the membership change in progress.
     OldVoters,
-    /// The voters after it.
+    /// The incoming voters of the membership change in progress.
     NewVoters,
 }
 
-/// What goes wrong with a disk.
+/// A fault of a running node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFault {
     Slow {
@@ -56,93 +58,97 @@ pub enum DiskFault {
     },
 }
 
-/// What is lost or altered on a disk while its node is down. A `permille` is a place in the log, in thousandths of its
-/// length.
+/// Damage done to a disk while its node is down. `permille` is a position in the log, in
+/// thousandths of the log's length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// One entry.
+    /// Corrupts one log entry.
     Entry {
         permille: u64,
     },
-    /// All entries from there to the end.
+    /// Removes all log entries from the given position to the end.
     Tail {
         permille: u64,
     },
     Snapshot,
-    /// The file with term and vote.
+    /// Removes the file that holds the term and vote.
     Fence,
 }
 
-/// What goes wrong with one node.
+/// A fault that affects a single node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeFault {
-    /// Cuts its links, in one direction or in both.
+    /// Cuts the node's links in one or both directions.
     Isolate {
         inward: bool,
         outward: bool,
     },
-    /// Crashes it, at once or after so many more of its outputs. With `power`, unsynced writes may be lost.
+    /// Crashes the node, immediately or after `after_outputs` more outputs. If `power` is set,
+    /// unsynced writes may be lost.
     Crash {
         power: bool,
         after_outputs: Option<u64>,
     },
     Pause,
-    /// Pauses it and cuts its links. They are healed so much later than it resumes: it wakes up without news.
+    /// Pauses the node and cuts its links. The links heal `isolated_us` after the node resumes, so
+    /// it wakes up unaware of what happened.
     Sleep {
-        deaf_us: u64,
+        isolated_us: u64,
     },
-    /// A tick of its clock takes so many thousandths of its usual length.
+    /// Sets the length of the node's tick, in thousandths of the normal length.
     Clock {
         permille: u64,
     },
-    /// Messages of one kind to it, or from it, arrive only when this ends.
+    /// Delays one kind of message to or from the node until the fault ends.
     Hold {
         kind: MessageKind,
         inward: bool,
     },
-    /// Its snapshots rot on the disk while it runs. It notices when it sends one.
+    /// Corrupts a running node's snapshots on disk. The node notices when it sends one.
     RotSnapshots,
-    /// Its state machine needs up to `work_us` for each piece of work.
+    /// Makes the node's state machine take up to `work_us` for each batch of work.
     SlowMachine {
         work_us: u64,
     },
-    /// A bit flips in the next entry that it sends.
+    /// Flips a bit in the next entry that the node sends.
     Garble,
     Disk(DiskFault),
-    /// Crashes it and damages its disk.
+    /// Crashes the node and damages its disk.
     Damage(Damage),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
-    /// Cuts the network in two; bit n of `sides` says on which side the n-th node is.
+    /// Splits the network in two. Bit n of `sides` selects the side of the n-th node.
     Partition {
         sides: u64,
     },
-    /// Cuts the leader and so many others off from the rest, which may elect another leader.
+    /// Cuts the leader and `others` more nodes off from the rest, which may elect a new leader.
     Retreat {
         others: u64,
     },
-    /// Cuts the leader off with some company, and then asks it for a transfer or a change of the members.
+    /// Cuts the leader and some companions off, and then asks it for a leadership transfer or a
+    /// membership change.
     Strand {
-        company: Company,
+        companions: Companions,
     },
-    /// Restarts one node, or all, with these settings.
+    /// Restarts one node, or all nodes, with the given election timeout and lease setting.
     Reconfigure {
         victim: Option<Victim>,
         timeout_ticks: Ticks,
         leases: bool,
     },
-    /// Restarts one node, or all, at a new address.
+    /// Restarts one node, or all nodes, at a new address.
     Move {
         victim: Option<Victim>,
     },
-    /// An operator tells the leader an address of a member: the right one, or one with a typo.
+    /// Asks the leader to set a member's address, either to the correct one or to a wrong one.
     Readdress {
         member: u64,
-        is_right: bool,
+        is_correct: bool,
     },
-    /// Cuts one directed link, for one kind of message or for all. `from` and `to` count as in [`Victim::Node`].
+    /// Cuts one directed link, for one kind of message or for all. `from` and `to` select nodes in
+    /// the same way as [`Victim::Node`].
     CutLink {
         from: u64,
         to: u64,
@@ -156,12 +162,12 @@ pub enum FaultKind {
     CrashAll {
         power: bool,
     },
-    /// An operator asks a node to hand leadership over, to this one or to the best.
+    /// Asks a node to transfer leadership to the node `to`, or to the best candidate.
     Transfer {
-        asked: Victim,
+        from: Victim,
         to: Option<u64>,
     },
-    /// An operator changes the members; `draw` decides how.
+    /// Requests a random membership change, generated from the seed `draw`.
     ChangeMembers {
         draw: u64,
     },
@@ -172,7 +178,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// Whether an onlooker can learn of it from what simulated nodes report.
+    /// Returns whether an observer can detect this fault from the reports of the simulated nodes.
     pub(super) const fn is_reported(self) -> bool {
         !matches!(
             self,
@@ -184,16 +190,16 @@ impl FaultKind {
     }
 }
 
-/// A fault with its time.
+/// A fault with its start time and duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedFault {
-    /// Place in the list as it was drawn; it stays the same when other faults are removed.
+    /// The fault's position in the original list. It does not change when other faults are removed.
     pub number: usize,
     pub at_us: u64,
     pub for_us: u64,
     pub kind: FaultKind,
-    /// The event that it waits for, starting at `at_us`.
-    pub when: Option<Trigger>,
+    /// If set, the fault waits for the first such event after `at_us`.
+    pub trigger: Option<Trigger>,
 }
 
 impl fmt::Display for Victim {
@@ -216,14 +222,14 @@ impl fmt::Display for FaultKind {
         match self {
             Self::Partition { sides } => write!(f, "partition {sides:b}"),
             Self::Retreat { others } => write!(f, "cut off the leader and {others} more"),
-            Self::Strand { company } => write!(f, "cut off the leader with {company:?}"),
+            Self::Strand { companions } => write!(f, "cut off the leader with {companions:?}"),
             Self::Reconfigure { victim, timeout_ticks, leases } => {
                 let leases = if *leases { "on" } else { "off" };
                 write!(f, "restart {} with a timeout of {timeout_ticks} ticks and leases {leases}", one_or_all(*victim))
             }
             Self::Move { victim } => write!(f, "restart {} at a new address", one_or_all(*victim)),
-            Self::Readdress { member, is_right } => {
-                write!(f, "give member {member} {} address", if *is_right { "its current" } else { "a wrong" })
+            Self::Readdress { member, is_correct } => {
+                write!(f, "give member {member} {} address", if *is_correct { "its current" } else { "a wrong" })
             }
             Self::CutLink { from, to, kind: None } => write!(f, "cut node {from} > node {to}"),
             Self::CutLink { from, to, kind: Some(kind) } => write!(f, "cut {kind} node {from} > node {to}"),
@@ -231,8 +237,8 @@ impl fmt::Display for FaultKind {
             Self::Links { victim: Some(victim), rule } => write!(f, "links of {victim} {rule:?}"),
             Self::ChangeMembers { draw } => write!(f, "change the members ({draw:x})"),
             Self::CrashAll { power } => write!(f, "{} all", if *power { "power off" } else { "crash" }),
-            Self::Transfer { asked, to: None } => write!(f, "{asked} hands over"),
-            Self::Transfer { asked, to: Some(to) } => write!(f, "{asked} hands over to node {to}"),
+            Self::Transfer { from, to: None } => write!(f, "{from} hands over"),
+            Self::Transfer { from, to: Some(to) } => write!(f, "{from} hands over to node {to}"),
             Self::Node { victim, fault } => write!(f, "{fault}: {victim}"),
         }
     }
@@ -249,7 +255,7 @@ impl fmt::Display for NodeFault {
                 after_outputs.map_or(Ok(()), |outputs| write!(f, " after {outputs} outputs"))
             }
             Self::Pause => write!(f, "pause"),
-            Self::Sleep { deaf_us } => write!(f, "pause, and isolate for {deaf_us} us more"),
+            Self::Sleep { isolated_us } => write!(f, "pause, and isolate for {isolated_us} us more"),
             Self::Clock { permille } => write!(f, "clock at {permille} permille"),
             Self::Hold { kind, inward: true } => write!(f, "hold back {kind} on the way in"),
             Self::Hold { kind, .. } => write!(f, "hold back {kind} on the way out"),
@@ -265,7 +271,7 @@ impl fmt::Display for NodeFault {
 impl fmt::Display for PlannedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |us: u64| format!("{}.{:03} s", us / 1_000_000, us / 1000 % 1000);
-        let when = self.when.map(|moment| format!(", at the next {moment:?},")).unwrap_or_default();
-        write!(f, "[{}] at {}{when} {} for {}", self.number, ms(self.at_us), self.kind, ms(self.for_us))
+        let trigger = self.trigger.map(|trigger| format!(", at the next {trigger:?},")).unwrap_or_default();
+        write!(f, "[{}] at {}{trigger} {} for {}", self.number, ms(self.at_us), self.kind, ms(self.for_us))
     }
 }

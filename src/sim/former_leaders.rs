@@ -1,11 +1,10 @@
-//! Clients that ask nodes which have missed a change of leaders.
+//! Clients that read from nodes that have missed a leader change.
 //!
-//! After each acknowledged write, every node that still leads an earlier term, or follows such a leader, is asked for the
-//! key that was written. An answer must not be older than the write (paper §8, thesis 6.4). Ordinary clients are almost
-//! never at the right place in that moment.
+//! After each acknowledged write, the written key is read from every node that still leads an
+//! earlier term or follows such a leader. The result must not be older than the write (paper §8,
+//! thesis 6.4). Ordinary clients almost never reach such a node at the right time.
 //!
-//! Kept true: each node has one client of this sort, with at most one open operation.
-//! Not here: whether an answer is right (`check/linearizable.rs`).
+//! Each node has one such client, with at most one open operation.
 
 use bytes::Bytes;
 
@@ -15,7 +14,7 @@ use super::world::World;
 use crate::raft::rng::Rng;
 use crate::raft::{LogPosition, NodeId};
 
-/// When these clients ask.
+/// The random stream that times the reads from outdated nodes.
 pub(super) struct FormerLeaders {
     rng: Rng,
 }
@@ -27,23 +26,24 @@ impl FormerLeaders {
 }
 
 impl World<'_> {
-    /// A write to `key` was acknowledged at `position`. Asks also some nodes that have not applied it yet.
+    /// Reads `key` from outdated nodes after a write to it was acknowledged at `position`. Also
+    /// reads from some nodes that have not yet applied the write.
     pub(super) fn ask_former_leaders(&mut self, position: LogPosition, key: &Bytes) {
         let LogPosition { index, term } = position;
         for host in 0..self.hosts.len() {
             let Some(status) = self.hosts[host].node().map(crate::node::Node::status) else { continue };
-            let follows: Option<NodeId> = status.leader;
-            let missed = status.hard_state.current_term < term && follows.is_some();
-            let behind = status.applied < index && follows.is_some();
-            if !(missed || behind && self.former_leaders.rng.chance(1, 8)) {
+            let leader: Option<NodeId> = status.leader;
+            let missed = status.hard_state.current_term < term && leader.is_some();
+            let behind = status.applied < index && leader.is_some();
+            if !(missed || (behind && self.former_leaders.rng.chance(1, 8))) {
                 continue;
             }
             let client = self.plan.clients as usize + 1 + host;
-            // Some questions come a little later, when the node may be about to learn of the new leader.
+            // Delay some reads, so that they arrive just as the node learns of the new leader.
             let wait_us = self.former_leaders.rng.below(2) * self.former_leaders.rng.below(60_000);
             if self.read_at(client, key, host, wait_us) && missed {
-                let leads = follows == Some(Self::id(host));
-                self.coverage.hit(if leads { Situation::FormerLeaderAsked } else { Situation::FormerFollowerAsked });
+                let leads = leader == Some(Self::id(host));
+                self.coverage.hit(if leads { Situation::ReadAtFormerLeader } else { Situation::ReadAtFormerFollower });
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Handshakes between simulated nodes. The decisions are those of the TCP transport; only the sockets are missing.
+//! Simulates connection handshakes between nodes, using the TCP transport's logic without sockets.
 
 use std::collections::BTreeMap;
 
@@ -13,20 +13,22 @@ use crate::transport::tcp::refusals::Refusals;
 
 const CLUSTER_NAME: &str = "sim";
 
-/// What a data directory holds besides the store.
+/// The handshake records that a data directory holds in addition to the store.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeerRecords {
-    /// The starts of the store, oldest first. The first one's random number serves as the store's id.
+    /// The starts of the store, oldest first. The random number of the first start serves as the
+    /// store's id.
     pub(super) starts: Vec<Incarnation>,
-    /// The stores of other hosts.
+    /// The last known state of each peer's store, by host.
     pub(super) met: BTreeMap<usize, MetStore>,
     refusals: Refusals,
 }
 
 pub(super) struct Handshakes {
-    /// By host.
+    /// The handshake records of each host.
     pub(super) records: Vec<PeerRecords>,
-    /// For each dialer and acceptor, their incarnations at the last handshake, and whether it succeeded.
+    /// For each pair of dialer and acceptor, their incarnations at the last handshake and whether
+    /// that handshake succeeded.
     last: BTreeMap<(usize, usize), ([u64; 2], bool)>,
     starts: u128,
 }
@@ -52,7 +54,7 @@ impl World<'_> {
         self.handshakes.as_ref().is_some_and(|handshakes| handshakes.records[host].refusals.excludes_node())
     }
 
-    /// Whether the transport would deliver a message.
+    /// Returns whether the transport would deliver a message, performing a handshake if needed.
     pub(super) fn is_admitted(&mut self, from: usize, to: usize) -> bool {
         let Some(handshakes) = &self.handshakes else { return true };
         let is_connected = match handshakes.last.get(&(from, to)) {
@@ -64,7 +66,8 @@ impl World<'_> {
         is_connected && !self.is_excluded(from) && !self.is_excluded(to)
     }
 
-    /// The dialer checks the acceptor's store first. Returns whether each accepts the other.
+    /// Performs a handshake and returns whether both sides accept each other. The dialer checks the
+    /// acceptor's store first.
     fn shake_hands(&mut self, dialer: usize, acceptor: usize) -> bool {
         let Self { handshakes: Some(Handshakes { records, last, .. }), hosts, .. } = self else { return true };
         let sides = [(dialer, acceptor), (acceptor, dialer)];
@@ -72,15 +75,15 @@ impl World<'_> {
             let starts = records[checked].starts.clone();
             let Some(first) = starts.first() else { return false };
             let result = records[checker].met.entry(checked).or_default().meet(first.boot, &starts);
-            if let (Err(refusal), Some(own)) = (result, hosts[checked].members()) {
-                records[checked].refusals.refused(Self::id(checker), refusal, own);
+            if let (Err(refusal), Some(local_members)) = (result, hosts[checked].members()) {
+                records[checked].refusals.refused(Self::id(checker), refusal, local_members);
             }
             result.is_ok()
         });
         for (peer, host) in sides.into_iter().filter(|_| success) {
             let committed = hosts[peer].members().filter(|members| Some(members.index()) <= hosts[peer].commit());
-            if let Some(own) = hosts[host].members() {
-                records[host].refusals.accepted(Self::id(peer), committed.map(MemberIds::of).as_ref(), own);
+            if let Some(local_members) = hosts[host].members() {
+                records[host].refusals.accepted(Self::id(peer), committed.map(MemberIds::of).as_ref(), local_members);
             }
         }
         last.insert((dialer, acceptor), ([dialer, acceptor].map(|host| hosts[host].incarnation), success));
@@ -90,13 +93,13 @@ impl World<'_> {
         success
     }
 
-    /// Whether `from` runs, has `to` in its configuration, and can reach its address.
+    /// Returns whether `from` is running, has `to` in its configuration and can reach it.
     fn dials(&self, from: usize, to: usize) -> bool {
         let is_listed = self.hosts[from].members().is_some_and(|members| members.is_member(Self::id(to)));
         from != to && is_listed && !self.net.rules().is_cut(Self::id(from), Self::id(to))
     }
 
-    /// Every node dials the members in its configuration, whether or not it has a message for them.
+    /// Makes every node dial the members of its configuration, even if it has no message for them.
     pub(super) fn redial(&mut self) {
         for from in 0..self.hosts.len() {
             for to in 0..self.hosts.len() {
@@ -107,7 +110,8 @@ impl World<'_> {
         }
     }
 
-    /// Runs the check of `--bootstrap-once` for a host with an empty directory. Fails with the member that objects.
+    /// Runs the `--bootstrap-once` check for a host with an empty data directory. Returns the
+    /// objecting member as the error.
     pub(super) fn check_first_start(&self, host: usize) -> Result<(), NodeId> {
         let founders = &self.hosts[host].options.configuration;
         let cluster = cluster_id::of(CLUSTER_NAME, founders, false);

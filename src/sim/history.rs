@@ -1,10 +1,9 @@
-//! Records the operations of the simulated clients (`docs/reference/formats.md`, "History of client operations").
+//! Records the operations of the simulated clients (see "History of client operations" in
+//! `docs/reference/formats.md`).
 //!
-//! Operations have the same numbers as in the lines of a trace. The format has no LIST, which leaves a gap in the
-//! numbers.
-//!
-//! Kept true: recording does not change the run; records are in the order of virtual time.
-//! Not here: what a record is (`check/history/`), whether a history is right (`check/`), the file (`cli/sim.rs`).
+//! Operations have the same numbers as in the trace. The format cannot represent LIST, so those
+//! operations leave gaps in the numbering. Records are in virtual time order, and recording does
+//! not affect the run.
 
 use super::workload::Response;
 use crate::check::history::{Call, HistoryEvent, HistoryRecord, Recorder};
@@ -15,7 +14,7 @@ use crate::raft::{Index, NodeId, Term};
 /// Receives the records of a history.
 pub type HistorySink<'a> = &'a mut (dyn FnMut(&HistoryRecord) + Send);
 
-/// Turns operations into records, if there is a sink for them.
+/// Writes client operations as history records, if a sink is set.
 #[derive(Default)]
 pub(super) struct HistoryWriter<'a> {
     recorder: Recorder,
@@ -28,7 +27,8 @@ impl<'a> HistoryWriter<'a> {
         Self { sink: Some(sink), ..Self::default() }
     }
 
-    /// A client starts an operation; `call` returns `None` for one that the format does not have.
+    /// Records the start of an operation. `call` returns `None` if the history format cannot
+    /// represent the operation.
     pub(super) fn invoked(
         &mut self,
         now_us: u64,
@@ -45,15 +45,15 @@ impl<'a> HistoryWriter<'a> {
             self.recorder.client();
             self.clients += 1;
         }
-        if let Some(record) = self.recorder.invoke(ns(now_us), client, key, call, Some(node)) {
+        if let Some(record) = self.recorder.invoke(to_nanos(now_us), client, key, call, Some(node)) {
             sink(&record);
         }
     }
 
-    /// An operation ends for its client.
+    /// Records the response that ends an operation for its client.
     pub(super) fn ended(&mut self, now_us: u64, operation: u64, response: &Response) {
         let Some(sink) = &mut self.sink else { return };
-        if let Some(record) = self.recorder.end(ns(now_us), operation, what(response)) {
+        if let Some(record) = self.recorder.end(to_nanos(now_us), operation, history_event(response)) {
             sink(&record);
         }
     }
@@ -61,20 +61,20 @@ impl<'a> HistoryWriter<'a> {
     /// Ends the operations that are still open when the run is over.
     pub(super) fn close(&mut self, now_us: u64) {
         let Some(sink) = &mut self.sink else { return };
-        for record in self.recorder.close(ns(now_us), "the run is over") {
+        for record in self.recorder.close(to_nanos(now_us), "the run is over") {
             sink(&record);
         }
     }
 }
 
-const fn ns(us: u64) -> u64 {
+const fn to_nanos(us: u64) -> u64 {
     us * 1000
 }
 
-fn what(response: &Response) -> HistoryEvent {
+fn history_event(response: &Response) -> HistoryEvent {
     let answered = |reply: &[u8], term: Option<Term>, index: Index| match KvReply::decode(reply) {
         Ok(reply) => HistoryEvent::answered(&reply, term, Some(index)),
-        Err(why) => HistoryEvent::Info { why: format!("the answer cannot be read: {why}") },
+        Err(error) => HistoryEvent::Info { why: format!("the answer cannot be read: {error}") },
     };
     match response {
         Response::Outcome(ClientOutcome::Applied { position, reply }) => {

@@ -1,10 +1,12 @@
-//! Interventions: somebody does something to a cluster at a random moment, and the run shows what follows. Forecasts are tested this way.
+//! Lets a callback act on the cluster at random times, and reports the consequences. This is used
+//! to test forecasts.
 //!
-//! From then until it is judged nothing else happens: no fault begins, and none ends. Writes come all the time, so that a pause
-//! shows. Afterwards all is mended, and the faults of the plan go on.
+//! While an intervention is being observed, no fault begins or ends, and writes are submitted
+//! continuously so that any gap in commits is visible. Afterwards the cluster is repaired and the
+//! planned faults resume.
 //!
-//! Kept true: without interventions a run is the same as ever; with them it ends when its faults do.
-//! Not here: what is expected (`insight/forecast.rs`), stalls and what ends them (`stalls.rs`).
+//! A run without interventions is unaffected by this module. A run with them ends when its fault
+//! phase does.
 
 use bytes::Bytes;
 
@@ -19,68 +21,69 @@ use crate::raft::{Index, MemberChange, NodeId, Role, Status, Term, Ticket};
 use crate::storage::faults::Stall;
 use crate::transport::faults::{LinkRule, Links};
 
-/// Virtual time between two interventions at most, in microseconds.
-const REST_US: u64 = 1_000_000;
+/// The maximum interval between two interventions, in virtual microseconds.
+const MAX_INTERVAL_US: u64 = 1_000_000;
 
-/// Virtual time between two writes, in microseconds.
-const WRITE_EVERY_US: u64 = 20_000;
+/// The interval between two background writes, in virtual microseconds.
+const WRITE_INTERVAL_US: u64 = 20_000;
 
-/// Writes that wait at the same time.
-const WRITES_UNDER_WAY: u64 = 4;
+/// The maximum number of uncommitted background writes.
+const MAX_PENDING_WRITES: u64 = 4;
 
-/// A cluster that has committed nothing for so long in the end does not commit, in microseconds; longer where everything is slow.
-const QUIET_US: u64 = 700_000;
+/// A cluster counts as stalled if it committed nothing for this long at the end of an observation,
+/// in microseconds. A slow baseline extends the limit.
+const STALL_THRESHOLD_US: u64 = 700_000;
 
-/// How many steps of a slow climate may pass in addition.
-const STEPS: u64 = 6;
+/// The number of extra disk writes and round trips allowed for under a slow baseline.
+const SLACK_STEPS: u64 = 6;
 
-/// What can be done.
+/// An action that the callback can take on the cluster. Its `Debug` output appears in traces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Intervention {
     Crash(NodeId),
     Restart(NodeId),
     Pause(NodeId),
     Unpause(NodeId),
-    /// Its next write fails.
+    /// Makes the node's next disk write fail.
     FailDisk(NodeId),
-    /// Each write takes so much longer, in microseconds.
+    /// Adds this many microseconds to each of the node's disk writes.
     SlowDisk(NodeId, u64),
-    /// Puts these rules in the place of all others.
+    /// Replaces all link rules.
     SetLinks(Vec<(Links, LinkRule)>),
-    /// Ends all faults of links and disks.
+    /// Ends all link and disk faults.
     Heal,
     Transfer(Option<NodeId>),
     ChangeMembers(Vec<MemberChange>),
 }
 
-/// What followed, as the simulator knows it.
+/// The observed result of an intervention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Consequence {
-    /// Who leads in the end, followed by a majority.
+    /// The leader that a majority follows at the end of the observation, and its term.
     pub leader: Option<(NodeId, Term)>,
-    /// Something was committed in the end.
+    /// Whether the cluster was committing entries at the end of the observation.
     pub commits: bool,
     /// The longest time without a commit, in microseconds.
     pub waited_us: u64,
-    /// The cluster refused to do it, or gave up.
+    /// Whether the cluster refused or abandoned the requested transfer or membership change.
     pub was_refused: bool,
 }
 
-/// What it is asked for.
+/// The reason why the intervention callback is being called.
 #[derive(Clone, Copy, Debug)]
 pub enum InterventionStage {
-    /// Something can be done, and is watched for so long, in microseconds.
+    /// The callback may start a new intervention.
     Free,
-    /// What became of it.
+    /// The observation of the last intervention has ended with this result.
     Over(Consequence),
 }
 
-/// Chooses what is done, and says for how long that is to be watched, in microseconds.
+/// A callback that chooses an intervention and how long to observe it, in microseconds.
 pub type Intervene<'a> = &'a mut (dyn FnMut(&ReportedCluster, InterventionStage) -> Option<(Intervention, u64)> + Send);
 
-/// Something that was done.
+/// The commit progress seen since the current intervention began.
 #[derive(Clone, Copy, Debug)]
-struct Watched {
+struct Observation {
     committed: Index,
     committed_us: u64,
     waited_us: u64,
@@ -88,127 +91,132 @@ struct Watched {
 
 #[derive(Default)]
 pub(super) struct Interventions<'a> {
-    intervene: Option<Intervene<'a>>,
-    watched: Option<Watched>,
-    /// What a node was asked for, and whether it has refused.
-    asked: Option<(usize, Ticket)>,
+    callback: Option<Intervene<'a>>,
+    observation: Option<Observation>,
+    /// The host and ticket of the intervention's unanswered request, if any.
+    request: Option<(usize, Ticket)>,
     was_refused: bool,
     rng: Option<Rng>,
 }
 
 impl<'a> Interventions<'a> {
-    pub(super) fn of(intervene: Intervene<'a>, seed: u64) -> Self {
-        Self { intervene: Some(intervene), rng: Some(Rng::new(seed)), ..Self::default() }
+    pub(super) fn of(callback: Intervene<'a>, seed: u64) -> Self {
+        Self { callback: Some(callback), rng: Some(Rng::new(seed)), ..Self::default() }
     }
 
     pub(super) const fn are_enabled(&self) -> bool {
-        self.intervene.is_some()
+        self.callback.is_some()
     }
 
-    /// A node has answered what it was asked for.
+    /// Records whether the intervention's request succeeded, if this answer belongs to it.
     pub(super) fn answered(&mut self, host: usize, ticket: Ticket, is_done: bool) {
-        if self.asked.take_if(|asked| *asked == (host, ticket)).is_some() {
+        if self.request.take_if(|request| *request == (host, ticket)).is_some() {
             self.was_refused = !is_done;
         }
     }
 
-    /// Whether nothing else may happen.
+    /// Returns whether an intervention is being observed, during which no fault may begin or end.
     pub(super) const fn is_watched(&self) -> bool {
-        self.watched.is_some()
+        self.observation.is_some()
     }
 }
 
 impl World<'_> {
     pub(super) fn schedule_interventions(&mut self) {
         if self.interventions.are_enabled() {
-            self.after(WRITE_EVERY_US, SimEvent::Write);
+            self.after(WRITE_INTERVAL_US, SimEvent::Write);
             self.schedule_intervention();
         }
     }
 
     fn schedule_intervention(&mut self) {
-        let wait_us = self.interventions.rng.as_mut().map_or(0, |rng| rng.below(REST_US));
+        let wait_us = self.interventions.rng.as_mut().map_or(0, |rng| rng.below(MAX_INTERVAL_US));
         self.after(wait_us + 1, SimEvent::Intervention);
     }
 
-    /// A write for whoever leads, and a look at what is committed.
+    /// Records the commit progress, and submits a background write to every leader.
     pub(super) fn write(&mut self) -> CheckResult {
-        self.after(WRITE_EVERY_US, SimEvent::Write);
-        let (committed, now_us) = (self.judge.frontier(), self.now_us);
-        if let Some(watched) = self.interventions.watched.as_mut().filter(|watched| committed > watched.committed) {
-            watched.waited_us = watched.waited_us.max(now_us - watched.committed_us);
-            (watched.committed, watched.committed_us) = (committed, now_us);
+        self.after(WRITE_INTERVAL_US, SimEvent::Write);
+        let committed = self.checker.frontier();
+        let now_us = self.now_us;
+        if let Some(observation) =
+            self.interventions.observation.as_mut().filter(|observation| committed > observation.committed)
+        {
+            observation.waited_us = observation.waited_us.max(now_us - observation.committed_us);
+            observation.committed = committed;
+            observation.committed_us = now_us;
         }
         let command = KvCommand::Set { key: "forecast".into(), value: Bytes::new() }.encode();
-        // As clients do, it waits for what became of earlier ones.
-        let takes_more =
-            |status: Status| status.role == Role::Leader && status.last.index.0 < status.commit.0 + WRITES_UNDER_WAY;
+        // Like real clients, limit the number of writes in flight.
+        let accepts_writes =
+            |status: Status| status.role == Role::Leader && status.last.index.0 < status.commit.0 + MAX_PENDING_WRITES;
         let hosts = self.hosts.iter().enumerate();
-        let leaders = hosts.filter(|(_, host)| host.node().is_some_and(|node| takes_more(node.status())));
-        for host in leaders.map(|(place, _)| place).collect::<Vec<_>>() {
-            // Nobody waits for what becomes of it.
-            self.judge.invoked(u64::MAX, Some(&command));
-            self.judge.unknown(u64::MAX);
+        let leaders = hosts.filter(|(_, host)| host.node().is_some_and(|node| accepts_writes(node.status())));
+        for host in leaders.map(|(index, _)| index).collect::<Vec<_>>() {
+            // No client waits for this write, so register its outcome as unknown.
+            self.checker.invoked(u64::MAX, Some(&command));
+            self.checker.unknown(u64::MAX);
             let ticket = self.hosts[host].new_ticket();
             self.give(host, NodeInput::Submit { ticket, command: command.clone() })?;
         }
         Ok(())
     }
 
-    /// Lets something be done, or says what became of it.
+    /// Calls the callback, either to start an intervention or to report the last one's result.
     pub(super) fn intervention(&mut self) -> CheckResult {
-        let Some(intervene) = self.interventions.intervene.take() else { return Ok(()) };
-        let went = match self.interventions.watched.take() {
-            Some(watched) => {
-                let followed = self.followed(&watched);
-                let _ = intervene(&self.reported(), InterventionStage::Over(followed));
+        let Some(callback) = self.interventions.callback.take() else { return Ok(()) };
+        let result = match self.interventions.observation.take() {
+            Some(observation) => {
+                let outcome = self.outcome(&observation);
+                let _ = callback(&self.reported(), InterventionStage::Over(outcome));
                 self.schedule_intervention();
-                self.mend()
+                self.repair_cluster()
             }
             None => self.end_hidden_faults().and_then(|()| {
-                if let Some((intervention, for_us)) = intervene(&self.reported(), InterventionStage::Free) {
+                if let Some((intervention, for_us)) = callback(&self.reported(), InterventionStage::Free) {
                     return self.begin_intervention(&intervention, for_us);
                 }
                 self.schedule_intervention();
-                self.mend()
+                self.repair_cluster()
             }),
         };
-        self.interventions.intervene = Some(intervene);
-        went
+        self.interventions.callback = Some(callback);
+        result
     }
 
     fn begin_intervention(&mut self, intervention: &Intervention, for_us: u64) -> CheckResult {
-        let for_us = for_us + QUIET_US + self.plan.climate.slack_us(STEPS);
-        let committed = self.judge.frontier();
-        self.interventions.watched = Some(Watched { committed, committed_us: self.now_us, waited_us: 0 });
-        (self.interventions.asked, self.interventions.was_refused) = (None, false);
+        let for_us = for_us + STALL_THRESHOLD_US + self.plan.baseline.slack_us(SLACK_STEPS);
+        let committed = self.checker.frontier();
+        self.interventions.observation = Some(Observation { committed, committed_us: self.now_us, waited_us: 0 });
+        self.interventions.request = None;
+        self.interventions.was_refused = false;
         self.after(for_us, SimEvent::Intervention);
         self.trace.line(self.now_us, || format!("{intervention:?}"));
         self.carry_out_intervention(intervention)
     }
 
     fn carry_out_intervention(&mut self, intervention: &Intervention) -> CheckResult {
-        let place = |node: &NodeId| node.0 as usize - 1;
+        let host_of = |node: &NodeId| node.0 as usize - 1;
         match intervention {
-            Intervention::Crash(node) => self.crash_for(place(node), false, None),
-            Intervention::Restart(node) => self.start(place(node)),
+            Intervention::Crash(node) => self.crash_for(host_of(node), false, None),
+            Intervention::Restart(node) => self.start(host_of(node)),
             Intervention::Pause(node) => {
-                self.hosts[place(node)].set_paused(true);
+                self.hosts[host_of(node)].set_paused(true);
                 Ok(())
             }
-            Intervention::Unpause(node) => self.resume(place(node)),
+            Intervention::Unpause(node) => self.resume(host_of(node)),
             Intervention::FailDisk(node) => {
-                self.break_disk(place(node), DiskFault::FailWrite);
+                self.break_disk(host_of(node), DiskFault::FailWrite);
                 Ok(())
             }
             Intervention::SlowDisk(node, latency_us) => {
-                self.break_disk(place(node), DiskFault::Slow { latency_us: *latency_us });
+                self.break_disk(host_of(node), DiskFault::Slow { latency_us: *latency_us });
                 Ok(())
             }
             Intervention::SetLinks(links) => {
                 let mut rules = self.net.rules().clone();
                 rules.heal(Links::All);
-                self.plan.climate.settle(&mut rules, &self.pairs(|_, _| true));
+                self.plan.baseline.settle(&mut rules, &self.pairs(|_, _| true));
                 for (links, rule) in links {
                     rules.set(*links, *rule);
                 }
@@ -219,19 +227,19 @@ impl World<'_> {
             Intervention::Transfer(to) => {
                 let Some(leader) = self.leader() else { return Ok(()) };
                 let ticket = self.hosts[leader].new_ticket();
-                self.interventions.asked = Some((leader, ticket));
+                self.interventions.request = Some((leader, ticket));
                 self.give(leader, NodeInput::Transfer { ticket, to: *to })
             }
             Intervention::ChangeMembers(changes) => {
                 let Some(leader) = self.leader() else { return Ok(()) };
                 let ticket = self.hosts[leader].new_ticket();
-                self.interventions.asked = Some((leader, ticket));
+                self.interventions.request = Some((leader, ticket));
                 self.give(leader, NodeInput::ChangeMembers { ticket, changes: changes.clone(), decided_on: None })
             }
         }
     }
 
-    /// No fault ends by itself any more, and what is about to happen without any report ends now.
+    /// Freezes the current faults, and cancels pending disk faults that no node could report.
     fn end_hidden_faults(&mut self) -> CheckResult {
         self.freeze_faults();
         for host in 0..self.hosts.len() {
@@ -244,7 +252,7 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Starts a node that does not run.
+    /// Starts a node unless it is already running.
     fn start(&mut self, host: usize) -> CheckResult {
         if self.hosts[host].is_up() {
             return Ok(());
@@ -252,8 +260,9 @@ impl World<'_> {
         self.start_node(host)
     }
 
-    /// All is mended, so that the next faults find a cluster at work.
-    fn mend(&mut self) -> CheckResult {
+    /// Heals all links and disks and brings every node up, so that later faults hit a working
+    /// cluster.
+    fn repair_cluster(&mut self) -> CheckResult {
         self.heal_all()?;
         for host in 0..self.hosts.len() {
             self.start(host)?;
@@ -264,9 +273,9 @@ impl World<'_> {
         Ok(())
     }
 
-    fn followed(&self, watched: &Watched) -> Consequence {
-        let quiet_us = self.now_us - watched.committed_us;
-        let members = self.judge.members();
+    fn outcome(&self, observation: &Observation) -> Consequence {
+        let quiet_us = self.now_us - observation.committed_us;
+        let members = self.checker.members();
         let is_followed = |leader: usize| {
             let term = self.hosts[leader].term();
             members.is_majority(|voter| {
@@ -277,11 +286,11 @@ impl World<'_> {
         };
         let leader = self.leader().filter(|leader| self.hosts[*leader].role() == Some(Role::Leader));
         let leader = leader.filter(|leader| !self.hosts[*leader].is_paused() && is_followed(*leader));
-        let commits = quiet_us < QUIET_US + self.plan.climate.slack_us(STEPS);
+        let commits = quiet_us < STALL_THRESHOLD_US + self.plan.baseline.slack_us(SLACK_STEPS);
         Consequence {
             leader: leader.and_then(|leader| Some((Self::id(leader), self.hosts[leader].term()?))),
             commits,
-            waited_us: watched.waited_us.max(if commits { 0 } else { quiet_us }),
+            waited_us: observation.waited_us.max(if commits { 0 } else { quiet_us }),
             was_refused: self.interventions.was_refused,
         }
     }

@@ -1,11 +1,9 @@
-//! The second phase of a run: faults end, a core of the cluster is healed and must work again.
+//! The second phase of a run, in which the faults end and the cluster must make progress again.
 //!
-//! The core contains a majority; the other nodes stay down or cut off. Within a bound of virtual time the core must
-//! elect a leader, bring all its members up to date with equal state machines, end every quarantine and accept new
-//! writes. After that its term must not change, because nothing is wrong any more (paper §5.6, §9.3).
-//!
-//! Kept true: the members of the core are drawn, but those with undamaged disks are a majority of the cluster.
-//! Not here: safety (`check/`), which holds all the time.
+//! A random subset of the nodes, called the core, is healed. Its nodes with undamaged disks form a
+//! majority of the cluster, and the other nodes stay down or cut off. Within a time limit, the core
+//! must elect a leader, bring all its state machines to the same state, end every quarantine and
+//! accept new writes. After that, its term must not change (paper §5.6, §9.3).
 
 use super::coverage::Situation;
 use super::fault::DiskFault;
@@ -20,38 +18,40 @@ use crate::raft::rng::Rng;
 use crate::raft::{Index, NodeId, Role, Status, Term};
 use crate::transport::faults::{LinkRule, Links, Rules};
 
-/// Virtual time in which a healed core must work again, in microseconds.
-const BOUND_US: u64 = 20_000_000;
+/// The time within which the healed nodes must make progress again, in virtual microseconds.
+const RECOVERY_TIMEOUT_US: u64 = 20_000_000;
 
-/// How many times a write and a round trip, in a slow climate, may pass in addition.
-const BOUND_STEPS: u64 = 100;
+/// The number of extra disk writes and round trips allowed for under a slow baseline.
+const SLACK_STEPS: u64 = 100;
 
-/// Virtual time between two checks of the core, in microseconds.
-const CHECK_EVERY_US: u64 = 50_000;
+/// The interval between two progress checks, in virtual microseconds.
+const CHECK_INTERVAL_US: u64 = 50_000;
 
-/// How long the term must not change once the core works, in microseconds.
-const QUIET_US: u64 = 700_000;
+/// How long the term must stay unchanged once the healed nodes have recovered, in microseconds.
+const STABLE_US: u64 = 700_000;
 
-/// New writes that must be acknowledged.
+/// The number of new writes that must be acknowledged after healing.
 const PROBES: u64 = 2;
 
-/// State of the second phase of a run.
+/// The state of the healing phase, which follows the fault phase of a run.
 pub(super) struct Healing {
     pub(super) rng: Rng,
     begun_us: Option<u64>,
     core: Vec<usize>,
-    /// A member of the core whose disk never completes a request: it may follow, but not lead.
+    /// A healed node whose disk never completes a request. It may follow, but must not lead.
     stalled: Option<usize>,
-    /// When the last message from before healing arrives, and the last fault shows. Either may bring a higher term.
+    /// The time by which all messages and faults from before healing have taken effect. Until then,
+    /// they may still raise the term.
     quiet_from_us: u64,
-    /// Whether enough disks are undamaged for the core to work.
+    /// Whether progress is required, which is the case if enough disks are undamaged.
     pub(super) demanded: bool,
-    /// Since when the core has worked, in which term, and with which configuration.
+    /// The time at which the healed nodes became stable, with their term and configuration index.
     stable: Option<(u64, Term, Index)>,
-    /// When the core was last seen working while something from before healing could still raise its term.
+    /// The last time that the healed nodes were seen working while a leftover from the fault phase
+    /// could still raise their term.
     worked_us: u64,
     next_probe_us: u64,
-    /// What the core is put through after that.
+    /// The final trial that is running on the recovered cluster, if any.
     pub(super) trial: Option<Trial>,
 }
 
@@ -71,12 +71,12 @@ impl Healing {
         }
     }
 
-    /// The members of the core that must work.
+    /// Returns the healed hosts, except the one with a permanently stalled disk.
     pub(super) fn members(&self) -> impl Iterator<Item = usize> + '_ {
         self.core.iter().copied().filter(|host| Some(*host) != self.stalled)
     }
 
-    /// Whether the disk of this member stalls until the end.
+    /// Returns whether this host's disk stays stalled until the end of the run.
     pub(super) fn stalls(&self, host: usize) -> bool {
         self.stalled == Some(host)
     }
@@ -89,7 +89,7 @@ impl Healing {
         self.begun_us.is_some()
     }
 
-    /// The core's leader, or any of its members.
+    /// Returns the leader among the healed hosts, or a random healed host if none leads.
     pub(super) fn node_to_ask(&mut self, hosts: &[Host]) -> Option<usize> {
         let leader = self
             .core
@@ -103,14 +103,14 @@ impl Healing {
 }
 
 impl World<'_> {
-    /// Ends all faults, then draws and heals a core.
+    /// Ends the fault phase, and heals a random subset of the nodes that includes a majority.
     pub(super) fn begin_healing(&mut self) -> CheckResult {
         self.era += 1;
-        self.meddling.end();
+        self.message_faults.end();
         self.armed.clear();
         self.healing.begun_us = Some(self.now_us);
-        // What arrives last may be written to a slow disk, and answered, before it raises a term.
-        self.healing.quiet_from_us = self.last_trouble_us() + self.plan.climate.slack_us(2);
+        // The last late message may need a slow disk write and a reply before it raises a term.
+        self.healing.quiet_from_us = self.last_trouble_us() + self.plan.baseline.slack_us(2);
         let count = self.hosts.len();
         let majority = count / 2 + 1;
         self.healing.demanded = self.can_spare(&self.unsound());
@@ -120,10 +120,11 @@ impl World<'_> {
         let names: Vec<String> = core.iter().map(|host| Self::id(*host).to_string()).collect();
         self.trace.line(self.now_us, || format!("healed: {}", names.join(" ")));
         let mut rules = Rules::new((0..count).map(Self::id), self.plan.base_delay_us);
-        self.plan.climate.settle(&mut rules, &self.pairs(|_, _| true));
-        // A node that can send but not receive must not disturb the core. That takes both PreVote and CheckQuorum.
+        self.plan.baseline.settle(&mut rules, &self.pairs(|_, _| true));
+        // A node that can send but not receive must not disrupt the healed nodes, but only PreVote
+        // and CheckQuorum together guarantee that.
         let protected = self.plan.options.pre_vote && self.plan.options.check_quorum;
-        // The others may hear each other, but are too few to have a leader.
+        // The unhealed nodes may stay connected to each other, but are too few to elect a leader.
         let together = self.healing.rng.chance(1, 2);
         for host in (0..count).filter(|host| !core.contains(host)) {
             for other in (0..count).filter(|other| *other != host && (!together || core.contains(other))) {
@@ -136,8 +137,8 @@ impl World<'_> {
             }
         }
         if sound_core > majority && self.plan.spares == 0 && self.healing.rng.chance(1, 4) {
-            let place = self.healing.rng.below(core.len() as u64) as usize;
-            self.healing.stalled = Some(core[place]);
+            let position = self.healing.rng.below(core.len() as u64) as usize;
+            self.healing.stalled = Some(core[position]);
             self.coverage.hit(Situation::CoreWithStalledDisk);
         }
         self.net.set_rules(rules);
@@ -159,21 +160,21 @@ impl World<'_> {
         if let Some(stalled) = self.healing.stalled {
             self.break_disk(stalled, DiskFault::Stall);
         }
-        self.after(CHECK_EVERY_US, SimEvent::CheckProgress);
+        self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
         Ok(())
     }
 
-    /// Draws who is healed: a majority with sound disks, and some more.
+    /// Chooses the hosts to heal: a majority with undamaged disks, plus some random others.
     fn draw_core(&mut self) -> Vec<usize> {
         let count = self.hosts.len();
         let majority = count / 2 + 1;
         let mut sound: Vec<usize> = (0..count).filter(|host| !self.is_unsound(*host)).collect();
-        // Where members change, any of them may be needed.
+        // If the membership can change, any node may be needed for a majority.
         let changing = self.plan.spares > 0;
         let mut core = Vec::new();
         while core.len() < majority && !sound.is_empty() {
-            let place = self.healing.rng.below(sound.len() as u64) as usize;
-            core.push(sound.swap_remove(place));
+            let position = self.healing.rng.below(sound.len() as u64) as usize;
+            core.push(sound.swap_remove(position));
         }
         for host in 0..count {
             if !core.contains(&host)
@@ -189,7 +190,8 @@ impl World<'_> {
         core
     }
 
-    /// Checks whether the core works, and ends the run when it has worked for long enough.
+    /// Checks whether the healed nodes make progress, and ends the run once they have been stable
+    /// for long enough.
     pub(super) fn check_progress(&mut self) -> CheckResult {
         let Some(begun_us) = self.healing.begun_us else { return Ok(()) };
         let waited_us = self.now_us - begun_us;
@@ -197,13 +199,14 @@ impl World<'_> {
             if self.check_trial(trial)? {
                 return self.end();
             }
-            self.after(CHECK_EVERY_US, SimEvent::CheckProgress);
+            self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
             return Ok(());
         }
         if self.operations.is_busy() {
             self.check_operation()?;
-            (self.healing.begun_us, self.healing.stable) = (Some(self.now_us), None);
-            self.after(CHECK_EVERY_US, SimEvent::CheckProgress);
+            self.healing.begun_us = Some(self.now_us);
+            self.healing.stable = None;
+            self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
             return Ok(());
         }
         if !self.healing.demanded {
@@ -216,71 +219,77 @@ impl World<'_> {
         let bound_us = self.bound_us();
         match (self.why_not_working(), self.healing.stable) {
             (_, Some((_, term, members))) if self.highest_term() != term => {
-                let now = self.highest_term();
-                // A change of the members may have begun before healing, and taken the leader away.
-                if self.plan.climate.keeps_leaders() && self.judge.members().index() == members {
+                let current = self.highest_term();
+                // A membership change that began before healing may legitimately remove the leader.
+                if self.plan.baseline.keeps_leaders() && self.checker.members().index() == members {
                     return broken(Property::Liveness, || {
-                        format!("term {term} rises to {now} although nothing is wrong")
+                        format!("term {term} rises to {current} although nothing is wrong")
                     });
                 }
                 self.healing.stable = None;
             }
-            // Something from before healing may still bring a higher term.
+            // A message or fault from before healing may still raise the term.
             (None, None) if waited_us < bound_us && !self.is_quiet() => self.healing.worked_us = self.now_us,
             (None, None) => {
                 let term = self.highest_term();
-                self.healing.stable = Some((self.now_us, term, self.judge.members().index()));
+                self.healing.stable = Some((self.now_us, term, self.checker.members().index()));
             }
             (None, Some((since_us, ..))) => {
-                // A vote from before healing may have made a leader outside the core; it gives up when nobody answers.
-                let gives_up =
+                // Votes from before healing may have elected an unhealed node. Give it time to step
+                // down.
+                let awaits_step_down =
                     self.leader_outside_core().is_some() && self.now_us < self.healing.quiet_from_us + self.bound_us();
-                self.coverage.hit_if(Situation::LeaderOutsideCore, gives_up);
-                if self.now_us - since_us >= QUIET_US && !gives_up && !self.try_operation()? && !self.try_outsiders() {
+                self.coverage.hit_if(Situation::LeaderOutsideCore, awaits_step_down);
+                if self.now_us - since_us >= STABLE_US
+                    && !awaits_step_down
+                    && !self.try_operation()?
+                    && !self.try_outsiders()
+                {
                     return self.end();
                 }
             }
-            // A change of the members that began before healing waits for a vote that cannot come.
+            // A membership change from before healing needs an unhealed node, so progress is
+            // impossible.
             (Some(_), None) if waited_us >= bound_us && self.needs_an_outsider() => self.healing.demanded = false,
-            (Some(why), None) if self.now_us - begun_us.max(self.healing.worked_us) >= bound_us + QUIET_US => {
+            (Some(reason), None) if self.now_us - begun_us.max(self.healing.worked_us) >= bound_us + STABLE_US => {
                 return broken(Property::Liveness, || {
-                    format!("{} s after healing {:?}: {why}", waited_us / 1_000_000, self.core_ids())
+                    format!("{} s after healing {:?}: {reason}", waited_us / 1_000_000, self.core_ids())
                 });
             }
-            (Some(why), Some((since_us, ..))) if self.now_us - since_us >= bound_us + QUIET_US => {
-                return broken(Property::Liveness, || format!("the healed cluster has stopped working: {why}"));
+            (Some(reason), Some((since_us, ..))) if self.now_us - since_us >= bound_us + STABLE_US => {
+                return broken(Property::Liveness, || format!("the healed cluster has stopped working: {reason}"));
             }
-            // Not working yet, or a probe is in flight.
+            // The cluster has not recovered yet, or a probe write is in flight.
             (Some(_), _) => {}
         }
         self.check_again();
         Ok(())
     }
 
-    /// Virtual time in which the healed core must work again, in its climate: a follower may need each entry of the log, and
-    /// get them one by one.
+    /// Returns the time limit for recovery under the run's baseline. It grows with the log, because
+    /// a follower may need every entry and receive them one at a time.
     pub(super) fn bound_us(&self) -> u64 {
-        BOUND_US + self.plan.climate.slack_us(BOUND_STEPS + self.judge.frontier().0)
+        RECOVERY_TIMEOUT_US + self.plan.baseline.slack_us(SLACK_STEPS + self.checker.frontier().0)
     }
 
-    /// Whether nothing from before healing can raise the term any more: all its messages have arrived, and the member
-    /// with the stalled disk has no higher term.
+    /// Returns whether nothing from before healing can still raise the term: all old messages have
+    /// arrived, and the node with the stalled disk has no higher term.
     fn is_quiet(&self) -> bool {
         let term = |host: usize| self.hosts[host].node().map(|node| node.status().hard_state.current_term);
-        // Who was told to take over asks for votes when its own is on its disk.
+        // The target of a leadership transfer requests votes only once its own vote is synced.
         let highest = self.highest_term();
         let campaigns = |host: &Host| {
             let status = host.node().map(Node::status);
             status.is_some_and(|it| it.role == Role::Candidate && it.hard_state.current_term > highest)
         };
-        // One that is cut off may campaign for ever.
-        let waits_for_them = self.now_us < self.healing.quiet_from_us + QUIET_US;
+        // A candidate that is cut off may campaign forever, so wait only for a limited time.
+        let waits_for_candidates = self.now_us < self.healing.quiet_from_us + STABLE_US;
         self.now_us > self.healing.quiet_from_us
-            && !(waits_for_them && self.hosts.iter().any(campaigns))
+            && !(waits_for_candidates && self.hosts.iter().any(campaigns))
             && self.healing.stalled.is_none_or(|stalled| term(stalled).is_some_and(|term| term <= self.highest_term()))
     }
 
-    /// Whether a member of the core has a configuration in which the core is no majority.
+    /// Returns whether a healed node has a configuration in which the healed nodes lack a majority.
     fn needs_an_outsider(&self) -> bool {
         let core: Vec<NodeId> = self.healing.members().map(Self::id).collect();
         let lacks = |node: &Node| !node.status().configuration.is_majority(|voter| core.contains(&voter));
@@ -288,11 +297,11 @@ impl World<'_> {
     }
 
     fn check_again(&mut self) {
-        self.after(CHECK_EVERY_US, SimEvent::CheckProgress);
+        self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
         let enough = self.workload.probes_answered() >= PROBES;
-        // Later probes leave the core the time to finish what it has begun.
+        // Space out the later probe writes, so that the nodes can converge between them.
         if !enough || (self.healing.stable.is_none() && self.now_us >= self.healing.next_probe_us) {
-            self.healing.next_probe_us = self.now_us + QUIET_US + self.plan.climate.slack_us(4);
+            self.healing.next_probe_us = self.now_us + STABLE_US + self.plan.baseline.slack_us(4);
             let client = self.plan.clients as usize;
             self.invoke(client);
         }
@@ -308,7 +317,7 @@ impl World<'_> {
         terms.map(|node| node.status().hard_state.current_term).max().unwrap_or_default()
     }
 
-    /// Why the core does not work yet.
+    /// Returns the reason why the healed nodes have not yet recovered, or `None` if they have.
     pub(super) fn why_not_working(&self) -> Option<String> {
         let mut all: Vec<Status> = Vec::new();
         for host in self.working_members() {
@@ -334,30 +343,32 @@ impl World<'_> {
             )
         };
         let leader = all.iter().map(|status| status.leader).next().flatten();
-        let settled = leader.is_some_and(|leader| self.judge.members().is_voter(leader))
+        let settled = leader.is_some_and(|leader| self.checker.members().is_voter(leader))
             && leader != self.healing.stalled.map(Self::id)
             && all.iter().all(|status| status.leader == leader);
-        let whole = all
+        let healthy = all
             .iter()
             .all(|status| !status.quarantined && !status.configuration.is_joint() && status.pending_reads == 0);
         let (applied, digest) = all.first().map(|status| (status.applied, status.digest))?;
-        let level = all.iter().all(|s| (s.applied, s.commit, s.digest) == (applied, applied, digest));
+        let converged = all.iter().all(|s| (s.applied, s.commit, s.digest) == (applied, applied, digest));
         let probed = self.workload.probes_answered() >= PROBES;
-        if settled && whole && level && probed {
+        if settled && healthy && converged && probed {
             return None;
         }
         let lines: Vec<_> = all.iter().map(describe).collect();
         Some(format!("{} probes answered; {}", self.workload.probes_answered(), lines.join("; ")))
     }
 
-    /// Whether a removed node still runs, although it knows a working voter that could tell it.
+    /// Returns whether a removed node is still running, although it knows a healthy voter that
+    /// could notify it of the removal.
     fn must_learn_of_removal(&self, host: usize) -> bool {
-        let (id, this) = (Self::id(host), &self.hosts[host]);
-        let Some(known) = this.members().filter(|_| self.judge.members().has_removed(id)) else { return false };
+        let id = Self::id(host);
+        let this = &self.hosts[host];
+        let Some(known) = this.members().filter(|_| self.checker.members().has_removed(id)) else { return false };
         id < known.next_id() && self.working_members().into_iter().any(|other| known.is_voter(Self::id(other)))
     }
 
-    /// A node outside the core that leads although it should step down by CheckQuorum.
+    /// Returns an unhealed node that still leads, although CheckQuorum should make it step down.
     fn leader_outside_core(&self) -> Option<usize> {
         let leads = |host: &usize| {
             !self.healing.core.contains(host) && !self.hosts[*host].is_paused() && self.hosts[*host].leads().is_some()
@@ -365,7 +376,7 @@ impl World<'_> {
         (0..self.hosts.len()).find(|host| self.plan.options.check_quorum && leads(host))
     }
 
-    /// With CheckQuorum, a node outside the core must have stopped leading.
+    /// Checks that no unhealed node is still a leader, if CheckQuorum is enabled.
     fn no_leader_outside_core(&self) -> CheckResult {
         match self.leader_outside_core() {
             Some(host) if self.healing.demanded => broken(Property::Liveness, || {
@@ -375,34 +386,34 @@ impl World<'_> {
         }
     }
 
-    /// The final checks of the whole cluster.
+    /// Runs the final checks on the whole cluster, and then starts a damage trial or ends the run.
     fn end(&mut self) -> CheckResult {
         self.no_leader_outside_core()?;
         if self.healing.demanded {
-            let climate = self.plan.climate;
-            self.coverage.hit_if(Situation::ClimateOfSlowDisks, climate.disk_us >= 200_000);
-            self.coverage.hit_if(Situation::ClimateOfLongTrips, climate.round_trip_us >= 200_000);
-            self.coverage.hit_if(Situation::ClimateOfLoss, climate.loss_per_million > 0);
-            self.coverage.hit_if(Situation::ClimateOfStalls, climate.stall_us > 0);
-            self.coverage.hit_if(Situation::ClimateOfWrongClock, climate.clock.is_some());
+            let baseline = self.plan.baseline;
+            self.coverage.hit_if(Situation::BaselineSlowDisks, baseline.disk_us >= 200_000);
+            self.coverage.hit_if(Situation::BaselineLongTrips, baseline.round_trip_us >= 200_000);
+            self.coverage.hit_if(Situation::BaselineLoss, baseline.loss_per_million > 0);
+            self.coverage.hit_if(Situation::BaselineStalls, baseline.stall_us > 0);
+            self.coverage.hit_if(Situation::BaselineWrongClock, baseline.clock.is_some());
         }
-        self.judge.durability()?;
+        self.checker.durability()?;
         let query = KvQuery::List { prefix: bytes::Bytes::new(), limit: LIST_MAX };
         for host in &self.hosts {
             let Some((node, machine)) = host.node().and_then(|node| Some((node, node.machine()?))) else { continue };
             let applied: Index = node.status().applied;
-            let given = KvReply::decode(&machine.query(&query.encode()));
-            let right = self.judge.expected_reply(applied, &query);
-            if given.as_ref() != Ok(&right) {
+            let actual = KvReply::decode(&machine.query(&query.encode()));
+            let expected = self.checker.expected_reply(applied, &query);
+            if actual.as_ref() != Ok(&expected) {
                 let id = host.id;
                 return broken(Property::StateMachineSafety, || {
-                    format!("the state machine of {id} at {applied} has {given:?}, expected {right:?}")
+                    format!("the state machine of {id} at {applied} has {actual:?}, expected {expected:?}")
                 });
             }
         }
         self.search_histories()?;
         if self.healing.trial.is_none() && self.try_damage() {
-            self.after(CHECK_EVERY_US, SimEvent::CheckProgress);
+            self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
         } else {
             self.finish();
         }

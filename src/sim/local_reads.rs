@@ -1,10 +1,9 @@
-//! Clients that read the applied state of one node, whether or not it can reach a leader (local reads).
+//! Clients that read one node's applied state, whether or not that node can reach a leader.
 //!
-//! Most happen between two turns, as in the driver; a node that is down or paused, or whose machine is at work, does not answer them.
-//! Some are inputs of a turn, and so are requests for a backup.
-//!
-//! Kept true: every answer between turns, and every backup, is judged at once.
-//! Not here: linearizable reads (`workload.rs`).
+//! Most local reads happen between two turns, as in the real driver. A node does not answer these
+//! while it is down or paused, or while its state machine is busy. Some local reads, and all backup
+//! requests, are instead passed as inputs of a turn. Every answer between turns and every backup is
+//! checked immediately.
 
 use super::coverage::Situation;
 use super::plan::{RunPlan, Stream};
@@ -15,62 +14,66 @@ use crate::node::{ClientOutcome, NodeInput};
 use crate::raft::Index;
 use crate::raft::rng::Rng;
 
-/// When the next local read is due, and what it asks.
+/// The random stream and mean interval of local reads.
 pub(super) struct LocalReads {
     rng: Rng,
-    every_us: u64,
+    interval_us: u64,
 }
 
 impl LocalReads {
     pub(super) fn new(plan: &RunPlan) -> Self {
         let mut rng = plan.rng(Stream::LocalReads);
-        let every_us = 10_000 << rng.below(5);
-        Self { rng, every_us }
+        let interval_us = 10_000 << rng.below(5);
+        Self { rng, interval_us }
     }
 }
 
 impl World<'_> {
     pub(super) fn schedule_local_read(&mut self) {
         let local_reads = &mut self.local_reads;
-        let wait_us = 1 + local_reads.rng.below(2 * local_reads.every_us);
+        let wait_us = 1 + local_reads.rng.below(2 * local_reads.interval_us);
         self.after(wait_us, SimEvent::LocalRead);
     }
 
-    /// Reads from a random node and judges the answer.
+    /// Reads from a random node and checks the answer.
     pub(super) fn local_read(&mut self) -> CheckResult {
         if self.is_damaged_in_memory() {
             return Ok(());
         }
         self.schedule_local_read();
         let rng = &mut self.local_reads.rng;
-        let place = rng.below(self.hosts.len() as u64) as usize;
+        let host_index = rng.below(self.hosts.len() as u64) as usize;
         let slot = rng.below(self.plan.keys);
         let query = match rng.below(8) {
             0 => KvQuery::List { prefix: format!("k{slot}").into(), limit: 1 + rng.below(6) },
             choice => KvQuery::Get { key: self.workload.key(slot, if choice < 3 { 'c' } else { 'k' }) },
         };
-        if rng.chance(1, 16) && self.hosts[place].is_up() {
-            // As the driver asks when the machine may be at work, and for a backup.
-            let ticket = self.hosts[place].new_ticket();
-            let asks = if rng.chance(1, 4) {
+        if rng.chance(1, 16) && self.hosts[host_index].is_up() {
+            // The real driver uses a turn input for backups and when the state machine may be busy.
+            let ticket = self.hosts[host_index].new_ticket();
+            let input = if rng.chance(1, 4) {
                 NodeInput::Freeze(ticket)
             } else {
                 NodeInput::ReadLocal { ticket, query: query.encode() }
             };
-            return self.give(place, asks);
+            return self.give(host_index, input);
         }
-        let host = &self.hosts[place];
-        let Some(node) = host.node().filter(|_| !host.is_paused() && !self.is_replaced(place)) else { return Ok(()) };
-        let id = Self::id(place);
+        let host = &self.hosts[host_index];
+        let Some(node) = host.node().filter(|_| !host.is_paused() && !self.is_replaced(host_index)) else {
+            return Ok(());
+        };
+        let id = Self::id(host_index);
         let Some(outcome) = node.read_local(&query.encode()) else { return Ok(()) };
         let ClientOutcome::Value { index, reply } = outcome else {
             return broken(Property::LocalReads, || format!("{id} answers a local read with {outcome:?}"));
         };
         self.coverage.hit(Situation::LocalRead);
-        self.coverage.hit_if(Situation::LocalReadBehind, index < self.judge.frontier());
+        self.coverage.hit_if(Situation::LocalReadBehind, index < self.checker.frontier());
         self.coverage.hit_if(Situation::LocalReadAlone, node.status().leader.is_none());
-        self.coverage
-            .hit_if(Situation::LocalReadOfNewIncarnation, index == Index::ZERO && self.judge.frontier() > Index::ZERO);
-        self.judge.local_read(id, &query, index, &reply)
+        self.coverage.hit_if(
+            Situation::LocalReadOfNewIncarnation,
+            index == Index::ZERO && self.checker.frontier() > Index::ZERO,
+        );
+        self.checker.local_read(id, &query, index, &reply)
     }
 }

@@ -1,9 +1,8 @@
-//! Faults of single messages, which the rules of links (`transport/faults.rs`) do not have: kinds that are held back for
-//! long, entries with flipped bits, and copies that arrive after a restart or several terms later.
+//! Message faults that link rules cannot express: long delays for one kind of message, corrupted
+//! entries, and duplicates that arrive after a restart or several terms later.
 //!
-//! Kept true: a message that is held arrives in the end, unless its link is cut; only entries are altered, because their
-//! chain must show it.
-//! Not here: cuts, delays, loss (`nemesis.rs`).
+//! A held message eventually arrives unless its link is cut. Only log entries are corrupted,
+//! because their hash chain must reveal the corruption.
 
 use std::collections::VecDeque;
 
@@ -15,41 +14,42 @@ use super::world::{SimEvent, World};
 use crate::raft::rng::Rng;
 use crate::raft::{Envelope, Message, MessageKind, NodeId};
 
-/// Messages of one kind that wait.
+/// A fault that delays one kind of message to or from a node until `until_us`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hold {
     pub(super) node: NodeId,
     pub(super) kind: MessageKind,
-    /// Those to the node; otherwise those from it.
+    /// Whether the fault delays messages to the node, rather than messages from it.
     pub(super) inward: bool,
     pub(super) until_us: u64,
 }
 
-/// The messages that are meddled with.
+/// The active message faults, and the messages saved for replay.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Meddling {
+pub(super) struct MessageFaults {
     holds: Vec<Hold>,
-    /// Senders whose next entries are garbled.
+    /// The nodes whose next outgoing entry will be corrupted.
     garbled: Vec<NodeId>,
-    /// The newest messages, if they are to come again after a restart.
+    /// The most recent messages, which are replayed after a restart if the plan enables replays.
     recent: Option<VecDeque<Envelope>>,
-    /// A sample of older messages of each kind, if they are to come again when their node campaigns or leads again.
+    /// A sample of older messages of each kind, which are replayed when their sender or receiver
+    /// campaigns or leads again.
     archive: Option<(Rng, Vec<Vec<Envelope>>)>,
 }
 
-/// Messages that may come again.
+/// The number of recent messages kept for replay after a restart.
 const RECENT_MAX: usize = 48;
 
-/// Messages of each kind that are kept for later terms.
+/// The number of messages of each kind kept for replay in later terms.
 const ARCHIVED_MAX: usize = 12;
 
-impl Meddling {
+impl MessageFaults {
     pub(super) fn new(plan: &RunPlan) -> Self {
-        let archive = plan.replays.then(|| (plan.rng(Stream::Meddling), vec![Vec::new(); MessageKind::ALL.len()]));
+        let archive = plan.replays.then(|| (plan.rng(Stream::MessageFaults), vec![Vec::new(); MessageKind::ALL.len()]));
         Self { recent: plan.replays.then(VecDeque::new), archive, ..Self::default() }
     }
 
-    /// A message was sent.
+    /// Saves a sent message for possible replay.
     pub(super) fn note(&mut self, envelope: &Envelope) {
         if let Some((rng, archive)) = &mut self.archive {
             let kept = &mut archive[envelope.message.kind() as usize];
@@ -74,7 +74,7 @@ impl Meddling {
         self.garbled.push(sender);
     }
 
-    /// Ends all of it. What is held already arrives when it would have.
+    /// Ends all message faults. Messages that are already delayed keep their delivery time.
     pub(super) fn end(&mut self) {
         *self = Self::default();
     }
@@ -86,9 +86,10 @@ impl Meddling {
         self.holds.iter().filter(held).map(|hold| hold.until_us).max()
     }
 
-    /// Flips a bit in the last entry of a message, if its sender's turn has come. The envelope is not the sender's own.
-    fn alter(&mut self, envelope: &mut Envelope) -> bool {
-        let Some(place) = self.garbled.iter().position(|sender| *sender == envelope.from) else { return false };
+    /// Flips a bit in a message's last entry if its sender is marked for corruption, and returns
+    /// whether it did. The sender's copy of the entry is unaffected.
+    fn corrupt(&mut self, envelope: &mut Envelope) -> bool {
+        let Some(position) = self.garbled.iter().position(|sender| *sender == envelope.from) else { return false };
         let Message::AppendEntries(append) = &mut envelope.message else { return false };
         let mut entries = append.entries.to_vec();
         let Some(entry) = entries.last_mut() else { return false };
@@ -99,19 +100,19 @@ impl Meddling {
         }
         entry.command = Bytes::from(command);
         append.entries = entries.into();
-        self.garbled.swap_remove(place);
+        self.garbled.swap_remove(position);
         true
     }
 }
 
 impl World<'_> {
-    /// A node has started: some messages from and to its former incarnation arrive now, or again.
+    /// Replays some recent messages to and from the previous incarnation of a restarted node.
     pub(super) fn replay_former_incarnation(&mut self, host: usize) {
         let id = Self::id(host);
-        let Some(recent) = &self.meddling.recent else { return };
-        let mine = |envelope: &&Envelope| envelope.from == id || envelope.to == id;
-        let late: Vec<Envelope> = recent.iter().filter(mine).cloned().collect();
-        // Most arrive soon, when the node has hardly said anything yet.
+        let Some(recent) = &self.message_faults.recent else { return };
+        let involves_node = |envelope: &&Envelope| envelope.from == id || envelope.to == id;
+        let late: Vec<Envelope> = recent.iter().filter(involves_node).cloned().collect();
+        // Most replays arrive early, before the node has sent messages of its new incarnation.
         let within_us = 5_000 << self.timing.below(7);
         for envelope in late {
             if self.timing.chance(1, 2) {
@@ -121,10 +122,11 @@ impl World<'_> {
         }
     }
 
-    /// A node campaigns or leads: some messages of earlier terms from and to it arrive now.
+    /// Replays some messages from earlier terms to and from a new candidate or leader.
     pub(super) fn replay_earlier_terms(&mut self, host: usize) {
-        let (id, term) = (Self::id(host), self.hosts[host].term());
-        let Some((rng, archive)) = &mut self.meddling.archive else { return };
+        let id = Self::id(host);
+        let term = self.hosts[host].term();
+        let Some((rng, archive)) = &mut self.message_faults.archive else { return };
         let is_old = |it: &&Envelope| (it.from == id || it.to == id) && Some(it.term) < term;
         let within_us = 5_000 << rng.below(7);
         let drawn = |envelope: &Envelope| rng.chance(1, 4).then(|| (rng.below(within_us), envelope.clone()));
@@ -135,21 +137,22 @@ impl World<'_> {
         }
     }
 
-    /// Meddles with a message on its way; returns when it arrives, which was to be at `due_us`.
+    /// Applies the message faults to a message that is due at `due_us`, and returns its new
+    /// delivery time.
     pub(super) fn meddle(&mut self, envelope: &mut Envelope, due_us: u64) -> u64 {
-        if self.meddling.alter(envelope) {
+        if self.message_faults.corrupt(envelope) {
             self.coverage.hit(Situation::EntryGarbled);
         }
-        // Common kinds have their share of duplicates from the rules of links.
+        // Link rules already duplicate the common kinds of message often enough.
         let is_rare = !matches!(envelope.message, Message::AppendEntries(_) | Message::AppendEntriesReply(_));
-        if let Some((rng, _)) = self.meddling.archive.as_mut().filter(|_| is_rare)
+        if let Some((rng, _)) = self.message_faults.archive.as_mut().filter(|_| is_rare)
             && rng.chance(1, 16)
         {
             let within_us = 20_000 << rng.below(7);
             let wait_us = rng.below(within_us);
             self.after(wait_us, SimEvent::Deliver { envelope: envelope.clone(), receiver_incarnation: 0 });
         }
-        let Some(until_us) = self.meddling.held_until(envelope) else { return due_us };
+        let Some(until_us) = self.message_faults.held_until(envelope) else { return due_us };
         self.coverage.hit_if(Situation::MessageHeld, until_us > due_us + 150_000);
         until_us.max(due_us)
     }

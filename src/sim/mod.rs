@@ -1,43 +1,15 @@
-//! Whole clusters in virtual time, under every kind of fault, judged after every event.
+//! A deterministic simulator that runs whole clusters in virtual time, injects faults and checks
+//! safety after every event.
 //!
-//! A seed stands for a [`RunPlan`]: a cluster, clients and a list of faults. A [`World`] runs the plan with the same
-//! [`crate::node::Node`] that the tokio driver runs; disks, network, clocks and clients are simulated. In the first
-//! phase of a run anything may fail. Then a majority is healed and must work again.
+//! A seed determines a [`RunPlan`]: a cluster, its clients and a list of faults. A [`World`] runs
+//! the plan with the same [`crate::node::Node`] that the tokio driver runs, but with simulated
+//! disks, network, clocks and clients. In the first phase of a run, anything may fail. In the
+//! second phase, a majority is healed and must make progress again.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `plan.rs`, `schedule.rs`, `fault.rs` | the plan that a seed stands for |
-//! | `climate.rs` | slowness that is no fault, and lasts |
-//! | `world.rs` | the queue of events and the network |
-//! | `host/` | a machine: node, disk, writer, crashes and restarts |
-//! | `nemesis.rs` | injecting and ending faults |
-//! | `moments.rs` | faults that wait for an election, a transfer, a snapshot |
-//! | `meddling.rs` | messages that are held back, garbled or delivered terms later |
-//! | `addresses.rs`, `settings.rs` | nodes that restart at another address, or with other settings |
-//! | `conduct/` | the promises of each node, checked in every turn |
-//! | `workload.rs` | clients |
-//! | `local_reads.rs` | clients that read from one node alone |
-//! | `former_leaders.rs` | clients that ask nodes which have missed a change of leaders |
-//! | `driven.rs` | a cluster that is asked and driven from outside |
-//! | `custody.rs` | single messages of it that are kept and released |
-//! | `elections.rs` | how long a cluster is without a leader, for statistics |
-//! | `liveness.rs` | healing, and the progress that must follow |
-//! | `stalls.rs` | an onlooker who says why writes wait, and what to do |
-//! | `interventions.rs` | somebody who does something, and what follows |
-//! | `copies.rs` | a node on an older copy of its folder, or on an empty one |
-//! | `handshakes.rs` | the first-start check, and refusals of a store |
-//! | `disasters/` | scripts that break Raft's assumptions |
-//! | `operator.rs`, `operations.rs` | membership changes under faults, and routine operations without any |
-//! | `trials.rs` | provoking a cluster that is at peace |
-//! | `upgrades.rs` | nodes that run an older version of the program at first |
-//! | `coverage.rs` | situations that must occur sometimes |
-//! | `trace.rs` | a line for each event; the traces of the nodes |
-//! | `history.rs` | the history of client operations |
-//! | `swarm.rs` | running many seeds, shrinking a failing one |
-//! | `museum.rs` | deliberate bugs, and the properties that must find them |
+//! [`swarm`] runs many seeds and shrinks failing ones, and [`mutants`] lists the deliberate bugs
+//! that the simulator must find. A [`DrivenWorld`] is a simulated cluster under external control.
 //!
-//! Kept true: a run is a function of its plan; the same seed gives the same trace, byte for byte.
-//! Not here: which behaviour is right (`check/`), the command line (`cli/sim.rs`).
+//! A run depends only on its plan, so the same seed gives the same trace, byte for byte.
 
 mod addresses;
 mod climate;

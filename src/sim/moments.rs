@@ -1,7 +1,8 @@
-//! Faults that wait for a delicate moment.
+//! Faults that are triggered by protocol events.
 //!
-//! An election, a transfer or the installation of a snapshot takes milliseconds, so faults at random times rarely meet one, and
-//! almost never two. A fault with a [`Trigger`] is armed at its planned time, and strikes just after the next such event.
+//! An election, a leadership transfer or a snapshot installation takes milliseconds, so a fault at
+//! a random time rarely hits one, and almost never two. A fault with a [`Trigger`] is armed at its
+//! planned time, and strikes just after the next matching event.
 
 use super::coverage::Situation;
 use super::world::{SimEvent, World};
@@ -9,7 +10,7 @@ use crate::raft::event::ProgressMode;
 use crate::raft::rng::Rng;
 use crate::raft::{EventKind, NodeId};
 
-/// An event that a fault can wait for.
+/// An event that a fault can wait for. The variant names appear in traces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trigger {
     Start,
@@ -28,7 +29,7 @@ pub enum Trigger {
 }
 
 impl Trigger {
-    /// Those that last longest, or are the most complex, are listed twice.
+    /// The triggers to draw from. The longest and most complex phases are listed twice.
     const DRAWN: [Self; 16] = [
         Self::Start,
         Self::Campaign,
@@ -52,7 +53,8 @@ impl Trigger {
         Self::DRAWN[rng.below(Self::DRAWN.len() as u64) as usize]
     }
 
-    /// The trigger that matches an event of `node`, and the node that it concerns most.
+    /// Returns the trigger that matches an event of `node`, and the node most affected by the
+    /// event.
     const fn of(node: NodeId, event: &EventKind) -> Option<(Self, NodeId)> {
         Some(match *event {
             EventKind::Started { .. } => (Self::Start, node),
@@ -74,16 +76,18 @@ impl Trigger {
 }
 
 impl World<'_> {
-    /// Lets the first armed fault strike that waits for this event.
+    /// Schedules the first armed fault that is waiting for this event.
     pub(super) fn note_moment(&mut self, host: usize, event: &EventKind) {
-        let Some((moment, involved)) = Trigger::of(Self::id(host), event) else { return };
-        let Some(armed) = self.armed.iter().position(|place| self.plan.faults[*place].when == Some(moment)) else {
+        let Some((trigger, involved)) = Trigger::of(Self::id(host), event) else { return };
+        let Some(armed) =
+            self.armed.iter().position(|fault_index| self.plan.faults[*fault_index].trigger == Some(trigger))
+        else {
             return;
         };
-        let place = self.armed.remove(armed);
-        self.coverage.hit(Situation::FaultAtMoment);
+        let fault_index = self.armed.remove(armed);
+        self.coverage.hit(Situation::TriggeredFault);
         let within_us = 100 << self.timing.below(9);
         let wait_us = self.timing.below(within_us);
-        self.after(wait_us, SimEvent::Fault { place, involved: Some(involved.0 as usize - 1) });
+        self.after(wait_us, SimEvent::Fault { fault_index, involved: Some(involved.0 as usize - 1) });
     }
 }

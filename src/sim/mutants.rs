@@ -1,30 +1,31 @@
-//! The museum: what each deliberately broken variant stands for, and which properties may find it.
+//! The catalog of mutants: deliberate bugs that the simulator must find, each with the properties
+//! that may detect it.
 //!
-//! A variant that is not found, or is found by a property that it should not break, shows a hole in the checks or in the faults of the
-//! simulator.
+//! A mutant that goes undetected, or that violates an unexpected property, reveals a gap in the
+//! simulator's checks or faults. Bugs below the simulated disks, and bugs that need rare clock
+//! timing, are covered by tests instead (see `tests/it/support/mutants.rs`).
 //!
-//! What lies below the simulated disks, or takes a rare meeting of clocks, is tried by tests instead (`tests/it/support/mutants.rs`).
-//!
-//! Kept true: every variant in the source is listed here, and the other way round.
-//! Not here: the broken lines themselves (search for `mutant!` and `mutants::on`).
+//! Every mutant in the source is listed in one of these two places, and every listed mutant exists.
+//! To find the bugs themselves, search for `mutant!` and `mutants::on`.
 
 use crate::check::Property;
 
 /// A variant of the program with one deliberate bug.
 #[derive(Clone, Copy, Debug)]
 pub struct Mutant {
-    /// The short id, which `sim --mutants` prints. It accepts both this and the name.
+    /// The short id that `sim --mutants` prints. The option accepts either the id or the name.
     pub id: &'static str,
-    /// The name in the source.
+    /// The name by which the source code refers to the mutant.
     pub name: &'static str,
-    /// The bug, in a few words.
+    /// A short description of the bug.
     pub what: &'static str,
-    /// Properties that may find it; others must not be broken first.
+    /// The properties that may detect the mutant. No other property may be violated first.
     pub found_by: &'static [Property],
 }
 
 impl Mutant {
-    /// Whether `property` may be the first that it breaks. The checks of a node's conduct see most bugs before their results.
+    /// Returns whether `property` may be the first one that the mutant violates. The per-node
+    /// invariants are always allowed, because they catch most bugs before the consequences appear.
     #[must_use]
     pub fn may_be_found_by(&self, property: Property) -> bool {
         self.found_by.contains(&property) || matches!(property, Protocol | Confirmation | Answers)
@@ -41,7 +42,7 @@ use Property::{
     Members, Monotonic, Order, Outcomes, Promise, Protocol, Snapshots, StateMachineSafety, Versions,
 };
 
-/// All variants that the simulator must find.
+/// All mutants that the simulator must find.
 pub const CATALOG: &[Mutant] = &[
     mutant("M01", "vote_before_sync", "a vote is sent before it is durable", &[Promise, ElectionSafety]),
     mutant("M02", "vote_for_stale_log", "a vote is given to a log that is behind", &[LeaderCompleteness]),

@@ -1,11 +1,10 @@
-//! Injects the planned faults and ends each when its time is over.
+//! Injects the planned faults, and ends each one when its duration has elapsed.
 //!
-//! Kept true: unless the plan goes beyond the model, a majority of the disks is undamaged at any time, so a good copy
-//! of every committed entry remains.
-//! Not here: which faults there are (`plan.rs`), healing at the end of a run (`liveness.rs`).
+//! Unless the plan exceeds the fault model, a majority of the disks is undamaged at all times, so
+//! an intact copy of every committed entry remains.
 
 use super::coverage::Situation;
-use super::fault::{Company, Damage, DiskFault, FaultKind, NodeFault, Victim};
+use super::fault::{Companions, Damage, DiskFault, FaultKind, NodeFault, Victim};
 use super::meddling::Hold;
 use super::world::{SimEvent, World};
 use crate::check::CheckResult;
@@ -14,7 +13,7 @@ use crate::raft::{Index, MessageKind, NodeId, Role};
 use crate::storage::faults::{Failure, Kind, Stall, When};
 use crate::transport::faults::{LinkRule, Links, Rules};
 
-/// The end of a fault.
+/// The action that ends a fault.
 #[derive(Clone, Debug)]
 pub(super) enum Heal {
     Links(Vec<(NodeId, NodeId)>),
@@ -25,24 +24,24 @@ pub(super) enum Heal {
 }
 
 impl World<'_> {
-    fn find(&self, victim: Victim, involved: Option<usize>) -> Option<usize> {
+    fn find_victim(&self, victim: Victim, involved: Option<usize>) -> Option<usize> {
         let count = self.hosts.len() as u64;
         match victim {
             Victim::Leader => self.leader(),
             Victim::Involved => involved.or_else(|| self.leader()),
-            Victim::Node(place) => Some((place % count) as usize),
-            Victim::Follower(place) => {
+            Victim::Node(n) => Some((n % count) as usize),
+            Victim::Follower(n) => {
                 let leader = self.leader();
                 let others: Vec<_> =
                     (0..self.hosts.len()).filter(|host| Some(*host) != leader && self.hosts[*host].is_up()).collect();
-                others.get((place as usize).checked_rem(others.len())?).copied()
+                others.get((n as usize).checked_rem(others.len())?).copied()
             }
         }
     }
 
     fn one_or_all(&self, victim: Option<Victim>, involved: Option<usize>) -> Vec<usize> {
         match victim {
-            Some(victim) => self.find(victim, involved).into_iter().collect(),
+            Some(victim) => self.find_victim(victim, involved).into_iter().collect(),
             None => (0..self.hosts.len()).collect(),
         }
     }
@@ -55,7 +54,7 @@ impl World<'_> {
             .collect()
     }
 
-    /// Puts a rule on directed links for a time.
+    /// Applies a rule to the given directed links for `for_us`.
     fn set_rule(&mut self, pairs: Vec<(NodeId, NodeId)>, rule: LinkRule, for_us: u64) {
         let mut rules: Rules = self.net.rules().clone();
         for (from, to) in &pairs {
@@ -70,14 +69,14 @@ impl World<'_> {
         self.after(for_us, SimEvent::Heal { heal, era });
     }
 
-    /// Injects the fault at `place` of the plan, or arms it if it waits for a moment that has not come.
-    pub(super) fn inject(&mut self, place: usize, involved: Option<usize>) -> CheckResult {
+    /// Injects the plan's fault at `fault_index`, or arms it if its trigger has not yet fired.
+    pub(super) fn inject(&mut self, fault_index: usize, involved: Option<usize>) -> CheckResult {
         if self.healing.has_begun() || self.stalls.is_treated() || self.interventions.is_watched() {
             return Ok(());
         }
-        let fault = self.plan.faults[place];
-        if fault.when.is_some() && involved.is_none() {
-            self.armed.push(place);
+        let fault = self.plan.faults[fault_index];
+        if fault.trigger.is_some() && involved.is_none() {
+            self.armed.push(fault_index);
             return Ok(());
         }
         if self.is_observed() && !fault.kind.is_reported() {
@@ -96,17 +95,17 @@ impl World<'_> {
                     (0..=others).map(|more| 1 << ((leader as u64 + more) % count)).fold(0, |all, one| all | one);
                 self.partition(sides, fault.for_us);
             }
-            FaultKind::Strand { company } => self.strand(company, fault.for_us),
+            FaultKind::Strand { companions } => self.strand(companions, fault.for_us),
             FaultKind::Reconfigure { victim, timeout_ticks, leases } => {
                 for host in self.one_or_all(victim, involved) {
                     self.reconfigure(host, timeout_ticks, leases, fault.for_us)?;
                 }
             }
             FaultKind::Move { victim } => return self.move_hosts(&self.one_or_all(victim, involved), fault.for_us),
-            FaultKind::Readdress { member, is_right } => return self.readdress(member, is_right),
+            FaultKind::Readdress { member, is_correct } => return self.readdress(member, is_correct),
             FaultKind::CutLink { from, to, kind } => self.cut_link(from as usize, to as usize, kind, fault.for_us),
             FaultKind::Links { victim, rule } => {
-                let host = victim.and_then(|victim| self.find(victim, involved));
+                let host = victim.and_then(|victim| self.find_victim(victim, involved));
                 let pairs = self.pairs(|from, to| host.is_none_or(|host| host == from || host == to));
                 self.set_rule(pairs, rule, fault.for_us);
             }
@@ -117,23 +116,23 @@ impl World<'_> {
                     self.crash_for(host, power, Some(fault.for_us + more_us))?;
                 }
             }
-            FaultKind::Transfer { asked, to } => {
-                let Some(host) = self.find(asked, involved) else { return Ok(()) };
+            FaultKind::Transfer { from, to } => {
+                let Some(host) = self.find_victim(from, involved) else { return Ok(()) };
                 let to = to.map(|to| Self::id((to % self.hosts.len() as u64) as usize));
                 let ticket = self.hosts[host].new_ticket();
                 return self.give(host, NodeInput::Transfer { ticket, to });
             }
             FaultKind::Node { victim, fault: node_fault } => {
-                if let Some(host) = self.find(victim, involved) {
-                    self.strike(host, node_fault, fault.for_us)?;
+                if let Some(host) = self.find_victim(victim, involved) {
+                    self.inject_node_fault(host, node_fault, fault.for_us)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Injects a fault of one node.
-    fn strike(&mut self, host: usize, fault: NodeFault, for_us: u64) -> CheckResult {
+    /// Injects a fault that affects a single node.
+    fn inject_node_fault(&mut self, host: usize, fault: NodeFault, for_us: u64) -> CheckResult {
         match fault {
             NodeFault::Isolate { inward, outward } => self.isolate(host, inward, outward, for_us),
             NodeFault::Crash { power, after_outputs: Some(outputs) } => {
@@ -141,20 +140,20 @@ impl World<'_> {
             }
             NodeFault::Crash { power, after_outputs: None } => return self.crash_for(host, power, Some(for_us)),
             NodeFault::Pause => self.pause(host, for_us),
-            NodeFault::Sleep { deaf_us } => {
-                self.isolate(host, true, true, for_us + deaf_us);
+            NodeFault::Sleep { isolated_us } => {
+                self.isolate(host, true, true, for_us + isolated_us);
                 self.pause(host, for_us);
             }
             NodeFault::Hold { kind, inward } => {
                 let until_us = self.now_us + for_us;
-                self.meddling.hold(Hold { node: Self::id(host), kind, inward, until_us });
+                self.message_faults.hold(Hold { node: Self::id(host), kind, inward, until_us });
             }
             NodeFault::RotSnapshots => self.rot_snapshots(host),
             NodeFault::SlowMachine { work_us } => {
                 self.hosts[host].work_us = work_us;
                 self.heal_later(for_us, Heal::Machine { host });
             }
-            NodeFault::Garble => self.meddling.garble(Self::id(host)),
+            NodeFault::Garble => self.message_faults.garble(Self::id(host)),
             NodeFault::Clock { permille } => {
                 let permille = self.plan.within_drift(permille);
                 self.coverage.hit_if(Situation::ClockFast, permille < 1000);
@@ -179,27 +178,27 @@ impl World<'_> {
         self.heal_later(for_us, Heal::Resume { host, incarnation });
     }
 
-    /// Cuts all links between two sides; bit n of `sides` says on which side the n-th node is.
+    /// Cuts all links between two sides. Bit n of `sides` selects the side of the n-th node.
     fn partition(&mut self, sides: u64, for_us: u64) {
         let side = |host: usize| sides >> host & 1;
         let pairs = self.pairs(|from, to| side(from) != side(to));
         self.set_rule(pairs, LinkRule::Cut { kind: None }, for_us);
     }
 
-    /// Cuts the leader off with some company, by the roles in its configuration.
-    fn strand(&mut self, company: Company, for_us: u64) {
+    /// Cuts off the leader together with a minority chosen by their roles in its configuration.
+    fn strand(&mut self, companions: Companions, for_us: u64) {
         let Some(leader) = self.leader() else { return };
         let Some(members) = self.hosts[leader].members().cloned() else { return };
         let count = self.hosts.len();
         let first = self.timing.below(count as u64) as usize;
         let mut side = vec![Self::id(leader)];
         for node in (0..count).map(|host| Self::id((first + host) % count)) {
-            let stays = match company {
-                Company::OldVoters if members.is_joint() => members.outgoing().contains(&node),
-                Company::NewVoters if members.is_joint() => members.voters().contains(&node),
+            let stays = match companions {
+                Companions::OldVoters if members.is_joint() => members.outgoing().contains(&node),
+                Companions::NewVoters if members.is_joint() => members.voters().contains(&node),
                 _ => true,
             };
-            // As many as possible without a majority.
+            // Keep as many nodes with the leader as possible without forming a majority.
             if stays && !members.is_majority(|voter| voter == node || side.contains(&voter)) {
                 side.push(node);
             }
@@ -222,7 +221,8 @@ impl World<'_> {
 
     fn cut_link(&mut self, from: usize, to: usize, kind: Option<MessageKind>, for_us: u64) {
         let count = self.hosts.len();
-        let (from, to) = (from % count, to % count);
+        let from = from % count;
+        let to = to % count;
         self.coverage.hit_if(Situation::OneWayCut, kind.is_none() && from != to);
         let pairs = self.pairs(|sender, receiver| (sender, receiver) == (from, to));
         self.set_rule(pairs, LinkRule::Cut { kind }, for_us);
@@ -243,26 +243,28 @@ impl World<'_> {
         self.hosts[host].disk_faults.set_rules(rules);
     }
 
-    /// Whether a node cannot be relied on: it is dead for good, or its disk may hold less than it promised.
+    /// Returns whether a node is unreliable: it is permanently down, or its disk may have lost data
+    /// that it acknowledged.
     pub(super) fn is_unsound(&self, host: usize) -> bool {
         let this = &self.hosts[host];
-        this.dead || this.damaged || self.is_replaced(host) || self.judge.is_quarantined(Self::id(host))
+        this.dead || this.damaged || self.is_replaced(host) || self.checker.is_quarantined(Self::id(host))
     }
 
-    /// Whether the disk of one more node may be damaged.
+    /// Returns whether the fault model allows this host's disk to be damaged as well.
     pub(super) fn may_damage(&self, host: usize) -> bool {
         let mut unsound = self.unsound();
         unsound.push(Self::id(host));
         self.plan.beyond_model || self.can_spare(&unsound)
     }
 
-    /// Damages the snapshots of a node that runs, unless it is about to restore one.
+    /// Corrupts the snapshots of a running node, unless it is installing one.
     fn rot_snapshots(&mut self, host: usize) {
         if !self.hosts[host].is_settled() || !self.may_damage(host) {
             return;
         }
-        self.judge.damaged(Self::id(host));
-        (self.hosts[host].damaged, self.hosts[host].has_rotten_snapshots) = (true, true);
+        self.checker.damaged(Self::id(host));
+        self.hosts[host].damaged = true;
+        self.hosts[host].has_rotten_snapshots = true;
         self.hosts[host].disk.rot_snapshots();
     }
 
@@ -274,7 +276,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::DamageAfterUnsyncedSurvived, self.hosts[host].has_unsynced_survivors);
         self.crash_for(host, true, Some(down_us))?;
         let id = Self::id(host);
-        self.judge.damaged(id);
+        self.checker.damaged(id);
         self.hosts[host].damaged = true;
         let disk = self.hosts[host].disk.clone();
         let (_, last, _) = disk.durable();
@@ -305,7 +307,6 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Ends a fault.
     pub(super) fn heal(&mut self, heal: Heal) -> CheckResult {
         match heal {
             Heal::Links(pairs) => {
@@ -313,7 +314,7 @@ impl World<'_> {
                 for (from, to) in &pairs {
                     rules.heal(Links::One { from: *from, to: *to });
                 }
-                self.plan.climate.settle(&mut rules, &pairs);
+                self.plan.baseline.settle(&mut rules, &pairs);
                 self.net.set_rules(rules);
                 Ok(())
             }
@@ -332,9 +333,10 @@ impl World<'_> {
     }
 
     pub(super) fn resume(&mut self, host: usize) -> CheckResult {
-        let was = self.hosts[host].is_paused();
+        let was_paused = self.hosts[host].is_paused();
         self.hosts[host].set_paused(false);
-        self.coverage.hit_if(Situation::ResumedWithBacklog, was && self.hosts[host].role() != Some(Role::Leader));
+        self.coverage
+            .hit_if(Situation::ResumedWithBacklog, was_paused && self.hosts[host].role() != Some(Role::Leader));
         self.turn_of_batch(host)
     }
 

@@ -1,9 +1,11 @@
-//! Routine operations on a cluster that has healed: each must succeed, soon, and without an election.
+//! Routine operations on a healed cluster. Each must succeed promptly and without an election
+//! timeout.
 //!
-//! While faults last, any refusal or unknown outcome is acceptable. Here nothing is wrong, so none is. One client writes
-//! throughout. Runs in a slow or lossy climate skip this, because timeouts are legitimate there.
+//! During the fault phase, any refusal or unknown outcome is acceptable, but on a healthy cluster
+//! none is. One client writes throughout. Runs with a slow or lossy baseline skip these operations,
+//! because timeouts are legitimate there.
 
-use super::climate::Climate;
+use super::climate::Baseline;
 use super::coverage::Situation;
 use super::fault::DiskFault;
 use super::world::World;
@@ -12,13 +14,13 @@ use crate::node::{ClientOutcome, NodeInput};
 use crate::raft::{Configuration, EventKind, Index, MemberChange, NodeId, TICK_US, Ticket};
 use crate::storage::memory::MemoryDisk;
 
-/// Virtual time that one step may take, in microseconds.
-const STEP_US: u64 = 20_000_000;
+/// The time limit for one step of an operation, in virtual microseconds.
+const STEP_TIMEOUT_US: u64 = 20_000_000;
 
-/// Nodes that give their clients less time than this may answer "unknown" during a transfer.
-const PATIENT_TICKS: u64 = 100;
+/// A node with a shorter client timeout than this may answer "unknown" during a transfer.
+const MIN_CLIENT_TIMEOUT_TICKS: u64 = 100;
 
-/// One thing that the operator does, or waits for.
+/// One step of an operator's routine operation. Its `Debug` output appears in traces.
 #[derive(Clone, Debug)]
 enum Step {
     /// Waits until all members agree and have applied everything.
@@ -26,36 +28,39 @@ enum Step {
     /// Waits until another entry is committed.
     Write,
     Transfer(NodeId),
-    /// Asks for a change, and waits until it is complete.
+    /// Requests a membership change, and waits until it is complete.
     Change(MemberChange),
-    /// Asks for a promotion that cannot succeed, and does not wait.
+    /// Requests a promotion that cannot succeed, and does not wait for it.
     Attempt(NodeId),
-    /// Waits for longer than a promotion may make no progress.
+    /// Waits until the leader should have abandoned a promotion that makes no progress.
     Outwait,
     StallDisk(usize),
     HealDisk(usize),
-    /// Copies the disk of a running follower, like a snapshot of its volume.
+    /// Copies the disk of a running follower, like a volume snapshot.
     CopyDisk(usize),
-    /// Restarts the follower on that copy, on a slow disk: heartbeats arrive while it catches up.
+    /// Restarts the follower from the copied disk. The disk is slow, so that heartbeats arrive
+    /// while the follower catches up.
     RestoreDisk(usize),
 }
 
-/// The operator's work at the end of a run.
+/// The state of the routine operations at the end of a run.
 #[derive(Default)]
 pub(super) struct Operations {
-    /// The steps that are left, the next one last.
+    /// The remaining steps, in reverse order.
     steps: Vec<Step>,
-    /// The step in progress, its start, and the highest committed index then.
+    /// The step in progress, with its start time and the highest committed index at that time.
     current: Option<(Step, u64, Index)>,
-    /// The request whose answer is awaited.
-    asked: Option<(usize, Ticket)>,
-    /// The number of client operations before this one of the operator. Those may still time out.
+    /// The host and ticket of the operator's request that must succeed.
+    request: Option<(usize, Ticket)>,
+    /// The number of client operations started before this routine operation. They may still time
+    /// out.
     invoked_before: u64,
     copy: Option<MemoryDisk>,
-    /// Whether the last transfer was refused because its target lacked entries. One entry can be larger than a small window.
+    /// Whether the last transfer was refused because its target lacked entries. This is legitimate,
+    /// because one entry can be larger than a small replication window.
     pub(super) is_transfer_early: bool,
-    /// How many operations may still be drawn; `None` before the first.
-    left: Option<u64>,
+    /// The number of operations that may still be drawn, or `None` before the first one.
+    remaining: Option<u64>,
 }
 
 impl Operations {
@@ -65,18 +70,20 @@ impl Operations {
 }
 
 impl World<'_> {
-    /// Begins the next operation. False if there is none.
+    /// Begins the next routine operation. Returns false if there is none.
     pub(super) fn try_operation(&mut self) -> Result<bool, Box<Violation>> {
         let Self { plan, healing, operations, .. } = self;
-        let is_healthy = plan.climate == Climate::default() && !plan.upgrades && !healing.has_stalled_disk();
-        let left =
-            *operations.left.get_or_insert_with(|| if is_healthy && plan.operates { healing.rng.below(4) } else { 0 });
-        for left in (0..left).rev() {
-            self.operations.left = Some(left);
+        let is_healthy = plan.baseline == Baseline::default() && !plan.upgrades && !healing.has_stalled_disk();
+        let remaining = *operations
+            .remaining
+            .get_or_insert_with(|| if is_healthy && plan.operates { healing.rng.below(4) } else { 0 });
+        for remaining in (0..remaining).rev() {
+            self.operations.remaining = Some(remaining);
             if let Some(mut steps) = self.draw_operation() {
                 steps.push(Step::Settle);
                 steps.reverse();
-                (self.operations.steps, self.operations.invoked_before) = (steps, self.workload.invoked());
+                self.operations.steps = steps;
+                self.operations.invoked_before = self.workload.invoked();
                 return self.next_step();
             }
         }
@@ -84,17 +91,19 @@ impl World<'_> {
     }
 
     fn draw_operation(&mut self) -> Option<Vec<Step>> {
-        let (members, working) = (self.judge.members().clone(), self.working_members());
+        let members = self.checker.members().clone();
+        let working = self.working_members();
         let leader = self.leader().filter(|leader| working.contains(leader))?;
         let is_known = |host: &usize| self.hosts[*host].members() == Some(&members);
-        let is_calm = self.hosts.iter().all(|host| host.term() <= self.hosts[leader].term());
-        if !working.iter().all(is_known) || !is_calm || self.hosts[leader].is_promoting() {
+        let has_highest_term = self.hosts.iter().all(|host| host.term() <= self.hosts[leader].term());
+        if !working.iter().all(is_known) || !has_highest_term || self.hosts[leader].is_promoting() {
             return None;
         }
         let host = working[self.healing.rng.below(working.len() as u64) as usize];
-        let (id, spare) = (Self::id(host), members.next_id());
-        let (add, promote) =
-            (MemberChange::Add { node: spare, address: self.address_of(spare) }, MemberChange::Promote);
+        let id = Self::id(host);
+        let spare = members.next_id();
+        let add = MemberChange::Add { node: spare, address: self.address_of(spare) };
+        let promote = MemberChange::Promote;
         let steps = match self.healing.rng.below(8) {
             0 | 1 if host != leader && members.is_voter(id) => vec![Step::Transfer(id)],
             0..=2 if self.healing.members().any(|host| Self::id(host) == spare) => {
@@ -130,24 +139,24 @@ impl World<'_> {
             .then_some(steps)
     }
 
-    /// Starts the next step of the operation. False if it has no more.
+    /// Starts the next step of the operation. Returns false if the operation is complete.
     fn next_step(&mut self) -> Result<bool, Box<Violation>> {
         let step = self.operations.steps.pop();
-        self.operations.current = step.clone().map(|step| (step, self.now_us, self.judge.frontier()));
+        self.operations.current = step.clone().map(|step| (step, self.now_us, self.checker.frontier()));
         let Some(step) = step else {
             self.coverage.hit(Situation::OperationDone);
             return Ok(false);
         };
-        self.operations.asked.take_if(|_| matches!(step, Step::RestoreDisk(_)));
+        self.operations.request.take_if(|_| matches!(step, Step::RestoreDisk(_)));
         self.operations.is_transfer_early = false;
         self.trace.line(self.now_us, || format!("operator: {step:?}"));
         match step {
             Step::Settle | Step::Write | Step::Outwait => {}
-            Step::Transfer(to) => self.ask_leader(false, |ticket| NodeInput::Transfer { ticket, to: Some(to) })?,
-            Step::Change(change) => self.ask_leader(true, |ticket| change_members(ticket, change))?,
+            Step::Transfer(to) => self.send_to_leader(false, |ticket| NodeInput::Transfer { ticket, to: Some(to) })?,
+            Step::Change(change) => self.send_to_leader(true, |ticket| change_members(ticket, change))?,
             Step::Attempt(learner) => {
                 self.coverage.hit(Situation::PromotionStuck);
-                self.ask_leader(false, |ticket| change_members(ticket, MemberChange::Promote(learner)))?;
+                self.send_to_leader(false, |ticket| change_members(ticket, MemberChange::Promote(learner)))?;
             }
             Step::StallDisk(host) => self.break_disk(host, DiskFault::Stall),
             Step::HealDisk(host) => self.heal_disk(host)?,
@@ -156,31 +165,32 @@ impl World<'_> {
                 self.crash_for(host, false, Some(10_000))?;
                 self.hosts[host].disk = self.operations.copy.take().unwrap_or_default();
                 self.coverage.hit(Situation::DiskRestored);
-                self.judge.rolled_back(Self::id(host));
+                self.checker.rolled_back(Self::id(host));
                 self.break_disk(host, DiskFault::Slow { latency_us: 30_000 });
             }
         }
         Ok(true)
     }
 
-    fn ask_leader(&mut self, must_succeed: bool, request: impl FnOnce(Ticket) -> NodeInput) -> CheckResult {
-        let Some(leader) = self.leader() else { return self.fails("there is no leader") };
+    fn send_to_leader(&mut self, must_succeed: bool, request: impl FnOnce(Ticket) -> NodeInput) -> CheckResult {
+        let Some(leader) = self.leader() else { return self.fail("there is no leader") };
         let ticket = self.hosts[leader].new_ticket();
-        self.operations.asked = must_succeed.then_some((leader, ticket));
+        self.operations.request = must_succeed.then_some((leader, ticket));
         self.give(leader, request(ticket))
     }
 
     /// Checks the step in progress, and starts the next if it is complete.
     pub(super) fn check_operation(&mut self) -> CheckResult {
         let Some((step, began_us, committed)) = self.operations.current.clone() else { return Ok(()) };
-        let (waited_us, members) = (self.now_us - began_us, self.judge.members());
+        let waited_us = self.now_us - began_us;
+        let members = self.checker.members();
         let stall_us = self.plan.limits.promotion_stall_ticks * TICK_US;
         let longest_us = self.hosts.iter().map(super::host::Host::longest_election_timeout_us).max().unwrap_or(0);
         let outwait_us = stall_us.max(10 * longest_us) + 2_000_000;
         let has_leader = self.leader().is_some_and(|leader| members.is_voter(Self::id(leader)));
         let is_done = match &step {
             Step::Settle => self.why_not_working().is_none(),
-            Step::Write => self.judge.frontier() > committed,
+            Step::Write => self.checker.frontier() > committed,
             Step::Transfer(to) => self.leader().map(Self::id) == Some(*to),
             Step::Change(_) => members.index() > committed && !members.is_joint() && has_leader,
             Step::Outwait => waited_us > outwait_us,
@@ -188,17 +198,17 @@ impl World<'_> {
         };
         if is_done {
             if matches!(step, Step::Outwait) && self.leader().is_some_and(|it| self.hosts[it].is_promoting()) {
-                return self.fails("the leader still waits for a learner that makes no progress");
+                return self.fail("the leader still waits for a learner that makes no progress");
             }
             return self.next_step().map(drop);
         }
-        if waited_us > STEP_US + outwait_us {
-            return self.fails(&self.why_not_working().unwrap_or_else(|| "it takes too long".to_owned()));
+        if waited_us > STEP_TIMEOUT_US + outwait_us {
+            return self.fail(&self.why_not_working().unwrap_or_else(|| "it takes too long".to_owned()));
         }
         if let Step::Transfer(to) = step
             && std::mem::take(&mut self.operations.is_transfer_early)
         {
-            return self.ask_leader(false, |ticket| NodeInput::Transfer { ticket, to: Some(to) });
+            return self.send_to_leader(false, |ticket| NodeInput::Transfer { ticket, to: Some(to) });
         }
         if !matches!(step, Step::Settle | Step::Outwait) {
             self.invoke(self.plan.clients as usize);
@@ -206,7 +216,7 @@ impl World<'_> {
         Ok(())
     }
 
-    /// A node has answered the operator or the client.
+    /// Checks a node's answer to the operator or to a client during a routine operation.
     pub(super) fn check_operation_answer(
         &mut self,
         host: usize,
@@ -216,31 +226,33 @@ impl World<'_> {
         if !self.operations.is_busy() {
             return Ok(());
         }
-        let is_operator = self.operations.asked.take_if(|asked| *asked == (host, ticket)).is_some();
+        let is_operator = self.operations.request.take_if(|request| *request == (host, ticket)).is_some();
         let is_wrong = match outcome {
             ClientOutcome::Unknown { .. } => {
                 let is_expected =
                     is_operator || self.hosts[host].operation_of(ticket) > Some(self.operations.invoked_before);
-                is_expected && self.plan.client_timeout_ticks >= PATIENT_TICKS && self.working_members().contains(&host)
+                is_expected
+                    && self.plan.client_timeout_ticks >= MIN_CLIENT_TIMEOUT_TICKS
+                    && self.working_members().contains(&host)
             }
             ClientOutcome::Applied { .. } => false,
             _ => is_operator,
         };
-        if is_wrong { self.fails(&format!("{} answers {outcome:?}", Self::id(host))) } else { Ok(()) }
+        if is_wrong { self.fail(&format!("{} answers {outcome:?}", Self::id(host))) } else { Ok(()) }
     }
 
-    /// No member waits for an election timeout during an operation.
+    /// Checks that no healthy voter's election timeout fires during a routine operation.
     pub(super) fn check_operation_event(&mut self, host: usize, event: &EventKind) -> CheckResult {
         let times_out = self.operations.is_busy() && matches!(event, EventKind::ElectionTimeout { .. });
         if times_out && self.working_voters().contains(&host) {
-            return self.fails(&format!("{} has no leader for an election timeout", Self::id(host)));
+            return self.fail(&format!("{} has no leader for an election timeout", Self::id(host)));
         }
         Ok(())
     }
 
-    fn fails(&self, why: &str) -> CheckResult {
+    fn fail(&self, reason: &str) -> CheckResult {
         let step = self.operations.current.as_ref().map(|(step, ..)| format!("{step:?}")).unwrap_or_default();
-        broken(Property::Liveness, || format!("the cluster is healthy, but during the operator's {step} {why}"))
+        broken(Property::Liveness, || format!("the cluster is healthy, but during the operator's {step} {reason}"))
     }
 }
 
@@ -248,7 +260,7 @@ fn change_members(ticket: Ticket, change: MemberChange) -> NodeInput {
     NodeInput::ChangeMembers { ticket, changes: vec![change], decided_on: None }
 }
 
-/// Whether every change among `steps` is possible, and leaves a majority of nodes that work.
+/// Returns whether every membership change in `steps` is valid and leaves a healthy majority.
 fn keeps_majority(mut members: Configuration, steps: &[Step], works: impl Fn(NodeId) -> bool) -> bool {
     for step in steps {
         let Step::Change(change) = step else { continue };

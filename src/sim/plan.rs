@@ -1,13 +1,13 @@
-//! The plan of one run, drawn from its seed before anything runs: the cluster, its options, its clients and its faults.
+//! The plan of one run: the cluster, its options, its clients and its faults.
 //!
-//! Kept true: the same seed, profile and limits give the same plan; each concern draws from its own random stream.
-//! Not here: drawing the faults (`schedule.rs`), running it (`world.rs`).
+//! The plan is drawn from the seed before the run starts. The same seed, profile and limits give
+//! the same plan, and each concern draws from a separate random stream.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::climate::Climate;
+use super::climate::Baseline;
 use super::fault::{FaultKind, PlannedFault};
 use super::schedule::{add_burst, draw_faults};
 use crate::machine::sessions::SessionLimits;
@@ -23,15 +23,16 @@ pub enum Profile {
     Quiet,
     /// Cut, slow, lossy, duplicating and reordering links.
     Network,
-    /// Slow, failing, full and damaged disks, and crashes, which show what they did.
+    /// Slow, failing, full and damaged disks, plus crashes that expose their effects.
     Disk,
-    /// Crashes, pauses and clocks.
+    /// Crashes, pauses and skewed clocks.
     Crash,
-    /// All of the above.
+    /// All classes of faults.
     Everything,
 }
 
-/// The random streams of a run. Each is independent, so a change in what one draws does not change the others.
+/// The random streams of a run. They are independent, so changing the draws from one stream does
+/// not affect the others.
 #[derive(Clone, Copy, Debug)]
 #[repr(u64)]
 pub(super) enum Stream {
@@ -46,7 +47,7 @@ pub(super) enum Stream {
     Healing = 9,
     LocalReads = 10,
     FormerLeaders = 11,
-    Climate = 12,
+    Baseline = 12,
     Mixture = 13,
     Leases = 14,
     Sessions = 15,
@@ -54,84 +55,86 @@ pub(super) enum Stream {
     Upgrades = 17,
     Copies = 18,
     Limits = 19,
-    Meddling = 20,
+    MessageFaults = 20,
     Disaster = 21,
     Burst = 22,
 }
 
-/// Overrides of what a seed draws; `None` leaves it to the seed.
+/// Overrides for parts of a plan. A field that is `None` is determined by the seed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// Number of nodes.
+    /// The number of initial members.
     pub nodes: Option<u64>,
-    /// Approximate number of events before healing.
+    /// The approximate number of events in the fault phase.
     pub events: Option<u64>,
-    /// Most clients.
+    /// The maximum number of clients.
     pub clients: Option<u64>,
-    /// Most operations of all clients together.
+    /// The maximum number of operations across all clients.
     pub operations: Option<u64>,
-    /// Numbers of the faults to keep; all others are removed.
+    /// The numbers of the faults to keep. All other faults are removed.
     pub keep: Option<Vec<usize>>,
 }
 
 /// Everything that a run depends on.
 #[derive(Clone, Debug)]
 pub struct RunPlan {
-    /// The seed it was drawn from.
+    /// The seed that the plan was drawn from.
     pub seed: u64,
-    /// Number of nodes.
+    /// The number of initial members.
     pub nodes: u64,
-    /// Nodes that are there from the start, but not members.
+    /// The number of extra nodes that run from the start but are not initially members.
     pub spares: u64,
-    /// Number of clients.
     pub clients: u64,
-    /// Most operations of all clients together.
+    /// The maximum number of operations across all clients.
     pub operations: u64,
-    /// Virtual time with faults, in microseconds; healing follows.
+    /// The duration of the fault phase, in virtual microseconds. The healing phase follows it.
     pub faults_us: u64,
-    /// Options of every node, except for its id.
+    /// The Raft options of every node. Each node substitutes its own id.
     pub options: Options,
-    /// The limits that real nodes have no option for.
+    /// The limits that are not configurable on real nodes.
     pub(crate) limits: FixedLimits,
-    /// Each node has limits and timeouts of its own.
+    /// Whether each node draws different limits and timeouts.
     pub mixed: bool,
-    /// What lasts through the whole run. Delays and disks below include it.
-    pub climate: Climate,
-    /// After how many ticks a node answers a waiting client that the outcome is unknown.
+    /// The conditions that last for the whole run. `base_delay_us` and `disk` already include them.
+    pub baseline: Baseline,
+    /// The number of ticks after which a node answers a waiting client with an unknown outcome.
     pub client_timeout_ticks: u64,
-    /// The first so many clients have sessions, and send a command again until they know what became of it.
+    /// The number of clients that use sessions and retry a command until they learn its outcome.
     pub session_clients: u64,
-    /// Bounds of the table of sessions, the same on all nodes.
+    /// The limits of the session table, which are the same on all nodes.
     pub session_limits: SessionLimits,
-    /// After how many microseconds a client itself gives up.
-    pub patience_us: u64,
-    /// Mean time between two operations of a client, in microseconds.
+    /// The time after which a client stops waiting for a response, in microseconds.
+    pub response_timeout_us: u64,
+    /// The mean time between two operations of a client, in microseconds.
     pub think_us: u64,
-    /// Number of keys in use at a time.
+    /// The number of keys in use at a time.
     pub keys: u64,
-    /// Longest value in bytes.
+    /// The maximum length of a value, in bytes.
     pub value_bytes: u64,
-    /// Delay of every link without faults, in microseconds.
+    /// The delay of every link without faults, in microseconds.
     pub base_delay_us: u64,
-    /// Behaviour of every disk without faults.
+    /// The behavior of every disk without faults.
     pub disk: DiskRules,
-    /// Inputs that arrive within this many microseconds share a turn; with zero each has its own.
+    /// Inputs that arrive within this many microseconds share a turn. Zero disables batching.
     pub batch_us: u64,
-    /// How much longer it takes at most to write a snapshot, or to restore one, in microseconds.
+    /// The maximum extra time to write or restore a snapshot, in microseconds.
     pub snapshot_us: u64,
-    /// How long a slow state machine works at most before it comes back, in microseconds; zero: it takes no time.
+    /// The maximum duration of a batch of state machine work, in microseconds. Zero makes the work
+    /// instantaneous.
     pub apply_us: u64,
-    /// Messages that were sent before a restart may arrive after it, or once more.
+    /// Whether old messages may be delivered again after a restart or in a later term.
     pub replays: bool,
-    /// Some nodes may run an older version of the program at first.
+    /// Whether some nodes may start with an older version of the program.
     pub upgrades: bool,
-    /// A node may start on an older copy of its folder, or on an empty one.
+    /// Whether a node may restart on an older copy of its data directory, or on an empty one.
     pub copies: bool,
-    /// After healing, an operator may transfer leadership, change the members or restore a volume.
+    /// Whether an operator may transfer leadership, change members or restore a volume after
+    /// healing.
     pub operates: bool,
-    /// Nodes have addresses, which may change.
+    /// Whether node addresses are modeled and may change.
     pub moves: bool,
-    /// More disks may be lost than a cluster survives. It may then stop working, but must not give wrong answers.
+    /// Whether more disks may be lost than the cluster can tolerate. The cluster may then stop
+    /// making progress, but must not give wrong answers.
     pub beyond_model: bool,
     /// All faults, in order of time.
     pub faults: Vec<PlannedFault>,
@@ -140,7 +143,7 @@ pub struct RunPlan {
 pub(super) const MS: u64 = 1000;
 pub(super) const SECOND: u64 = 1_000_000;
 
-/// A number between `low` and `high`; each power of two is equally likely.
+/// Draws a number between `low` and `high` such that each power of two is equally likely.
 pub(super) fn spread(rng: &mut Rng, low: u64, high: u64) -> u64 {
     let octaves = u64::from((high / low).ilog2()) + 1;
     let base = low << rng.below(octaves);
@@ -156,22 +159,24 @@ impl RunPlan {
         let drawn_nodes = [1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7][shape.below(12) as usize];
         let nodes = limits.nodes.unwrap_or(drawn_nodes);
         let drawn_clients = 1 + shape.below(8);
-        let clients = limits.clients.map_or(drawn_clients, |most| drawn_clients.min(most));
+        let clients = limits.clients.map_or(drawn_clients, |max| drawn_clients.min(max));
         let think_us = spread(&mut shape, MS, 200 * MS);
         let keys = [1, 3, 3, 10, 100][shape.below(5) as usize];
         let value_bytes = [0, 1, 16, 16, 256, 2048][shape.below(6) as usize];
-        let patience_us = spread(&mut shape, 200 * MS, 4 * SECOND);
-        // Some nodes keep their clients waiting for so long that a deposed leader comes back and installs a snapshot.
+        let response_timeout_us = spread(&mut shape, 200 * MS, 4 * SECOND);
+        // Some runs have a client timeout long enough for a deposed leader to reconnect and install
+        // a snapshot while its clients still wait.
         let client_timeout_ticks = if shape.chance(1, 3) { 400 } else { 20 + shape.below(180) };
         let batch_us = if shape.chance(1, 5) { spread(&mut shape, 200, 8 * MS) } else { 0 };
         let base_delay_us = spread(&mut shape, 50, 12 * MS);
-        // An idle node has a hundred ticks a second, and heartbeats with their replies.
+        // Estimate the event rate. An idle node has 100 ticks a second, plus heartbeats and
+        // replies.
         let per_second = nodes * 150 + clients * (2 * nodes + 6) * (SECOND / (think_us + 20 * MS)).min(60);
         let faults_us = (limits.events.unwrap_or(12_000) * SECOND / per_second).clamp(2 * SECOND, 120 * SECOND);
         let snapshot_us = if shape.chance(1, 4) { spread(&mut shape, MS, 500 * MS) } else { 30 * MS };
         let disk = draw_disk(&mut shape);
         let mut sessions = root.fork(Stream::Sessions as u64);
-        let climate = Climate::draw(&mut root.fork(Stream::Climate as u64), profile, nodes);
+        let baseline = Baseline::draw(&mut root.fork(Stream::Baseline as u64), profile, nodes);
         let mut rng = root.fork(Stream::Faults as u64);
         let beyond_model = profile == Profile::Everything && rng.chance(1, 25);
         let mut faults = draw_faults(&mut rng, profile, nodes, faults_us, beyond_model);
@@ -184,7 +189,7 @@ impl RunPlan {
             faults.retain(|fault| keep.contains(&fault.number));
         }
         let mixed = root.fork(Stream::Mixture as u64).chance(1, 3);
-        // Leases need the same election timeout everywhere.
+        // Leases require the same election timeout on all nodes.
         let leases = !mixed && root.fork(Stream::Leases as u64).chance(2, 3);
         Self {
             seed,
@@ -196,17 +201,18 @@ impl RunPlan {
             options: Options { leases, ..draw_options(&mut root.fork(Stream::Options as u64), nodes) },
             limits: draw_fixed_limits(&mut root.fork(Stream::Limits as u64)),
             mixed,
-            climate,
-            client_timeout_ticks: client_timeout_ticks + climate.slack_us(8) / TICK_US,
+            baseline,
+            client_timeout_ticks: client_timeout_ticks + baseline.slack_us(8) / TICK_US,
             session_clients: if sessions.chance(1, 2) { 1 + sessions.below(clients) } else { 0 },
             session_limits: draw_session_limits(&mut sessions, clients),
-            patience_us: patience_us + climate.slack_us(8),
+            response_timeout_us: response_timeout_us + baseline.slack_us(8),
             think_us,
             keys,
             value_bytes,
-            base_delay_us: base_delay_us + climate.round_trip_us / 2,
-            // A durable write is a write and a sync.
-            disk: DiskRules { latency_us: disk.latency_us + climate.disk_us / 2, ..disk },
+            base_delay_us: base_delay_us + baseline.round_trip_us / 2,
+            // A durable write consists of a write and a sync, so each gets half of the extra
+            // latency.
+            disk: DiskRules { latency_us: disk.latency_us + baseline.disk_us / 2, ..disk },
             batch_us,
             snapshot_us,
             apply_us: draw_apply_us(&mut root.fork(Stream::Machine as u64)),
@@ -220,24 +226,25 @@ impl RunPlan {
         }
     }
 
-    /// The speed of a clock that is wrong, within what leases allow if the run has any.
+    /// Clamps a skewed clock's tick length to the drift that leases tolerate, if leases are
+    /// enabled.
     #[must_use]
     pub fn within_drift(&self, permille: u64) -> u64 {
         if self.options.leases { permille.clamp(900, 1100) } else { permille }
     }
 
-    /// The length of a tick on a host whose clock has no fault, in thousandths.
+    /// Returns a host's tick length without clock faults, in thousandths of the normal length.
     pub(super) fn clock_permille(&self, host: usize) -> u64 {
-        self.within_drift(self.climate.clock_permille(host))
+        self.within_drift(self.baseline.clock_permille(host))
     }
 
-    /// All nodes, members or not.
+    /// Returns the total number of nodes, including spares.
     #[must_use]
     pub fn all_nodes(&self) -> u64 {
         self.nodes + self.spares
     }
 
-    /// The options of one node.
+    /// Returns the Raft options of one node.
     #[must_use]
     pub fn options_of(&self, id: NodeId) -> Options {
         let mut options = Options { id, ..self.options.clone() };
@@ -254,7 +261,7 @@ impl RunPlan {
         options
     }
 
-    /// One of the run's random streams, from its start.
+    /// Returns a new generator at the start of the given random stream.
     pub(super) fn rng(&self, stream: Stream) -> Rng {
         Rng::new(self.seed).fork(stream as u64)
     }
@@ -279,20 +286,22 @@ fn draw_apply_us(rng: &mut Rng) -> u64 {
 fn draw_options(rng: &mut Rng, nodes: u64) -> Options {
     let mut options = Options::new(NodeId(1), Configuration::first(nodes));
     options.pre_vote = !rng.chance(1, 8);
-    // Without it a leader that is cut off stays leader, and only the heartbeat rounds of reads prevent stale reads.
+    // Without CheckQuorum, an isolated leader stays leader, and only the heartbeat round of each
+    // read prevents stale reads.
     options.check_quorum = !rng.chance(1, 3);
     draw_limits(rng, &mut options);
     options
 }
 
-/// Limits that nodes need not agree on.
+/// Draws the limits that may differ between nodes.
 fn draw_limits(rng: &mut Rng, options: &mut Options) {
     options.append_entries_max = [1, 3, 16, 256][rng.below(4) as usize];
     options.append_bytes_max = spread(rng, 256, 1 << 20);
     options.window_messages = [1, 2, 8, 64][rng.below(4) as usize];
     options.window_bytes = spread(rng, 256, 1 << 22);
     options.chunk_bytes = spread(rng, 256, 64 << 10) as usize;
-    // Short logs let a leader compact what a follower, or a deposed leader, has missed for a moment.
+    // With short logs, a leader compacts entries that a follower or deposed leader missed only
+    // briefly.
     options.snapshot_entries = if rng.chance(1, 4) { 1 + rng.below(16) } else { spread(rng, 8, 4096) };
     options.keep_entries = rng.below(options.snapshot_entries.min(200));
     options.snapshot_bytes = if rng.chance(1, 4) { spread(rng, 512, 1 << 16) } else { 64 << 20 };
@@ -306,22 +315,22 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
     }
 }
 
-/// Each limit is small in one seed of four.
+/// Draws the limits that real nodes cannot configure. Each is small in one seed of four.
 fn draw_fixed_limits(rng: &mut Rng) -> FixedLimits {
-    let usual = FixedLimits::DEFAULT;
-    let mut draw = |usual: u64, low: u64, high: u64| if rng.chance(1, 4) { spread(rng, low, high) } else { usual };
+    let default = FixedLimits::DEFAULT;
+    let mut draw = |default: u64, low: u64, high: u64| if rng.chance(1, 4) { spread(rng, low, high) } else { default };
     FixedLimits {
-        reads_waiting: draw(usual.reads_waiting as u64, 1, 4) as usize,
-        digests: draw(usual.digests as u64, 8, 32) as usize,
-        keep_bytes: draw(usual.keep_bytes, 64, 4096),
-        large_snapshot_bytes: draw(usual.large_snapshot_bytes, 64, 1024),
-        flow_bytes_min: draw(usual.flow_bytes_min, 256, 4096),
-        // The real value takes too much virtual time to wait for.
+        reads_waiting: draw(default.reads_waiting as u64, 1, 4) as usize,
+        digests: draw(default.digests as u64, 8, 32) as usize,
+        keep_bytes: draw(default.keep_bytes, 64, 4096),
+        large_snapshot_bytes: draw(default.large_snapshot_bytes, 64, 1024),
+        flow_bytes_min: draw(default.flow_bytes_min, 256, 4096),
+        // The real promotion timeout would take too much virtual time to expire.
         promotion_stall_ticks: 300,
     }
 }
 
-/// Sessions that are closed now and then, because they are idle or too many.
+/// Draws session limits under which sessions are sometimes evicted or expire.
 fn draw_session_limits(rng: &mut Rng, clients: u64) -> SessionLimits {
     let few = 1 + rng.below(clients) as usize;
     SessionLimits {

@@ -1,17 +1,18 @@
 //! Draws the faults of a run.
 //!
-//! Swarm testing: each seed turns each class of faults off with a chance of one half, and draws the rates of the others over several
-//! orders of magnitude. One seed in ten has no faults and one in ten has a single class, because some bugs show only when a fault is
-//! absent. A quarter of the classes wait for delicate moments.
+//! This is swarm testing: each seed disables each class of faults with probability one half, and
+//! draws the rates of the others from several orders of magnitude. One seed in ten has no faults
+//! and one in ten has a single class, because some bugs appear only when a fault is absent. A
+//! quarter of the classes wait for a protocol event to trigger them.
 
-use super::fault::{Company, Damage, DiskFault, FaultKind, NodeFault, PlannedFault, Victim};
+use super::fault::{Companions, Damage, DiskFault, FaultKind, NodeFault, PlannedFault, Victim};
 use super::moments::Trigger;
 use super::plan::{MS, Profile, SECOND, spread};
 use crate::raft::MessageKind;
 use crate::raft::rng::Rng;
 use crate::transport::faults::LinkRule;
 
-/// Number of classes of faults.
+/// The number of fault classes.
 const CLASSES: usize = 26;
 
 pub(super) fn draw_faults(
@@ -30,91 +31,103 @@ pub(super) fn draw_faults(
             &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25]
         }
     };
-    // Every class draws, whether the profile allows it or not, so that profiles do not change each other's faults.
+    // Draw for every class, even one that the profile excludes, so that a class has the same faults
+    // in every profile.
     let swarm = rng.below(10);
     let single = rng.below(CLASSES as u64) as usize;
     let mut faults = Vec::new();
     for class in 0..CLASSES {
         let mut stream = rng.fork(class as u64);
-        let on = match swarm {
+        let is_enabled = match swarm {
             0 => beyond_model && class == 15,
             1 => class == allowed.get(single % allowed.len().max(1)).copied().unwrap_or(CLASSES),
             _ if matches!(class, 24 | 25) => stream.chance(1, 5),
             _ => stream.chance(1, 2) || (beyond_model && class == 15),
         };
-        // Faults that stop a whole cluster, or a disk for good, are rarer than the others.
+        // Faults that stop the whole cluster, or make a disk fail or lose data, are rarer.
         let rarity = if matches!(class, 9 | 14 | 15) { 3 } else { 1 };
-        let every_us = rarity * spread(&mut stream, 150 * MS, 8 * SECOND);
-        // A node may be back before the messages to its former incarnation have arrived.
+        let interval_us = rarity * spread(&mut stream, 150 * MS, 8 * SECOND);
+        // A short outage lets a node restart before messages to its previous incarnation arrive.
         let quick = (matches!(class, 8 | 9 | 15) && stream.chance(1, 3)) || (class == 24 && stream.chance(2, 3));
-        let lasts_us = if quick { spread(&mut stream, MS, 50 * MS) } else { spread(&mut stream, 20 * MS, 2 * SECOND) };
-        // A leader that is cut off needs time to be asked, and the others to elect a successor.
-        let (every_us, lasts_us) =
-            if class == 22 { (every_us + 2 * SECOND, lasts_us + SECOND / 2) } else { (every_us, lasts_us) };
-        let waits = stream.chance(1, 4);
-        if !on || !allowed.contains(&class) {
+        let duration_us =
+            if quick { spread(&mut stream, MS, 50 * MS) } else { spread(&mut stream, 20 * MS, 2 * SECOND) };
+        // A stranded leader needs time to receive a request, and the rest to elect a successor.
+        let (interval_us, duration_us) =
+            if class == 22 { (interval_us + 2 * SECOND, duration_us + SECOND / 2) } else { (interval_us, duration_us) };
+        let is_triggered = stream.chance(1, 4);
+        if !is_enabled || !allowed.contains(&class) {
             continue;
         }
-        let mut at_us = stream.below(every_us) + 1;
+        let mut at_us = stream.below(interval_us) + 1;
         while at_us < faults_us {
-            let for_us = lasts_us / 2 + stream.below(lasts_us);
-            let when = waits.then(|| Trigger::draw(&mut stream));
-            let victim = if waits && stream.chance(2, 3) { Victim::Involved } else { draw_victim(&mut stream, nodes) };
+            let for_us = duration_us / 2 + stream.below(duration_us);
+            let trigger = is_triggered.then(|| Trigger::draw(&mut stream));
+            let victim =
+                if is_triggered && stream.chance(2, 3) { Victim::Involved } else { draw_victim(&mut stream, nodes) };
             let kind = draw_fault(&mut stream, class, victim, nodes);
             let (kind, cut) = with_late_cut(&mut stream, kind);
-            faults.push(PlannedFault { number: 0, at_us, for_us, kind, when });
-            if let Some((after_us, cut)) = cut.filter(|_| !waits) {
-                faults.push(PlannedFault { number: 0, at_us: at_us + after_us, for_us: for_us * 2, kind: cut, when });
+            faults.push(PlannedFault { number: 0, at_us, for_us, kind, trigger });
+            if let Some((after_us, cut)) = cut.filter(|_| !is_triggered) {
+                faults.push(PlannedFault {
+                    number: 0,
+                    at_us: at_us + after_us,
+                    for_us: for_us * 2,
+                    kind: cut,
+                    trigger,
+                });
             }
-            // The order to campaign may arrive when the transfer has long failed.
-            if matches!(kind, FaultKind::Transfer { .. }) && !waits && stream.chance(1, 4) {
+            // Sometimes delay `TimeoutNow` until long after the transfer has failed.
+            if matches!(kind, FaultKind::Transfer { .. }) && !is_triggered && stream.chance(1, 4) {
                 let fault = NodeFault::Hold { kind: MessageKind::TimeoutNow, inward: false };
                 let kind = FaultKind::Node { victim: Victim::Leader, fault };
-                faults.push(PlannedFault { number: 0, at_us: at_us - 1, for_us: for_us + 200 * MS, kind, when });
+                faults.push(PlannedFault { number: 0, at_us: at_us - 1, for_us: for_us + 200 * MS, kind, trigger });
             }
-            at_us += every_us / 2 + stream.below(every_us) + 1;
+            at_us += interval_us / 2 + stream.below(interval_us) + 1;
         }
     }
-    put_in_order(&mut faults);
+    sort_and_number(&mut faults);
     faults
 }
 
-fn put_in_order(faults: &mut [PlannedFault]) {
+fn sort_and_number(faults: &mut [PlannedFault]) {
     faults.sort_by_key(|fault| fault.at_us);
     for (number, fault) in faults.iter_mut().enumerate() {
         fault.number = number;
     }
 }
 
-/// In one seed of six, damages one node's disk and hits it with more rare faults while it recovers. Faults that are drawn
-/// independently almost never meet on one node.
+/// In one seed of six, damages one node's disk and hits that node with more rare faults while it
+/// recovers. Independently drawn faults almost never coincide on one node.
 pub(super) fn add_burst(faults: &mut Vec<PlannedFault>, rng: &mut Rng, profile: Profile, nodes: u64, faults_us: u64) {
     const DAMAGE: usize = 15;
-    /// Crashes, slow, stalled and failing disks, more damage, and damaged snapshots.
+    /// The classes of follow-up faults: crashes, slow, stalled and failing disks, more disk damage,
+    /// and corrupted snapshots.
     const FOLLOW_UPS: [usize; 8] = [8, 8, 12, 13, 14, DAMAGE, DAMAGE, 21];
-    const MOMENTS: [Trigger; 4] =
+    const TRIGGERS: [Trigger; 4] =
         [Trigger::Quarantine, Trigger::Quarantine, Trigger::QuarantineEnd, Trigger::SnapshotReceived];
     if !matches!(profile, Profile::Disk | Profile::Everything) || faults.is_empty() || !rng.chance(1, 6) {
         return;
     }
-    let (victim, at_us) = (Victim::Node(rng.below(nodes)), faults_us / 4 + rng.below(faults_us / 2));
-    for place in 0..3 + rng.below(4) {
-        let when = (place > 0).then(|| MOMENTS[rng.below(MOMENTS.len() as u64) as usize]);
-        let class = when.map_or(DAMAGE, |_| FOLLOW_UPS[rng.below(FOLLOW_UPS.len() as u64) as usize]);
+    let victim = Victim::Node(rng.below(nodes));
+    let at_us = faults_us / 4 + rng.below(faults_us / 2);
+    for i in 0..3 + rng.below(4) {
+        let trigger = (i > 0).then(|| TRIGGERS[rng.below(TRIGGERS.len() as u64) as usize]);
+        let class = trigger.map_or(DAMAGE, |_| FOLLOW_UPS[rng.below(FOLLOW_UPS.len() as u64) as usize]);
         let kind = FaultKind::Node { victim, fault: draw_node_fault(rng, class) };
-        faults.push(PlannedFault { number: 0, at_us, for_us: spread(rng, MS, 300 * MS), kind, when });
+        faults.push(PlannedFault { number: 0, at_us, for_us: spread(rng, MS, 300 * MS), kind, trigger });
     }
-    put_in_order(faults);
+    sort_and_number(faults);
 }
 
-/// Some faults are worst when the links of their victim are cut a moment later: what was on its way still arrives, and what
-/// comes then does not. A sleeper wakes up with old answers only; a leader does not hear whom it has made leader.
+/// Sometimes pairs a fault with a cut of the victim's links a moment later, so that messages in
+/// flight still arrive but later ones do not. A paused node then resumes with only stale replies,
+/// and a leader that transferred leadership never learns the result.
 fn with_late_cut(rng: &mut Rng, kind: FaultKind) -> (FaultKind, Option<(u64, FaultKind)>) {
     let (kind, victim) = match kind {
         FaultKind::Node { victim, fault: NodeFault::Sleep { .. } } if rng.chance(1, 2) => {
             (FaultKind::Node { victim, fault: NodeFault::Pause }, victim)
         }
-        FaultKind::Transfer { asked: Victim::Leader, .. } if rng.chance(1, 3) => (kind, Victim::Leader),
+        FaultKind::Transfer { from: Victim::Leader, .. } if rng.chance(1, 3) => (kind, Victim::Leader),
         _ => return (kind, None),
     };
     let fault = NodeFault::Isolate { inward: true, outward: rng.chance(1, 2) };
@@ -149,18 +162,20 @@ fn draw_fault(rng: &mut Rng, class: usize, victim: Victim, nodes: u64) -> FaultK
             link(rng, LinkRule::Reorder { per_million })
         }
         7 => {
-            let (delay_us, jitter_us) = (spread(rng, MS, 300 * MS), spread(rng, MS, 300 * MS));
+            let delay_us = spread(rng, MS, 300 * MS);
+            let jitter_us = spread(rng, MS, 300 * MS);
             link(rng, LinkRule::Delay { delay_us, jitter_us })
         }
         9 => FaultKind::CrashAll { power: rng.chance(2, 3) },
         19 => {
-            let asked = if rng.chance(7, 8) { Victim::Leader } else { victim };
-            FaultKind::Transfer { asked, to: rng.chance(1, 2).then(|| rng.below(nodes)) }
+            let from = if rng.chance(7, 8) { Victim::Leader } else { victim };
+            FaultKind::Transfer { from, to: rng.chance(1, 2).then(|| rng.below(nodes)) }
         }
         20 => FaultKind::ChangeMembers { draw: rng.next_u64() },
         22 => {
-            let company = [Company::Learners, Company::OldVoters, Company::NewVoters][rng.below(3) as usize];
-            FaultKind::Strand { company }
+            let companions =
+                [Companions::Learners, Companions::OldVoters, Companions::NewVoters][rng.below(3) as usize];
+            FaultKind::Strand { companions }
         }
         24 => FaultKind::Reconfigure {
             victim: rng.chance(1, 3).then_some(victim),
@@ -168,7 +183,7 @@ fn draw_fault(rng: &mut Rng, class: usize, victim: Victim, nodes: u64) -> FaultK
             leases: rng.chance(3, 4),
         },
         25 if rng.chance(1, 2) => FaultKind::Move { victim: rng.chance(2, 3).then_some(victim) },
-        25 => FaultKind::Readdress { member: rng.below(8), is_right: rng.chance(3, 4) },
+        25 => FaultKind::Readdress { member: rng.below(8), is_correct: rng.chance(3, 4) },
         _ => FaultKind::Node { victim, fault: draw_node_fault(rng, class) },
     }
 }
@@ -201,12 +216,12 @@ fn draw_node_fault(rng: &mut Rng, class: usize) -> NodeFault {
             _ => DiskFault::Full { space_bytes: spread(rng, 256, 64 << 10) },
         }),
         16 => NodeFault::Hold { kind: draw_kind(rng), inward: rng.chance(1, 2) },
-        17 => NodeFault::Sleep { deaf_us: spread(rng, 10 * MS, SECOND) },
+        17 => NodeFault::Sleep { isolated_us: spread(rng, 10 * MS, SECOND) },
         18 => NodeFault::Garble,
         21 => NodeFault::RotSnapshots,
         23 => NodeFault::SlowMachine { work_us: spread(rng, 10 * MS, 2 * SECOND) },
         _ => {
-            // Often only the newest entries are gone.
+            // In half of the cases, damage only the newest entries.
             let permille = if rng.chance(1, 2) { 900 + rng.below(101) } else { rng.below(1001) };
             NodeFault::Damage(match rng.below(8) {
                 0..=2 => Damage::Entry { permille },

@@ -1,10 +1,12 @@
-//! Stalls: clients wait, and nothing is committed for longer than a bound.
+//! Detects stalls, in which clients wait but nothing is committed, and lets an observer resolve
+//! them.
 //!
-//! Somebody looks on who knows only what nodes report. When a stall is found, no fault ends by itself any more: the onlooker
-//! says what is to be done, one thing after another, and the run shows whether writes flow again. Then faults go on.
+//! The observer knows only what the nodes report. Once a stall is detected, faults no longer end by
+//! themselves. The observer suggests one remedy at a time, and the run shows whether writes resume.
+//! Afterwards, the planned faults continue.
 //!
-//! Kept true: without an onlooker a run is the same as ever; with one it ends when its faults do.
-//! Not here: what reports mean (`insight/`).
+//! A run without an observer is unaffected by this module. A run with one ends when its fault phase
+//! does.
 
 use super::host::{ReportedNode, Running};
 use super::world::{SimEvent, World};
@@ -13,104 +15,106 @@ use crate::node::Node;
 use crate::raft::{Index, NodeId, Role};
 use crate::transport::faults::{LinkRule, Links, Rules};
 
-/// Virtual time between two looks, in microseconds.
-const LOOK_EVERY_US: u64 = 100_000;
+/// The interval between two calls to the stall observer, in virtual microseconds.
+const POLL_INTERVAL_US: u64 = 100_000;
 
-/// For how long clients wait before it is a stall, in microseconds; longer where everything is slow.
-const BOUND_US: u64 = 1_000_000;
+/// How long clients must wait without a commit before it counts as a stall, in microseconds. A slow
+/// baseline extends the limit.
+const STALL_THRESHOLD_US: u64 = 1_000_000;
 
-/// How long each thing that is done may take to show, in microseconds.
-const SHOWS_WITHIN_US: u64 = 1_500_000;
+/// The time that each remedy gets to take effect, in microseconds.
+const REMEDY_TIMEOUT_US: u64 = 1_500_000;
 
-/// How long it may take in all, in microseconds.
-const CURED_WITHIN_US: u64 = 30_000_000;
+/// The total time allowed for resolving a stall, in microseconds.
+const RECOVERY_TIMEOUT_US: u64 = 30_000_000;
 
-/// So many commits are more than a new leader's first entry: clients that have given up may not hear of theirs.
-const COMMITS: u64 = 5;
+/// This many commits end a stall even without an acknowledged write, because the clients may have
+/// timed out. It must exceed the single entry that a new leader commits.
+const RECOVERY_COMMITS: u64 = 5;
 
-/// How many steps of a slow climate may pass in addition.
-const STEPS: u64 = 8;
+/// The number of extra disk writes and round trips allowed for under a slow baseline.
+const SLACK_STEPS: u64 = 8;
 
-/// What all nodes report.
+/// The observable state of all nodes and links.
 #[derive(Clone, Debug)]
 pub struct ReportedCluster {
     /// Virtual time in microseconds.
     pub now_us: u64,
-    /// By id, from 1 on.
+    /// The nodes in order of their ids, which start at 1.
     pub nodes: Vec<ReportedNode>,
-    /// What faults do to links.
+    /// The link rules caused by faults, excluding the baseline message loss.
     pub links: Vec<(Links, LinkRule)>,
 }
 
-/// How it stands with the writes, as the simulator knows it.
+/// Whether writes are making progress, according to the simulator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
-    /// Nothing has been waiting for long.
+    /// No stall is detected, or the last remedy is still being given time to work.
     Flows {
-        /// Since something was committed, in microseconds.
+        /// The time since the last commit, in microseconds.
         quiet_us: u64,
-        /// Whether a client has been waiting for a write since.
+        /// Whether a client has been waiting for a write since the last commit.
         is_awaited: bool,
     },
-    /// A stall. An answer is expected.
+    /// Writes are stalled, and the observer should suggest a remedy.
     Stalled {
-        /// How often this was asked before in the same stall.
+        /// The number of remedies already requested during this stall.
         before: u32,
     },
-    /// Writes flow again after a stall.
+    /// Writes have resumed after a stall.
     Cured,
-    /// They do not, whatever was done.
+    /// Writes did not resume in time, despite all remedies.
     Incurable,
 }
 
-/// What an onlooker can do.
+/// A remedy that the observer can suggest for a stall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cure {
-    /// End all faults of links and disks.
+    /// Ends all link and disk faults.
     Heal,
     Restart(NodeId),
-    /// Start all nodes that are down.
+    /// Starts all nodes that are down.
     RestartAll,
     Unpause(NodeId),
 }
 
-/// Looks at a cluster every tenth of a second, and says what is to be done in a stall.
+/// A callback that inspects the cluster every 100 ms, and suggests a remedy during a stall.
 pub type Onlooker<'a> = &'a mut (dyn FnMut(&ReportedCluster, Flow) -> Option<Cure> + Send);
 
 #[derive(Clone, Copy, Debug)]
-struct Treatment {
+struct Recovery {
     since_us: u64,
-    asked_us: u64,
-    asked: u32,
-    /// Writes that were acknowledged when it began.
+    last_attempt_us: u64,
+    attempts: u32,
+    /// The number of acknowledged writes when the stall was detected.
     acknowledged: u64,
     committed: Index,
 }
 
-/// What is known of the writes.
+/// Tracks the progress of writes in order to detect stalls.
 #[derive(Default)]
 pub(super) struct Stalls<'a> {
-    onlooker: Option<Onlooker<'a>>,
+    observer: Option<Onlooker<'a>>,
     committed: Index,
     committed_us: u64,
-    /// When the first client began to wait after that.
+    /// The time at which the first write after the last commit began.
     awaited_us: Option<u64>,
     acknowledged: u64,
-    treatment: Option<Treatment>,
+    recovery: Option<Recovery>,
 }
 
 impl<'a> Stalls<'a> {
-    pub(super) fn watched_by(onlooker: Onlooker<'a>) -> Self {
-        Self { onlooker: Some(onlooker), ..Self::default() }
+    pub(super) fn watched_by(observer: Onlooker<'a>) -> Self {
+        Self { observer: Some(observer), ..Self::default() }
     }
 
     pub(super) const fn is_watched(&self) -> bool {
-        self.onlooker.is_some()
+        self.observer.is_some()
     }
 
-    /// Whether faults wait until writes flow again.
+    /// Returns whether a stall is being resolved, during which no new faults are injected.
     pub(super) const fn is_treated(&self) -> bool {
-        self.treatment.is_some()
+        self.recovery.is_some()
     }
 
     pub(super) fn write_begins(&mut self, now_us: u64) {
@@ -125,22 +129,25 @@ impl<'a> Stalls<'a> {
 impl World<'_> {
     pub(super) fn schedule_look(&mut self) {
         if self.stalls.is_watched() {
-            self.after(LOOK_EVERY_US, SimEvent::Look);
+            self.after(POLL_INTERVAL_US, SimEvent::Look);
         }
     }
 
-    /// Looks whether writes flow, and does what the onlooker says.
+    /// Reports the progress of writes to the observer, and applies its remedy if writes are
+    /// stalled.
     pub(super) fn look(&mut self) -> CheckResult {
         self.schedule_look();
-        let Some(onlooker) = self.stalls.onlooker.take() else { return Ok(()) };
-        let committed = self.judge.frontier();
+        let Some(observer) = self.stalls.observer.take() else { return Ok(()) };
+        let committed = self.checker.frontier();
         if committed > self.stalls.committed {
-            (self.stalls.committed, self.stalls.committed_us, self.stalls.awaited_us) = (committed, self.now_us, None);
+            self.stalls.committed = committed;
+            self.stalls.committed_us = self.now_us;
+            self.stalls.awaited_us = None;
         }
-        let flow = self.flow();
-        let cure = onlooker(&self.reported(), flow);
-        self.stalls.onlooker = Some(onlooker);
-        match (flow, cure) {
+        let progress = self.progress();
+        let remedy = observer(&self.reported(), progress);
+        self.stalls.observer = Some(observer);
+        match (progress, remedy) {
             (Flow::Stalled { .. }, Some(Cure::Heal)) => self.heal_all(),
             (Flow::Stalled { .. }, Some(Cure::Restart(node))) => self.start_node(node.0 as usize - 1),
             (Flow::Stalled { .. }, Some(Cure::RestartAll)) => {
@@ -151,46 +158,54 @@ impl World<'_> {
         }
     }
 
-    fn flow(&mut self) -> Flow {
-        let slack_us = self.plan.climate.slack_us(STEPS);
+    fn progress(&mut self) -> Flow {
+        let slack_us = self.plan.baseline.slack_us(SLACK_STEPS);
         let now_us = self.now_us;
         let waits_us = self.stalls.awaited_us.map_or(0, |since_us| now_us - since_us);
-        let (acknowledged, committed) = (self.stalls.acknowledged, self.stalls.committed);
-        let is_long = waits_us > BOUND_US + slack_us;
-        let is_free = is_long && self.stalls.treatment.is_none() && self.is_free();
-        match &mut self.stalls.treatment {
-            Some(it) if acknowledged > it.acknowledged || committed.0 >= it.committed.0 + COMMITS => {
-                self.stalls.treatment = None;
+        let acknowledged = self.stalls.acknowledged;
+        let committed = self.stalls.committed;
+        let is_long = waits_us > STALL_THRESHOLD_US + slack_us;
+        let has_idle_leader = is_long && self.stalls.recovery.is_none() && self.has_idle_leader();
+        match &mut self.stalls.recovery {
+            Some(recovery)
+                if acknowledged > recovery.acknowledged || committed.0 >= recovery.committed.0 + RECOVERY_COMMITS =>
+            {
+                self.stalls.recovery = None;
                 Flow::Cured
             }
-            Some(treatment) if now_us - treatment.since_us > CURED_WITHIN_US + 10 * slack_us => {
-                self.stalls.treatment = None;
-                (self.stalls.awaited_us, self.stalls.committed_us) = (None, now_us);
+            Some(recovery) if now_us - recovery.since_us > RECOVERY_TIMEOUT_US + 10 * slack_us => {
+                self.stalls.recovery = None;
+                self.stalls.awaited_us = None;
+                self.stalls.committed_us = now_us;
                 Flow::Incurable
             }
-            Some(treatment) if now_us - treatment.asked_us > SHOWS_WITHIN_US + slack_us => {
-                (treatment.asked_us, treatment.asked) = (now_us, treatment.asked + 1);
-                Flow::Stalled { before: treatment.asked }
+            Some(recovery) if now_us - recovery.last_attempt_us > REMEDY_TIMEOUT_US + slack_us => {
+                recovery.last_attempt_us = now_us;
+                recovery.attempts = recovery.attempts + 1;
+                Flow::Stalled { before: recovery.attempts }
             }
-            None if is_free => {
-                // Clients wait for nodes that do not answer, while another one would take their writes.
+            None if has_idle_leader => {
+                // Not a stall: clients wait for unresponsive nodes, but a healthy leader
+                // exists.
                 self.stalls.awaited_us = None;
                 Flow::Flows { quiet_us: now_us - self.stalls.committed_us, is_awaited: false }
             }
             None if is_long => {
                 self.trace.line(now_us, || "stalled");
                 self.freeze_faults();
-                let (since_us, asked_us) = (now_us, now_us);
-                self.stalls.treatment = Some(Treatment { since_us, asked_us, asked: 0, acknowledged, committed });
+                let since_us = now_us;
+                let last_attempt_us = now_us;
+                self.stalls.recovery =
+                    Some(Recovery { since_us, last_attempt_us, attempts: 0, acknowledged, committed });
                 Flow::Stalled { before: 0 }
             }
             _ => Flow::Flows { quiet_us: now_us - self.stalls.committed_us, is_awaited: waits_us > 0 },
         }
     }
 
-    /// Whether a leader that a majority follows has nothing to commit.
-    fn is_free(&self) -> bool {
-        let members = self.judge.members();
+    /// Returns whether there is a leader that a majority follows and that has nothing to commit.
+    fn has_idle_leader(&self) -> bool {
+        let members = self.checker.members();
         let follows = |host: usize, leader: usize| {
             let this = &self.hosts[host];
             let known = this.node().and_then(|node| node.status().leader);
@@ -202,45 +217,47 @@ impl World<'_> {
         };
         let leads = |leader: usize| {
             let passes = |from: usize, to: usize| !self.net.rules().is_cut(Self::id(from), Self::id(to));
-            let meets = |host: usize| host == leader || passes(host, leader) && passes(leader, host);
+            let is_connected = |host: usize| host == leader || (passes(host, leader) && passes(leader, host));
             is_idle(leader)
                 && members.is_majority(|voter| {
                     let host = voter.0 as usize - 1;
-                    follows(host, leader) && meets(host)
+                    follows(host, leader) && is_connected(host)
                 })
         };
         (0..self.hosts.len()).any(leads)
     }
 
-    /// No fault ends by itself any more. What nodes cannot report, as it does not exist outside of the simulator, ends now.
+    /// Stops faults from ending by themselves. Message faults and clock skew end now, because nodes
+    /// cannot report them.
     pub(super) fn freeze_faults(&mut self) {
         self.era += 1;
-        self.meddling.end();
+        self.message_faults.end();
         for host in 0..self.hosts.len() {
             self.hosts[host].stay();
             self.hosts[host].clock.set_pace(self.plan.clock_permille(host), self.now_us);
         }
     }
 
-    /// Ends all faults of links and disks.
+    /// Ends all link and disk faults.
     pub(super) fn heal_all(&mut self) -> CheckResult {
         let mut rules = Rules::new(self.hosts.iter().map(|host| host.id), self.plan.base_delay_us);
-        self.plan.climate.settle(&mut rules, &self.pairs(|_, _| true));
+        self.plan.baseline.settle(&mut rules, &self.pairs(|_, _| true));
         self.net.set_rules(rules);
         (0..self.hosts.len()).try_for_each(|host| self.heal_disk(host))
     }
 
     pub(super) fn reported(&mut self) -> ReportedCluster {
-        let (now_us, usual_us) = (self.now_us, self.plan.disk.latency_us);
-        let weather = LinkRule::Loss { per_million: self.plan.climate.loss_per_million };
-        let links = self.net.rules().list().filter(|(_, rule)| *rule != weather).collect();
-        let nodes = self.hosts.iter_mut().map(|host| host.reported(now_us, usual_us)).collect();
+        let now_us = self.now_us;
+        let normal_us = self.plan.disk.latency_us;
+        let baseline_loss = LinkRule::Loss { per_million: self.plan.baseline.loss_per_million };
+        let links = self.net.rules().list().filter(|(_, rule)| *rule != baseline_loss).collect();
+        let nodes = self.hosts.iter_mut().map(|host| host.reported(now_us, normal_us)).collect();
         ReportedCluster { now_us, nodes, links }
     }
 }
 
 impl ReportedCluster {
-    /// Whether a node runs and takes part.
+    /// Returns whether a node is running and not paused.
     #[must_use]
     pub fn is_up(&self, node: NodeId) -> bool {
         self.nodes.get(node.0 as usize - 1).is_some_and(|node| node.running == Running::Up)

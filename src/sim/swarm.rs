@@ -1,7 +1,6 @@
-//! Runs many seeds, and shrinks a failing run (delta debugging).
+//! Runs many seeds, and shrinks a failing run by delta debugging.
 //!
-//! Kept true: a shrunk run breaks the same property as the first one; its limits fit on a command line.
-//! Not here: threads and progress bars (`cli/sim.rs`).
+//! A shrunk run violates the same property as the original, and its limits fit on a command line.
 
 use super::coverage::Coverage;
 use super::plan::{Limits, Profile, RunPlan};
@@ -17,24 +16,24 @@ pub fn run(seed: u64, profile: Profile, limits: &Limits) -> RunReport {
 /// Totals over many runs.
 #[derive(Clone, Debug, Default)]
 pub struct SwarmTotals {
-    /// Number of runs.
+    /// The number of runs.
     pub seeds: u64,
-    /// Events of all runs.
+    /// The total number of events.
     pub events: u64,
-    /// Faults of all runs.
+    /// The total number of injected faults.
     pub faults: u64,
-    /// Virtual time of all runs, in microseconds.
+    /// The total virtual time, in microseconds.
     pub virtual_us: u64,
-    /// Operations that report for their client.
+    /// The total number of client operations that ended.
     pub answered: u64,
     /// How often each situation occurred.
     pub coverage: Coverage,
-    /// The runs that broke a property.
+    /// The reports of the runs that violated a property.
     pub failed: Vec<RunReport>,
 }
 
 impl SwarmTotals {
-    /// Adds a run.
+    /// Adds the report of one run to the totals.
     pub fn add(&mut self, report: RunReport) {
         self.seeds += 1;
         self.events += report.events;
@@ -51,11 +50,11 @@ impl SwarmTotals {
 /// A failing run after shrinking.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The limits that reproduce it.
+    /// The limits that reproduce the failure.
     pub limits: Limits,
-    /// Number of faults left.
+    /// The number of remaining faults.
     pub faults: usize,
-    /// Number of runs that shrinking took.
+    /// The number of runs that shrinking took.
     pub runs: u64,
     /// The report of the shrunk run.
     pub report: RunReport,
@@ -80,7 +79,8 @@ impl Shrinker {
     }
 }
 
-/// Removes faults, nodes, clients and operations that a failing seed does not need. `None` if the seed does not fail.
+/// Removes the faults, nodes, clients and operations that a seed does not need in order to fail.
+/// Returns `None` if the seed does not fail.
 #[must_use]
 pub fn shrink(seed: u64, profile: Profile, limits: &Limits, runs_max: u64) -> Option<Shrunk> {
     let first = run(seed, profile, limits);
@@ -89,22 +89,24 @@ pub fn shrink(seed: u64, profile: Profile, limits: &Limits, runs_max: u64) -> Op
     let mut shrinker = Shrinker { seed, profile, property, runs: 1, runs_max };
     let mut best = limits.clone();
     let mut report = first;
-    // Faults after the failure have no part in it.
+    // Faults that were planned after the failure cannot have caused it.
     let plan = RunPlan::draw(seed, profile, limits);
     let mut keep: Vec<usize> =
         plan.faults.iter().filter(|fault| fault.at_us <= failed_at_us).map(|fault| fault.number).collect();
     let mut pieces = 1;
     while !keep.is_empty() && pieces <= keep.len() {
         let size = keep.len().div_ceil(pieces);
-        let smaller = keep.chunks(size).enumerate().find_map(|(place, _)| {
+        let smaller = keep.chunks(size).enumerate().find_map(|(chunk, _)| {
             let without: Vec<usize> =
-                keep.iter().enumerate().filter(|(at, _)| at / size != place).map(|(_, number)| *number).collect();
+                keep.iter().enumerate().filter(|(at, _)| at / size != chunk).map(|(_, number)| *number).collect();
             let tried = Limits { keep: Some(without.clone()), ..best.clone() };
             shrinker.fails(&tried).map(|report| (without, tried, report))
         });
         match smaller {
             Some((without, tried, found)) => {
-                (keep, best, report) = (without, tried, found);
+                keep = without;
+                best = tried;
+                report = found;
                 pieces = pieces.saturating_sub(1).max(1);
             }
             None if pieces == keep.len() => break,
@@ -114,23 +116,26 @@ pub fn shrink(seed: u64, profile: Profile, limits: &Limits, runs_max: u64) -> Op
     for nodes in 1..plan.nodes {
         let tried = Limits { nodes: Some(nodes), ..best.clone() };
         if let Some(found) = shrinker.fails(&tried) {
-            (best, report) = (tried, found);
+            best = tried;
+            report = found;
             break;
         }
     }
     for clients in 1..plan.clients {
         let tried = Limits { clients: Some(clients), ..best.clone() };
         if let Some(found) = shrinker.fails(&tried) {
-            (best, report) = (tried, found);
+            best = tried;
+            report = found;
             break;
         }
     }
-    let mut most = report.answered;
-    while most > 0 {
-        let tried = Limits { operations: Some(most / 2), ..best.clone() };
+    let mut operations_max = report.answered;
+    while operations_max > 0 {
+        let tried = Limits { operations: Some(operations_max / 2), ..best.clone() };
         let Some(found) = shrinker.fails(&tried) else { break };
-        (best, report) = (tried, found);
-        most /= 2;
+        best = tried;
+        report = found;
+        operations_max /= 2;
     }
     Some(Shrunk { faults: keep.len(), limits: best, runs: shrinker.runs, report })
 }

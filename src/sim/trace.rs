@@ -1,11 +1,9 @@
-//! The traces of a run: a fingerprint of all events, a line of text for each event, and the trace of each node for
-//! programs.
+//! The traces of a run: a fingerprint of all events, a line of text for each event, and a
+//! machine-readable trace of each node.
 //!
-//! The text uses the same formatter as golden transcripts and the console (`Display` of envelopes and events). The
-//! lines for programs come from the tracer of each node (`node/tracer.rs`).
-//!
-//! Kept true: the same seed gives the same fingerprint and the same lines, in every process.
-//! Not here: what the lines of a node say (`check/trace/`), where the lines go (`cli/sim.rs`).
+//! The text uses the `Display` output of envelopes and events, like the golden transcripts and the
+//! console. The machine-readable lines come from each node's tracer. The same seed gives the same
+//! fingerprint and the same lines in every process.
 
 use std::fmt::Display;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -19,7 +17,7 @@ use crate::node::meters::LogFacts;
 use crate::node::tracer::{NodeSink, TraceSink};
 use crate::raft::{Event, NodeId, Status};
 
-/// Capacity of the queue, in lines. One event causes far fewer.
+/// The capacity of the trace queue, in lines. A single event produces far fewer.
 const LINES_PER_EVENT_MAX: usize = 1 << 16;
 
 /// Receives a line of text for each event.
@@ -28,13 +26,13 @@ pub type TextSink<'a> = &'a mut (dyn FnMut(&str) + Send);
 /// Receives the lines of the nodes' traces.
 pub type LineSink<'a> = &'a mut (dyn FnMut(&TraceLine) + Send);
 
-/// What a node could tell a console after a turn.
+/// The report that a node could send to a console after a turn.
 pub struct TurnReport<'a> {
     /// Virtual time in microseconds.
     pub at_us: u64,
     pub status: &'a Status,
     pub facts: LogFacts,
-    /// What happened in the turn.
+    /// The events that the node emitted in the turn.
     pub events: Vec<&'a Event>,
 }
 
@@ -52,7 +50,7 @@ impl World<'_> {
     }
 }
 
-/// The traces of all nodes. Their tracers write into a queue that is emptied after every event.
+/// Collects the traces of all nodes through a queue that is drained after every event.
 pub(super) struct NodeTraces<'a> {
     nodes: TraceSink,
     lines: Receiver<TraceLine>,
@@ -76,14 +74,14 @@ impl<'a> NodeTraces<'a> {
     }
 }
 
-/// The trace of one run.
+/// The fingerprint and text trace of one run.
 pub(super) struct Trace<'a> {
     hash: Xxh3,
     sink: Option<TextSink<'a>>,
 }
 
 impl<'a> Trace<'a> {
-    /// Lines go to `sink`, if there is one.
+    /// Creates a trace that writes its lines to `sink`, if there is one.
     pub(super) fn new(sink: Option<TextSink<'a>>) -> Self {
         Self { hash: Xxh3::new(), sink }
     }
@@ -95,14 +93,14 @@ impl<'a> Trace<'a> {
         }
     }
 
-    /// Writes a line; it is formatted only if there is a sink.
-    pub(super) fn line<D: Display>(&mut self, now_us: u64, what: impl FnOnce() -> D) {
+    /// Writes a line to the text trace. The line is formatted only if there is a sink.
+    pub(super) fn line<D: Display>(&mut self, now_us: u64, text: impl FnOnce() -> D) {
         if let Some(sink) = &mut self.sink {
-            sink(&format!("{:>4}.{:06} {}", now_us / 1_000_000, now_us % 1_000_000, what()));
+            sink(&format!("{:>4}.{:06} {}", now_us / 1_000_000, now_us % 1_000_000, text()));
         }
     }
 
-    /// Fingerprint of all events so far.
+    /// Returns the fingerprint of all events so far.
     pub(super) fn fingerprint(&self) -> u64 {
         self.hash.digest()
     }

@@ -1,13 +1,15 @@
-//! Trials at the end of a run, when the healed core is at peace: is it left in peace, and does it notice damage?
+//! Final trials on a recovered cluster, which test that its leader is stable and that it detects
+//! corruption.
 //!
-//! - *Outsiders*: some members lose their leader, but not each other, nor one of the followers; or they go deaf. They must
-//!   not depose a leader that a majority hears (thesis 4.2.3, 9.6).
-//! - *Damage*: in the memory of one member, its state machine or the end of its log goes wrong. The digests of a later
-//!   write, or the chain of a later message, must show it; and a log must be mended. In some of these trials the leader
-//!   pauses, or is asked to hand over to the damaged node, just when that node notices.
+//! - *Outsiders*: some members are cut off from the leader, but not from each other or from one
+//!   follower. Alternatively, they receive no messages at all. They must not depose a leader that
+//!   can reach a majority (thesis 4.2.3, 9.6).
+//! - *Damage*: one member's state machine, or the end of its log, is corrupted in memory. The
+//!   digests after a later write, or the hash chain of a later message, must reveal the corruption,
+//!   and a corrupted log must be repaired. In some trials, just as the node notices, the leader
+//!   pauses or is asked to transfer leadership to it.
 //!
-//! Kept true: trials begin when everything else has been checked, so they cannot hide another violation.
-//! Not here: how the core got there (`liveness.rs`).
+//! Trials begin after all other checks have passed, so they cannot hide another violation.
 
 use super::coverage::Situation;
 use super::host::Host;
@@ -20,56 +22,60 @@ use crate::raft::event::VoteRefusal;
 use crate::raft::{EventKind, Term};
 use crate::transport::faults::{LinkRule, Links};
 
-/// What is damaged, if it is the end of the log.
+/// The value of `Trial::Damage::what` when the end of the log is corrupted.
 const LOG: &str = "log";
 
-/// A trial that is under way.
+/// A final trial that is in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trial {
     Outsiders { leader: usize, term: Term, until_us: u64 },
     Damage { host: usize, what: &'static str, until_us: u64, second: SecondFault },
 }
 
-/// Whether another fault strikes when the damage is noticed.
+/// Whether a second fault strikes when the in-memory corruption is noticed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SecondFault {
     Waits,
     Struck,
-    /// None does. Only the damaged node may stop, if the others can tell that it is the one.
+    /// No second fault strikes. If `is_outvoted` is set, the other nodes can identify the corrupted
+    /// node, so only that node may halt.
     Never {
         is_outvoted: bool,
     },
 }
 
 impl World<'_> {
-    /// Whether a state machine was damaged on purpose. Nobody may be judged by it any more.
+    /// Returns whether a node was deliberately corrupted in memory, which invalidates the checks of
+    /// client results.
     pub(super) fn is_damaged_in_memory(&self) -> bool {
         matches!(self.healing.trial, Some(Trial::Damage { .. }))
     }
 
-    /// How long a trial may take: several of the longest election timeouts, by the slowest clock.
+    /// Returns the deadline of a trial that starts now: ten of the longest election timeouts on the
+    /// slowest clock, plus slack for the baseline.
     fn trial_ends_us(&self) -> u64 {
         let longest_us = self.hosts.iter().map(Host::longest_election_timeout_us).max().unwrap_or(0);
-        self.now_us + 10 * longest_us + self.plan.climate.slack_us(8)
+        self.now_us + 10 * longest_us + self.plan.baseline.slack_us(8)
     }
 
-    /// Whether members that do not hear the leader must not depose it.
+    /// Returns whether the leader must survive the campaigns of members that are cut off from it.
     fn is_leader_protected(&self) -> bool {
-        self.plan.options.check_quorum && self.plan.climate.keeps_leaders()
+        self.plan.options.check_quorum && self.plan.baseline.keeps_leaders()
     }
 
-    /// Cuts as many members off from the leader as it can spare. False if it cannot spare any.
+    /// Cuts as many voters off from the leader as its majority allows. Returns false if the trial
+    /// is skipped.
     pub(super) fn try_outsiders(&mut self) -> bool {
         let members = self.working_voters();
-        let majority = self.judge.members().majority();
+        let majority = self.checker.members().majority();
         let Some(leader) = self.leader().filter(|leader| members.contains(leader)) else { return false };
         let Some(term) = self.hosts[leader].leads() else { return false };
-        // While members change, others may be needed for a majority.
-        let knows = self.hosts[leader].node().map(|node| node.status().configuration);
-        if knows.is_none_or(|knows| knows.index() != self.judge.members().index()) {
+        // During a membership change, the majority may need other nodes.
+        let leader_config = self.hosts[leader].node().map(|node| node.status().configuration);
+        if leader_config.is_none_or(|leader_config| leader_config.index() != self.checker.members().index()) {
             return false;
         }
-        // One that was elected candidate earlier, and whose disk is slow, may depose the leader by right.
+        // An earlier candidate with a slow disk may still legitimately depose the leader.
         if self.hosts.iter().any(|host| host.term() > Some(term)) {
             return false;
         }
@@ -83,9 +89,9 @@ impl World<'_> {
         let (outsiders, others) = followers.split_at(spared);
         let deaf = self.healing.rng.chance(1, 3);
         let mut rules = self.net.rules().clone();
-        for (place, outsider) in outsiders.iter().enumerate() {
+        for (position, outsider) in outsiders.iter().enumerate() {
             let outsider = Self::id(*outsider);
-            // The first of the others stays connected both ways.
+            // Unless the outsiders receive nothing at all, they stay connected to one follower.
             let cut = others.iter().skip(usize::from(!deaf)).chain([&leader]).map(|host| Self::id(*host));
             for other in cut {
                 rules.set(Links::One { from: other, to: outsider }, LinkRule::Cut { kind: None });
@@ -93,7 +99,7 @@ impl World<'_> {
                     rules.set(Links::One { from: outsider, to: other }, LinkRule::Cut { kind: None });
                 }
             }
-            for other in outsiders.iter().take(if deaf { place } else { 0 }).map(|host| Self::id(*host)) {
+            for other in outsiders.iter().take(if deaf { position } else { 0 }).map(|host| Self::id(*host)) {
                 rules.set(Links::Between(outsider, other), LinkRule::Cut { kind: None });
             }
         }
@@ -110,14 +116,15 @@ impl World<'_> {
         true
     }
 
-    /// Damages the state machine or the log of a member in memory. False if no other member could notice.
+    /// Corrupts a member's state machine or log in memory. Returns false if the trial is skipped,
+    /// for example because no other member could notice.
     pub(super) fn try_damage(&mut self) -> bool {
         let members = self.working_voters();
         if members.len() < 2 || !self.healing.demanded || !self.healing.rng.chance(1, 4) {
             return false;
         }
-        // Where it is about to be the only voter, nobody could mend it.
-        if self.judge.possible_members().any(|configuration| configuration.voters().len() < 2) {
+        // If the node may become the only voter, no other node could repair it.
+        if self.checker.possible_members().any(|configuration| configuration.voters().len() < 2) {
             return false;
         }
         let members = self.working_members();
@@ -127,20 +134,21 @@ impl World<'_> {
             LOG
         } else {
             let Some(machine) = node.machine_mut() else { return false };
-            let wrong = KvCommand::Set { key: "damaged".into(), value: "in memory".into() };
-            machine.apply(&wrong.encode(), ApplyContext::default());
+            let command = KvCommand::Set { key: "damaged".into(), value: "in memory".into() };
+            machine.apply(&command.encode(), ApplyContext::default());
             "state machine"
         };
-        let told = || format!("the {what} of {} is damaged in memory", Self::id(host));
-        self.trace.line(self.now_us, told);
-        self.note_planned(host, || super::HostEventKind::Planned(told()));
-        // Where messages get lost, there may be elections first.
-        let until_us = self.trial_ends_us() + if self.plan.climate.keeps_leaders() { 0 } else { self.bound_us() };
-        // A damaged leader may spread its state through snapshots, and then no majority disagrees with it.
-        let is_outvoted = self.leader() != Some(host) && self.plan.climate.keeps_leaders();
-        // A node with a damaged log does not vote, so the others must be able to elect a leader without it.
+        let describe = || format!("the {what} of {} is damaged in memory", Self::id(host));
+        self.trace.line(self.now_us, describe);
+        self.note_planned(host, || super::HostEventKind::Planned(describe()));
+        // If messages can be lost, allow extra time for elections.
+        let until_us = self.trial_ends_us() + if self.plan.baseline.keeps_leaders() { 0 } else { self.bound_us() };
+        // A corrupted leader may spread its state through snapshots, so that no majority disagrees.
+        let is_outvoted = self.leader() != Some(host) && self.plan.baseline.keeps_leaders();
+        // A node with a damaged log does not vote, so the others must be able to elect a leader
+        // without it.
         let is_spare =
-            self.judge.members().is_majority(|voter| members.iter().any(|it| *it != host && Self::id(*it) == voter));
+            self.checker.members().is_majority(|voter| members.iter().any(|it| *it != host && Self::id(*it) == voter));
         let second = if is_spare && self.healing.rng.chance(2, 3) {
             SecondFault::Waits
         } else {
@@ -150,7 +158,7 @@ impl World<'_> {
         true
     }
 
-    /// Checks the trial that is under way. True when it is over.
+    /// Checks the trial in progress, and returns whether it is over.
     pub(super) fn check_trial(&mut self, trial: Trial) -> Result<bool, Box<crate::check::Violation>> {
         match trial {
             Trial::Outsiders { leader, term, until_us } => {
@@ -166,7 +174,8 @@ impl World<'_> {
             }
             Trial::Damage { host, what, until_us, .. } => {
                 if self.now_us >= until_us && !self.is_voter_to_all(host) {
-                    // It was being removed, and nobody listens to it any more. Its state cannot be judged either.
+                    // The node was being removed, so its peers ignore it and cannot detect the
+                    // corruption.
                     self.finish();
                     return Ok(false);
                 }
@@ -190,19 +199,19 @@ impl World<'_> {
         }
     }
 
-    /// Whether every node that runs still knows this one as a voter.
+    /// Returns whether every running node still considers this host a voter.
     fn is_voter_to_all(&self, host: usize) -> bool {
         let mut nodes = self.hosts.iter().filter_map(|host| host.node());
         nodes.all(|node| node.status().configuration.is_voter(Self::id(host)))
     }
 
-    /// Counts refusals that protect a leader from members that do not hear it.
+    /// Counts vote refusals that protect a leader from members that are cut off from it.
     pub(super) fn note_trial(&mut self, event: &EventKind) {
         let refuses = matches!(event, EventKind::VoteRefused { why: VoteRefusal::HearsLeader(_), .. });
         self.coverage.hit_if(Situation::StickinessNeeded, refuses && self.healing.trial.is_some());
     }
 
-    /// An event of a node while the memory of one is damaged.
+    /// Checks a node's event during a trial that has corrupted one node in memory.
     pub(super) fn check_damage_event(&mut self, host: usize, event: &EventKind) -> CheckResult {
         let Some(Trial::Damage { host: damaged, what, until_us, second }) = self.healing.trial else { return Ok(()) };
         match event {
@@ -214,7 +223,7 @@ impl World<'_> {
                 });
             }
             EventKind::Violated { .. } => self.damage_noticed(),
-            // A damaged log is noticed first, and then it has to heal; or what was damaged is gone.
+            // The corrupted node has repaired its log, or has replaced its state with a snapshot.
             EventKind::QuarantineLeft | EventKind::SnapshotInstalled { .. } if host == damaged => self.damage_noticed(),
             EventKind::Quarantined | EventKind::StateDisputed { .. } if second == SecondFault::Waits => {
                 let until_us = until_us + self.bound_us();
@@ -227,7 +236,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// The leader pauses, or is asked to hand over to a node that has noticed damage.
+    /// Pauses the leader, or asks it to transfer leadership to the node that noticed the
+    /// corruption.
     pub(super) fn second_fault(&mut self, host: usize) -> CheckResult {
         let Some(leader) = self.leader() else { return Ok(()) };
         self.coverage.hit(Situation::FaultDuringDamage);
@@ -239,7 +249,7 @@ impl World<'_> {
         self.give(leader, NodeInput::Transfer { ticket, to: Some(Self::id(host)) })
     }
 
-    /// A node has noticed damage and stopped, or its leader has mended it.
+    /// Ends the run successfully, because the corruption was detected or repaired.
     pub(super) fn damage_noticed(&mut self) {
         self.coverage.hit(Situation::DamageNoticed);
         self.finish();

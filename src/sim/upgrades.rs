@@ -1,9 +1,9 @@
-//! A rolling upgrade: some nodes begin with an older version of the program, and each is started again with the newest.
+//! Simulates a rolling upgrade, in which some nodes start with an older version and are later
+//! restarted with the newest.
 //!
-//! In one seed of eight that has faults. An older program is the same one, but says that it reads less, and is sent nothing else.
-//!
-//! Kept true: nobody goes back to an older version; when healing begins, all run the newest.
-//! Not here: what may be in the log meanwhile (`raft/versions.rs`).
+//! This happens in one of eight seeds with faults. An older node runs the same code, but announces
+//! a lower format version and receives only messages of that version. No node is ever downgraded,
+//! and all upgrades are scheduled within the fault phase.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::node::NodeInput;
 use crate::raft::{Envelope, MEMBERS_SINCE, NodeId, Options, SESSIONS_SINCE, VERSION};
 
 impl RunPlan {
-    /// Makes the options of a node those of an older program, if it has one at first.
+    /// Lowers the format versions in a node's options if the node starts with an older version.
     pub(super) fn may_be_older(&self, options: &mut Options) {
         if !self.upgrades {
             return;
@@ -30,12 +30,12 @@ impl RunPlan {
 }
 
 impl World<'_> {
-    /// Whether some nodes ran an older version at first.
+    /// Returns whether the cluster started with an older log version.
     fn has_upgrades(&self) -> bool {
         self.hosts.first().is_some_and(|host| host.options.log_version < VERSION)
     }
 
-    /// Draws when each older node is upgraded.
+    /// Schedules the upgrade of each older node at a random time.
     pub(super) fn schedule_upgrades(&mut self) {
         let older = (0..self.hosts.len()).filter(|host| self.hosts[*host].options.reads < VERSION);
         for host in older.collect::<Vec<_>>() {
@@ -44,7 +44,7 @@ impl World<'_> {
         }
     }
 
-    /// The node ends in order and starts again with the newest version.
+    /// Stops a node without losing writes, and restarts it with the newest version.
     pub(super) fn upgrade(&mut self, host: usize) -> CheckResult {
         if self.interventions.is_watched() {
             self.after(1_000_000, SimEvent::Upgrade { host });
@@ -62,24 +62,26 @@ impl World<'_> {
         if self.healing.stalls(host) {
             self.break_disk(host, DiskFault::Stall);
         }
-        self.greet(host)
+        self.exchange_versions(host)
     }
 
-    /// A node has started: the others hear what it reads, and it hears what they read.
-    fn greet(&mut self, host: usize) -> CheckResult {
+    /// Exchanges the supported format versions among all running nodes after one has started.
+    fn exchange_versions(&mut self, host: usize) -> CheckResult {
         if !self.has_upgrades() {
             return Ok(());
         }
-        self.judge.runs(Self::id(host), self.hosts[host].options.reads);
+        self.checker.runs(Self::id(host), self.hosts[host].options.reads);
         let up: Vec<usize> = (0..self.hosts.len()).filter(|host| self.hosts[*host].is_up()).collect();
-        let read: BTreeMap<_, _> = up.iter().map(|host| (Self::id(*host), self.hosts[*host].options.reads)).collect();
+        let versions: BTreeMap<_, _> =
+            up.iter().map(|host| (Self::id(*host), self.hosts[*host].options.reads)).collect();
         for host in up {
-            self.give(host, NodeInput::Versions(read.clone()))?;
+            self.give(host, NodeInput::Versions(versions.clone()))?;
         }
         Ok(())
     }
 
-    /// Whether the receiver of a message can read it. If there are other words for it, it gets those.
+    /// Converts a message to the newest version that both ends support. Returns false if the
+    /// message has no equivalent in that version.
     pub(super) fn translate(&self, envelope: &mut Envelope) -> bool {
         if !self.has_upgrades() {
             return true;

@@ -1,10 +1,9 @@
-//! Clients: their operations, which node they request, when they give up, and the responses they get (paper §8).
+//! The simulated clients: their operations, choice of node, timeouts and responses (paper §8).
 //!
-//! Every client has one open operation at a time. Values and deltas are unique, so every response shows which write it
-//! comes from. A client that does not know the outcome of its operation continues under a new name.
-//!
-//! Kept true: an operation ends once for its client; later responses are dropped.
-//! Not here: whether the responses are right (`check/`).
+//! Each client has one open operation at a time. Values and deltas are unique, so every response
+//! identifies the write that it comes from. A client whose operation has an unknown outcome
+//! continues under a new identity. An operation ends only once for its client, which ignores later
+//! responses.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +21,10 @@ use crate::node::{ClientOutcome, Node, NodeInput};
 use crate::raft::rng::Rng;
 use crate::util::mutants;
 
-/// Operations on one key before clients move on to a new key.
-const OPERATIONS_A_KEY: u64 = 60;
+/// The number of operations on one key before clients move on to a new key.
+const OPERATIONS_PER_KEY: u64 = 60;
 
-/// Most steps of the linearizability search for one key.
+/// The maximum number of steps in the linearizability search for one key.
 const SEARCH_STEPS: usize = 100_000;
 
 /// How an operation ends for its client.
@@ -33,14 +32,14 @@ const SEARCH_STEPS: usize = 100_000;
 pub(super) enum Response {
     /// A node answered.
     Outcome(ClientOutcome),
-    /// No response for as long as the client waits.
+    /// The client's timeout expired without a response.
     Timeout,
     /// The node crashed before it answered.
     Disconnected,
 }
 
 impl Response {
-    /// Whether a command had no effect and never will.
+    /// Returns whether this response guarantees that the command had no effect and never will.
     const fn is_refusal(&self) -> bool {
         matches!(
             self,
@@ -60,7 +59,8 @@ pub(super) enum Request {
 }
 
 impl Request {
-    /// Its form in a history; `None` for what the format does not have.
+    /// Returns the key and call to record in a history, or `None` if the format cannot represent
+    /// them.
     fn recorded(&self) -> Option<(Bytes, history::Call)> {
         match self {
             Self::Command(command, _) => Some(history::Call::of_command(command)),
@@ -75,9 +75,9 @@ pub(super) struct Operation {
     pub(super) client: usize,
     pub(super) request: Request,
     invoked_us: u64,
-    /// Whether a node has accepted it.
+    /// Whether the request has reached a running node.
     arrived: bool,
-    /// If it is a command of a session.
+    /// The retry state, if the operation is a session command.
     pub(super) in_session: Option<InSession>,
 }
 
@@ -85,7 +85,7 @@ pub(super) struct Operation {
 pub(super) struct Client {
     open: Option<u64>,
     pub(super) leader: Option<usize>,
-    /// The session, and the number of its last command.
+    /// The client's session id and the sequence number of its last command.
     pub(super) session: Option<(u64, u64)>,
 }
 
@@ -94,16 +94,16 @@ pub(super) struct Workload {
     pub(super) rng: Rng,
     pub(super) clients: Vec<Client>,
     pub(super) operations: BTreeMap<u64, Operation>,
-    /// Operations started so far; the number of the newest.
+    /// The number of operations started so far, which is also the number of the newest one.
     invoked: u64,
-    /// Operations that clients may still start.
-    left: u64,
+    /// The number of operations that clients may still start.
+    remaining: u64,
     answered: u64,
-    /// Operations on each key slot.
+    /// The number of operations on each key slot so far.
     used: Vec<u64>,
     /// The last value that a client saw in each key.
-    known: BTreeMap<Bytes, Option<Bytes>>,
-    /// Operations whose clients have given up. Their nodes may still answer.
+    last_seen: BTreeMap<Bytes, Option<Bytes>>,
+    /// The operations whose clients have timed out. Their nodes may still answer them.
     given_up: BTreeMap<u64, Request>,
     histories: BTreeMap<Bytes, Vec<wing_gong::KeyOperation>>,
     probe_answered: u64,
@@ -113,15 +113,15 @@ impl Workload {
     pub(super) fn new(plan: &RunPlan) -> Self {
         Self {
             rng: plan.rng(Stream::Clients),
-            // One more client probes whether the cluster works again after healing; and each node has one that asks
-            // there after a change of leaders.
+            // One extra client probes the cluster after healing, and one per node reads from that
+            // node after a leader change.
             clients: vec![Client::default(); (plan.clients + 1 + plan.all_nodes()) as usize],
             operations: BTreeMap::new(),
             invoked: 0,
-            left: plan.operations,
+            remaining: plan.operations,
             answered: 0,
             used: vec![0; plan.keys as usize],
-            known: BTreeMap::new(),
+            last_seen: BTreeMap::new(),
             given_up: BTreeMap::new(),
             histories: BTreeMap::new(),
             probe_answered: 0,
@@ -136,13 +136,13 @@ impl Workload {
         self.answered
     }
 
-    /// The key in use at `slot`: counters have the letter `c`, other values `k`.
+    /// Returns the current key of `slot`. Counter keys begin with `c`, and other keys with `k`.
     pub(super) fn key(&self, slot: u64, letter: char) -> Bytes {
-        let generation = self.used[slot as usize] / OPERATIONS_A_KEY;
+        let generation = self.used[slot as usize] / OPERATIONS_PER_KEY;
         Bytes::from(format!("{letter}{slot}.{generation}"))
     }
 
-    /// Acknowledged writes of the probing client.
+    /// Returns the number of acknowledged writes of the client that probes the healed cluster.
     pub(super) fn probes_answered(&self) -> u64 {
         self.probe_answered
     }
@@ -157,13 +157,14 @@ impl Workload {
         if plan.value_bytes > 0 {
             value.resize(value.len().max(self.rng.below(plan.value_bytes) as usize), b'.');
         }
-        let (value, delta) = (Bytes::from(value), operation.cast_signed());
-        let known = self.known.get(&key).cloned().flatten();
+        let value = Bytes::from(value);
+        let delta = operation.cast_signed();
+        let last_seen = self.last_seen.get(&key).cloned().flatten();
         let command = match self.rng.below(20) {
             0..=5 if number => KvCommand::Incr { key, delta },
             0..=5 => KvCommand::Set { key, value },
             6..=7 => KvCommand::Incr { key, delta },
-            8..=10 => KvCommand::Cas { key, expected: known, new: value },
+            8..=10 => KvCommand::Cas { key, expected: last_seen, new: value },
             11 => KvCommand::Cas { key, expected: None, new: value },
             12..=13 => KvCommand::Delete { key },
             14 => {
@@ -183,23 +184,23 @@ impl Workload {
         Request::Command(command, bytes)
     }
 
-    fn note(&mut self, key: &Bytes, invoked_us: u64, returned: Option<u64>, effect: KeyEffect) {
+    fn push_history(&mut self, key: &Bytes, invoked_us: u64, returned: Option<u64>, effect: KeyEffect) {
         let operation = wing_gong::KeyOperation { invoked: invoked_us, returned, effect };
         self.histories.entry(key.clone()).or_default().push(operation);
     }
 
-    /// Adds an operation to the history of its key; `returned` is `None` when its outcome stays unknown.
+    /// Adds an operation to its key's history. `returned` is `None` if the outcome is unknown.
     fn record(&mut self, operation: &Operation, returned: Option<u64>, reply: Option<&KvReply>) {
         let at_us = operation.invoked_us;
         match &operation.request {
             Request::Command(command, _) => match command {
-                KvCommand::Set { key, value } => self.note(key, at_us, returned, KeyEffect::Set(value.clone())),
+                KvCommand::Set { key, value } => self.push_history(key, at_us, returned, KeyEffect::Set(value.clone())),
                 KvCommand::Delete { key } => {
                     let existed = reply.and_then(|reply| match reply {
                         KvReply::Deleted(existed) => Some(*existed),
                         _ => None,
                     });
-                    self.note(key, at_us, returned, KeyEffect::Delete(existed));
+                    self.push_history(key, at_us, returned, KeyEffect::Delete(existed));
                 }
                 KvCommand::Cas { key, expected, new } => {
                     let swapped = reply.and_then(|reply| match reply {
@@ -207,20 +208,20 @@ impl Workload {
                         _ => None,
                     });
                     let effect = KeyEffect::Cas { expected: expected.clone(), new: new.clone(), swapped };
-                    self.note(key, at_us, returned, effect);
+                    self.push_history(key, at_us, returned, effect);
                 }
                 KvCommand::Incr { key, delta } => {
                     let sum = reply.map(|reply| match reply {
                         KvReply::Number(sum) => Some(*sum),
                         _ => None,
                     });
-                    self.note(key, at_us, returned, KeyEffect::Incr { delta: *delta, sum });
+                    self.push_history(key, at_us, returned, KeyEffect::Incr { delta: *delta, sum });
                 }
             },
             Request::Query(KvQuery::Get { key }, _) => {
                 if let Some(KvReply::Value(value)) = reply {
-                    self.known.insert(key.clone(), value.clone());
-                    self.note(key, at_us, returned, KeyEffect::Get(value.clone()));
+                    self.last_seen.insert(key.clone(), value.clone());
+                    self.push_history(key, at_us, returned, KeyEffect::Get(value.clone()));
                 }
             }
             Request::Query(KvQuery::List { .. }, _) | Request::Open => {}
@@ -236,41 +237,45 @@ impl Workload {
             (KvCommand::Incr { key, .. }, KvReply::Number(sum)) => (key, Some(Bytes::from(sum.to_string()))),
             _ => return,
         };
-        self.known.insert(key.clone(), value);
+        self.last_seen.insert(key.clone(), value);
     }
 }
 
 impl World<'_> {
-    /// A client starts an operation, unless it has one open.
+    /// Starts a client's next operation, unless it already has one open.
     pub(super) fn invoke(&mut self, client: usize) {
         let is_probe = client as u64 == self.plan.clients;
-        let work = &mut self.workload;
-        if !is_probe && (self.healing.has_begun() || work.left == 0) || work.clients[client].open.is_some() {
+        let workload = &mut self.workload;
+        if (!is_probe && (self.healing.has_begun() || workload.remaining == 0))
+            || workload.clients[client].open.is_some()
+        {
             return;
         }
-        work.left = work.left.saturating_sub(u64::from(!is_probe));
-        work.invoked += 1;
-        let number = work.invoked;
+        workload.remaining = workload.remaining.saturating_sub(u64::from(!is_probe));
+        workload.invoked += 1;
+        let number = workload.invoked;
         let request = if is_probe {
             let command =
                 KvCommand::Set { key: Bytes::from_static(b"probe"), value: Bytes::from(format!("p{number}")) };
             let bytes = command.encode();
             Request::Command(command, bytes)
-        } else if work.needs_session(client, &self.plan) {
+        } else if workload.needs_session(client, &self.plan) {
             Request::Open
         } else {
-            work.draw(&self.plan)
+            workload.draw(&self.plan)
         };
         let count = self.hosts.len() as u64;
-        let anybody = work.rng.below(count) as usize;
-        let asks_any = work.rng.chance(1, 4) || (matches!(request, Request::Query(..)) && work.rng.chance(1, 2));
-        let host = work.clients[client].leader.filter(|_| !asks_any).unwrap_or(anybody);
+        let random_host = workload.rng.below(count) as usize;
+        let picks_random =
+            workload.rng.chance(1, 4) || (matches!(request, Request::Query(..)) && workload.rng.chance(1, 2));
+        let host = workload.clients[client].leader.filter(|_| !picks_random).unwrap_or(random_host);
         let host = if is_probe { self.healing.node_to_ask(&self.hosts).unwrap_or(host) } else { host };
-        let wait_us = work.rng.below(3_000);
+        let wait_us = workload.rng.below(3_000);
         self.begin(client, request, host, wait_us);
     }
 
-    /// Asks `host` for a key, `wait_us` from now. False if the client has an open operation.
+    /// Makes a client read `key` from `host` after `wait_us`. Returns false if the client already
+    /// has an open operation.
     pub(super) fn read_at(&mut self, client: usize, key: &Bytes, host: usize, wait_us: u64) -> bool {
         if self.workload.clients[client].open.is_some() {
             return false;
@@ -282,60 +287,61 @@ impl World<'_> {
         true
     }
 
-    /// The newest operation is on its way.
+    /// Registers the newest operation, and schedules its arrival and its timeout.
     fn begin(&mut self, client: usize, request: Request, host: usize, wait_us: u64) {
-        let work = &mut self.workload;
-        let number = work.invoked;
+        let workload = &mut self.workload;
+        let number = workload.invoked;
         let command = match &request {
             Request::Command(_, bytes) => Some(bytes.clone()),
             Request::Query(..) | Request::Open => None,
         };
-        let in_session = command.as_ref().and_then(|_| work.number(client, host));
+        let in_session = command.as_ref().and_then(|_| workload.number(client, host));
         self.history.invoked(self.now_us, client, Self::id(host), || request.recorded());
-        work.clients[client].open = Some(number);
-        work.operations
+        workload.clients[client].open = Some(number);
+        workload
+            .operations
             .insert(number, Operation { client, request, invoked_us: self.now_us, arrived: false, in_session });
         if command.is_some() {
             self.stalls.write_begins(self.now_us);
         }
-        self.judge.invoked(number, command.as_deref());
+        self.checker.invoked(number, command.as_deref());
         self.after(wait_us, SimEvent::RequestArrives { operation: number, host });
-        self.after(self.plan.patience_us, SimEvent::GiveUp { operation: number });
+        self.after(self.plan.response_timeout_us, SimEvent::GiveUp { operation: number });
     }
 
-    /// A client no longer waits for its open operation.
+    /// Makes a client stop waiting for its open operation.
     pub(super) fn abandon(&mut self, client: usize) {
         self.workload.clients[client].open = None;
     }
 
-    /// A request reaches a node.
+    /// Delivers a client's request to a node.
     pub(super) fn arrive(&mut self, operation: u64, host: usize) -> CheckResult {
         let ticket = self.hosts[host].ticket(operation);
-        let known = self.workload.operations.get_mut(&operation);
-        let (Some(ticket), Some(known)) = (ticket, known) else {
-            // The node is down, so the request has no effect; or the client has given up.
+        let pending = self.workload.operations.get_mut(&operation);
+        let (Some(ticket), Some(pending)) = (ticket, pending) else {
+            // Either the node is down or the client has timed out, so the request has no effect.
             self.respond(operation, Response::Outcome(ClientOutcome::NotLeader { leader: None }));
             return Ok(());
         };
-        known.arrived = true;
-        let input = match &known.request {
-            Request::Command(_, bytes) => match &known.in_session {
+        pending.arrived = true;
+        let input = match &pending.request {
+            Request::Command(_, bytes) => match &pending.in_session {
                 Some(sent) if !mutants::on("retry_without_session") => {
                     NodeInput::InSession { ticket, request: sent.request(bytes) }
                 }
                 Some(_) | None => NodeInput::Submit { ticket, command: bytes.clone() },
             },
             Request::Open => NodeInput::InSession { ticket, request: SessionRequest::Open },
-            // Half of them. Without leases there is no difference.
+            // Half of the reads ask to use the lease, which has no effect if leases are disabled.
             Request::Query(_, bytes) => {
                 let by_lease = operation.is_multiple_of(2) && self.hosts[host].settings.agree();
                 NodeInput::Read { by_lease, ticket, query: bytes.clone() }
             }
         };
-        let fresh = self.hosts[host].leads().is_some_and(|term| {
-            self.judge.committed_term(self.judge.frontier()).is_none_or(|committed| committed < term)
+        let is_new_leader = self.hosts[host].leads().is_some_and(|term| {
+            self.checker.committed_term(self.checker.frontier()).is_none_or(|committed| committed < term)
         });
-        self.coverage.hit_if(Situation::ReadBeforeOwnCommit, fresh && matches!(input, NodeInput::Read { .. }));
+        self.coverage.hit_if(Situation::ReadBeforeOwnCommit, is_new_leader && matches!(input, NodeInput::Read { .. }));
         if matches!(input, NodeInput::Read { by_lease: true, .. }) && self.plan.options.leases {
             let holds_lease = self.hosts[host].node().is_some_and(Node::holds_lease);
             self.coverage.hit_if(Situation::ReadByLease, holds_lease);
@@ -344,7 +350,7 @@ impl World<'_> {
         self.give(host, input)
     }
 
-    /// A node answers a client's request.
+    /// Forwards a node's answer to the client.
     pub(super) fn answer(&mut self, operation: u64, host: usize, outcome: ClientOutcome) {
         if matches!(outcome, ClientOutcome::Value { .. }) {
             let leads = self.hosts[host].leads().is_some();
@@ -355,7 +361,7 @@ impl World<'_> {
 
     /// Sends a response to a client.
     pub(super) fn respond(&mut self, operation: u64, response: Response) {
-        // Some responses are lost; their clients will time out.
+        // Some responses are lost, so that their clients time out.
         if self.workload.rng.chance(1, 100) {
             return;
         }
@@ -363,70 +369,71 @@ impl World<'_> {
         self.after(wait_us, SimEvent::Respond { operation, response });
     }
 
-    /// A client has waited long enough.
+    /// Handles the expiry of a client's timeout.
     pub(super) fn give_up(&mut self, operation: u64) -> CheckResult {
         self.on_response(operation, Response::Timeout)
     }
 
-    /// A response reaches its client, or the client's timeout does.
+    /// Handles a response or a timeout at the client.
     pub(super) fn on_response(&mut self, operation: u64, response: Response) -> CheckResult {
         let Some(response) = self.go_on_in_session(operation, response)? else { return Ok(()) };
-        let Some(known) = self.workload.operations.remove(&operation) else {
+        let Some(pending) = self.workload.operations.remove(&operation) else {
             return self.on_late_response(operation, &response);
         };
-        let client = known.client;
+        let client = pending.client;
         self.workload.clients[client].open = None;
         if self.is_damaged_in_memory() {
             return Ok(());
         }
-        self.workload.answered += u64::from(!matches!(known.request, Request::Open));
+        self.workload.answered += u64::from(!matches!(pending.request, Request::Open));
         let now_us = self.now_us;
         self.trace.line(now_us, || format!("c{client} operation {operation}: {}", describe(&response)));
         self.history.ended(now_us, operation, &response);
-        match (&known.request, response) {
+        match (&pending.request, response) {
             (Request::Command(command, bytes), Response::Outcome(ClientOutcome::Applied { position, reply })) => {
                 self.coverage.hit(Situation::WriteAcknowledged);
                 self.stalls.write_acknowledged();
-                self.judge.write_returned(operation, bytes, position, &reply)?;
+                self.checker.write_returned(operation, bytes, position, &reply)?;
                 let reply = decoded(operation, &reply)?;
-                self.note_reply(&reply);
+                self.count_reply(&reply);
                 self.workload.learn(command, &reply);
                 let (KvCommand::Set { key, .. }
                 | KvCommand::Delete { key }
                 | KvCommand::Cas { key, .. }
                 | KvCommand::Incr { key, .. }) = command;
                 self.ask_former_leaders(position, key);
-                self.workload.record(&known, Some(now_us), Some(&reply));
+                self.workload.record(&pending, Some(now_us), Some(&reply));
                 self.workload.probe_answered += u64::from(client as u64 == self.plan.clients);
             }
             (Request::Query(query, _), Response::Outcome(ClientOutcome::Value { index, reply })) => {
-                self.judge.read_returned(operation, query, index, &reply)?;
+                self.checker.read_returned(operation, query, index, &reply)?;
                 let reply = decoded(operation, &reply)?;
-                self.note_reply(&reply);
-                self.workload.record(&known, Some(now_us), Some(&reply));
+                self.count_reply(&reply);
+                self.workload.record(&pending, Some(now_us), Some(&reply));
             }
             (Request::Command(_, bytes), response) if response.is_refusal() => {
-                self.judge.refused(operation, Some(bytes))?;
-                self.note_refusal(client, &response);
+                self.checker.refused(operation, Some(bytes))?;
+                self.on_refusal(client, &response);
             }
             (Request::Open, response) => self.opened(operation, client, &response),
             (Request::Command(..), _) => {
                 self.coverage.hit(Situation::WriteUnknown);
-                self.judge.unknown(operation);
-                self.workload.record(&known, None, None);
-                // What is said of one of several attempts says nothing about the command.
-                if known.in_session.is_none() {
-                    self.workload.given_up.insert(operation, known.request);
+                self.checker.unknown(operation);
+                self.workload.record(&pending, None, None);
+                // For a retried command, a late answer to one attempt proves nothing about the
+                // others.
+                if pending.in_session.is_none() {
+                    self.workload.given_up.insert(operation, pending.request);
                 }
                 self.workload.clients[client].leader = None;
             }
             (Request::Query(..), response) => {
                 self.coverage.hit(Situation::ReadFailed);
-                self.judge.refused(operation, None)?;
+                self.checker.refused(operation, None)?;
                 if let Response::Outcome(ClientOutcome::NotLeader { leader }) = response {
                     self.workload.clients[client].leader = leader.map(|id| id.0 as usize - 1);
                 }
-                self.workload.given_up.insert(operation, known.request);
+                self.workload.given_up.insert(operation, pending.request);
             }
         }
         let think_us = self.workload.rng.below(2 * self.plan.think_us) + 1;
@@ -436,7 +443,7 @@ impl World<'_> {
         Ok(())
     }
 
-    fn note_refusal(&mut self, client: usize, response: &Response) {
+    fn on_refusal(&mut self, client: usize, response: &Response) {
         match response {
             Response::Outcome(ClientOutcome::NotLeader { leader }) => {
                 self.coverage.hit(Situation::WriteRefused);
@@ -447,7 +454,7 @@ impl World<'_> {
         }
     }
 
-    /// A node answers after the client has given up. What it says must be true all the same.
+    /// Checks an answer that arrives after its client has timed out, which must still be correct.
     fn on_late_response(&mut self, operation: u64, response: &Response) -> CheckResult {
         let Some(request) = self.workload.given_up.remove(&operation) else { return Ok(()) };
         match (request, response) {
@@ -456,17 +463,17 @@ impl World<'_> {
                 self.coverage.hit(Situation::UnknownButCommitted);
                 Ok(())
             }
-            (Request::Command(_, bytes), response) if response.is_refusal() => self.judge.refused_late(&bytes),
+            (Request::Command(_, bytes), response) if response.is_refusal() => self.checker.refused_late(&bytes),
             (Request::Query(query, _), Response::Outcome(ClientOutcome::Value { index, reply })) => {
                 self.coverage.hit(Situation::AnswerTooLate);
-                self.judge.read_returned_late(operation, &query, *index, reply)
+                self.checker.read_returned_late(operation, &query, *index, reply)
             }
             _ => Ok(()),
         }
     }
 
-    /// Counts situations that show in a reply.
-    fn note_reply(&mut self, reply: &KvReply) {
+    /// Counts the coverage situations that a key-value reply reveals.
+    fn count_reply(&mut self, reply: &KvReply) {
         let situation = match reply {
             KvReply::Swapped { swapped: true, .. } => Situation::CasSwapped,
             KvReply::Swapped { .. } => Situation::CasNotSwapped,
@@ -478,7 +485,8 @@ impl World<'_> {
         self.coverage.hit(situation);
     }
 
-    /// Searches the history of each key for a linearization, without trusting any index.
+    /// Searches each key's history for a linearization, without relying on the reported log
+    /// indexes.
     pub(super) fn search_histories(&mut self) -> CheckResult {
         for (_, operation) in std::mem::take(&mut self.workload.operations) {
             self.workload.record(&operation, None, None);
@@ -501,10 +509,10 @@ impl World<'_> {
 }
 
 fn decoded(operation: u64, reply: &[u8]) -> Result<KvReply, Box<crate::check::Violation>> {
-    KvReply::decode(reply).map_err(|why| {
+    KvReply::decode(reply).map_err(|error| {
         Box::new(crate::check::Violation {
             property: Property::Linearizability,
-            evidence: format!("the reply to operation {operation} cannot be decoded: {why}"),
+            evidence: format!("the reply to operation {operation} cannot be decoded: {error}"),
         })
     })
 }

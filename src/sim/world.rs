@@ -1,10 +1,8 @@
-//! One run: virtual time, the queue of future events, and everything they act on.
+//! The state and event loop of one simulated run.
 //!
-//! Time jumps from one event to the next. Events that are due at the same time happen in the order in which they were
-//! scheduled, so a run is a function of its plan.
-//!
-//! Kept true: after every event the judge has checked the node that stepped; the first violation ends the run.
-//! Not here: what nodes, clients, faults and healing do (`host/`, `workload.rs`, `nemesis.rs`, `liveness.rs`).
+//! Virtual time jumps from one event to the next. Events that are due at the same time run in the
+//! order in which they were scheduled, so a run depends only on its plan. The safety checker
+//! verifies each turn of a node, and the first violation ends the run.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -20,7 +18,7 @@ use super::host::Host;
 use super::interventions::{Intervene, Interventions};
 use super::liveness::Healing;
 use super::local_reads::LocalReads;
-use super::meddling::Meddling;
+use super::meddling::MessageFaults;
 use super::nemesis::Heal;
 use super::operations::Operations;
 use super::plan::{RunPlan, Stream};
@@ -36,8 +34,8 @@ use crate::raft::{ChunkRequest, Configuration, Digest, Envelope, NodeId, Snapsho
 use crate::storage::faults::{DiskVerdict, Survival};
 use crate::transport::faults::{DropWhy, Fate, Faults, Rules};
 
-/// An event of a run. A `host` is an index into the list of hosts. An event with an `incarnation` is void once that
-/// incarnation is over.
+/// A scheduled event of a run. `host` is an index into the list of hosts. An event with an
+/// `incarnation` is ignored once that incarnation has ended.
 pub(super) enum SimEvent {
     Tick {
         host: usize,
@@ -85,20 +83,20 @@ pub(super) enum SimEvent {
         host: usize,
         incarnation: u64,
     },
-    /// The node is started again with the newest version.
+    /// Restarts a node with the newest version.
     Upgrade {
         host: usize,
     },
-    /// `involved`: the node whose event a fault has waited for.
+    /// Injects a planned fault. `involved` is the host whose event triggered the fault, if any.
     Fault {
-        place: usize,
+        fault_index: usize,
         involved: Option<usize>,
     },
-    /// An operator asks a leader that is cut off.
+    /// An operator sends a request to a leader that is cut off.
     AskStranded {
         host: usize,
     },
-    /// This node has noticed damage in memory, and something else goes wrong.
+    /// Injects a second fault after this host has noticed in-memory corruption.
     SecondFault {
         host: usize,
     },
@@ -118,7 +116,7 @@ pub(super) enum SimEvent {
         operation: u64,
         host: usize,
     },
-    /// A command of a session that was given up for lost.
+    /// A timed-out attempt of a session command finally reaches a node.
     LateCopy {
         host: usize,
         request: SessionRequest,
@@ -134,38 +132,38 @@ pub(super) enum SimEvent {
     /// Faults stop and healing begins.
     EndOfFaults,
     CheckProgress,
-    /// Somebody looks at what nodes report.
+    /// Calls the stall observer with the nodes' reports.
     Look,
-    /// Somebody does something, or is told what became of it.
+    /// Starts an intervention, or reports the result of the last one.
     Intervention,
-    /// A write that no client waits for.
+    /// Submits a background write that no client waits for.
     Write,
-    /// The folder of a node is replaced.
+    /// Replaces a node's data directory with an older copy or an empty one.
     Folder,
 }
 
-/// How a run ended.
+/// The result and statistics of a finished run.
 #[derive(Clone, Debug)]
 pub struct RunReport {
-    /// The seed it was drawn from.
+    /// The seed that the run's plan was drawn from.
     pub seed: u64,
-    /// The broken property, and the virtual time in microseconds at which it was found.
+    /// The violation, if any, and the virtual time in microseconds at which it was found.
     pub violation: Option<(Violation, u64)>,
-    /// Events that happened.
+    /// The number of events that ran.
     pub events: u64,
-    /// Faults that happened.
+    /// The number of injected faults.
     pub faults: u64,
-    /// Virtual time that passed, in microseconds.
+    /// The elapsed virtual time, in microseconds.
     pub virtual_us: u64,
-    /// Operations that ended for their client.
+    /// The number of client operations that ended.
     pub answered: u64,
-    /// Hash of all events; equal runs have equal fingerprints.
+    /// A hash of all events. Identical runs have the same fingerprint.
     pub fingerprint: u64,
     /// How often each situation occurred.
     pub coverage: Coverage,
 }
 
-/// A simulated cluster with its clients, faults and judge.
+/// A simulated cluster with its clients, faults and safety checker.
 pub struct World<'a> {
     pub(super) plan: RunPlan,
     pub(super) now_us: u64,
@@ -176,7 +174,7 @@ pub struct World<'a> {
     pub(super) hosts: Vec<Host>,
     pub(super) net: Faults,
     pub(super) timing: Rng,
-    pub(super) judge: Judge,
+    pub(super) checker: Judge,
     pub(super) coverage: Coverage,
     pub(super) trace: Trace<'a>,
     pub(super) node_traces: Option<NodeTraces<'a>>,
@@ -185,21 +183,22 @@ pub struct World<'a> {
     pub(super) workload: Workload,
     pub(super) local_reads: LocalReads,
     pub(super) former_leaders: FormerLeaders,
-    pub(super) meddling: Meddling,
+    pub(super) message_faults: MessageFaults,
     pub(super) healing: Healing,
     pub(super) operations: Operations,
     pub(super) copies: Option<Copies>,
     pub(super) handshakes: Option<Handshakes>,
-    /// A script of `disasters/` drives this world and checks the results, instead of the safety checker.
+    /// Whether a disaster script drives this world and checks the results in place of the safety
+    /// checker.
     pub(super) is_disaster: bool,
     pub(super) addresses: Option<Addresses>,
-    /// Places in the plan of the faults that wait for their moment.
+    /// The indexes into the plan's faults of those that are waiting for their trigger.
     pub(super) armed: Vec<usize>,
     pub(super) stalls: Stalls<'a>,
     pub(super) interventions: Interventions<'a>,
-    /// What is kept for whoever drives it, if somebody does.
+    /// The state kept for an external driver, if there is one.
     pub(super) driven: Option<Driven>,
-    /// Rises when healing ends all faults at once, which makes the scheduled end of each of them void.
+    /// A counter that is incremented to cancel the scheduled ends of all active faults.
     pub(super) era: u64,
     pub(super) faults: u64,
     pub(super) leader_crashed: bool,
@@ -209,7 +208,7 @@ pub struct World<'a> {
 }
 
 impl SimEvent {
-    /// The incarnation of a node that it belongs to, if it does; it does not happen to a later one.
+    /// Returns the host and incarnation that the event is restricted to, if any.
     const fn incarnation(&self) -> Option<(usize, u64)> {
         if let Self::Tick { host, incarnation }
         | Self::Turn { host, incarnation }
@@ -227,15 +226,15 @@ impl SimEvent {
 }
 
 impl<'a> World<'a> {
-    /// A run that has not started. Each event is written to `sink` as a line of text.
+    /// Creates a world that has not started. Each event is written to `sink` as a line of text.
     #[must_use]
     pub fn new(plan: RunPlan, sink: Option<TextSink<'a>>) -> Self {
         let configuration = Configuration::first(plan.nodes);
         let all: Vec<_> = (1..=plan.all_nodes()).map(NodeId).collect();
         let rules = Rules::new(all.iter().copied(), plan.base_delay_us);
         let hosts: Vec<_> = all.iter().map(|id| Host::new(*id, &plan)).collect();
-        let judge = Judge::with_spares(configuration, all.len(), plan.beyond_model);
-        let judge = judge.with_bounds(&plan.options).with_sessions(plan.session_limits);
+        let checker = Judge::with_spares(configuration, all.len(), plan.beyond_model);
+        let checker = checker.with_bounds(&plan.options).with_sessions(plan.session_limits);
         Self {
             now_us: 0,
             queue: BinaryHeap::new(),
@@ -245,7 +244,7 @@ impl<'a> World<'a> {
             hosts,
             net: Faults::new(plan.rng(Stream::Network).next_u64(), rules),
             timing: plan.rng(Stream::Timing),
-            judge,
+            checker,
             coverage: Coverage::default(),
             trace: Trace::new(sink),
             node_traces: None,
@@ -254,7 +253,7 @@ impl<'a> World<'a> {
             workload: Workload::new(&plan),
             local_reads: LocalReads::new(&plan),
             former_leaders: FormerLeaders::new(&plan),
-            meddling: Meddling::new(&plan),
+            message_faults: MessageFaults::new(&plan),
             healing: Healing::new(&plan),
             operations: Operations::default(),
             copies: Copies::new(&plan),
@@ -289,24 +288,24 @@ impl<'a> World<'a> {
         self
     }
 
-    /// Tells `sink` what each node could report after every turn.
+    /// Passes a node's report to `sink` after each of its turns.
     #[must_use]
     pub fn with_reports(mut self, sink: ReportSink<'a>) -> Self {
         self.reports = Some(sink);
         self
     }
 
-    /// Lets somebody look on, who says what is to be done when writes stall.
+    /// Installs a callback that suggests remedies when writes stall.
     #[must_use]
-    pub fn with_onlooker(mut self, onlooker: Onlooker<'a>) -> Self {
-        self.stalls = Stalls::watched_by(onlooker);
+    pub fn with_onlooker(mut self, observer: Onlooker<'a>) -> Self {
+        self.stalls = Stalls::watched_by(observer);
         self
     }
 
-    /// Lets `intervene` change something at random moments, and tells it what followed.
+    /// Installs a callback that acts on the cluster at random times and receives the results.
     #[must_use]
-    pub fn with_interventions(mut self, intervene: Intervene<'a>) -> Self {
-        self.interventions = Interventions::of(intervene, self.plan.seed);
+    pub fn with_interventions(mut self, callback: Intervene<'a>) -> Self {
+        self.interventions = Interventions::of(callback, self.plan.seed);
         self
     }
 
@@ -338,7 +337,7 @@ impl<'a> World<'a> {
     fn run_events(&mut self) -> CheckResult {
         self.schedule_plan();
         while let Some(Reverse((at_us, number, slot))) = self.queue.pop() {
-            self.happen(at_us, number, slot)?;
+            self.run_event(at_us, number, slot)?;
             if self.done {
                 break;
             }
@@ -346,7 +345,7 @@ impl<'a> World<'a> {
         Ok(())
     }
 
-    /// Plans what happens without a cause: starts, clients, faults.
+    /// Schedules the initial events: node starts, client operations, faults and periodic tasks.
     pub(super) fn schedule_plan(&mut self) {
         self.coverage.hit_if(Situation::SingleNodeCluster, self.plan.nodes == 1);
         self.coverage.hit_if(Situation::EvenCluster, self.plan.nodes.is_multiple_of(2));
@@ -359,9 +358,9 @@ impl<'a> World<'a> {
             let wait_us = self.timing.below(300_000);
             self.after(wait_us, SimEvent::Invoke { client });
         }
-        for place in 0..self.plan.faults.len() {
-            let at_us = self.plan.faults[place].at_us;
-            self.after(at_us, SimEvent::Fault { place, involved: None });
+        for fault_index in 0..self.plan.faults.len() {
+            let at_us = self.plan.faults[fault_index].at_us;
+            self.after(at_us, SimEvent::Fault { fault_index, involved: None });
         }
         self.schedule_upgrades();
         self.schedule_local_read();
@@ -371,13 +370,13 @@ impl<'a> World<'a> {
         self.schedule_folder();
         self.schedule_dialing();
         let mut rules = self.net.rules().clone();
-        self.plan.climate.settle(&mut rules, &self.pairs(|_, _| true));
+        self.plan.baseline.settle(&mut rules, &self.pairs(|_, _| true));
         self.net.set_rules(rules);
         self.after(self.plan.faults_us, SimEvent::EndOfFaults);
     }
 
-    /// The event in this slot happens, if it was not taken back.
-    fn happen(&mut self, at_us: u64, number: u64, slot: u32) -> CheckResult {
+    /// Runs the event in `slot`, if the slot is still occupied.
+    fn run_event(&mut self, at_us: u64, number: u64, slot: u32) -> CheckResult {
         let Some(event) = self.slots[slot as usize].take() else { return Ok(()) };
         self.free.push(slot);
         self.now_us = at_us;
@@ -388,16 +387,16 @@ impl<'a> World<'a> {
         Ok(())
     }
 
-    /// When the next event is due.
+    /// Returns the time at which the next event is due.
     pub(super) fn next_us(&self) -> Option<u64> {
         self.queue.peek().map(|Reverse((at_us, ..))| *at_us)
     }
 
-    /// All events happen that are due by then.
+    /// Runs all events that are due by `now_us`, and advances the virtual time to it.
     pub(super) fn run_until(&mut self, now_us: u64) -> CheckResult {
         while !self.done && self.next_us().is_some_and(|at_us| at_us <= now_us) {
             let Some(Reverse((at_us, number, slot))) = self.queue.pop() else { break };
-            self.happen(at_us, number, slot)?;
+            self.run_event(at_us, number, slot)?;
         }
         self.now_us = now_us.max(self.now_us);
         Ok(())
@@ -409,7 +408,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Whether the plan was carried out, and nothing was wrong.
+    /// Returns whether the run has finished without a violation.
     pub(super) const fn is_over(&self) -> bool {
         self.done
     }
@@ -419,21 +418,22 @@ impl<'a> World<'a> {
         self.done = true;
     }
 
-    /// When the last message in flight arrives, the last slow state machine is back, and the last snapshot that fails has failed.
+    /// Returns the time by which all messages in flight, slow state machine work and failing
+    /// snapshot writes will have completed.
     pub(super) fn last_trouble_us(&self) -> u64 {
-        let is_trouble = |slot: u32| match &self.slots[slot as usize] {
+        let is_disruptive = |slot: u32| match &self.slots[slot as usize] {
             Some(SimEvent::SnapshotDone { result, .. }) => *result != DiskVerdict::Done,
             event => matches!(event, Some(SimEvent::Deliver { .. } | SimEvent::Work { .. })),
         };
         self.queue
             .iter()
-            .filter(|Reverse((.., slot))| is_trouble(*slot))
+            .filter(|Reverse((.., slot))| is_disruptive(*slot))
             .map(|Reverse((at_us, ..))| *at_us)
             .max()
             .unwrap_or(0)
     }
 
-    /// Schedules an event.
+    /// Schedules an event to run after `wait_us`.
     pub(super) fn after(&mut self, wait_us: u64, event: SimEvent) {
         let slot = if let Some(slot) = self.free.pop() {
             self.slots[slot as usize] = Some(event);
@@ -467,7 +467,7 @@ impl<'a> World<'a> {
             SimEvent::Work { host, machine, .. } => self.work(host, machine),
             SimEvent::Start { host, .. } => self.start_node(host),
             SimEvent::Upgrade { host } => self.upgrade(host),
-            SimEvent::Fault { place, involved } => self.inject(place, involved),
+            SimEvent::Fault { fault_index, involved } => self.inject(fault_index, involved),
             SimEvent::AskStranded { host } => self.ask_stranded(host),
             SimEvent::SecondFault { host } => self.second_fault(host),
             SimEvent::Dial => {
@@ -507,7 +507,8 @@ impl<'a> World<'a> {
     }
 
     fn deliver(&mut self, envelope: Envelope, receiver_incarnation: u64) -> CheckResult {
-        let (sender, host) = (envelope.from.0 as usize - 1, envelope.to.0 as usize - 1);
+        let sender = envelope.from.0 as usize - 1;
+        let host = envelope.to.0 as usize - 1;
         if !self.hosts[host].is_up() || !self.is_admitted(sender, host) {
             return Ok(());
         }
@@ -518,19 +519,22 @@ impl<'a> World<'a> {
         self.give(host, NodeInput::Receive(envelope))
     }
 
-    /// Whether an onlooker must explain the run from what nodes report, or predict it.
+    /// Returns whether a stall observer or an intervention callback is installed. Either must
+    /// explain or predict the run from the nodes' reports alone.
     pub(super) const fn is_observed(&self) -> bool {
         self.stalls.is_watched() || self.interventions.are_enabled()
     }
 
     /// Hands a message to the network.
     pub(super) fn send(&mut self, mut envelope: Envelope) {
-        let (from, to, kind) = (envelope.from, envelope.to, envelope.message.kind());
+        let from = envelope.from;
+        let to = envelope.to;
+        let kind = envelope.message.kind();
         self.trace.note([from.0 << 32 | to.0, envelope.number, kind as u64]);
         if !self.translate(&mut envelope) || !self.reaches(from, to) {
             return;
         }
-        self.meddling.note(&envelope);
+        self.message_faults.note(&envelope);
         let fate = self.net.decide(from, to, kind, self.now_us);
         match self.net.queue(from, to, envelope.message.cost_bytes(), self.now_us, fate) {
             Fate::Drop { why } => {
@@ -565,7 +569,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// An empty list for outputs; its memory is reused between turns.
+    /// Returns an empty output buffer, whose allocation is reused between turns.
     pub(super) fn take_outputs(&mut self) -> Vec<NodeOutput> {
         std::mem::take(&mut self.outputs)
     }
@@ -575,14 +579,14 @@ impl<'a> World<'a> {
         self.outputs = outputs;
     }
 
-    /// The id of a host's node.
+    /// Returns the id of a host's node.
     pub(super) fn id(host: usize) -> NodeId {
         NodeId(host as u64 + 1)
     }
 
-    /// The running leader of the highest term.
+    /// Returns the host of the running leader with the highest term.
     pub(super) fn leader(&self) -> Option<usize> {
-        let leading = self.hosts.iter().enumerate().filter_map(|(place, host)| Some((host.leads()?, place)));
-        leading.max().map(|(_, place)| place)
+        let leading = self.hosts.iter().enumerate().filter_map(|(index, host)| Some((host.leads()?, index)));
+        leading.max().map(|(_, index)| index)
     }
 }

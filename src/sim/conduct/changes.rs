@@ -1,6 +1,8 @@
-//! What operators are told about membership changes and leadership transfers (paper §6; thesis 3.10, 4.2).
+//! Checks a node's handling of membership changes and leadership transfers (paper §6; thesis 3.10,
+//! 4.2).
 //!
-//! A leader does only what an open request asks for, exactly as asked. A refused request has no effect.
+//! A leader may only make a change that an open request asks for, exactly as requested. A refused
+//! request must have no effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +16,7 @@ use crate::raft::{
 
 const RULE: Property = Property::Answers;
 
-/// The members as an operator sees them: a second implementation of what changes do.
+/// An independent model of membership changes, against which the real configuration is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Roles {
     voters: BTreeSet<NodeId>,
@@ -33,7 +35,7 @@ impl Roles {
         }
     }
 
-    /// The members after `changes`; `None` if one of them is impossible.
+    /// Returns the members after applying `changes`, or `None` if any change is invalid.
     fn after(mut self, changes: &[MemberChange]) -> Option<Self> {
         for change in changes {
             let is_possible = match change {
@@ -58,19 +60,20 @@ impl Roles {
     }
 }
 
-/// A request to change the members.
+/// An open membership change request.
 struct Change {
     changes: Vec<MemberChange>,
     decided_on: Option<Index>,
-    /// The leader's last index and round when it arrived. A learner must have reached both before it is promoted.
+    /// The leader's last index and heartbeat round when the request arrived. A learner must reach
+    /// both before it is promoted.
     goal: (Index, u64),
-    /// `awake_us` when it arrived.
-    asked_us: u64,
-    /// It arrived in this turn, during a transfer.
+    /// The value of `Facts::awake_us` when the request arrived.
+    requested_us: u64,
+    /// Whether the request arrived in the current turn, during a leadership transfer.
     is_during_transfer: bool,
-    /// The entry that carries it out.
-    taken_at: Option<Index>,
-    /// It has timed out, but may still be carried out in this term.
+    /// The index of the configuration entry that implements the request, once appended.
+    appended_at: Option<Index>,
+    /// Whether the request was answered. After a timeout, it may still be appended in this term.
     is_answered: bool,
 }
 
@@ -81,16 +84,16 @@ struct Transfer {
     began_us: u64,
 }
 
-/// The open requests of operators.
+/// Tracks a node's open membership change and leadership transfer requests.
 #[derive(Default)]
 pub(super) struct Changes {
     open: BTreeMap<Ticket, Change>,
-    /// Requests for a transfer, with the node that each names.
-    asked: BTreeMap<Ticket, Option<NodeId>>,
+    /// The open transfer requests, each with its requested target, if any.
+    transfer_requests: BTreeMap<Ticket, Option<NodeId>>,
     transfer: Option<Transfer>,
 }
 
-/// Whether this is how a transfer ends that was not refused.
+/// Returns whether this outcome implies that the transfer was started rather than refused.
 const fn has_started(outcome: Result<NodeId, TransferError>) -> bool {
     matches!(outcome, Ok(_) | Err(TransferError::TookTooLong(_)))
 }
@@ -115,14 +118,14 @@ impl Changes {
                     decided_on: *decided_on,
                     goal: leading.map_or((Index::ZERO, 0), |leading| (facts.before.last.index, leading.round())),
                     is_during_transfer: self.transfer.is_some() && facts.inputs.count == 1,
-                    asked_us: facts.awake_us,
-                    taken_at: None,
+                    requested_us: facts.awake_us,
+                    appended_at: None,
                     is_answered: false,
                 };
                 self.open.insert(*ticket, change);
             }
             NodeInput::Transfer { ticket, to } => {
-                self.asked.insert(*ticket, *to);
+                self.transfer_requests.insert(*ticket, *to);
             }
             _ => {}
         }
@@ -135,15 +138,17 @@ impl Changes {
             _ => None,
         });
         for (ticket, outcome) in answers.clone().filter(|(_, outcome)| is_refusal(outcome)) {
-            let taken_at = self.open.remove(ticket).and_then(|change| change.taken_at);
-            step.require(RULE, taken_at.is_none(), || format!("answers {outcome:?} to a change that is in its log"))?;
+            let appended_at = self.open.remove(ticket).and_then(|change| change.appended_at);
+            step.require(RULE, appended_at.is_none(), || {
+                format!("answers {outcome:?} to a change that is in its log")
+            })?;
         }
         self.check_configurations(step, leading)?;
         for (ticket, outcome) in answers {
             let Some(change) = self.open.get_mut(ticket) else { continue };
             change.is_answered = true;
             if let ClientOutcome::Applied { position, .. } = outcome {
-                step.require(RULE, change.taken_at == Some(position.index), || {
+                step.require(RULE, change.appended_at == Some(position.index), || {
                     format!("reports {:?} as done by entry {position}, which does something else", change.changes)
                 })?;
             }
@@ -151,19 +156,21 @@ impl Changes {
         let leads = step.after.role == Role::Leader;
         self.open.retain(|_, change| {
             change.is_during_transfer = false;
-            !change.is_answered || (leads && change.taken_at.is_none())
+            !change.is_answered || (leads && change.appended_at.is_none())
         });
         self.open.values().try_for_each(|change| check_waiting(step, leading, change))
     }
 
-    /// Each configuration that a leader appends must have a cause.
+    /// Checks that every configuration appended by a leader has a valid cause.
     fn check_configurations(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
-        let (mut leads, mut before) = (step.before.role == Role::Leader, &step.before.configuration);
+        let mut leads = step.before.role == Role::Leader;
+        let mut before = &step.before.configuration;
         for event in step.events() {
             match &event.kind {
                 EventKind::BecameLeader => leads = true,
                 EventKind::SteppedDown { .. } => leads = false,
-                // It brings its configuration without an event.
+                // An installed snapshot replaces the configuration without a `MembersChanged`
+                // event.
                 EventKind::SnapshotInstalled { .. } => return Ok(()),
                 EventKind::MembersChanged { configuration } => {
                     if leads {
@@ -184,29 +191,30 @@ impl Changes {
         before: &Configuration,
         next: &Configuration,
     ) -> CheckResult {
-        let appends = |why: &str| format!("appends `{next}` after `{before}`, but {why}");
-        let (old, new) = (Roles::of(before), Roles::of(next));
-        step.require(RULE, next.log_version() >= before.log_version(), || appends("the log version falls"))?;
+        let describe = |reason: &str| format!("appends `{next}` after `{before}`, but {reason}");
+        let old = Roles::of(before);
+        let new = Roles::of(next);
+        step.require(RULE, next.log_version() >= before.log_version(), || describe("the log version falls"))?;
         if old == new {
             let is_needed = before.is_joint() || next.log_version() > before.log_version();
-            return step.require(RULE, is_needed, || appends("that changes nothing"));
+            return step.require(RULE, is_needed, || describe("that changes nothing"));
         }
-        step.require(RULE, next.members_since() == next.index(), || appends("it claims to have the same members"))?;
-        let asks_for_it = |change: &&mut Change| {
-            change.taken_at.is_none() && old.clone().after(&change.changes).as_ref() == Some(&new)
+        step.require(RULE, next.members_since() == next.index(), || describe("it claims to have the same members"))?;
+        let is_matching = |change: &&mut Change| {
+            change.appended_at.is_none() && old.clone().after(&change.changes).as_ref() == Some(&new)
         };
-        let Some(change) = self.open.values_mut().rev().find(asks_for_it) else {
-            return step.require(RULE, false, || appends("no open request asks for that"));
+        let Some(change) = self.open.values_mut().rev().find(is_matching) else {
+            return step.require(RULE, false, || describe("no open request asks for that"));
         };
-        change.taken_at = Some(next.index());
+        change.appended_at = Some(next.index());
         let is_current = change.decided_on.is_none_or(|at| (before.members_since()..=before.index()).contains(&at));
-        step.require(RULE, is_current, || appends("the request was made for other members"))?;
+        step.require(RULE, is_current, || describe("the request was made for other members"))?;
         let is_transferring = change.is_during_transfer && self.transfer.is_some();
-        step.require(RULE, !is_transferring, || appends("it is transferring its leadership"))?;
+        step.require(RULE, !is_transferring, || describe("it is transferring its leadership"))?;
         for promoted in new.voters.difference(&old.voters) {
             let learner = leading.and_then(|leading| leading.follower(*promoted));
             let has_caught_up = learner.is_some_and(|it| it.counted >= change.goal.0 && it.round > change.goal.1);
-            step.require(RULE, has_caught_up, || appends(&format!("{promoted} has not caught up")))?;
+            step.require(RULE, has_caught_up, || describe(&format!("{promoted} has not caught up")))?;
         }
         Ok(())
     }
@@ -219,7 +227,8 @@ impl Changes {
             let (EventKind::TransferStarted { to }, Cause::Client(ticket)) = (&event.kind, event.cause) else {
                 continue;
             };
-            let is_named = self.asked.get(&ticket).is_some_and(|named| named.is_none_or(|named| named == *to));
+            let is_named =
+                self.transfer_requests.get(&ticket).is_some_and(|named| named.is_none_or(|named| named == *to));
             let follower = leading.and_then(|leading| leading.follower(*to));
             let is_fit = step.before.configuration.is_voter(*to)
                 && follower.is_none_or(|follower| !follower.is_quarantined && !follower.disputes);
@@ -232,13 +241,13 @@ impl Changes {
         for output in step.outputs {
             if let NodeOutput::Transferred(ticket, outcome) = output {
                 let transfer = started.extract_if(.., |transfer| transfer.ticket == *ticket).next();
-                let is_open = self.asked.remove(ticket).is_some();
-                step.require(RULE, is_open && is_true(step, transfer, *outcome), || {
+                let is_open = self.transfer_requests.remove(ticket).is_some();
+                step.require(RULE, is_open && is_accurate(step, transfer, *outcome), || {
                     format!("answers request {ticket} for a transfer with {outcome:?}, which is not what happened")
                 })?;
             }
         }
-        step.require(RULE, started.len() <= 1 && self.asked.len() == started.len(), || {
+        step.require(RULE, started.len() <= 1 && self.transfer_requests.len() == started.len(), || {
             "has a request for a transfer that is neither answered nor the one in progress".to_owned()
         })?;
         self.transfer = started.pop();
@@ -253,23 +262,26 @@ impl Changes {
     }
 }
 
-/// A change that is neither answered nor in the log must be a promotion of learners that reply.
+/// Checks that a change that is neither answered nor appended is only waiting to promote learners
+/// that still respond.
 fn check_waiting(step: &Step<'_>, leading: Option<&Leading>, change: &Change) -> CheckResult {
-    if change.is_answered || change.taken_at.is_some() {
+    if change.is_answered || change.appended_at.is_some() {
         return Ok(());
     }
     let Some(leading) = leading.filter(|_| step.after.role == Role::Leader) else {
         return step.require(RULE, false, || format!("does not lead, but has not answered {:?}", change.changes));
     };
-    let most = step.facts.options.longest_election_timeout_ticks() + 3 * ROUNDING_TICKS;
+    let max_ticks = step.facts.options.longest_election_timeout_ticks() + 3 * ROUNDING_TICKS;
     let after = Roles::of(&step.after.configuration).after(&change.changes);
     let promoted = after.iter().flat_map(|after| &after.voters).filter(|it| !step.after.configuration.is_voter(**it));
-    let silent = promoted.copied().find(|it| step.facts.ticks_since(leading.heard_us(*it).max(change.asked_us)) > most);
+    let silent =
+        promoted.copied().find(|it| step.facts.ticks_since(leading.heard_us(*it).max(change.requested_us)) > max_ticks);
     step.require(RULE, silent.is_none(), || format!("still waits to promote {silent:?}, which does not reply"))
 }
 
-/// Whether the answer to a request for a transfer says what happened. `transfer`: the one that it started.
-fn is_true(step: &Step<'_>, transfer: Option<Transfer>, outcome: Result<NodeId, TransferError>) -> bool {
+/// Returns whether the outcome of a transfer request matches what happened. `transfer` is the
+/// transfer that the request started, if any.
+fn is_accurate(step: &Step<'_>, transfer: Option<Transfer>, outcome: Result<NodeId, TransferError>) -> bool {
     let has_event = |wanted: EventKind| step.events().any(|event| event.kind == wanted);
     match (transfer, outcome) {
         (Some(_), Ok(leader)) => has_event(EventKind::BecameFollower { leader: Some(leader) }),
@@ -284,15 +296,15 @@ fn is_true(step: &Step<'_>, transfer: Option<Transfer>, outcome: Result<NodeId, 
     }
 }
 
-/// A leader tells only the target of its transfer to campaign, and only once that node has the whole log. A leader that has lost
-/// its vote chooses a voter itself.
+/// Checks that a leader sends `TimeoutNow` only to its transfer target, and only once the target
+/// has the whole log. A leader that is no longer a voter may choose any voter.
 fn check_timeout_now(step: &Step<'_>, leading: Option<&Leading>, targets: &[NodeId], sent: &Envelope) -> CheckResult {
     let Message::TimeoutNow { last } = sent.message else { return Ok(()) };
     let members = &step.after.configuration;
     let follower = leading.and_then(|leading| leading.follower(sent.to));
-    let has_all = follower.is_some_and(|it| it.is_quarantined || it.counted >= last.index);
+    let has_whole_log = follower.is_some_and(|it| it.is_quarantined || it.counted >= last.index);
     let is_leaving = !members.is_voter(step.after.id) && members.is_voter(sent.to);
-    step.require(RULE, is_leaving || (targets.contains(&sent.to) && has_all), || {
+    step.require(RULE, is_leaving || (targets.contains(&sent.to) && has_whole_log), || {
         format!("sends `{sent}`, but is not transferring its leadership to a node that has the whole log")
     })
 }

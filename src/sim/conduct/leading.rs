@@ -1,4 +1,5 @@
-//! What a leader may conclude from the replies of its followers (paper §5.3, §8; thesis 6.2, 6.4, 10.2.1).
+//! Checks what a leader concludes from its followers' replies (paper §5.3, §8; thesis 6.2, 6.4,
+//! 10.2.1).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,40 +11,43 @@ use crate::raft::{Configuration, Entry, Envelope, EventKind, Index, Message, Nod
 
 const RULE: Property = Property::Protocol;
 
-/// What one follower has told this leader.
+/// The state of one follower, reconstructed from its replies to the leader.
 #[derive(Debug, Default)]
 pub(super) struct Follower {
-    /// The highest index that its current incarnation has acknowledged.
+    /// The highest index that the follower's current incarnation has acknowledged.
     acknowledged: Index,
-    /// The highest index that counted towards a commit at some time in this turn.
+    /// The highest index of this follower that could count towards a commit during this turn.
     pub(super) counted: Index,
     pub(super) is_quarantined: bool,
     pub(super) disputes: bool,
-    /// The newest round of heartbeats that it has answered, and the leader's clock when that round was sent.
+    /// The newest heartbeat round that the follower has answered. `round_sent_us` is the leader's
+    /// clock when it sent that round.
     pub(super) round: u64,
     round_sent_us: Option<u64>,
-    /// `awake_us` at its last reply.
+    /// The value of `Facts::awake_us` at the follower's last reply.
     replied_us: Option<u64>,
-    /// The stream of entries, and the last index and size of each message in it that is not acknowledged.
+    /// The number of the current replication stream. `in_flight` holds the last index and size of
+    /// each unacknowledged message in the stream.
     stream: u64,
     in_flight: VecDeque<(Index, u64)>,
-    /// Bytes of a snapshot that it has acknowledged.
+    /// The number of snapshot bytes that the follower has acknowledged.
     snapshot_bytes: u64,
 }
 
-/// One term of a leader.
+/// The state needed to check a leader during one term.
 pub(super) struct Leading {
     pub(super) term: Term,
     followers: BTreeMap<NodeId, Follower>,
-    /// Recent rounds of heartbeats, and the clock when each was sent.
+    /// Recent heartbeat rounds, each with the leader's clock when it was sent.
     rounds: VecDeque<(u64, u64)>,
-    /// The newest round that is too old for a lease.
+    /// The newest heartbeat round that is too old to support a lease.
     expired_round: u64,
-    /// It has told another node to campaign.
+    /// Whether the leader has sent `TimeoutNow` to another node, which ends its lease.
     has_yielded: bool,
-    /// `awake_us` from which on silence counts against it: after its election, or a change of the members.
+    /// The awake time from which missing replies count against the leader. It is reset by an
+    /// election or a membership change.
     silence_from_us: u64,
-    /// `awake_us` since which its configuration has been committed.
+    /// The awake time since which the leader's newest configuration has been committed.
     settled_us: u64,
 }
 
@@ -56,7 +60,7 @@ impl Leading {
             rounds: VecDeque::new(),
             expired_round: 0,
             has_yielded: false,
-            // The first replies may take as long as the votes did.
+            // The first heartbeat replies may take as long as the votes did.
             silence_from_us: awake_us + (awake_us - campaign_began_us) + step.facts.options.heartbeat_ticks * TICK_US,
             settled_us: awake_us,
         }
@@ -66,23 +70,24 @@ impl Leading {
         self.followers.get(&id)
     }
 
-    /// `awake_us` from which on the silence of a follower counts.
+    /// Returns the awake time from which a follower counts as silent.
     pub(super) fn heard_us(&self, id: NodeId) -> u64 {
         self.follower(id).and_then(|follower| follower.replied_us).unwrap_or(0).max(self.silence_from_us)
     }
 
-    /// The newest round of heartbeats that it has sent.
+    /// Returns the newest heartbeat round that the leader has sent.
     pub(super) fn round(&self) -> u64 {
         self.rounds.back().map_or(self.expired_round, |(round, _)| *round)
     }
 
-    /// Whether a majority has answered a round of heartbeats after `round`.
+    /// Returns whether a majority has answered a heartbeat round later than `round`.
     pub(super) fn is_confirmed_after(&self, step: &Step<'_>, round: u64) -> bool {
         let has_answered = |voter| voter == step.after.id || self.follower(voter).is_some_and(|it| it.round > round);
         step.configurations().any(|members| is_quorum(members, has_answered))
     }
 
-    /// Whether a majority of `members` has promised to protect this leader until now, even on the fastest clock.
+    /// Returns whether a majority of `members` is still bound not to vote for another node, even if
+    /// their clocks run at the maximum drift.
     pub(super) fn has_lease(&self, facts: &Facts, members: &Configuration) -> bool {
         let options = &facts.options;
         let promised_us = (options.election_timeout_ticks - 1) * TICK_US;
@@ -95,7 +100,8 @@ impl Leading {
     pub(super) fn receive(&mut self, facts: &Facts, envelope: &Envelope, has_restarted: bool) {
         let Some(follower) = self.followers.get_mut(&envelope.from) else { return };
         if has_restarted {
-            (follower.acknowledged, follower.disputes) = (Index::ZERO, false);
+            follower.acknowledged = Index::ZERO;
+            follower.disputes = false;
         }
         let (round, counted, acknowledged) = match &envelope.message {
             _ if envelope.term != self.term => return,
@@ -147,8 +153,8 @@ impl Leading {
             if turn.status.is_some() {
                 self.check_followers(step)?;
             }
-            self.check_office(step)?;
-            // A node looks at its clock only when its core gets an input.
+            self.check_may_still_lead(step)?;
+            // A node reads its clock only when its Raft core receives an input.
             let is_fresh = step.facts.inputs.has_tick || !step.facts.inputs.messages.is_empty();
             step.require(
                 Property::Confirmation,
@@ -168,7 +174,7 @@ impl Leading {
         Ok(())
     }
 
-    fn note_round(&mut self, facts: &Facts, round: u64) {
+    fn record_round(&mut self, facts: &Facts, round: u64) {
         if round > self.round() {
             let oldest_us = facts.clock_us.saturating_sub(facts.options.election_timeout_ticks * TICK_US);
             while let Some((expired, _)) = self.rounds.pop_front_if(|(_, sent_us)| *sent_us < oldest_us) {
@@ -178,22 +184,22 @@ impl Leading {
         }
     }
 
-    /// No more is in flight to a follower than the window allows.
+    /// Records a sent message, and checks that the data in flight fits the follower's window.
     fn check_sent(&mut self, step: &Step<'_>, sent: &Envelope) -> CheckResult {
         let options = &step.facts.options;
         match &sent.message {
             Message::TimeoutNow { .. } => self.has_yielded = true,
             Message::AppendEntries(append) => {
-                self.note_round(step.facts, append.round);
+                self.record_round(step.facts, append.round);
                 let follower = self.followers.entry(sent.to).or_default();
                 let Some(last) = append.entries.last() else { return Ok(()) };
                 if std::mem::replace(&mut follower.stream, append.stream) != append.stream {
                     follower.in_flight.clear();
                 }
-                // A probe is sent again if its reply is lost.
+                // A probe is resent if its reply is lost, so it must not be counted twice.
                 follower.in_flight.retain(|(earlier, _)| *earlier <= append.prev.index);
-                let (messages, bytes) =
-                    (follower.in_flight.len(), follower.in_flight.iter().map(|it| it.1).sum::<u64>());
+                let messages = follower.in_flight.len();
+                let bytes = follower.in_flight.iter().map(|it| it.1).sum::<u64>();
                 if last.index > follower.acknowledged {
                     follower.in_flight.push_back((last.index, append.entries.iter().map(Entry::cost_bytes).sum()));
                 }
@@ -204,7 +210,7 @@ impl Leading {
                 );
             }
             Message::InstallSnapshot(piece) => {
-                self.note_round(step.facts, piece.round);
+                self.record_round(step.facts, piece.round);
                 let follower = self.followers.entry(sent.to).or_default();
                 if piece.offset == 0 && step.facts.inputs.count == 1 {
                     follower.snapshot_bytes = 0;
@@ -220,11 +226,11 @@ impl Leading {
     }
 
     fn check_commit(&self, step: &Step<'_>, index: Index) -> CheckResult {
-        let has_it = |voter| {
-            let own = (voter == step.after.id).then(|| step.after.durable.max(step.before.durable));
-            own.or_else(|| self.follower(voter).map(|follower| follower.counted)) >= Some(index)
+        let has_entry = |voter| {
+            let local = (voter == step.after.id).then(|| step.after.durable.max(step.before.durable));
+            local.or_else(|| self.follower(voter).map(|follower| follower.counted)) >= Some(index)
         };
-        let is_acknowledged = step.configurations().any(|members| is_quorum(members, has_it));
+        let is_acknowledged = step.configurations().any(|members| is_quorum(members, has_entry));
         step.require(Property::CommitOnQuorum, is_acknowledged, || {
             format!("commits {index}, which no majority of voters has acknowledged")
         })
@@ -255,41 +261,43 @@ impl Leading {
         Ok(())
     }
 
-    /// Whether a majority of the voters has replied within the last `ticks`.
+    /// Returns whether a majority of the voters has replied within the last `ticks`.
     fn is_in_contact(&self, step: &Step<'_>, ticks: u64) -> bool {
         let replied_us = |voter| self.follower(voter).and_then(|follower| follower.replied_us);
         let is_recent = |us| step.facts.ticks_since(us) < ticks;
         is_quorum(&step.after.configuration, |voter| voter == step.after.id || replied_us(voter).is_some_and(is_recent))
     }
 
-    /// A leader steps down when it has lost its majority, or its vote.
-    fn check_office(&self, step: &Step<'_>) -> CheckResult {
-        let (options, members) = (&step.facts.options, &step.after.configuration);
-        let most = options.longest_election_timeout_ticks() + 2 * ROUNDING_TICKS;
-        let may_be_silent = !options.check_quorum || step.facts.ticks_since(self.silence_from_us) < most;
-        step.require(RULE, may_be_silent || self.is_in_contact(step, most), || {
-            format!("still leads, although no majority of voters has replied for {most} ticks")
+    /// Checks that a leader steps down once it loses its quorum or is no longer a voter.
+    fn check_may_still_lead(&self, step: &Step<'_>) -> CheckResult {
+        let options = &step.facts.options;
+        let members = &step.after.configuration;
+        let max_ticks = options.longest_election_timeout_ticks() + 2 * ROUNDING_TICKS;
+        let may_be_silent = !options.check_quorum || step.facts.ticks_since(self.silence_from_us) < max_ticks;
+        step.require(RULE, may_be_silent || self.is_in_contact(step, max_ticks), || {
+            format!("still leads, although no majority of voters has replied for {max_ticks} ticks")
         })?;
         step.require(RULE, members.is_voter(step.after.id) || members.index() > step.after.commit, || {
             "still leads, although it has committed a configuration in which it does not vote".to_owned()
         })
     }
 
-    /// It steps down for no other reason.
+    /// Checks that the reason a leader gives for stepping down is true.
     fn check_step_down(&self, step: &Step<'_>, why: StepDownReason) -> CheckResult {
-        let (facts, members) = (step.facts, &step.after.configuration);
-        let is_true = match why {
+        let facts = step.facts;
+        let members = &step.after.configuration;
+        let is_justified = match why {
             StepDownReason::LostQuorum => {
-                let least = facts.options.longest_election_timeout_ticks().saturating_sub(ROUNDING_TICKS);
-                !self.is_in_contact(step, least) || facts.inputs.count > 1
+                let min_ticks = facts.options.longest_election_timeout_ticks().saturating_sub(ROUNDING_TICKS);
+                !self.is_in_contact(step, min_ticks) || facts.inputs.count > 1
             }
             StepDownReason::DiskStalled => {
-                let waited = facts.unsynced.front().map_or(0, |(_, asked_us)| facts.ticks_since(*asked_us));
+                let waited = facts.unsynced.front().map_or(0, |(_, requested_us)| facts.ticks_since(*requested_us));
                 waited + 2 * ROUNDING_TICKS >= facts.options.disk_stall_ticks
             }
             StepDownReason::NotAVoter => !members.is_voter(step.after.id) && members.index() <= step.after.commit,
             StepDownReason::HigherTerm | StepDownReason::LeaderExists | StepDownReason::HandedOver => true,
         };
-        step.require(RULE, is_true, || format!("steps down for a reason that does not hold: {why:?}"))
+        step.require(RULE, is_justified, || format!("steps down for a reason that does not hold: {why:?}"))
     }
 }

@@ -1,19 +1,11 @@
-//! Checks each node's promises directly, from the inputs and outputs of its turns.
+//! Checks each node's protocol invariants directly, from the inputs and outputs of its turns.
 //!
-//! `check/` looks at results: a stale read, a lost write. Many bugs reach such a result only when several rare faults coincide. A
-//! leader that confirms a read with too few replies is wrong every time, however, so these checks report it the first time.
+//! The `check` module detects consequences, such as a stale read or a lost write. Many bugs have
+//! such a consequence only when several rare faults coincide. A leader that confirms a read with
+//! too few replies is wrong every time, however, so these checks report it the first time.
 //!
-//! | file | promises |
-//! | --- | --- |
-//! | `voting.rs` | when a node may vote, campaign or change its term |
-//! | `leading.rs` | what a leader may conclude from replies: commits, reads, leases, keeping office |
-//! | `sending.rs` | the content and size of messages |
-//! | `promptness.rs` | rules that only save time |
-//! | `requests.rs` | what clients are told, and what a node keeps for them |
-//! | `changes.rs` | what operators are told about membership changes and transfers |
-//!
-//! The order of the inputs within one turn is not tracked. Rules that depend on it apply to turns with a single input, and the
-//! others accept any order.
+//! The order of the inputs within one turn is not tracked. Rules that depend on the order apply
+//! only to turns with a single input, and the other rules accept any order.
 
 mod changes;
 mod leading;
@@ -37,19 +29,19 @@ use crate::raft::{
     Configuration, Envelope, Epoch, Event, EventKind, FixedLimits, NodeId, Options, Role, Status, TICK_US, Term,
 };
 
-/// How far a node's count of ticks may differ from the time that it was awake, in ticks.
+/// The maximum difference between a node's tick count and its awake time, in ticks.
 const ROUNDING_TICKS: u64 = 4;
 
-/// What a node did in one turn, and its state afterwards.
+/// The outputs of one turn of a node, and the node's state afterwards.
 pub(super) struct Turn<'a> {
     pub(super) outputs: &'a [NodeOutput],
-    /// `None` if the turn was a tick without any output.
+    /// The node's new status, or `None` if the turn was a tick without any output.
     pub(super) status: Option<&'a Status>,
-    /// `None` if the judge has no model of the log.
+    /// The byte counts of the node's log, or `None` if the safety checker does not model it.
     pub(super) bytes: Option<LogBytes>,
-    /// It votes in its committed configuration, or in its newest one. False if that is not known.
+    /// Whether the node is known to be a voter in its committed or its newest configuration.
     pub(super) may_lead: bool,
-    /// A peer refuses its store.
+    /// Whether a peer has refused this node's store in a handshake.
     pub(super) is_excluded: bool,
     pub(super) holds_lease: bool,
     pub(super) held: Held,
@@ -59,31 +51,33 @@ pub(super) struct Turn<'a> {
 #[derive(Default)]
 struct Inputs {
     count: usize,
-    /// Those that do not come from an earlier incarnation of their sender.
+    /// The received messages, except those from an earlier incarnation of their sender.
     messages: Vec<Envelope>,
     has_tick: bool,
     has_persisted: bool,
     has_restored: bool,
 }
 
-/// What all checks know of the node.
+/// The facts about a node that all invariant checks share.
 struct Facts {
     options: Options,
     limits: FixedLimits,
-    /// The node's clock in microseconds. Unlike the node's own, it continues across restarts.
+    /// The node's clock in microseconds. Unlike the clock that the node sees, this one continues
+    /// across restarts.
     clock_us: u64,
-    /// The time that its timers have counted: a pause counts as one heartbeat interval.
+    /// The awake time: the time that the node's timers have counted, in microseconds. A pause
+    /// counts as one heartbeat interval.
     awake_us: u64,
     inputs: Inputs,
-    /// Its status before this turn.
+    /// The node's status before this turn.
     before: Status,
-    /// Its unsynced writes: number, and `awake_us` at the request.
+    /// The unsynced writes, each as its number and the awake time at which it was requested.
     unsynced: VecDeque<(u64, u64)>,
-    /// The term in which it found that its state differs from its leader's.
+    /// The term in which the node found that its state machine differs from its leader's.
     disputed_in: Option<Term>,
 }
 
-/// A turn, as the checks see it.
+/// One turn of a node, with its status before and after, as passed to each check.
 struct Step<'a> {
     facts: &'a Facts,
     before: &'a Status,
@@ -91,8 +85,8 @@ struct Step<'a> {
     outputs: &'a [NodeOutput],
 }
 
-/// The checks of one incarnation of a node.
-pub(super) struct Conduct {
+/// The invariant checks for one incarnation of a node.
+pub(super) struct Invariants {
     facts: Facts,
     ticked_at_us: u64,
     epochs: BTreeMap<NodeId, Epoch>,
@@ -104,8 +98,9 @@ pub(super) struct Conduct {
     changes: Changes,
 }
 
-impl Conduct {
-    /// For a node that starts at `clock_us`. `promise` is what its previous incarnation left.
+impl Invariants {
+    /// Creates the checks for a node that starts at `clock_us`. `promise` is a promise not to vote
+    /// that its previous incarnation made.
     pub(super) fn new(
         (options, limits): (Options, FixedLimits),
         status: Status,
@@ -134,17 +129,18 @@ impl Conduct {
         }
     }
 
-    /// The promise that must outlive this incarnation.
+    /// Returns the node's promise not to vote, if it must still hold after a restart.
     pub(super) fn lasting_promise(&self) -> Option<VotingPromise> {
         self.voting.lasting_promise()
     }
 
-    /// Whether the current turn has had only a tick so far.
+    /// Returns whether a tick has been the only input of the current turn so far.
     pub(super) const fn has_only_ticked(&self) -> bool {
         self.facts.inputs.has_tick && self.facts.inputs.count == 1
     }
 
-    /// The node is about to process `input`. It answers a client within `timeout_us`.
+    /// Records an input that the node is about to process. The node must answer a client request
+    /// within `timeout_us`.
     pub(super) fn input(&mut self, clock_us: u64, timeout_us: u64, input: &NodeInput) {
         let facts = &mut self.facts;
         facts.clock_us = clock_us;
@@ -217,7 +213,7 @@ impl Conduct {
 }
 
 impl Facts {
-    /// Whole ticks that the node has been awake since `awake_us`.
+    /// Returns the number of whole ticks that the node has been awake since `awake_us`.
     const fn ticks_since(&self, awake_us: u64) -> u64 {
         self.awake_us.saturating_sub(awake_us) / TICK_US
     }
@@ -236,18 +232,18 @@ impl Step<'_> {
         self.outputs.iter().filter_map(|output| if let NodeOutput::Send(sent) = output { Some(sent) } else { None })
     }
 
-    /// The message, if it was the only input.
+    /// Returns the received message if it was the only input of the turn.
     fn only_message(&self) -> Option<&Envelope> {
         self.facts.inputs.messages.first().filter(|_| self.facts.inputs.count == 1)
     }
 
-    /// Whether the node led one term from the start of the turn to its end.
+    /// Returns whether the node was the leader of the same term before and after the turn.
     fn leads_throughout(&self) -> bool {
         let leads = |status: &Status| (status.role == Role::Leader).then_some(status.hard_state.current_term);
         leads(self.before).is_some() && leads(self.before) == leads(self.after)
     }
 
-    /// Every configuration that was active at some time in the turn.
+    /// Returns every configuration that was active at some point in the turn.
     fn configurations(&self) -> impl Iterator<Item = &Configuration> {
         let changed = self.events().filter_map(|event| match &event.kind {
             EventKind::MembersChanged { configuration } => Some(configuration),
@@ -256,7 +252,9 @@ impl Step<'_> {
         std::iter::once(&self.before.configuration).chain(changed)
     }
 
-    /// The term of the node's dispute after this turn. It lasts until the node follows a later leader or installs a snapshot.
+    /// Returns the term in which the node's state diverged from its leader's, if that is unresolved
+    /// after this turn. A divergence lasts until the node follows a later leader, becomes the
+    /// leader or installs a snapshot.
     fn open_dispute(&self) -> Option<Term> {
         let mut disputed_in = self.facts.disputed_in;
         for event in self.events() {
@@ -271,25 +269,29 @@ impl Step<'_> {
         disputed_in
     }
 
-    /// Whether the node's state differed from its leader's for the whole turn.
+    /// Returns whether the node's state differed from its leader's for the whole turn.
     fn disputes_throughout(&self) -> bool {
         self.facts.disputed_in.is_some() && self.facts.disputed_in == self.open_dispute()
     }
 
-    /// Reports a violation of `property` unless `holds`. `what` continues a sentence that begins with the node's id.
-    fn require(&self, property: Property, holds: bool, what: impl FnOnce() -> String) -> CheckResult {
-        if holds { Ok(()) } else { broken(property, || format!("{} {}", self.after.id, what())) }
+    /// Reports a violation of `property` unless `holds` is true. The message is the node's id
+    /// followed by the result of `describe`.
+    fn require(&self, property: Property, holds: bool, describe: impl FnOnce() -> String) -> CheckResult {
+        if holds { Ok(()) } else { broken(property, || format!("{} {}", self.after.id, describe())) }
     }
 }
 
-/// Whether `agrees` holds for more than half of the voters, and in a joint configuration of both sets. The code under test has
-/// its own count.
+/// Returns whether `agrees` holds for a majority of the voters, or of both voter sets in a joint
+/// configuration. This is deliberately independent of the quorum code under test.
 fn is_quorum(configuration: &Configuration, agrees: impl Fn(NodeId) -> bool) -> bool {
-    let is_most = |half: &[NodeId]| 2 * half.iter().filter(|voter| agrees(**voter)).count() > half.len();
-    is_most(configuration.voters()) && (configuration.outgoing().is_empty() || is_most(configuration.outgoing()))
+    let is_majority = |voters_in_set: &[NodeId]| {
+        2 * voters_in_set.iter().filter(|voter| agrees(**voter)).count() > voters_in_set.len()
+    };
+    is_majority(configuration.voters())
+        && (configuration.outgoing().is_empty() || is_majority(configuration.outgoing()))
 }
 
-/// Whether `status` shows a committed configuration that has removed `node`.
+/// Returns whether `status` shows a committed configuration that has removed `node`.
 fn knows_removed(status: &Status, node: NodeId) -> bool {
     let members = &status.configuration;
     members.index() <= status.commit && node < members.next_id() && !members.is_member(node)

@@ -1,4 +1,5 @@
-//! Rules that only save time. A node that breaks one still gives correct results, because a later heartbeat repairs the omission.
+//! Checks rules that only affect latency. A node that breaks one still gives correct results,
+//! because a later heartbeat makes up for the omission.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,8 @@ const RULE: Property = Property::Protocol;
 
 #[derive(Default)]
 pub(super) struct Promptness {
-    /// For each follower, `awake_us` at the last `AppendEntries`, and the highest commit index sent in this term.
+    /// For each follower, the awake time of the last `AppendEntries` and the highest commit index
+    /// sent to it in this term.
     sent: BTreeMap<NodeId, (u64, Index)>,
     /// The voters that have granted or refused their vote in the node's current campaign.
     votes: BTreeMap<NodeId, bool>,
@@ -24,7 +26,8 @@ fn term_at(status: &Status, index: Index) -> Option<Term> {
 }
 
 impl Promptness {
-    /// `is_current` is false after a tick without output, for which no new status is taken.
+    /// Checks a turn. `is_current` is false after a tick without output, when the node's status is
+    /// not refreshed.
     pub(super) fn check(&mut self, step: &Step<'_>, is_current: bool) -> CheckResult {
         if !step.leads_throughout() {
             self.sent.clear();
@@ -42,7 +45,7 @@ impl Promptness {
         Ok(())
     }
 
-    /// A campaign ends as soon as a majority has answered alike.
+    /// Checks that a campaign ends as soon as a majority has granted, or refused, its vote.
     fn check_election(&mut self, step: &Step<'_>) -> CheckResult {
         if step.before.role != Role::Candidate || step.before.hard_state != step.after.hard_state {
             self.votes.clear();
@@ -57,9 +60,11 @@ impl Promptness {
         })
     }
 
-    /// A leader sends heartbeats on time, and sends entries and commits to an idle follower at once.
+    /// Checks that a leader sends heartbeats on time, and sends new entries and commit indexes to
+    /// an idle follower immediately.
     fn check_replication(&mut self, step: &Step<'_>) -> CheckResult {
-        let (facts, status) = (step.facts, step.after);
+        let facts = step.facts;
+        let status = step.after;
         self.sent.retain(|id, _| status.peers.iter().any(|peer| peer.id == *id));
         for peer in &status.peers {
             let (sent_us, commit) = self.sent.entry(peer.id).or_insert((facts.awake_us, Index::ZERO));
@@ -69,12 +74,13 @@ impl Promptness {
             })?;
             for sent in step.sent().filter(|sent| sent.to == peer.id) {
                 if let Message::AppendEntries(append) = &sent.message {
-                    (*sent_us, *commit) = (facts.awake_us, append.commit.max(*commit));
+                    *sent_us = facts.awake_us;
+                    *commit = append.commit.max(*commit);
                 }
             }
             let is_idle = peer.mode == ProgressMode::Replicate && peer.in_flight_messages == 0;
-            let has_all = peer.next_index > status.last.index && *commit >= status.commit;
-            step.require(RULE, !is_idle || has_all, || {
+            let is_up_to_date = peer.next_index > status.last.index && *commit >= status.commit;
+            step.require(RULE, !is_idle || is_up_to_date, || {
                 format!("has not sent its last entry and commit index to {}, which is idle", peer.id)
             })?;
         }
@@ -82,11 +88,11 @@ impl Promptness {
     }
 }
 
-/// A leader commits in the turn in which it learns that a majority has an entry of its term.
+/// Checks that a leader commits an entry of its term in the turn in which a majority has it.
 fn check_commit(step: &Step<'_>) -> CheckResult {
     let status = step.after;
-    let Some(own) = status.terms.last().filter(|run| run.term == step.term()) else { return Ok(()) };
-    let next = own.first.max(status.commit.next());
+    let Some(leader_run) = status.terms.last().filter(|run| run.term == step.term()) else { return Ok(()) };
+    let next = leader_run.first.max(status.commit.next());
     let has_majority = |status: &Status| {
         is_quorum(&step.after.configuration, |voter| match status.peers.iter().find(|peer| peer.id == voter) {
             Some(peer) => peer.counted && peer.match_index >= next,
@@ -99,7 +105,8 @@ fn check_commit(step: &Step<'_>) -> CheckResult {
     step.require(RULE, !is_due, || format!("does not commit entry {next}, which a majority has acknowledged"))
 }
 
-/// A node with an idle disk answers a heartbeat at once, even one of an old term, and commits what a matching one allows.
+/// Checks that a node with no unsynced writes answers a heartbeat immediately, even one from an old
+/// term, and advances its commit index if the heartbeat matches its log.
 fn check_reply(step: &Step<'_>) -> CheckResult {
     let Some(request) = step.only_message().filter(|request| request.term <= step.term()) else { return Ok(()) };
     let Message::AppendEntries(append) = &request.message else { return Ok(()) };
@@ -110,7 +117,7 @@ fn check_reply(step: &Step<'_>) -> CheckResult {
     let is_prompt = match outcome {
         None => !append.entries.is_empty() || !step.facts.unsynced.is_empty(),
         Some(AppendOutcome::Accepted { .. }) => step.after.commit >= append.commit.min(append.prev.index),
-        // The hint is the last entry that can match the leader's log.
+        // The rejection hint must be the last entry that can match the leader's log.
         Some(AppendOutcome::Rejected { hint, .. })
             if !step.after.quarantined && hint.index >= step.after.first_index =>
         {
@@ -122,7 +129,7 @@ fn check_reply(step: &Step<'_>) -> CheckResult {
     step.require(RULE, is_prompt, || format!("wastes a round trip by answering `{request}` with {outcome:?}"))
 }
 
-/// After a rejection, a leader skips every entry that the hint rules out.
+/// Checks that after a rejection, a leader skips every entry that the follower's hint rules out.
 fn check_backtracking(step: &Step<'_>) -> CheckResult {
     let Some(Message::AppendEntriesReply(reply)) = step.only_message().map(|it| &it.message) else { return Ok(()) };
     let AppendOutcome::Rejected { hint, .. } = reply.outcome else { return Ok(()) };
@@ -133,7 +140,8 @@ fn check_backtracking(step: &Step<'_>) -> CheckResult {
             sent.to == peer && matches!(&sent.message, Message::AppendEntries(append) if append.prev.index == probed)
         });
         let is_acknowledged = step.after.peers.iter().any(|it| it.id == peer && it.match_index >= probed);
-        // The leader cannot go back beyond the entries in its memory, which it may drop once they are committed.
+        // The leader cannot probe before the entries in its memory, and it may drop committed
+        // entries from memory.
         let can_match =
             probed <= hint.index && (probed <= step.before.commit || term_at(step.before, probed) <= Some(hint.term));
         step.require(RULE, !is_sent || is_acknowledged || can_match, || {

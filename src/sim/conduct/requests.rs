@@ -1,7 +1,7 @@
-//! What clients are told, and what a node keeps for them (paper §8; thesis 6.4).
+//! Checks a node's answers to clients, and the memory it uses for them (paper §8; thesis 6.4).
 //!
-//! Every request gets one answer, by its deadline. A read is answered only after it was confirmed. A refusal or an unknown outcome
-//! needs a reason.
+//! Every request must get exactly one answer by its deadline. A linearizable read may be answered
+//! only after it was confirmed. A refusal or an unknown outcome must have a valid cause.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +14,20 @@ use crate::raft::{Envelope, Epoch, Index, Message, NodeId, TICK_US, Term, Ticket
 const RULE: Property = Property::Answers;
 
 /// A follower waits at least this long for its leader to confirm a read, in microseconds.
-const FORWARDED_FOR_US: u64 = 900_000;
+const FORWARDED_READ_TIMEOUT_US: u64 = 900_000;
 
-/// How far a linearizable read is confirmed.
+/// The progress of confirming a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Confirmation {
-    /// It needs replies to a round of heartbeats after this one. Zero if the node did not lead when the read arrived.
+    /// The read needs a majority of replies to a heartbeat round after this one. The round is zero
+    /// if the node was not the leader when the read arrived.
     AfterRound(Option<Term>, u64),
-    /// It may be answered once this index is applied.
+    /// The read may be answered once this index is applied.
     At(Index),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum RequestKind {
     Command,
     InSession,
     Read(Confirmation),
@@ -34,38 +35,38 @@ enum Kind {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Open {
-    kind: Kind,
-    /// By the node's clock.
-    asked_us: u64,
+struct OpenRequest {
+    kind: RequestKind,
+    /// The node's clock when the request arrived.
+    requested_us: u64,
     deadline_us: u64,
-    /// When it arrived, the node's state differed from its leader's.
+    /// Whether the node's state differed from its leader's when the request arrived.
     is_disputed: bool,
 }
 
-/// The size of the commands that a leader holds back.
+/// The total size of the commands that a leader holds back during a leadership transfer.
 #[derive(Clone, Copy, Debug, Default)]
 enum HeldBytes {
     #[default]
     NoTransfer,
     Exactly(u64),
-    /// A turn had several inputs.
+    /// The size is unknown because a turn had several inputs.
     Unknown,
 }
 
-/// The requests that a node has not answered.
+/// Tracks the client requests that a node has not yet answered.
 #[derive(Default)]
 pub(super) struct Requests {
-    open: BTreeMap<Ticket, Open>,
+    open: BTreeMap<Ticket, OpenRequest>,
     /// Reads that followers have forwarded to this leader.
     forwarded: BTreeMap<(NodeId, Epoch, Ticket), Confirmation>,
     /// The size of the command that arrived in this turn.
     command_bytes: Option<u64>,
-    /// The number of commands in `open`.
+    /// The number of open requests that are commands.
     commands: usize,
-    /// The size of the commands that wait for the current transfer.
+    /// The size of the commands that wait for the current leadership transfer to end.
     held: HeldBytes,
-    /// The log before this turn.
+    /// The byte counts of the log before this turn.
     bytes: Option<LogBytes>,
 }
 
@@ -87,15 +88,15 @@ impl Requests {
     pub(super) fn input(&mut self, facts: &Facts, leading: Option<&Leading>, timeout_us: u64, input: &NodeInput) {
         let (ticket, kind) = match input {
             NodeInput::Submit { ticket, command } => {
-                self.note_command(command.len());
-                (ticket, Kind::Command)
+                self.record_command(command.len());
+                (ticket, RequestKind::Command)
             }
             NodeInput::InSession { ticket, request } => {
-                self.note_command(request.encode().len());
-                (ticket, Kind::InSession)
+                self.record_command(request.encode().len());
+                (ticket, RequestKind::InSession)
             }
             NodeInput::Read { ticket, by_lease, .. } => {
-                // Earlier inputs of the turn may have changed the members.
+                // Earlier inputs of the same turn may have changed the membership.
                 let has_lease =
                     |leading: &Leading| leading.has_lease(facts, &facts.before.configuration) || facts.inputs.count > 1;
                 let needed = if *by_lease && facts.options.leases && leading.is_some_and(has_lease) {
@@ -103,18 +104,20 @@ impl Requests {
                 } else {
                     Confirmation::needed(leading)
                 };
-                (ticket, Kind::Read(needed))
+                (ticket, RequestKind::Read(needed))
             }
             NodeInput::ChangeMembers { ticket, .. }
             | NodeInput::ReadLocal { ticket, .. }
-            | NodeInput::Freeze(ticket) => (ticket, Kind::Other),
+            | NodeInput::Freeze(ticket) => (ticket, RequestKind::Other),
             _ => return,
         };
-        let (asked_us, is_disputed) = (facts.clock_us, facts.disputed_in.is_some());
-        self.open.insert(*ticket, Open { kind, asked_us, deadline_us: asked_us + timeout_us, is_disputed });
+        let requested_us = facts.clock_us;
+        let is_disputed = facts.disputed_in.is_some();
+        self.open
+            .insert(*ticket, OpenRequest { kind, requested_us, deadline_us: requested_us + timeout_us, is_disputed });
     }
 
-    fn note_command(&mut self, bytes: usize) {
+    fn record_command(&mut self, bytes: usize) {
         self.command_bytes = Some(bytes as u64);
         self.commands += 1;
     }
@@ -127,7 +130,7 @@ impl Requests {
                     .or_insert_with(|| Confirmation::needed(leading));
             }
             Message::ReadIndexReply { ticket, your_epoch, index } if your_epoch == facts.before.epoch => {
-                if let Some(Open { kind: Kind::Read(confirmation), .. }) = self.open.get_mut(&ticket) {
+                if let Some(OpenRequest { kind: RequestKind::Read(confirmation), .. }) = self.open.get_mut(&ticket) {
                     *confirmation = match *confirmation {
                         Confirmation::At(earlier) => Confirmation::At(earlier.min(index)),
                         Confirmation::AfterRound(..) => Confirmation::At(index),
@@ -146,11 +149,11 @@ impl Requests {
         is_transferring: bool,
     ) -> CheckResult {
         if let Some(leading) = leading.filter(|_| turn.status.is_some()) {
-            let own = self.open.values_mut().filter_map(|open| match &mut open.kind {
-                Kind::Read(confirmation) => Some(confirmation),
-                Kind::Command | Kind::InSession | Kind::Other => None,
+            let direct = self.open.values_mut().filter_map(|open| match &mut open.kind {
+                RequestKind::Read(confirmation) => Some(confirmation),
+                RequestKind::Command | RequestKind::InSession | RequestKind::Other => None,
             });
-            own.chain(self.forwarded.values_mut()).for_each(|confirmation| confirmation.update(step, leading));
+            direct.chain(self.forwarded.values_mut()).for_each(|confirmation| confirmation.update(step, leading));
         }
         self.check_forwarded(step, leading)?;
         self.check_admission(step)?;
@@ -190,20 +193,21 @@ impl Requests {
             })?;
             answered.push(key);
         }
-        // A request may have arrived twice, so its entry stays until no read is waiting.
+        // A forwarded read may arrive twice, so keep its record until no read is pending.
         if leading.is_none() || (!answered.is_empty() && step.after.pending_reads == 0) {
             self.forwarded.clear();
         }
         Ok(())
     }
 
-    /// A leader accepts a command exactly if its backlog is within the limits.
+    /// Checks that a leader accepts a command if and only if its backlog is within the limits.
     fn check_admission(&mut self, step: &Step<'_>) -> CheckResult {
         let (Some(command_bytes), Some(bytes), 1) = (self.command_bytes.take(), self.bytes, step.facts.inputs.count)
         else {
             return Ok(());
         };
-        let (options, before) = (&step.facts.options, step.before);
+        let options = &step.facts.options;
+        let before = step.before;
         let is_full = bytes.last - bytes.applied >= options.uncommitted_bytes_max
             || before.commit.min(before.durable).0.saturating_sub(before.applied.0) >= options.unapplied_entries_max;
         let is_busy =
@@ -231,40 +235,43 @@ impl Requests {
     }
 
     fn check_answer(&mut self, step: &Step<'_>, ticket: Ticket, outcome: &ClientOutcome) -> CheckResult {
-        let answers = |why: &str| format!("answers request {ticket} with {outcome:?}, but {why}");
+        let describe = |reason: &str| format!("answers request {ticket} with {outcome:?}, but {reason}");
         let Some(open) = self.open.remove(&ticket) else {
-            return step.require(RULE, false, || answers("has answered it before"));
+            return step.require(RULE, false, || describe("has answered it before"));
         };
-        self.commands -= usize::from(matches!(open.kind, Kind::Command | Kind::InSession));
-        let (facts, before, after) = (step.facts, step.before, step.after);
+        self.commands -= usize::from(matches!(open.kind, RequestKind::Command | RequestKind::InSession));
+        let facts = step.facts;
+        let before = step.before;
+        let after = step.after;
         let is_early = facts.clock_us < open.deadline_us;
         match (open.kind, outcome) {
-            (Kind::Read(confirmation), ClientOutcome::Value { index, .. }) => {
-                let is_confirmed = matches!(confirmation, Confirmation::At(least) if least <= *index);
-                step.require(Property::Confirmation, is_confirmed, || answers("no majority has confirmed that read"))?;
+            (RequestKind::Read(confirmation), ClientOutcome::Value { index, .. }) => {
+                let is_confirmed = matches!(confirmation, Confirmation::At(min_index) if min_index <= *index);
+                step.require(Property::Confirmation, is_confirmed, || describe("no majority has confirmed that read"))?;
                 let is_disputed = open.is_disputed && step.disputes_throughout();
-                step.require(Property::Protocol, !is_disputed, || answers("its state differs from its leader's"))
+                step.require(Property::Protocol, !is_disputed, || describe("its state differs from its leader's"))
             }
-            (Kind::Read(_), ClientOutcome::ReadFailed { .. }) => {
+            (RequestKind::Read(_), ClientOutcome::ReadFailed { .. }) => {
                 let keeps_leader = before.leader.is_some() && before.leader == after.leader && facts.inputs.count == 1;
-                let has_room = before.pending_reads < facts.limits.reads_waiting;
-                let is_young = is_early && facts.clock_us < open.asked_us + FORWARDED_FOR_US / 2;
-                let is_needless = keeps_leader && has_room && is_young && before.hard_state == after.hard_state;
-                step.require(RULE, !is_needless, || answers("it has a leader and there is time"))
+                let has_capacity = before.pending_reads < facts.limits.reads_waiting;
+                let is_recent = is_early && facts.clock_us < open.requested_us + FORWARDED_READ_TIMEOUT_US / 2;
+                let is_needless = keeps_leader && has_capacity && is_recent && before.hard_state == after.hard_state;
+                step.require(RULE, !is_needless, || describe("it has a leader and there is time"))
             }
-            (Kind::Command, ClientOutcome::Unknown { .. }) => {
-                step.require(RULE, !is_early || facts.inputs.has_restored, || answers("its time is not up"))
+            (RequestKind::Command, ClientOutcome::Unknown { .. }) => {
+                step.require(RULE, !is_early || facts.inputs.has_restored, || describe("its time is not up"))
             }
             (_, ClientOutcome::NotLeader { .. }) => {
                 let leads = step.leads_throughout() && after.configuration.is_voter(after.id);
-                step.require(RULE, !leads, || answers("it is the leader"))
+                step.require(RULE, !leads, || describe("it is the leader"))
             }
             _ => Ok(()),
         }
     }
 
     fn check_memory(&self, step: &Step<'_>, turn: &Turn<'_>) -> CheckResult {
-        let (facts, held) = (step.facts, turn.held);
+        let facts = step.facts;
+        let held = turn.held;
         if let Some((ticket, open)) = self.open.first_key_value().filter(|_| facts.inputs.has_tick) {
             step.require(RULE, facts.clock_us < open.deadline_us + TICK_US, || {
                 format!("has not answered request {ticket} by its deadline")
@@ -273,11 +280,12 @@ impl Requests {
         step.require(RULE, held.first_position.is_none_or(|index| index > step.after.applied), || {
             format!("has applied {}, but a client still waits for an earlier entry", step.after.applied)
         })?;
-        let (before, after) = (step.before.pending_reads, step.after.pending_reads);
-        let is_own_read = facts.inputs.count == 1 && facts.inputs.messages.is_empty();
+        let before = step.before.pending_reads;
+        let after = step.after.pending_reads;
+        let is_direct_read = facts.inputs.count == 1 && facts.inputs.messages.is_empty();
         step.require(
             Property::Bounds,
-            !(is_own_read && before >= facts.limits.reads_waiting && after > before),
+            !(is_direct_read && before >= facts.limits.reads_waiting && after > before),
             || format!("accepts a read while {before} are waiting"),
         )?;
         let counts = [
@@ -285,11 +293,12 @@ impl Requests {
             ("positions of waiting commands", held.positions, self.open.len()),
             ("messages that wait for a write", held.outbox, if facts.unsynced.is_empty() { 0 } else { usize::MAX }),
             ("digests", held.digests, facts.limits.digests),
-            // Those of its own clients, and on a leader those that followers have forwarded.
+            // The limit applies separately to the node's clients and to reads forwarded by
+            // followers.
             ("waiting reads", step.after.pending_reads, 2 * facts.limits.reads_waiting),
         ];
-        counts.into_iter().try_for_each(|(what, count, most)| {
-            step.require(Property::Bounds, count <= most, || format!("keeps {count} {what}, but may keep {most}"))
+        counts.into_iter().try_for_each(|(name, count, max)| {
+            step.require(Property::Bounds, count <= max, || format!("keeps {count} {name}, but may keep {max}"))
         })
     }
 }

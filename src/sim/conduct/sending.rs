@@ -1,4 +1,4 @@
-//! The content and size of messages.
+//! Checks the content and size of the messages that a node sends.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +8,19 @@ use crate::node::NodeOutput;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{Entry, Envelope, EventKind, Message, NodeId, Status, Term};
 
-/// What a node's replies may say.
+/// The state needed to check that a node's replies are truthful.
 pub(super) struct Sending {
-    /// For each leader: its newest term, and the newest round of heartbeats received in that term.
+    /// For each leader, its newest term and the newest heartbeat round received in that term.
     rounds: BTreeMap<NodeId, (Term, u64)>,
-    /// The node has been in quarantine since its start, so every reply must say so.
-    was_never_whole: bool,
-    /// The last term in which it found that its state differs from its leader's.
+    /// Whether the node has been quarantined ever since it started, which every reply must state.
+    quarantined_since_start: bool,
+    /// The last term in which the node found that its state differs from its leader's.
     disputed_in: Term,
 }
 
 impl Sending {
     pub(super) const fn new(status: &Status) -> Self {
-        Self { rounds: BTreeMap::new(), was_never_whole: status.quarantined, disputed_in: Term::ZERO }
+        Self { rounds: BTreeMap::new(), quarantined_since_start: status.quarantined, disputed_in: Term::ZERO }
     }
 
     pub(super) fn receive(&mut self, envelope: &Envelope) {
@@ -35,10 +35,10 @@ impl Sending {
 
     pub(super) fn check(&mut self, step: &Step<'_>) -> CheckResult {
         let leaves = step.events().any(|event| event.kind == EventKind::QuarantineLeft);
-        self.was_never_whole &= !leaves;
-        // A write releases replies that were made before the quarantine began.
+        self.quarantined_since_start &= !leaves;
+        // A completed write may release replies that were created before the quarantine began.
         let is_quarantined =
-            self.was_never_whole || (step.before.quarantined && !leaves && !step.facts.inputs.has_persisted);
+            self.quarantined_since_start || (step.before.quarantined && !leaves && !step.facts.inputs.has_persisted);
         if let Some(event) = step.events().filter(|it| matches!(it.kind, EventKind::StateDisputed { .. })).last() {
             self.disputed_in = event.term;
         }
@@ -68,7 +68,8 @@ impl Sending {
     }
 }
 
-/// An immediate reply acknowledges only what its request has verified, or what is committed.
+/// Checks that an immediate reply acknowledges only entries that its request verified or that are
+/// committed.
 fn check_acknowledgement(step: &Step<'_>, sent: &Envelope) -> CheckResult {
     let (acknowledged, verified) = match (&sent.message, step.only_message().map(|request| &request.message)) {
         (Message::AppendEntriesReply(reply), Some(Message::AppendEntries(append))) => {
@@ -80,7 +81,8 @@ fn check_acknowledgement(step: &Step<'_>, sent: &Envelope) -> CheckResult {
         }
         (Message::InstallSnapshotReply(reply), Some(Message::InstallSnapshot(piece))) => {
             let SnapshotOutcome::Installed { match_index } = reply.outcome else {
-                // The leader sends more on this reply, so chunks would pile up in memory.
+                // This reply makes the leader send more, so replying before the chunk is written
+                // would let chunks pile up in memory.
                 let writes = |output: &NodeOutput| matches!(output, NodeOutput::Persist(it) if !it.pieces.is_empty());
                 let is_early =
                     matches!(reply.outcome, SnapshotOutcome::Continue { .. }) && step.outputs.iter().any(writes);

@@ -1,4 +1,5 @@
-//! When a node may vote, campaign or change its term (paper §5.1, §5.2, §5.4.1; thesis 4.2.3, 6.4.1, 9.6).
+//! Checks when a node may vote, campaign or change its term (paper §5.1, §5.2, §5.4.1; thesis
+//! 4.2.3, 6.4.1, 9.6).
 
 use std::collections::BTreeSet;
 
@@ -9,37 +10,40 @@ use crate::raft::{Cause, Envelope, Event, EventKind, Message, MessageKind, NodeI
 
 const RULE: Property = Property::Protocol;
 
-/// For this long after its start, a node may still keep a promise of its previous run.
-const STARTING_US: u64 = 1_000_000;
+/// For this long after it starts, a node may still be bound by an earlier promise not to vote.
+const STARTUP_GRACE_US: u64 = 1_000_000;
 
-/// A node that hears its leader supports no other candidate for one election timeout.
+/// A follower's promise, made on each message from its leader, to support no other candidate for
+/// one election timeout.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::sim) struct VotingPromise {
     leader: NodeId,
-    /// By the node's clock.
+    /// The time at which the promise expires, on the node's clock.
     until_us: u64,
-    /// A lease may rely on it, so it also holds after a restart.
+    /// Whether a leader's lease may rely on the promise, in which case it must survive a restart.
     is_for_lease: bool,
 }
 
-/// What a node has heard and done in elections.
+/// The state needed to check a node's behavior in elections.
 pub(super) struct Voting {
     promise: Option<VotingPromise>,
-    /// `awake_us` when the node last had a reason to restart its election timer.
+    /// The awake time at which the node last had a reason to reset its election timer.
     timer_from_us: u64,
-    /// `awake_us` at the last message of a leader.
-    heard_us: u64,
+    /// The awake time at which the node last received a message from a leader.
+    leader_seen_us: u64,
     campaign_began_us: u64,
-    /// The term in which it last heard its leader, and `awake_us` since which it could have campaigned.
+    /// The term of the last message from the node's leader, and the awake time since which the node
+    /// has been free to campaign.
     idle: Option<(Term, u64)>,
-    /// It votes in its committed configuration, or in its newest one.
+    /// Whether the node is a voter in its committed or its newest configuration.
     may_lead: bool,
-    /// The pre-votes that it was granted: term and voter.
+    /// The pre-votes granted to this node, as pairs of term and voter.
     pre_votes: BTreeSet<(Term, NodeId)>,
-    /// The term in which it campaigns because its leader told it to.
+    /// The term in which the node campaigns because its leader sent it `TimeoutNow`.
     by_transfer: Option<Term>,
     is_quarantined: bool,
-    /// It entered quarantine while running, so it does not know how far its log went.
+    /// Whether the node entered quarantine while running. It then does not know how long its log
+    /// was, so it must not vote.
     may_not_vote: bool,
     is_installing: bool,
     is_removed: bool,
@@ -56,10 +60,11 @@ const fn is_caused_by(event: &Event, wanted: MessageKind) -> bool {
 impl Voting {
     pub(super) fn new(status: &Status, promise: Option<VotingPromise>) -> Self {
         Self {
-            // Replies wait until the term is durable, so a node without one has promised nothing.
+            // Replies wait until the term is durable, so a node without a term has promised
+            // nothing.
             promise: promise.filter(|_| status.hard_state.current_term > Term::ZERO),
             timer_from_us: 0,
-            heard_us: 0,
+            leader_seen_us: 0,
             campaign_began_us: 0,
             idle: None,
             may_lead: false,
@@ -76,7 +81,7 @@ impl Voting {
         self.promise.filter(|promise| promise.is_for_lease)
     }
 
-    /// `awake_us` when the node last became a candidate.
+    /// Returns the awake time at which the node last became a candidate.
     pub(super) const fn campaign_began_us(&self) -> u64 {
         self.campaign_began_us
     }
@@ -86,8 +91,8 @@ impl Voting {
             self.pre_votes.insert((campaign_term, envelope.from));
         }
         if is_from_leader(&envelope.message) && envelope.term >= facts.before.hard_state.current_term {
-            self.heard_us = facts.awake_us;
-            // The earlier leader has a successor, so its lease is over.
+            self.leader_seen_us = facts.awake_us;
+            // A message from a new leader proves that the previous leader's lease has ended.
             self.promise.take_if(|promise| promise.leader != envelope.from);
         }
     }
@@ -107,7 +112,7 @@ impl Voting {
                 format!("sends `{sent}`, which is the wrong kind of request for this campaign")
             })?;
         }
-        self.follow(step);
+        self.renew_promise(step);
         if step.term() > step.before.hard_state.current_term {
             self.pre_votes.retain(|(term, _)| *term > step.term());
         }
@@ -117,16 +122,20 @@ impl Voting {
         self.check_idle(step)
     }
 
-    /// A follower that may be needed as the leader does campaign when its leader is silent.
+    /// Checks that an eligible follower campaigns when its leader has been silent for too long.
     fn check_idle(&mut self, step: &Step<'_>) -> CheckResult {
         let facts = step.facts;
         let is_same = |(term, _): &(Term, u64)| *term == step.term() && step.after.leader.is_some();
         self.idle = self.idle.filter(is_same).filter(|_| step.open_dispute().is_none());
         let Some((_, since_us)) = &mut self.idle else { return Ok(()) };
         let is_able = !(self.is_quarantined || self.is_installing || self.is_removed) && facts.unsynced.is_empty();
-        // A vote restarts the timer, also when it is given again.
-        let asks = |it: &Envelope| matches!(it.message, Message::RequestVote { .. } | Message::TransferVote { .. });
-        if !(is_able && self.may_lead) || facts.inputs.messages.iter().any(asks) || facts.awake_us < STARTING_US {
+        // Granting a vote resets the election timer, even if the same vote was granted before.
+        let is_vote_request =
+            |it: &Envelope| matches!(it.message, Message::RequestVote { .. } | Message::TransferVote { .. });
+        if !(is_able && self.may_lead)
+            || facts.inputs.messages.iter().any(is_vote_request)
+            || facts.awake_us < STARTUP_GRACE_US
+        {
             *since_us = facts.awake_us;
         }
         let waited = facts.ticks_since(*since_us);
@@ -135,18 +144,19 @@ impl Voting {
         })
     }
 
-    /// Renews the promise if the node has heard its leader in this turn.
-    fn follow(&mut self, step: &Step<'_>) {
+    /// Renews the promise not to vote if the node received a message from its leader in this turn.
+    fn renew_promise(&mut self, step: &Step<'_>) {
         let Facts { options, clock_us, inputs, .. } = step.facts;
         let Some(leader) = step.after.leader else { return };
-        let is_heard = |it: &Envelope| is_from_leader(&it.message) && (it.from, it.term) == (leader, step.term());
-        if !inputs.messages.iter().any(is_heard) {
+        let is_from_current_leader =
+            |it: &Envelope| is_from_leader(&it.message) && (it.from, it.term) == (leader, step.term());
+        if !inputs.messages.iter().any(is_from_current_leader) {
             return;
         }
-        self.timer_from_us = self.heard_us;
+        self.timer_from_us = self.leader_seen_us;
         self.idle = step.facts.disputed_in.is_none().then_some((step.term(), step.facts.awake_us));
         if options.check_quorum {
-            // Without leases, the next tick may count a pause from before this message.
+            // Without leases, the next tick may include a pause that ended before this message.
             let early_ticks = if options.leases { 2 } else { 2 + options.heartbeat_ticks };
             let until_us = clock_us + options.election_timeout_ticks.saturating_sub(early_ticks) * TICK_US;
             let promise = VotingPromise { leader, until_us, is_for_lease: options.leases };
@@ -154,8 +164,8 @@ impl Voting {
         }
     }
 
-    /// The leader that this node must protect from `candidate`.
-    fn protected(&self, step: &Step<'_>, candidate: NodeId) -> Option<NodeId> {
+    /// Returns the leader on whose behalf this node must refuse `candidate`, if any.
+    fn protected_leader(&self, step: &Step<'_>, candidate: NodeId) -> Option<NodeId> {
         let leads = step.before.role == Role::Leader && step.only_message().is_some();
         if leads && step.facts.options.check_quorum {
             return Some(step.before.id);
@@ -164,7 +174,7 @@ impl Voting {
         self.promise.filter(holds).map(|promise| promise.leader)
     }
 
-    /// A node moves to a higher term exactly when it campaigns or learns of one that counts.
+    /// Checks that a message raises the node's term if and only if the protocol requires it.
     fn check_term(&self, step: &Step<'_>) -> CheckResult {
         let Some(message) = step.only_message() else { return Ok(()) };
         let before = step.before.hard_state.current_term;
@@ -172,10 +182,10 @@ impl Voting {
             || match message.message {
                 Message::PreVote { .. } | Message::PreVoteReply { granted: true, .. } => true,
                 Message::PreVoteReply { .. } | Message::RequestVoteReply { .. } => step.before.leader.is_some(),
-                Message::RequestVote { .. } => self.protected(step, message.from).is_some(),
+                Message::RequestVote { .. } => self.protected_leader(step, message.from).is_some(),
                 _ => false,
             };
-        // A refused pre-vote comes before the check for removed senders.
+        // The core handles a rejected pre-vote before it checks whether the sender was removed.
         let is_exempt = matches!(message.message, Message::PreVoteReply { .. }) && step.before.leader.is_none();
         let campaigns = step.events().any(|event| event.kind == EventKind::BecameCandidate);
         if must_stay {
@@ -203,7 +213,7 @@ impl Voting {
             EventKind::BecameCandidate => return self.check_campaign(step, event),
             EventKind::PreVoteGranted { candidate } => return self.check_vote(step, event, candidate),
             EventKind::Voted { candidate } => {
-                // The vote may have come before the tick of this turn.
+                // The vote may have been granted before this turn's tick was processed.
                 let tick_us = step.facts.options.heartbeat_ticks * TICK_US * u64::from(step.facts.inputs.has_tick);
                 self.timer_from_us = step.facts.awake_us.saturating_sub(tick_us);
                 return self.check_vote(step, event, candidate);
@@ -212,9 +222,9 @@ impl Voting {
                 return step.require(RULE, voted != candidate, || format!("refuses {candidate}, which has its vote"));
             }
             EventKind::VoteRefused { why: VoteRefusal::HearsLeader(leader), candidate, pre: true } => {
-                let silent = step.facts.ticks_since(self.heard_us);
-                let is_heard = silent < step.facts.options.election_timeout_ticks + 3 * ROUNDING_TICKS;
-                return step.require(RULE, leader == step.after.id || (is_heard && leader != candidate), || {
+                let silent = step.facts.ticks_since(self.leader_seen_us);
+                let is_recent = silent < step.facts.options.election_timeout_ticks + 3 * ROUNDING_TICKS;
+                return step.require(RULE, leader == step.after.id || (is_recent && leader != candidate), || {
                     format!("refuses {candidate} to protect {leader}, which has been silent for {silent} ticks")
                 });
             }
@@ -229,9 +239,10 @@ impl Voting {
     }
 
     fn check_vote(&self, step: &Step<'_>, event: &Event, candidate: NodeId) -> CheckResult {
-        let supports = |why: &str| format!("supports {candidate}, although {why}");
-        let protected = self.protected(step, candidate).filter(|_| !is_caused_by(event, MessageKind::TransferVote));
-        if let Some(leader) = protected {
+        let supports = |reason: &str| format!("supports {candidate}, although {reason}");
+        let protected_leader =
+            self.protected_leader(step, candidate).filter(|_| !is_caused_by(event, MessageKind::TransferVote));
+        if let Some(leader) = protected_leader {
             return step.require(Property::Confirmation, false, || supports(&format!("it must protect {leader}")));
         }
         step.require(RULE, !self.may_not_vote, || supports("it is in quarantine"))?;
@@ -246,9 +257,9 @@ impl Voting {
         let options = &step.facts.options;
         let waited = step.facts.ticks_since(std::mem::replace(&mut self.timer_from_us, step.facts.awake_us));
         let delay = if step.disputes_throughout() { options.longest_election_timeout_ticks() } else { 0 };
-        let least = options.election_timeout_ticks + delay;
-        step.require(RULE, waited + ROUNDING_TICKS >= least, || {
-            format!("starts an election after {waited} ticks of silence, but must wait for {least}")
+        let min_ticks = options.election_timeout_ticks + delay;
+        step.require(RULE, waited + ROUNDING_TICKS >= min_ticks, || {
+            format!("starts an election after {waited} ticks of silence, but must wait for {min_ticks}")
         })?;
         if step.facts.inputs.count == 1 {
             self.pre_votes.clear();
@@ -268,7 +279,7 @@ impl Voting {
         ];
         obstacles
             .iter()
-            .try_for_each(|(holds, why)| step.require(RULE, !holds, || format!("campaigns, although {why}")))
+            .try_for_each(|(holds, reason)| step.require(RULE, !holds, || format!("campaigns, although {reason}")))
     }
 
     fn check_campaign(&mut self, step: &Step<'_>, event: &Event) -> CheckResult {
@@ -287,25 +298,26 @@ impl Voting {
                 && step.facts.disputed_in.is_none();
             return step.require(RULE, is_ready, || format!("follows `{order}`, but is not ready to lead"));
         }
-        // A pre-vote that succeeds late may find the node in another state.
-        if let Some(leader) = self.protected(step, id) {
+        // By the time a pre-vote succeeds, the node may be following a leader again.
+        if let Some(leader) = self.protected_leader(step, id) {
             return step.require(Property::Confirmation, false, || format!("campaigns, but must protect {leader}"));
         }
         let agrees = |voter| voter == id || self.pre_votes.contains(&(event.term, voter));
-        let has_asked = step.configurations().any(|members| is_quorum(members, agrees));
-        step.require(RULE, has_asked || !step.facts.options.pre_vote, || {
+        let has_pre_vote_quorum = step.configurations().any(|members| is_quorum(members, agrees));
+        step.require(RULE, has_pre_vote_quorum || !step.facts.options.pre_vote, || {
             format!("campaigns in term {} without a majority of pre-votes", event.term)
         })
     }
 }
 
-/// Whether the only input is a request for a vote from a log that is behind this node's.
+/// Returns whether the candidate's log is behind this node's, or `None` unless a vote request was
+/// the only input of the turn.
 fn is_candidate_behind(step: &Step<'_>) -> Option<bool> {
     let (Message::PreVote { last } | Message::RequestVote { last } | Message::TransferVote { last }) =
         step.only_message()?.message
     else {
         return None;
     };
-    let own = step.before.last;
-    Some(last.term < own.term || (last.term == own.term && last.index < own.index))
+    let local = step.before.last;
+    Some(last.term < local.term || (last.term == local.term && last.index < local.index))
 }

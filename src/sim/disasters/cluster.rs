@@ -1,4 +1,4 @@
-//! The cluster that a disaster script operates.
+//! The cluster that a disaster script controls, with helpers for the scripts.
 
 use crate::check::{CheckResult, Property, Violation, broken};
 use crate::machine::kv::{KvCommand, KvQuery};
@@ -15,7 +15,7 @@ use crate::transport::faults::{LinkRule, Links, Rules};
 
 /// The hosts that form the cluster.
 pub(super) const ALL: [usize; 3] = [0, 1, 2];
-/// A host that can join it.
+/// The spare host, which can join the cluster later.
 pub(super) const SPARE: usize = 3;
 
 const TIMEOUT_US: u64 = 20 * SECOND;
@@ -26,11 +26,12 @@ pub(super) type DataDirectory = (MemoryDisk, PeerRecords);
 pub(super) struct Scripted<'a> {
     pub(super) world: World<'a>,
     pub(super) rng: Rng,
-    /// Only what the script itself counts, so that it cannot hide a gap in the random faults.
+    /// The situations counted by the script. They are kept apart from the world's coverage, so that
+    /// a script cannot hide a gap in the random faults.
     pub(super) coverage: Coverage,
 }
 
-/// Reports a failed defense unless `holds`.
+/// Reports that a defense has failed unless `holds` is true.
 pub(super) fn require(holds: bool, evidence: impl FnOnce() -> String) -> CheckResult {
     if holds { Ok(()) } else { broken(Property::Detection, evidence) }
 }
@@ -40,8 +41,9 @@ impl Scripted<'_> {
         let mut options = Options::new(NodeId(1), Configuration::first(founders));
         options.append_entries_max = [1, 256][rng.below(2) as usize];
         options.leases = rng.chance(1, 2);
-        let (seed, link_delay_us, spares) =
-            (rng.next_u64(), spread(&mut rng, 100, 4 * MS), SPARE as u64 + 1 - founders);
+        let seed = rng.next_u64();
+        let link_delay_us = spread(&mut rng, 100, 4 * MS);
+        let spares = SPARE as u64 + 1 - founders;
         let plan = DrivenPlan { seed, nodes: founders, spares, options, client_timeout_ticks: 100, link_delay_us };
         let mut world = World::new(plan.run_plan(), None);
         world.now_us = now_us;
@@ -67,7 +69,7 @@ impl Scripted<'_> {
         self.world.run_until(self.world.now_us + us)
     }
 
-    pub(super) fn wait_for<T>(&mut self, what: &str, find: impl Fn(&Self) -> Option<T>) -> Checked<T> {
+    pub(super) fn wait_for<T>(&mut self, description: &str, find: impl Fn(&Self) -> Option<T>) -> Checked<T> {
         let deadline_us = self.world.now_us + TIMEOUT_US;
         while self.world.now_us < deadline_us {
             if let Some(found) = find(self) {
@@ -75,7 +77,10 @@ impl Scripted<'_> {
             }
             self.run_for(5 * MS)?;
         }
-        Err(Box::new(Violation { property: Property::Liveness, evidence: format!("timed out waiting for {what}") }))
+        Err(Box::new(Violation {
+            property: Property::Liveness,
+            evidence: format!("timed out waiting for {description}"),
+        }))
     }
 
     pub(super) fn start(&mut self, hosts: &[usize]) -> CheckResult {
@@ -90,7 +95,7 @@ impl Scripted<'_> {
         self.run_for(20 * MS)
     }
 
-    /// Drops all messages to and from a host, or those of one kind.
+    /// Drops the messages to and from a host: all of them, or only those of the given kind.
     pub(super) fn cut(&mut self, host: usize, kind: Option<MessageKind>) {
         let mut rules = self.world.net.rules().clone();
         for (from, to) in self.world.pairs(|from, to| from == host || to == host) {
@@ -119,7 +124,8 @@ impl Scripted<'_> {
         (self.world.hosts[host].disk, *self.records(host)) = directory;
     }
 
-    /// Waits until one of these hosts leads and all have applied its whole log. Returns the leader.
+    /// Waits until one of `hosts` is the leader and all have applied its whole log. Returns the
+    /// leader.
     pub(super) fn converge(&mut self, hosts: &[usize]) -> Checked<usize> {
         self.wait_for("the nodes to agree", |cluster| {
             let leader = hosts.iter().copied().find(|host| cluster.world.hosts[*host].leads().is_some())?;
@@ -162,24 +168,27 @@ impl Scripted<'_> {
         Ok(())
     }
 
-    /// Whether a node acknowledges a write or answers a consistent read.
+    /// Returns whether a node answers a linearizable read or acknowledges a write.
     pub(super) fn serves(&mut self, host: usize) -> Checked<bool> {
-        let (query, by_lease) = (KvQuery::Get { key: "key".into() }.encode(), self.rng.chance(1, 2));
+        let query = KvQuery::Get { key: "key".into() }.encode();
+        let by_lease = self.rng.chance(1, 2);
         Ok(self.request(host, |ticket| NodeInput::Read { by_lease, ticket, query })? || self.try_write(host)?)
     }
 
     /// Changes the membership through the leader of `hosts`.
     pub(super) fn change(&mut self, hosts: &[usize], change: &MemberChange) -> CheckResult {
-        let (leader, changes) = (self.converge(hosts)?, vec![change.clone()]);
+        let leader = self.converge(hosts)?;
+        let changes = vec![change.clone()];
         if self.request(leader, |ticket| NodeInput::ChangeMembers { ticket, changes, decided_on: None })? {
             return Ok(());
         }
         broken(Property::Liveness, || format!("{change:?} failed"))
     }
 
-    /// Starts `host` and makes it a voter beside `members`.
+    /// Starts `host` and adds it as a voter to the cluster formed by `members`.
     pub(super) fn join(&mut self, members: &[usize], host: usize) -> CheckResult {
-        let (node, all) = (World::id(host), [members, &[host]].concat());
+        let node = World::id(host);
+        let all = [members, &[host]].concat();
         self.start(&[host])?;
         self.change(members, &MemberChange::Add { node, address: String::new() })?;
         self.change(&all, &MemberChange::Promote(node))?;
@@ -188,7 +197,7 @@ impl Scripted<'_> {
         Ok(())
     }
 
-    /// Forms a cluster of three that holds some writes. Returns the leader, then the followers.
+    /// Forms a three-node cluster and commits some writes. Returns the leader, then the followers.
     pub(super) fn form(&mut self) -> Checked<[usize; 3]> {
         let founders = self.world.plan.nodes as usize;
         self.start(&ALL[..founders])?;

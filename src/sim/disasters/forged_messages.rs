@@ -1,4 +1,5 @@
-//! Messages that no correct peer sends. A node ignores those that are malformed, and halts on proof that a rule of Raft was broken.
+//! Sends messages that no correct peer would send. A node must ignore a malformed message, and must
+//! halt on a message that proves a violation of Raft's rules.
 
 use bytes::Bytes;
 
@@ -35,7 +36,7 @@ impl Forger {
         }
     }
 
-    /// A position relative to the end of the log.
+    /// Returns a position whose index and term are offset from those of the last log entry.
     fn at(&self, indexes: i64, terms: i64) -> LogPosition {
         let LogPosition { index, term } = self.status.last;
         LogPosition::new(index.0.saturating_add_signed(indexes), term.0.saturating_add_signed(terms))
@@ -43,7 +44,8 @@ impl Forger {
 
     fn append(&self, prev: LogPosition, prev_chain: Option<Digest>, entry: Option<LogPosition>) -> Envelope {
         let entry = entry.map(|at| Entry::chained(self.chain, at, EntryKind::NoOp, 0, Bytes::new()));
-        let (entries, commit) = (Batch::from(Vec::from_iter(entry)), self.status.commit);
+        let entries = Batch::from(Vec::from_iter(entry));
+        let commit = self.status.commit;
         let append = AppendEntries {
             prev,
             prev_chain,
@@ -58,7 +60,8 @@ impl Forger {
     }
 
     fn snapshot(&self, last: LogPosition) -> Envelope {
-        let (chain, configuration) = (self.chain, self.status.configuration.clone());
+        let chain = self.chain;
+        let configuration = self.status.configuration.clone();
         let meta = SnapshotMeta {
             last,
             chain,
@@ -79,9 +82,10 @@ impl Forger {
         self.envelope(self.leader, self.follower, Message::InstallSnapshot(piece))
     }
 
-    /// Each comes with the host that receives it.
+    /// Returns malformed messages, each paired with the host that should receive it.
     fn malformed(&self) -> Vec<(usize, Envelope)> {
-        let (last, beyond) = (self.at(0, 0), self.at(1, 0).index);
+        let last = self.at(0, 0);
+        let beyond = self.at(1, 0).index;
         let valid = self.append(last, None, Some(self.at(1, 0)));
         let lost = |from, had, your_epoch| self.envelope(from, self.follower, Message::LostEntries { had, your_epoch });
         let to_follower = [
@@ -100,8 +104,8 @@ impl Forger {
         ];
         let replies =
             [(1, true, beyond), (u64::MAX, false, last.index)].into_iter().flat_map(|(round, counted, match_index)| {
-                let (accepted, installed) =
-                    (AppendOutcome::Accepted { match_index }, SnapshotOutcome::Installed { match_index });
+                let accepted = AppendOutcome::Accepted { match_index };
+                let installed = SnapshotOutcome::Installed { match_index };
                 [
                     Message::AppendEntriesReply(AppendEntriesReply { stream: 1, round, counted, outcome: accepted }),
                     Message::InstallSnapshotReply(InstallSnapshotReply {
@@ -117,7 +121,8 @@ impl Forger {
         to_follower.into_iter().map(|envelope| (self.follower, envelope)).chain(to_leader).collect()
     }
 
-    /// A second leader of the term, different logs with equal positions, and leaders that lack a committed entry.
+    /// Returns messages that each prove a violation: a second leader in the same term, different
+    /// entries at the same position, or a leader that lacks a committed entry.
     fn violations(&self) -> Vec<Envelope> {
         let heartbeat = self.append(self.at(0, 0), None, None);
         let in_next_term = |envelope: Envelope| Envelope { term: envelope.term.next(), ..envelope };
@@ -135,10 +140,11 @@ impl Forger {
     }
 }
 
-/// Gives a node messages in one turn, and returns whether it writes or sends anything. It bypasses the checks of conduct,
-/// which assume correct peers.
+/// Passes messages to a node in one turn, and returns whether the node writes, sends or panics.
+/// This bypasses the invariant checks, which assume correct peers.
 fn reacts(cluster: &mut Scripted<'_>, host: usize, messages: Vec<Envelope>) -> bool {
-    let (now_us, mut reacts) = (cluster.world.hosts[host].clock.now_us(cluster.world.now_us), false);
+    let now_us = cluster.world.hosts[host].clock.now_us(cluster.world.now_us);
+    let mut reacts = false;
     let Some(node) = cluster.world.hosts[host].node_mut() else { return false };
     let turn = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         let mut emit = |output| reacts |= matches!(output, NodeOutput::Persist(_) | NodeOutput::Send(_));
@@ -148,7 +154,7 @@ fn reacts(cluster: &mut Scripted<'_>, host: usize, messages: Vec<Envelope>) -> b
 }
 
 pub(super) fn run(cluster: &mut Scripted<'_>) -> CheckResult {
-    // A second term leaves room for forged positions in an earlier one.
+    // Move to a second term, so that forged positions can refer to an earlier one.
     let [other, leader, follower] = cluster.form()?;
     let ticket = cluster.world.hosts[other].new_ticket();
     cluster.world.give(other, NodeInput::Transfer { ticket, to: Some(World::id(leader)) })?;
@@ -170,7 +176,7 @@ pub(super) fn run(cluster: &mut Scripted<'_>) -> CheckResult {
     let violations = forger.violations();
     let proof = &violations[cluster.rng.below(violations.len() as u64) as usize];
     let host = proof.to.0 as usize - 1;
-    // The halt also cancels the reply to an earlier message of the same turn.
+    // Halting must also cancel the reply to an earlier message of the same turn.
     let earlier = forger.envelope(other, host, Message::PreVote { last: forger.status.last });
     let is_silent = !reacts(cluster, host, vec![earlier.clone(), proof.clone(), earlier]);
     require(is_silent && cluster.has_halted(host), || format!("{} does not halt at once on `{proof}`", proof.to))?;

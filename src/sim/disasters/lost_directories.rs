@@ -1,4 +1,4 @@
-//! Nodes start on empty, damaged or outdated data directories.
+//! Scripts in which nodes start on empty, damaged or outdated data directories.
 
 use super::cluster::{ALL, DataDirectory, SPARE, Scripted, require};
 use crate::check::CheckResult;
@@ -7,7 +7,7 @@ use crate::sim::coverage::Situation;
 use crate::sim::plan::{MS, SECOND};
 use crate::sim::world::World;
 
-/// Longer than an election takes.
+/// A duration that is long enough for an election to complete.
 const ELECTION_US: u64 = 700 * MS;
 
 fn require_no_service(cluster: &mut Scripted<'_>, hosts: &[usize]) -> CheckResult {
@@ -18,7 +18,8 @@ fn require_no_service(cluster: &mut Scripted<'_>, hosts: &[usize]) -> CheckResul
     Ok(())
 }
 
-/// A majority of the founders is wiped. They found a cluster only while no intact member runs, and stop when one returns.
+/// Wipes a majority of the founders. They may form a new cluster only while no intact member is
+/// running, and must stop serving when one returns.
 pub(super) fn wiped_founders(cluster: &mut Scripted<'_>) -> CheckResult {
     cluster.form()?;
     let (wiped, intact) = ALL.split_at(cluster.world.plan.nodes as usize / 2 + 1);
@@ -32,7 +33,7 @@ pub(super) fn wiped_founders(cluster: &mut Scripted<'_>) -> CheckResult {
     cluster.coverage.hit(Situation::FirstStartRefused);
     cluster.stop(intact)?;
     cluster.start(wiped)?;
-    // The refusal may also arrive during the election.
+    // Vary the delay, so that the intact member's refusal may also arrive during the election.
     let head_start_us = cluster.rng.below(SECOND);
     cluster.run_for(head_start_us)?;
     cluster.coverage.hit_if(Situation::SecondClusterStopped, cluster.world.leader().is_some());
@@ -60,7 +61,8 @@ pub(super) fn late_founder(cluster: &mut Scripted<'_>) -> CheckResult {
     cluster.converge(&ALL).map(drop)
 }
 
-/// A damaged log makes the founder look like the only voter. It must halt if it is, and recover otherwise.
+/// Damages the sole founder's log so that it looks like the only voter. It must halt if it really
+/// is the only voter, and recover from its peers otherwise.
 pub(super) fn damaged_founder(cluster: &mut Scripted<'_>) -> CheckResult {
     let has_peers = cluster.rng.chance(1, 2);
     if has_peers {
@@ -82,7 +84,8 @@ pub(super) fn damaged_founder(cluster: &mut Scripted<'_>) -> CheckResult {
     cluster.converge(&ALL).map(drop)
 }
 
-/// Both peers refuse an old copy. It stays out until one has forgotten it and the other has been replaced.
+/// Starts a node on an old copy of its data directory, which both peers refuse. The node must stay
+/// excluded until one peer has forgotten it and the other has been replaced.
 pub(super) fn readmitted_copy(cluster: &mut Scripted<'_>) -> CheckResult {
     let [leader, copied, replaced] = cluster.form()?;
     let copy = cluster.copy_directory(copied);
@@ -92,7 +95,7 @@ pub(super) fn readmitted_copy(cluster: &mut Scripted<'_>) -> CheckResult {
     }
     cluster.stop(&[copied])?;
     cluster.replace_directory(copied, copy);
-    // Enough starts give the copy a higher epoch than the original had.
+    // Repeated restarts can give the copy a higher epoch than the original had.
     for _ in 0..=cluster.rng.below(3) {
         cluster.stop(&[copied])?;
         cluster.start(&[copied])?;

@@ -1,7 +1,8 @@
 //! Scripts that break Raft's assumptions, to test the defenses that act only then.
 //!
-//! The checker cannot follow a cluster that has lost acknowledged writes, so each script states the result that it expects, such as
-//! a halt with the log intact. One runs on a new cluster after the main run of most seeds, with variations drawn from the seed.
+//! The safety checker cannot model a cluster that has lost acknowledged writes, so each script
+//! states the result that it expects, such as a halt with the log intact. For most seeds, one
+//! script runs on a new cluster after the main run, with variations drawn from the seed.
 
 mod cluster;
 mod forged_messages;
@@ -16,7 +17,7 @@ use crate::check::{CheckResult, Violation};
 
 struct Script {
     name: &'static str,
-    /// Of three nodes. The others join later.
+    /// How many of the three nodes found the cluster. The others join later.
     founders: u64,
     run: fn(&mut Scripted<'_>) -> CheckResult,
 }
@@ -33,7 +34,7 @@ const SCRIPTS: [Script; 8] = [
 ];
 
 impl World<'_> {
-    /// Runs this seed's script, if it has one.
+    /// Runs the disaster script that the seed selects, if any.
     pub(super) fn run_disaster(&mut self) -> CheckResult {
         let mut rng = self.plan.rng(Stream::Disaster);
         if !self.plan.operates || self.is_observed() || rng.chance(1, 4) {

@@ -1,4 +1,4 @@
-//! A follower is restored from a snapshot of its volume, which no handshake can recognize.
+//! Scripts in which a follower is restored from a volume snapshot, which no handshake can detect.
 
 use super::cluster::{ALL, Scripted, require};
 use crate::check::{CheckResult, Violation};
@@ -7,22 +7,24 @@ use crate::sim::coverage::Situation;
 use crate::sim::plan::{MS, SECOND};
 use crate::sim::world::World;
 
-/// The commit record lags by 100 ms and a tick.
-const RECORDED_WITHIN_US: u64 = 150 * MS;
+/// The time within which a commit is recorded on disk. The record lags by 100 ms plus a tick.
+const COMMIT_RECORD_DELAY_US: u64 = 150 * MS;
 
-/// Leaves the only copy of `writes` acknowledged writes on the leader. Returns it, the restored node and the lagging one.
+/// Rolls a follower back so that only the leader has the last `writes` acknowledged writes. Returns
+/// the leader, the restored follower and the lagging follower.
 fn roll_back(cluster: &mut Scripted<'_>, writes: u64) -> Result<[usize; 3], Box<Violation>> {
     let hosts @ [leader, restored, lagging] = cluster.form()?;
     let copy = cluster.copy_directory(restored);
     cluster.stop(&[lagging])?;
     cluster.write(leader, writes)?;
-    cluster.run_for(RECORDED_WITHIN_US)?;
+    cluster.run_for(COMMIT_RECORD_DELAY_US)?;
     cluster.stop(&[restored])?;
     cluster.replace_directory(restored, copy);
     Ok(hosts)
 }
 
-/// The two followers elect a leader. The former leader must halt instead of deleting the writes.
+/// Lets the two outdated followers elect a leader. The former leader must halt rather than delete
+/// the only copy of the acknowledged writes.
 pub(super) fn unnoticed(cluster: &mut Scripted<'_>) -> CheckResult {
     let writes = 1 + cluster.rng.below(4);
     let [former, restored, lagging] = roll_back(cluster, writes)?;
@@ -35,16 +37,20 @@ pub(super) fn unnoticed(cluster: &mut Scripted<'_>) -> CheckResult {
         let (_, last, chain) = cluster.world.hosts[former].disk.durable();
         (last, chain)
     };
-    let (intact, others) = (log(cluster), [restored, lagging]);
-    // The contradiction arrives in a snapshot, in new entries, or after a second election in the entry before them.
+    let intact = log(cluster);
+    let others = [restored, lagging];
+    // The former leader sees the conflict in a snapshot (variant 0), in the previous entry of an
+    // append after a second election (1), or in new entries (2).
     let variant = cluster.rng.below(3);
     for host in others.into_iter().filter(|_| variant == 0) {
         let options = &mut cluster.world.hosts[host].options;
-        (options.snapshot_entries, options.keep_entries, options.keep_in_memory_bytes) = (1, 0, 0);
+        options.snapshot_entries = 1;
+        options.keep_entries = 0;
+        options.keep_in_memory_bytes = 0;
     }
     cluster.start(&others)?;
     let leader = cluster.converge(&others)?;
-    // A snapshot that ends after the lost writes would show no contradiction.
+    // A snapshot that ends after the lost writes would not reveal the conflict.
     let more = cluster.rng.below(if variant == 0 { writes } else { 6 });
     cluster.run_for(if variant == 0 { SECOND } else { 0 })?;
     cluster.write(leader, more)?;
@@ -64,7 +70,8 @@ pub(super) fn unnoticed(cluster: &mut Scripted<'_>) -> CheckResult {
     Ok(())
 }
 
-/// The leader reports the loss and then fails. Whatever else happens to the restored node, it must not help elect another.
+/// Lets the leader detect that a restored follower has lost entries, and then stops the leader.
+/// Whatever else happens to the restored node, it must not help elect another leader.
 pub(super) fn noticed(cluster: &mut Scripted<'_>) -> CheckResult {
     let writes = 1 + cluster.rng.below(3);
     let [leader, restored, lagging] = roll_back(cluster, writes)?;

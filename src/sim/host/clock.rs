@@ -1,18 +1,18 @@
-//! The clock of a simulated machine: it may run too fast or too slowly, and starts anew with its node.
+//! The clock of a simulated host, which may run fast or slow.
 //!
-//! Kept true: it never falls while its node runs.
-//! Not here: which clock is wrong when (`climate.rs`, `nemesis.rs`).
+//! The clock restarts at zero with each incarnation of the node, and never goes backwards in
+//! between.
 
 use crate::raft::TICK_US;
 
-/// A clock, by how long a tick takes on it in thousandths of its usual length.
+/// A host's clock. `permille` is the length of its tick in thousandths of the normal length.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::sim) struct LocalClock {
     permille: u64,
-    /// What it showed at `since_us` of virtual time.
+    /// The clock's reading at the virtual time `since_us`.
     at_us: u64,
     since_us: u64,
-    /// The time that it showed at the ends of all earlier processes, added up.
+    /// The sum of the clock's readings at all earlier restarts.
     earlier_us: u64,
 }
 
@@ -21,17 +21,17 @@ impl LocalClock {
         Self { permille, at_us: 0, since_us: 0, earlier_us: 0 }
     }
 
-    /// What it shows at a virtual time.
+    /// Returns the clock's reading at the given virtual time.
     pub(in crate::sim) const fn now_us(&self, virtual_us: u64) -> u64 {
         self.at_us + (virtual_us - self.since_us) * 1000 / self.permille
     }
 
-    /// What it would show if it had never been restarted.
+    /// Returns the reading that the clock would have if it had never been restarted.
     pub(super) const fn uptime_us(&self, virtual_us: u64) -> u64 {
         self.earlier_us + self.now_us(virtual_us)
     }
 
-    /// Virtual time that a tick takes.
+    /// Returns the length of one tick in virtual time.
     pub(in crate::sim) const fn tick_us(&self) -> u64 {
         TICK_US * self.permille / 1000
     }
@@ -40,13 +40,15 @@ impl LocalClock {
         *self = Self { permille, at_us: self.now_us(virtual_us), since_us: virtual_us, ..*self };
     }
 
-    /// It jumps ahead by a tick.
+    /// Moves the clock forward by one tick.
     pub(in crate::sim) const fn skip_tick(&mut self) {
         self.at_us += TICK_US;
     }
 
-    /// A process starts: its time begins at zero.
+    /// Resets the clock to zero for a new incarnation of the node.
     pub(super) const fn restart(&mut self, virtual_us: u64) {
-        (self.earlier_us, self.at_us, self.since_us) = (self.uptime_us(virtual_us), 0, virtual_us);
+        self.earlier_us = self.uptime_us(virtual_us);
+        self.at_us = 0;
+        self.since_us = virtual_us;
     }
 }

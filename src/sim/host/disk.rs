@@ -1,7 +1,6 @@
-//! The disk of a simulated machine: group commit and snapshots, with the faults of the disk.
+//! The disk I/O of a simulated host: group commit, snapshots and disk faults.
 //!
-//! Kept true: the judge learns of a sync before the node does; a failed write or sync stops the node.
-//! Not here: what survives a crash (`lifecycle.rs`), which disks are bad (`sim/nemesis.rs`).
+//! The safety checker learns of a sync before the node does. A failed write or sync stops the node.
 
 use super::Host;
 use crate::check::{CheckResult, Property, broken};
@@ -24,13 +23,13 @@ const fn is_record(call: &StoreCall<'_>) -> bool {
 }
 
 impl World<'_> {
-    /// Writes everything that is queued as one group, if no other is being written.
+    /// Writes all queued jobs as one group, unless another group is still being written.
     pub(in crate::sim) fn start_writing(&mut self, host: usize) -> CheckResult {
         let Host { running: Some(incarnation), disk_faults, .. } = &mut self.hosts[host] else { return Ok(()) };
         if !incarnation.storing.writes.is_empty() || incarnation.queue.calls().next().is_none() {
             return Ok(());
         }
-        // As with injected faults on a real node, a stall delays only the log.
+        // As with injected faults on a real node, a disk stall delays only log writes.
         incarnation.stalled = disk_faults.is_stalled() && !incarnation.queue.writes.is_empty();
         if incarnation.stalled {
             return Ok(());
@@ -50,7 +49,8 @@ impl World<'_> {
         let mut fate = write;
         if write.result == DiskVerdict::Done {
             if let Err(error) = incarnation.storage.write(group) {
-                // A log that was damaged in memory does not fit what is on the disk.
+                // A log that was deliberately corrupted in memory may conflict with the log on
+                // disk.
                 if self.is_damaged_in_memory() {
                     self.damage_noticed();
                     return Ok(());
@@ -68,7 +68,8 @@ impl World<'_> {
                 fate = disk_faults.decide(DiskRequest::Sync);
             }
         });
-        let (incarnation, wait_us) = (*number, fate.delay_us.unwrap_or(0));
+        let incarnation = *number;
+        let wait_us = fate.delay_us.unwrap_or(0);
         self.after(
             wait_us,
             SimEvent::Synced { host, incarnation, point, result: fate.result, survives: fate.survives },
@@ -100,19 +101,19 @@ impl World<'_> {
                 return broken(Property::Assertion, || format!("{id}: {error}"));
             }
             if self.is_checked(host) {
-                self.judge.synced(id, point.number)?;
+                self.checker.synced(id, point.number)?;
             }
         }
         if result != DiskVerdict::Done {
-            let mark = match (result, written) {
+            let situation = match (result, written) {
                 (DiskVerdict::NoSpace, _) => Situation::NoSpace,
                 (_, true) => Situation::SyncFailed,
                 (_, false) => Situation::WriteFailed,
             };
-            self.coverage.hit(mark);
-            let why =
+            self.coverage.hit(situation);
+            let reason =
                 if result == DiskVerdict::NoSpace { "the disk is full" } else { "injected fault: its disk failed" };
-            return self.halt(host, why);
+            return self.halt(host, reason);
         }
         group.calls().skip_while(is_record).skip(1).try_for_each(|call| self.store_record(host, call))?;
         self.coverage.hit_if(Situation::GroupCommit, group.writes.len() > 1);
@@ -158,7 +159,7 @@ impl World<'_> {
                 }
                 Ok(())
             }
-            // It rotted between the last chunk and now.
+            // The snapshot was corrupted after its last chunk was written.
             Err(_) if self.hosts[host].damaged => self.halt(host, "its snapshot cannot be read"),
             Err(error) => broken(Property::Snapshots, || format!("{}: {error}", Self::id(host))),
         }
@@ -167,16 +168,17 @@ impl World<'_> {
     pub(in crate::sim) fn chunk(&mut self, host: usize, request: ChunkRequest) -> CheckResult {
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         let before = incarnation.snapshot_progress.insert(request.to, request.offset).unwrap_or(0);
-        let (again, more) = (request.offset == 0 && before > 0, request.offset > 0);
+        let is_restart = request.offset == 0 && before > 0;
+        let is_later_chunk = request.offset > 0;
         let read = read_chunk(&*incarnation.snapshots, request);
         self.coverage.hit_if(Situation::RotFoundWhileRunning, matches!(read, NodeInput::SnapshotDamaged(_)));
-        self.coverage.hit_if(Situation::SnapshotStartedAgain, again);
-        self.coverage.hit_if(Situation::SnapshotSeveralChunks, more);
+        self.coverage.hit_if(Situation::SnapshotStartedAgain, is_restart);
+        self.coverage.hit_if(Situation::SnapshotSeveralChunks, is_later_chunk);
         self.give(host, read)
     }
 }
 
-/// A new state restored from a snapshot.
+/// Restores a new state machine from a snapshot.
 pub(super) fn rebuild(
     snapshots: &dyn Snapshots,
     meta: &SnapshotMeta,

@@ -1,4 +1,4 @@
-//! Shows each turn of a node to the judge and to the checks of its conduct.
+//! Passes each turn of a node to the safety checker and to the node's invariant checks.
 
 use crate::check::CheckResult;
 use crate::node::driver::Trouble;
@@ -10,7 +10,8 @@ use crate::sim::workload::Response;
 use crate::sim::world::World;
 
 impl World<'_> {
-    /// Whether the safety checker models this node. It cannot once an operator has broken Raft's assumptions.
+    /// Returns whether the safety checker models this node. It cannot do so once an operator has
+    /// broken Raft's assumptions.
     pub(super) fn is_checked(&self, host: usize) -> bool {
         !self.is_disaster && !self.is_replaced(host)
     }
@@ -19,14 +20,16 @@ impl World<'_> {
         let is_modeled = self.is_checked(host) && !self.is_damaged_in_memory();
         let is_excluded = self.is_excluded(host);
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        let is_idle = outputs.is_empty() && incarnation.conduct.has_only_ticked();
+        let is_idle = outputs.is_empty() && incarnation.invariants.has_only_ticked();
         let status = (!is_idle).then(|| incarnation.node.status());
         if let Some(status) = status.as_ref().filter(|_| !outputs.is_empty()) {
-            (incarnation.role, incarnation.term) = (status.role, status.hard_state.current_term);
-            (incarnation.commit, incarnation.durable) = (status.commit, status.durable);
+            incarnation.role = status.role;
+            incarnation.term = status.hard_state.current_term;
+            incarnation.commit = status.commit;
+            incarnation.durable = status.durable;
             incarnation.configuration.clone_from(&status.configuration);
             if is_modeled {
-                self.judge_outputs(host, led_before, status, outputs)?;
+                self.check_outputs(host, led_before, status, outputs)?;
             }
         }
         for output in outputs {
@@ -39,16 +42,17 @@ impl World<'_> {
                 }
             }
         }
-        let bytes = status.as_ref().filter(|_| is_modeled).and_then(|status| self.judge.log_bytes(status));
+        let bytes = status.as_ref().filter(|_| is_modeled).and_then(|status| self.checker.log_bytes(status));
         bytes.zip(status.as_ref()).map_or(Ok(()), |(bytes, status)| bytes.check(status))?;
-        let may_lead = is_modeled && status.as_ref().is_some_and(|status| self.judge.may_lead(status));
+        let may_lead = is_modeled && status.as_ref().is_some_and(|status| self.checker.may_lead(status));
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        // A node that has halted on a violation drops what it was doing.
+        // A node that has halted on a violation abandons its pending work, so skip its checks.
         if matches!(incarnation.node.ended(), Some((_, Trouble::Violation))) {
             return Ok(());
         }
-        let (holds_lease, held) = (incarnation.node.holds_lease(), incarnation.node.held());
-        incarnation.conduct.check(&Turn {
+        let holds_lease = incarnation.node.holds_lease();
+        let held = incarnation.node.held();
+        incarnation.invariants.check(&Turn {
             outputs,
             status: status.as_ref(),
             bytes,
@@ -59,7 +63,8 @@ impl World<'_> {
         })
     }
 
-    /// The run ends with this turn. Its answers go into the history, because one of them may be the violation.
+    /// Records the read results of a turn that ended the run with a violation, because one of them
+    /// may be the evidence.
     pub(super) fn record_last_answers(&mut self, host: usize, outputs: &[NodeOutput]) {
         for output in outputs {
             if let NodeOutput::Answer(ticket, outcome @ ClientOutcome::Value { .. }) = output
@@ -70,15 +75,16 @@ impl World<'_> {
         }
     }
 
-    /// The judge sees first the writes, then the events, then the messages of a turn.
-    fn judge_outputs(&mut self, host: usize, led_before: bool, status: &Status, outputs: &[NodeOutput]) -> CheckResult {
-        let (id, now_us) = (Self::id(host), self.now_us);
-        self.judge.set_time(now_us);
-        let applied_before = self.judge.applied_on(id);
+    /// Passes a turn to the safety checker: first the writes, then the events, then the messages.
+    fn check_outputs(&mut self, host: usize, led_before: bool, status: &Status, outputs: &[NodeOutput]) -> CheckResult {
+        let id = Self::id(host);
+        let now_us = self.now_us;
+        self.checker.set_time(now_us);
+        let applied_before = self.checker.applied_on(id);
         self.coverage.hit_if(Situation::VersionHeldBack, status.log_version.waits_for.is_some());
         for output in outputs {
             if let NodeOutput::Persist(persist) = output {
-                self.judge.write_requested(id, persist)?;
+                self.checker.write_requested(id, persist)?;
             }
         }
         for output in outputs {
@@ -87,11 +93,13 @@ impl World<'_> {
                     self.note_event(host, event);
                     self.note_trial(&event.kind);
                     self.trace.line(now_us, || format!("{id}@{} {}", event.term, event.kind));
-                    self.judge.event(id, event)?;
+                    self.checker.event(id, event)?;
                 }
-                NodeOutput::Applied { index, command } => self.judge.command_applied(id, *index, command)?,
-                NodeOutput::TakeSnapshot { request, digest, .. } => self.judge.snapshot_taken(id, request, *digest)?,
-                NodeOutput::Frozen(_, state) => self.judge.state_frozen(id, &state.covers, state.digest)?,
+                NodeOutput::Applied { index, command } => self.checker.command_applied(id, *index, command)?,
+                NodeOutput::TakeSnapshot { request, digest, .. } => {
+                    self.checker.snapshot_taken(id, request, *digest)?
+                }
+                NodeOutput::Frozen(_, state) => self.checker.state_frozen(id, &state.covers, state.digest)?,
                 NodeOutput::Send(_)
                 | NodeOutput::Persist(_)
                 | NodeOutput::Work(_)
@@ -103,24 +111,24 @@ impl World<'_> {
         }
         for output in outputs {
             if let NodeOutput::Send(envelope) = output {
-                self.judge.sent(envelope)?;
+                self.checker.sent(envelope)?;
             }
         }
-        self.judge_session_answers(host, applied_before, outputs)?;
-        self.judge.status(id, status, led_before)?;
+        self.check_session_answers(host, applied_before, outputs)?;
+        self.checker.status(id, status, led_before)?;
         self.tell_report(host, status, outputs);
         Ok(())
     }
 
-    /// What a client is told about a command of its session must be true, whether or not it still listens.
-    fn judge_session_answers(&mut self, host: usize, applied_before: Index, outputs: &[NodeOutput]) -> CheckResult {
+    /// Checks the answers to session commands, even if their clients are no longer waiting.
+    fn check_session_answers(&mut self, host: usize, applied_before: Index, outputs: &[NodeOutput]) -> CheckResult {
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         for output in outputs {
             let NodeOutput::Answer(ticket, outcome) = output else { continue };
             match (incarnation.stamps.remove(ticket), outcome) {
-                (Some(stamp), ClientOutcome::SessionExpired) => self.judge.sessions().check_expired(stamp)?,
+                (Some(stamp), ClientOutcome::SessionExpired) => self.checker.sessions().check_expired(stamp)?,
                 (Some(stamp), ClientOutcome::NotApplied { why }) if !why.is_transient() => {
-                    self.judge.sessions().check_not_applied(stamp, applied_before)?;
+                    self.checker.sessions().check_not_applied(stamp, applied_before)?;
                 }
                 _ => {}
             }

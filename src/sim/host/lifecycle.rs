@@ -1,4 +1,4 @@
-//! The starts and stops of a simulated node.
+//! Starts, halts and crashes simulated nodes.
 
 use super::{Host, Incarnation, disk};
 use crate::check::trace::TraceRecord;
@@ -10,7 +10,7 @@ use crate::node::driver::Trouble;
 use crate::node::tracer::Tracer;
 use crate::raft::{Raft, Recovered, Remembered, Role};
 use crate::sim::HostEventKind;
-use crate::sim::conduct::Conduct;
+use crate::sim::conduct::Invariants;
 use crate::sim::coverage::Situation;
 use crate::sim::workload::Response;
 use crate::sim::world::{SimEvent, World};
@@ -19,24 +19,25 @@ use crate::storage::memory::MemoryStorage;
 use crate::storage::{Identity, Storage, StorageError};
 
 impl World<'_> {
-    /// What the next incarnation of the node finds on its disk; `None`: it can never start again.
+    /// Opens a host's store for a new incarnation. Returns `None` if the node can never start
+    /// again.
     fn open_disk(&mut self, host: usize) -> Result<Option<(MemoryStorage, Recovered)>, Box<Violation>> {
         self.note_start(host);
         let id = Self::id(host);
         let this = &mut self.hosts[host];
         this.incarnation += 1;
         this.crash_after = None;
-        // Tickets are new in each incarnation only. Answers to the former incarnation may have the number of one that
-        // waits now.
+        // Tickets are only unique within an incarnation. Reuse a few, so that a late answer to the
+        // previous incarnation can match a pending request.
         this.last_ticket = this.last_ticket.saturating_sub(4);
         let configuration = this.options.configuration.clone();
         let identity = Identity { cluster: u128::from(self.plan.seed), node: id, configuration };
-        let wrong = |error: &StorageError| {
+        let to_violation = |error: &StorageError| {
             Box::new(Violation { property: Property::Assertion, evidence: format!("{id}: {error}") })
         };
         match this.disk.open(&identity) {
             Ok(mut storage) => {
-                let loaded = storage.load().map_err(|error| wrong(&error))?;
+                let loaded = storage.load().map_err(|error| to_violation(&error))?;
                 this.notes = loaded.notes.into();
                 Ok(Some((storage, loaded.recovered)))
             }
@@ -51,11 +52,11 @@ impl World<'_> {
                 self.trace.line(self.now_us, || format!("{id} has lost its vote and cannot run again"));
                 Ok(None)
             }
-            Err(error) => Err(wrong(&error)),
+            Err(error) => Err(to_violation(&error)),
         }
     }
 
-    /// Starts the node with what its disk holds.
+    /// Starts a node from the contents of its disk.
     pub(in crate::sim) fn boot(&mut self, host: usize) -> CheckResult {
         let id = Self::id(host);
         if self.hosts[host].dead || self.hosts[host].running.is_some() {
@@ -63,24 +64,26 @@ impl World<'_> {
         }
         let Some((storage, recovered)) = self.open_disk(host)? else { return Ok(()) };
         let is_checked = self.is_checked(host);
-        let is_resumed =
-            recovered.quarantine.is_some() && !self.judge.is_quarantined(id) && self.judge.has_stored_quarantine(id);
+        let is_resumed = recovered.quarantine.is_some()
+            && !self.checker.is_quarantined(id)
+            && self.checker.has_stored_quarantine(id);
         self.coverage.hit_if(Situation::QuarantineResumed, is_checked && is_resumed);
         if is_checked {
-            self.judge.booted(id, &recovered)?;
+            self.checker.booted(id, &recovered)?;
         }
         let this = &mut self.hosts[host];
         self.coverage.hit_if(Situation::RestartWithLog, !recovered.entries.is_empty());
         self.coverage.hit_if(Situation::RestartWithSnapshot, recovered.snapshot.is_some());
         self.coverage.hit_if(Situation::QuarantineEntered, recovered.quarantine.is_some());
-        (this.damaged, this.has_rotten_snapshots) = (recovered.quarantine.is_some(), false);
+        this.damaged = recovered.quarantine.is_some();
+        this.has_rotten_snapshots = false;
         if is_checked
             && recovered.quarantine.is_some()
             && recovered.configuration(&this.options.configuration).voters() == [id]
         {
-            // No other node could restore its log.
+            // The node is quarantined and the only voter, so no other node could restore its log.
             this.dead = true;
-            self.coverage.hit_if(Situation::OnlyVoterLost, self.judge.members().voters() != [id]);
+            self.coverage.hit_if(Situation::OnlyVoterLost, self.checker.members().voters() != [id]);
             return Ok(());
         }
         let limits = self.plan.session_limits;
@@ -107,9 +110,9 @@ impl World<'_> {
         let raft = Raft::resume(this.options.clone(), recovered, remembered, seed).with_limits(self.plan.limits);
         let node = Node::new(raft, state, self.plan.client_timeout_ticks);
         let promise = this.promise.take().filter(|_| is_checked);
-        let conduct = Conduct::new((this.options.clone(), self.plan.limits), node.status(), clock_us, promise);
-        self.judge.bound(&this.options, self.plan.limits);
-        this.running = Some(Incarnation::new(node, storage, tracer, conduct));
+        let invariants = Invariants::new((this.options.clone(), self.plan.limits), node.status(), clock_us, promise);
+        self.checker.bound(&this.options, self.plan.limits);
+        this.running = Some(Incarnation::new(node, storage, tracer, invariants));
         self.read_peers(host);
         self.start_clock(host);
         if !self.healing.has_begun() {
@@ -120,24 +123,26 @@ impl World<'_> {
         self.turn(host, std::iter::empty())
     }
 
-    /// The clock of a node begins to tick, at any moment of a tick.
+    /// Starts a node's clock, with its first tick at a random offset.
     fn start_clock(&mut self, host: usize) {
         let this = &mut self.hosts[host];
         this.clock.restart(self.now_us);
-        let (incarnation, tick_us) = (this.incarnation, this.clock.tick_us());
+        let incarnation = this.incarnation;
+        let tick_us = this.clock.tick_us();
         let wait_us = self.timing.below(tick_us);
         self.after(wait_us, SimEvent::Tick { host, incarnation });
     }
 
-    /// A node stops itself; later its disk is healed and the node starts again.
-    pub(super) fn halt(&mut self, host: usize, why: &str) -> CheckResult {
-        self.trace.line(self.now_us, || format!("{} halts: {why}", Self::id(host)));
+    /// Stops a node after a disk failure. In a seeded run, the disk is then healed and the node
+    /// restarts later.
+    pub(super) fn halt(&mut self, host: usize, reason: &str) -> CheckResult {
+        self.trace.line(self.now_us, || format!("{} halts: {reason}", Self::id(host)));
         if let Some(tracer) = self.hosts[host].running.as_mut().and_then(|incarnation| incarnation.tracer.take()) {
-            tracer.finish(self.now_us, TraceRecord::Crash { why: Some(why.to_owned()) });
+            tracer.finish(self.now_us, TraceRecord::Crash { why: Some(reason.to_owned()) });
         }
         if self.is_driven() {
-            // Its disk is as good as faults let it be.
-            self.note_halted(host, why, Trouble::OnPurpose);
+            // The driver controls the disk faults and restarts, so leave both to it.
+            self.note_halted(host, reason, Trouble::OnPurpose);
             return self.crash_for(host, true, None);
         }
         let down_us = 100_000 + self.timing.below(900_000);
@@ -147,18 +152,18 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Crashes a node. With `power` the machine loses power, and unsynced writes may be lost. Starts it again after
-    /// `down_us`.
+    /// Crashes a node, and restarts it after `down_us` if that is set. If `power` is set, the host
+    /// loses power and unsynced writes may be lost.
     pub(in crate::sim) fn crash_for(&mut self, host: usize, power: bool, down_us: Option<u64>) -> CheckResult {
         let id = Self::id(host);
         let this = &mut self.hosts[host];
         this.crash_after = None;
         let Some(incarnation) = this.running.take() else { return Ok(()) };
         this.settings.stop(this.clock.uptime_us(self.now_us));
-        this.promise = incarnation.conduct.lasting_promise();
+        this.promise = incarnation.invariants.lasting_promise();
         let unsynced = this.disk.unsynced();
         let fates = if power { this.disk_faults.crash(unsynced) } else { vec![Survival::Kept; unsynced] };
-        this.disk.crash(|place| fates.get(place).copied().unwrap_or(Survival::Lost));
+        this.disk.crash(|position| fates.get(position).copied().unwrap_or(Survival::Lost));
         this.incarnation += 1;
         let kept = fates.iter().take_while(|fate| **fate == Survival::Kept).count();
         this.has_unsynced_survivors |= kept > 0;
@@ -189,7 +194,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::CrashWhileTaking, incarnation.taking_snapshot);
         self.coverage.hit_if(Situation::CrashWhileJoint, incarnation.members.is_joint());
         if self.is_checked(host) {
-            self.judge.crashed(id, kept, torn)?;
+            self.checker.crashed(id, kept, torn)?;
         }
         let Incarnation { tickets, inbox, tracer, .. } = incarnation;
         if let Some(tracer) = tracer {
@@ -208,7 +213,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// A node that has learned of its removal stops, as a real one does. Sometimes its supervisor starts it again.
+    /// Stops a node that has learned of its removal, as a real node would. Sometimes restarts it,
+    /// as a process supervisor would.
     pub(super) fn end_if_removed(&mut self, host: usize) -> CheckResult {
         let is_removed = |node: &Node| matches!(node.ended(), Some((_, Trouble::Removed)));
         if self.is_driven() || self.is_observed() || !self.hosts[host].node().is_some_and(is_removed) {
@@ -220,7 +226,7 @@ impl World<'_> {
         self.crash_for(host, false, restarts.then_some(300_000))
     }
 
-    /// Starts a node so much later, if it does not run then and nobody has started it before.
+    /// Schedules a node to start after `wait_us`, unless it has been started by then.
     pub(in crate::sim) fn start_later(&mut self, host: usize, wait_us: u64) {
         let incarnation = self.hosts[host].incarnation;
         self.after(wait_us, SimEvent::Start { host, incarnation });

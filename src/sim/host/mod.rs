@@ -1,12 +1,12 @@
-//! A simulated machine: its node, its clock, and the turns of its node.
+//! A simulated host, which runs the turns of one node.
 //!
-//! The node is the same [`Node`] that the tokio driver runs; this module does the driver's work in virtual time. Queued
-//! writes are written together and synced some time later (group commit). Snapshots are written, read and restored in
-//! the background. Inputs that arrive while a machine is paused make one turn when it resumes.
+//! The node is the same [`Node`] that the tokio driver runs, and this module does the driver's work
+//! in virtual time. Queued writes are written together and synced later (group commit). Snapshots
+//! are written, read and restored in the background. Inputs that arrive while a host is paused form
+//! a single turn when it resumes.
 //!
-//! Kept true: the judge learns of a write before the messages that depend on it; a crash may come between any two
-//! outputs.
-//! Not here: starts and crashes (`lifecycle.rs`), disk and snapshots (`disk.rs`), which node crashes when (`nemesis.rs`).
+//! The safety checker learns of a write before the messages that depend on it. A crash may occur
+//! between any two outputs.
 
 mod clock;
 mod disk;
@@ -24,7 +24,7 @@ use clock::LocalClock;
 pub use report::{ReportedNode, Running};
 use side_records::SideRecords;
 
-use super::conduct::{Conduct, VotingPromise};
+use super::conduct::{Invariants, VotingPromise};
 use super::coverage::Situation;
 use super::plan::{RunPlan, Stream};
 use super::settings::Settings;
@@ -42,42 +42,42 @@ use crate::storage::faults::{DiskFaults, DiskRequest};
 use crate::storage::memory::{MemoryDisk, MemoryStorage};
 use crate::storage::{Snapshots, Storage};
 
-/// One incarnation of a node.
+/// The state of a node from one start until the next crash or halt.
 struct Incarnation {
     epoch: Epoch,
     node: Node,
     storage: MemoryStorage,
     snapshots: Arc<dyn Snapshots>,
-    /// Jobs that wait for the group before them.
+    /// The storage jobs that wait for the previous group to be synced.
     queue: Group,
-    /// The group that is being synced.
+    /// The group of writes that is being synced.
     storing: Group,
     records: SideRecords,
-    /// Since when a write waits for the disk.
+    /// The time since which a write has been waiting for the disk.
     unsynced_since_us: Option<u64>,
-    /// The disk does not complete requests.
+    /// Whether the disk has stopped completing requests.
     stalled: bool,
     /// Inputs that wait for the next turn.
     inbox: Vec<NodeInput>,
     tick_due: bool,
-    turn_asked: bool,
+    turn_scheduled: bool,
     paused: bool,
     tickets: BTreeMap<Ticket, u64>,
-    /// The commands of sessions that it has not answered.
+    /// The session commands that the node has not yet answered.
     stamps: BTreeMap<Ticket, Stamp>,
     role: Role,
     term: Term,
     commit: Index,
-    /// Last index that the node knows to be durable.
+    /// The last index that the node knows to be durable.
     durable: Index,
-    /// The newest configuration that it has reported in an event.
+    /// The newest configuration that the node has reported in an event.
     members: Configuration,
-    /// Its configuration after the last turn.
+    /// The node's configuration after its last turn.
     configuration: Configuration,
-    conduct: Conduct,
+    invariants: Invariants,
     taking_snapshot: bool,
     installing: bool,
-    /// A restored state machine is being handed over.
+    /// Whether a restored state machine is being passed to the node in the current turn.
     restoring: bool,
     snapshot_progress: BTreeMap<NodeId, u64>,
     /// Writes the node's trace, if there is a sink for it.
@@ -85,7 +85,7 @@ struct Incarnation {
 }
 
 impl Incarnation {
-    fn new(node: Node, storage: MemoryStorage, tracer: Option<Tracer>, conduct: Conduct) -> Self {
+    fn new(node: Node, storage: MemoryStorage, tracer: Option<Tracer>, invariants: Invariants) -> Self {
         let Status { epoch, hard_state, configuration, .. } = node.status();
         Self {
             epoch,
@@ -99,7 +99,7 @@ impl Incarnation {
             stalled: false,
             inbox: Vec::new(),
             tick_due: false,
-            turn_asked: false,
+            turn_scheduled: false,
             paused: false,
             tickets: BTreeMap::new(),
             stamps: BTreeMap::new(),
@@ -109,7 +109,7 @@ impl Incarnation {
             durable: Index::ZERO,
             members: configuration.clone(),
             configuration,
-            conduct,
+            invariants,
             taking_snapshot: false,
             installing: false,
             restoring: false,
@@ -119,38 +119,41 @@ impl Incarnation {
     }
 }
 
-/// A machine with at most one running node.
+/// A simulated machine with a disk, a clock and at most one running node.
 pub(super) struct Host {
     pub(super) id: NodeId,
-    /// Rises with every start and every stop of the node.
+    /// A counter that increases with every start and every stop of the node.
     pub(super) incarnation: u64,
     running: Option<Incarnation>,
     pub(super) disk: MemoryDisk,
     pub(super) disk_faults: DiskFaults,
     pub(super) options: Options,
     pub(super) settings: Settings,
-    /// What its previous node promised a leader.
+    /// The previous incarnation's promise to a leader not to vote for another node.
     promise: Option<VotingPromise>,
-    /// How long its state machine works at most before it comes back, in microseconds; zero: it takes no time.
+    /// The maximum duration of a batch of state machine work, in microseconds. Zero makes the work
+    /// instantaneous.
     pub(super) work_us: u64,
     seed: u64,
     pub(super) clock: LocalClock,
     last_ticket: u64,
-    /// A planned crash: outputs left until then, whether the machine loses power, downtime in microseconds.
+    /// A planned crash: the number of outputs until it occurs, whether the host loses power, and
+    /// the downtime in microseconds.
     pub(super) crash_after: Option<(u64, bool, u64)>,
-    /// To whom its node hands leadership over.
+    /// The target of the node's current leadership transfer.
     hands_over_to: Option<NodeId>,
-    /// The node can never run again.
+    /// Whether the node can never run again.
     pub(super) dead: bool,
-    /// Its vote is lost, so the next start will fail.
+    /// Whether the stored term and vote are lost, so that the next start will fail.
     pub(super) fence_lost: bool,
-    /// Its disk was damaged, and its log has not been made whole since.
+    /// Whether the disk was damaged and the log has not yet been repaired.
     pub(super) damaged: bool,
-    /// Its snapshots were damaged since its last start: a log that has been made whole does not mend them.
+    /// Whether the snapshots were corrupted since the last start. Repairing the log does not repair
+    /// them.
     pub(super) has_rotten_snapshots: bool,
-    /// A write has survived a crash without a sync.
+    /// Whether an unsynced write has ever survived a crash of this host.
     pub(super) has_unsynced_survivors: bool,
-    /// What its store found when it was opened last.
+    /// The store's notes about what it found when it was last opened.
     notes: Arc<[String]>,
 }
 
@@ -183,7 +186,7 @@ impl Host {
         }
     }
 
-    /// The longest election timeout of its node, in virtual time.
+    /// Returns the node's longest election timeout, in virtual microseconds.
     pub(super) fn longest_election_timeout_us(&self) -> u64 {
         self.options.longest_election_timeout_ticks() * self.clock.tick_us()
     }
@@ -192,7 +195,7 @@ impl Host {
         self.running.is_some()
     }
 
-    /// Whether it runs, and restores no snapshot.
+    /// Returns whether the node is running and not installing a snapshot.
     pub(super) fn is_settled(&self) -> bool {
         self.running.as_ref().is_some_and(|incarnation| !incarnation.installing)
     }
@@ -201,32 +204,32 @@ impl Host {
         self.running.as_ref().is_some_and(|incarnation| incarnation.paused)
     }
 
-    /// The term in which the node leads, if it does.
+    /// Returns the node's term if it is the leader.
     pub(super) fn leads(&self) -> Option<Term> {
         self.running.as_ref().filter(|incarnation| incarnation.role == Role::Leader).map(|incarnation| incarnation.term)
     }
 
-    /// The term that the node is in, if it runs.
+    /// Returns the node's current term if it is running.
     pub(super) fn term(&self) -> Option<Term> {
         self.running.as_ref().map(|incarnation| incarnation.term)
     }
 
-    /// How far it knows its log to be committed, if it runs.
+    /// Returns the node's commit index if it is running.
     pub(super) fn commit(&self) -> Option<Index> {
         self.running.as_ref().map(|incarnation| incarnation.commit)
     }
 
-    /// The newest configuration in its log, if it runs.
+    /// Returns the newest configuration in the node's log if the node is running.
     pub(super) fn members(&self) -> Option<&Configuration> {
         self.running.as_ref().map(|incarnation| &incarnation.configuration)
     }
 
-    /// Whether its node waits for a learner to catch up.
+    /// Returns whether the node is waiting for a learner to catch up before promoting it.
     pub(super) fn is_promoting(&self) -> bool {
         self.node().is_some_and(Node::is_promoting)
     }
 
-    /// The client operation that has this ticket.
+    /// Returns the client operation that has this ticket.
     pub(super) fn operation_of(&self, ticket: Ticket) -> Option<u64> {
         self.running.as_ref()?.tickets.get(&ticket).copied()
     }
@@ -243,7 +246,7 @@ impl Host {
         self.running.as_mut().map(|incarnation| &mut incarnation.node)
     }
 
-    /// A ticket for a client's operation; `None` if the node is down.
+    /// Allocates a ticket for a client operation. Returns `None` if the node is down.
     pub(super) fn ticket(&mut self, operation: u64) -> Option<Ticket> {
         let incarnation = self.running.as_mut()?;
         self.last_ticket += 1;
@@ -252,7 +255,7 @@ impl Host {
         Some(ticket)
     }
 
-    /// A ticket whose answer nobody waits for.
+    /// Allocates a ticket that belongs to no client operation.
     pub(super) fn new_ticket(&mut self) -> Ticket {
         self.last_ticket += 1;
         Ticket(self.last_ticket)
@@ -267,7 +270,8 @@ impl Host {
 
 // Inputs and turns.
 impl World<'_> {
-    /// Gives an input to a node: at once, with others in the next turn, or when the node resumes.
+    /// Passes an input to a node. The input is queued if the node is paused or the plan batches
+    /// inputs, and is processed immediately otherwise.
     pub(super) fn give(&mut self, host: usize, input: NodeInput) -> CheckResult {
         let batch_us = self.plan.batch_us;
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
@@ -275,12 +279,12 @@ impl World<'_> {
             return self.turn(host, std::iter::once(input));
         }
         match input {
-            // Missed ticks are skipped, never made up in a burst.
+            // Missed ticks are merged into one, rather than delivered in a burst.
             NodeInput::Tick => incarnation.tick_due = true,
             input => incarnation.inbox.push(input),
         }
-        if !incarnation.paused && !incarnation.turn_asked {
-            incarnation.turn_asked = true;
+        if !incarnation.paused && !incarnation.turn_scheduled {
+            incarnation.turn_scheduled = true;
             let wait_us = self.timing.below(batch_us);
             let incarnation = self.hosts[host].incarnation;
             self.after(wait_us, SimEvent::Turn { host, incarnation });
@@ -288,10 +292,10 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Runs a turn with all inputs since the last one.
+    /// Runs a turn with all inputs that were queued since the last turn.
     pub(super) fn turn_of_batch(&mut self, host: usize) -> CheckResult {
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        incarnation.turn_asked = false;
+        incarnation.turn_scheduled = false;
         if incarnation.paused {
             return Ok(());
         }
@@ -319,7 +323,7 @@ impl World<'_> {
         self.start_writing(host)
     }
 
-    /// A state machine has worked beside the protocol for a while, and comes back.
+    /// Completes a batch of background state machine work, and returns the machine to its node.
     pub(super) fn work(&mut self, host: usize, mut machine: Box<Applier>) -> CheckResult {
         let mut is_first = true;
         let timing = &mut self.timing;
@@ -327,25 +331,26 @@ impl World<'_> {
         self.give(host, NodeInput::Worked(machine))
     }
 
-    /// Runs the node and writes its trace.
+    /// Runs one turn of the node and writes its trace. A panic is reported as a violation.
     fn run_node(
         &mut self,
         host: usize,
         inputs: impl IntoIterator<Item = NodeInput>,
         outputs: &mut Vec<NodeOutput>,
     ) -> CheckResult {
-        let (now_us, clock_us) = (self.now_us, self.hosts[host].clock.now_us(self.now_us));
+        let now_us = self.now_us;
+        let clock_us = self.hosts[host].clock.now_us(self.now_us);
         let crash_after = self.hosts[host].crash_after.map(|(outputs_left, ..)| outputs_left);
         let is_slow = self.hosts[host].work_us > 0;
-        let (uptime_us, timeout_us) =
-            (self.hosts[host].clock.uptime_us(now_us), self.plan.client_timeout_ticks * TICK_US);
+        let uptime_us = self.hosts[host].clock.uptime_us(now_us);
+        let timeout_us = self.plan.client_timeout_ticks * TICK_US;
         let is_excluded = self.is_excluded(host);
         let timing = &mut self.timing;
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        let Incarnation { node, tracer, conduct, stamps, .. } = incarnation;
+        let Incarnation { node, tracer, invariants, stamps, .. } = incarnation;
         node.set_excluded(is_excluded);
         let inputs = inputs.into_iter().inspect(|input| {
-            conduct.input(uptime_us, timeout_us, input);
+            invariants.input(uptime_us, timeout_us, input);
             if let NodeInput::InSession { ticket, request: SessionRequest::Submit { stamp, .. } } = input {
                 stamps.insert(*ticket, *stamp);
             }
@@ -353,20 +358,21 @@ impl World<'_> {
                 tracer.inputs(now_us, std::slice::from_ref(input));
             }
         });
-        let turned = catch_unwind(AssertUnwindSafe(|| {
+        let result = catch_unwind(AssertUnwindSafe(|| {
             let has_time = &mut || !is_slow || timing.chance(2, 3);
             node.turn_within(clock_us, inputs, has_time, &mut |output| outputs.push(output));
         }));
-        if let Err(panic) = turned {
-            let words = panic.downcast_ref::<String>().map(String::as_str);
-            let words = words.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");
-            return broken(Property::Assertion, || format!("{}: {words}", Self::id(host)));
+        if let Err(panic) = result {
+            let message = panic.downcast_ref::<String>().map(String::as_str);
+            let message =
+                message.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");
+            return broken(Property::Assertion, || format!("{}: {message}", Self::id(host)));
         }
         incarnation.queue_records(uptime_us);
         if let Some(tracer) = incarnation.tracer.as_mut().filter(|_| !outputs.is_empty()) {
-            // Outputs after the planned crash do not happen.
-            let happen = crash_after.map_or(outputs.len(), |left| outputs.len().min(left as usize));
-            tracer.outputs(now_us, incarnation.node.causes(), outputs.get(..happen).unwrap_or_default());
+            // Do not trace the outputs after a planned crash, because they are never carried out.
+            let surviving = crash_after.map_or(outputs.len(), |left| outputs.len().min(left as usize));
+            tracer.outputs(now_us, incarnation.node.causes(), outputs.get(..surviving).unwrap_or_default());
         }
         Ok(())
     }
@@ -374,13 +380,14 @@ impl World<'_> {
     /// Carries out the outputs of a turn, up to a planned crash.
     fn carry_out_all(&mut self, host: usize, outputs: &mut Vec<NodeOutput>) -> CheckResult {
         let incarnation = self.hosts[host].incarnation;
-        for (place, output) in outputs.drain(..).enumerate() {
+        for (position, output) in outputs.drain(..).enumerate() {
             if let Some((outputs_left, power, down_us)) = &mut self.hosts[host].crash_after {
                 if let Some(left) = outputs_left.checked_sub(1) {
                     *outputs_left = left;
                 } else {
-                    let (power, down_us) = (*power, *down_us);
-                    self.coverage.hit_if(Situation::CrashBetweenOutputs, place > 0);
+                    let power = *power;
+                    let down_us = *down_us;
+                    self.coverage.hit_if(Situation::CrashBetweenOutputs, position > 0);
                     let down_us = (!self.is_driven()).then_some(down_us);
                     self.crash_for(host, power, down_us)?;
                     self.note_cut_off(host);
@@ -412,7 +419,7 @@ impl World<'_> {
                 incarnation.taking_snapshot = true;
                 self.coverage.hit_if(Situation::SnapshotOfJoint, request.configuration.is_joint());
                 let fate = self.hosts[host].disk_faults.decide(DiskRequest::SnapshotWrite { bytes: 512 });
-                // While the disk is stalled this takes a fixed time; nothing waits for the write.
+                // On a stalled disk, use a fixed delay, because nothing waits for this write.
                 let wait_us = fate.delay_us.unwrap_or(500_000) + self.timing.below(self.plan.snapshot_us);
                 let result = fate.result;
                 let done =
@@ -424,7 +431,7 @@ impl World<'_> {
                 let wait_us = 1 + self.timing.below(self.hosts[host].work_us.max(1));
                 self.after(wait_us, SimEvent::Work { host, incarnation: incarnation_number, machine });
             }
-            // The judge has checked it.
+            // The safety checker has already verified the frozen state.
             NodeOutput::Frozen(..) => {}
             NodeOutput::Restore(meta) => {
                 incarnation.installing = true;

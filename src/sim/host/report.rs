@@ -1,6 +1,4 @@
-//! What a simulated node reports of itself, as the driver of a real one would.
-//!
-//! Not here: who asks for it (`sim/stalls.rs`, `sim/driven.rs`).
+//! Builds the status reports of a simulated node, as the driver of a real node would.
 
 use std::sync::Arc;
 
@@ -9,32 +7,33 @@ use crate::node::meters::Metrics;
 use crate::raft::{Status, Ticks};
 use crate::sim::driven::DrivenReport;
 
-/// Whether a node runs, as whoever started it knows.
+/// The state of a node's process, as its supervisor would see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Running {
     Up,
     Paused,
     Down,
-    /// It is down, and its disk does not let it start again.
+    /// The node is down, and its disk is too damaged for it to start again.
     Lost,
 }
 
-/// What a node reports.
+/// The observable state of one simulated node.
 #[derive(Clone, Debug)]
 pub struct ReportedNode {
     pub running: Running,
-    /// `None` while it is down.
+    /// The node's status and metrics, or `None` while it is down.
     pub report: Option<(Status, Metrics)>,
     pub heartbeat_ticks: Ticks,
-    /// The shortest.
+    /// The minimum election timeout.
     pub election_timeout_ticks: Ticks,
-    /// A fault makes each write take so much longer, in microseconds; `u64::MAX`: no write ends.
+    /// The extra write latency caused by a disk fault, in microseconds. `u64::MAX` means that
+    /// writes never complete.
     pub disk_delay_us: Option<u64>,
 }
 
 impl Host {
-    /// What its node reports at this moment; `usual_us` is what its disk takes without a fault.
-    pub(in crate::sim) fn reported(&mut self, now_us: u64, usual_us: u64) -> ReportedNode {
+    /// Returns the node's current observable state. `normal_us` is the disk latency without faults.
+    pub(in crate::sim) fn reported(&mut self, now_us: u64, normal_us: u64) -> ReportedNode {
         let clock_us = self.clock.now_us(now_us);
         let running = match &self.running {
             None if self.dead || self.fence_lost => Running::Lost,
@@ -48,7 +47,7 @@ impl Host {
             let metrics = Metrics { unsynced_us, ..incarnation.node.meters().metrics(clock_us, &status) };
             (status, metrics)
         });
-        let slower_us = self.disk_faults.rules().latency_us.saturating_sub(usual_us);
+        let slower_us = self.disk_faults.rules().latency_us.saturating_sub(normal_us);
         let disk_delay_us = if self.disk_faults.is_stalled() { Some(u64::MAX) } else { Some(slower_us) };
         ReportedNode {
             running,
@@ -59,7 +58,7 @@ impl Host {
         }
     }
 
-    /// The same for whoever drives the world, as the driver of a real node reports it.
+    /// Returns the node's report for an external driver, or `None` if the node is not running.
     pub(in crate::sim) fn driven_report(&mut self, now_us: u64) -> Option<DrivenReport> {
         let clock_us = self.clock.now_us(now_us);
         let incarnation = self.running.as_mut()?;
@@ -80,7 +79,7 @@ impl Host {
         })
     }
 
-    /// Keeps a node down that would start by itself, and forgets a crash that is planned.
+    /// Cancels the node's scheduled restart and any planned crash.
     pub(in crate::sim) fn stay(&mut self) {
         self.crash_after = None;
         if self.running.is_none() {

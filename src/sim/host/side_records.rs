@@ -1,4 +1,5 @@
-//! Stores the commit and quarantine records with the real writer's code and order, and checks each one against the disk.
+//! Stores commit and quarantine records with the real writer's code and ordering, and checks each
+//! record against the disk.
 
 use super::Incarnation;
 use crate::check::{CheckResult, Property, broken};
@@ -17,7 +18,7 @@ pub(super) struct SideRecords {
 }
 
 impl Incarnation {
-    /// Queues the records that the last turn calls for.
+    /// Queues the commit and quarantine records that the last turn requires.
     pub(super) fn queue_records(&mut self, now_us: u64) {
         let mut has_commit = false;
         self.records.notes.after_turn(now_us, &mut self.node, &mut |job| {
@@ -30,9 +31,11 @@ impl Incarnation {
         }
     }
 
-    /// A commit record must be true of the disk, because the node may crash right after it.
+    /// Checks that a commit record is consistent with the disk, because the node may crash right
+    /// after writing it.
     fn check_commit_record(&self, entry: Base) -> Result<(), String> {
-        let ((hard_state, last, _), (term, commit)) = (self.storage.disk().durable(), self.records.queued_at);
+        let (hard_state, last, _) = self.storage.disk().durable();
+        let (term, commit) = self.records.queued_at;
         let flaw = if hard_state.current_term < term {
             format!("it is in term {term} and its disk in term {}", hard_state.current_term)
         } else if entry.position.index > last.index.min(commit) {
@@ -45,24 +48,25 @@ impl Incarnation {
 }
 
 impl World<'_> {
-    /// Makes a call to the store other than `persist`. These take no virtual time.
+    /// Applies a store call other than `persist`. Such calls take no virtual time.
     pub(super) fn store_record(&mut self, host: usize, call: StoreCall<'_>) -> CheckResult {
-        let (id, is_checked) = (Self::id(host), self.is_checked(host));
+        let id = Self::id(host);
+        let is_checked = self.is_checked(host);
         let this = &mut self.hosts[host];
         let Some(incarnation) = &mut this.running else { return Ok(()) };
         match call {
             StoreCall::NoteCommitted(entry) => {
                 incarnation
                     .check_commit_record(entry)
-                    .or_else(|why| broken(Property::Promise, || format!("{id} {why}")))?;
+                    .or_else(|reason| broken(Property::Promise, || format!("{id} {reason}")))?;
             }
             StoreCall::BeginQuarantine(_) => {
                 self.coverage.hit(Situation::LossReported);
-                self.judge.quarantine_stored(id);
+                self.checker.quarantine_stored(id);
             }
             StoreCall::EndQuarantine if is_checked => {
                 this.damaged = this.has_rotten_snapshots;
-                self.judge.quarantine_cleared(id);
+                self.checker.quarantine_cleared(id);
             }
             StoreCall::EndQuarantine | StoreCall::Persist(_) => {}
         }

@@ -1,6 +1,4 @@
-//! Which situations a node is in, for the coverage of a batch.
-//!
-//! Not here: what they are called (`coverage.rs`).
+//! Detects coverage situations in the events and messages of a node.
 
 use super::super::coverage::Situation;
 use super::super::world::World;
@@ -10,15 +8,15 @@ use crate::transport::faults::LinkRule;
 
 impl World<'_> {
     pub(super) fn note_event(&mut self, host: usize, event: &Event) {
-        self.note_rare_event(host, event);
+        self.count_rare_event(host, event);
         let Some(incarnation) = &self.hosts[host].running else { return };
-        let mark = match &event.kind {
+        let situation = match &event.kind {
             EventKind::BecameLeader => {
-                self.note_leader(host);
+                self.count_election(host);
                 Situation::LeaderElected
             }
             EventKind::BecameCandidate => {
-                let others = self.hosts.iter().enumerate().filter(|(place, _)| *place != host);
+                let others = self.hosts.iter().enumerate().filter(|(other_host, _)| *other_host != host);
                 let mut campaigns = others.filter_map(|(_, other)| other.running.as_ref());
                 if !campaigns.any(|other| other.role == Role::Candidate && other.term == event.term) {
                     return;
@@ -27,12 +25,12 @@ impl World<'_> {
             }
             EventKind::ElectionTimeout { .. } if incarnation.role == Role::Candidate => Situation::SplitVote,
             EventKind::VoteRefused { pre, why, .. } => match (pre, why) {
-                (true, VoteRefusal::HearsLeader(_)) => Situation::PreVoteHearsLeader,
+                (true, VoteRefusal::HearsLeader(_)) => Situation::PreVoteHasLeader,
                 (true, VoteRefusal::LogBehind) => Situation::PreVoteLogBehind,
                 (true, VoteRefusal::OldTerm) => Situation::PreVoteOldTerm,
                 (false, VoteRefusal::AlreadyVoted(_)) => Situation::VoteAlreadyGiven,
                 (false, VoteRefusal::LogBehind) => Situation::VoteLogBehind,
-                (false, VoteRefusal::HearsLeader(_)) => Situation::VoteHearsLeader,
+                (false, VoteRefusal::HearsLeader(_)) => Situation::VoteHasLeader,
                 (_, VoteRefusal::Quarantined) => Situation::VoteQuarantined,
                 (_, VoteRefusal::JustStarted) => Situation::VoterJustStarted,
                 (true, VoteRefusal::AlreadyVoted(_)) | (false, VoteRefusal::OldTerm) => return,
@@ -40,7 +38,7 @@ impl World<'_> {
             EventKind::TransferStarted { to } => return self.hosts[host].hands_over_to = Some(*to),
             EventKind::TransferFailed { .. } => return self.hosts[host].hands_over_to = None,
             EventKind::Removed { .. } => Situation::RemovedLearned,
-            EventKind::MembersChanged { configuration } => return self.note_members(host, configuration),
+            EventKind::MembersChanged { configuration } => return self.count_membership_change(host, configuration),
             EventKind::SteppedDown { why } => stepped_down(*why),
             EventKind::Truncated { .. } => Situation::ConflictTruncated,
             EventKind::PeerRejected { .. } => Situation::PeerRejected,
@@ -58,9 +56,9 @@ impl World<'_> {
             EventKind::Ignored { why: IgnoreReason::NotReady, .. } => Situation::TransferNotReady,
             EventKind::Committed { index } => {
                 let leads = incarnation.role == Role::Leader;
-                let first = self.judge.frontier().next();
+                let first = self.checker.frontier().next();
                 let earlier = *index > first
-                    && self.judge.term_in_log(Self::id(host), first).is_some_and(|term| term < event.term);
+                    && self.checker.term_in_log(Self::id(host), first).is_some_and(|term| term < event.term);
                 self.coverage.hit_if(Situation::CommitBeforeOwnSync, leads && *index > incarnation.durable);
                 self.coverage.hit_if(Situation::CommitOfEarlierTerm, leads && earlier);
                 return;
@@ -75,13 +73,13 @@ impl World<'_> {
             }
             _ => return,
         };
-        self.coverage.hit(mark);
+        self.coverage.hit(situation);
     }
 
-    fn note_rare_event(&mut self, host: usize, event: &Event) {
+    fn count_rare_event(&mut self, host: usize, event: &Event) {
         let Some(incarnation) = &self.hosts[host].running else { return };
-        let has_passed = self.judge.committed_term(self.judge.frontier()) > Some(event.term);
-        let mark = match event.kind {
+        let has_passed = self.checker.committed_term(self.checker.frontier()) > Some(event.term);
+        let situation = match event.kind {
             EventKind::BecameLeader if has_passed => Situation::LateWinner,
             EventKind::Committed { .. } if has_passed && incarnation.role == Role::Leader => Situation::LateCommit,
             EventKind::Truncated { .. } if has_passed => Situation::TruncatedForPastLeader,
@@ -97,11 +95,11 @@ impl World<'_> {
             }
             _ => return,
         };
-        self.coverage.hit(mark);
+        self.coverage.hit(situation);
     }
 
-    /// A node was elected.
-    fn note_leader(&mut self, host: usize) {
+    /// Counts the situations that can occur when a node is elected.
+    fn count_election(&mut self, host: usize) {
         if std::mem::take(&mut self.leader_crashed) {
             self.coverage.hit(Situation::LeaderAfterCrash);
         }
@@ -110,24 +108,24 @@ impl World<'_> {
         let members = incarnation.members.index();
         self.coverage.hit_if(Situation::JointAtElection, incarnation.members.is_joint());
         self.coverage
-            .hit_if(Situation::MembersUnsure, members > incarnation.commit && members <= self.judge.frontier());
+            .hit_if(Situation::MembersUnsure, members > incarnation.commit && members <= self.checker.frontier());
     }
 
-    fn note_members(&mut self, host: usize, now: &Configuration) {
+    fn count_membership_change(&mut self, host: usize, current: &Configuration) {
         let Some(incarnation) = &mut self.hosts[host].running else { return };
-        let before = std::mem::replace(&mut incarnation.members, now.clone());
-        let is_newer = now.index() > before.index();
-        self.coverage.hit_if(Situation::VersionRaised, now.log_version() > before.log_version());
-        self.coverage.hit_if(Situation::JointLeft, is_newer && before.is_joint() && !now.is_joint());
-        self.coverage.hit_if(Situation::MembersTakenBack, !is_newer);
+        let before = std::mem::replace(&mut incarnation.members, current.clone());
+        let is_newer = current.index() > before.index();
+        self.coverage.hit_if(Situation::VersionRaised, current.log_version() > before.log_version());
+        self.coverage.hit_if(Situation::JointLeft, is_newer && before.is_joint() && !current.is_joint());
+        self.coverage.hit_if(Situation::ConfigurationReverted, !is_newer);
         let is_promoted = |voter: &NodeId| before.learners().contains(voter);
-        let promotes = is_newer && now.voters().iter().any(is_promoted);
+        let promotes = is_newer && current.voters().iter().any(is_promoted);
         self.coverage.hit_if(Situation::LearnerPromoted, promotes);
         let has_cut = self.net.rules().list().any(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None }));
         self.coverage.hit_if(Situation::PromotedInPartition, promotes && has_cut);
     }
 
-    /// Counts situations that show in an arriving message.
+    /// Counts the situations that can occur when a message arrives.
     pub(in crate::sim) fn note_arrival(&mut self, host: usize, message: &Message) {
         let Some(incarnation) = &self.hosts[host].running else { return };
         match message {
@@ -152,7 +150,7 @@ const fn stepped_down(why: StepDownReason) -> Situation {
         StepDownReason::HigherTerm => Situation::StepDownHigherTerm,
         StepDownReason::LostQuorum => Situation::StepDownLostQuorum,
         StepDownReason::DiskStalled => Situation::StepDownDiskStalled,
-        StepDownReason::LeaderExists => Situation::StepDownLeaderSpoke,
+        StepDownReason::LeaderExists => Situation::StepDownLeaderExists,
         StepDownReason::HandedOver => Situation::StepDownHandedOver,
         StepDownReason::NotAVoter => Situation::LeaderRemoved,
     }
