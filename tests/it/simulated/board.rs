@@ -1,4 +1,5 @@
-//! The judge of clusters that run, fed with what simulated nodes could report: late, with gaps, under every fault.
+//! Feeds delayed and incomplete reports from simulated nodes to the live safety checker, under
+//! every kind of fault.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,26 +12,26 @@ use raft_tui::sim::{Limits, Profile, RunPlan, TurnReport, World};
 
 const PROFILES: [Profile; 5] = [Profile::Quiet, Profile::Network, Profile::Disk, Profile::Crash, Profile::Everything];
 
-/// What is on its way from a node to the console, in order.
-type OnItsWay = VecDeque<(u64, Status, LogFacts, Vec<Event>)>;
+/// The reports in flight from one node to the console, oldest first.
+type PendingReports = VecDeque<(u64, Status, LogFacts, Vec<Event>)>;
 
-/// A console that hears each node late, and loses two thirds of its reports.
+/// A console that receives each node's reports late, and loses two thirds of them.
 struct Console {
     judge: LiveJudge,
     rng: Rng,
-    nodes: BTreeMap<NodeId, OnItsWay>,
+    nodes: BTreeMap<NodeId, PendingReports>,
 }
 
 impl Console {
-    fn hears(&mut self, report: &TurnReport<'_>) {
+    fn receive(&mut self, report: &TurnReport<'_>) {
         let node = self.nodes.entry(report.status.id).or_default();
         if self.rng.chance(1, 3) {
             let events = report.events.iter().map(|event| (*event).clone()).collect();
             node.push_back((report.at_us, report.status.clone(), report.facts.clone(), events));
         }
-        // Any node's reports may arrive now.
+        // Deliver some of the queued reports of a random node.
         let arriving = self.rng.below(self.nodes.len() as u64) as usize;
-        let (id, queue) = self.nodes.iter_mut().nth(arriving).expect("it is one of them");
+        let (id, queue) = self.nodes.iter_mut().nth(arriving).expect("the index should be in range");
         for _ in 0..self.rng.below(6) {
             let Some((at_us, status, facts, events)) = queue.pop_front() else { break };
             for event in &events {
@@ -48,7 +49,7 @@ impl Console {
 
 #[test]
 #[ignore = "slow"]
-fn no_fault_that_a_correct_cluster_survives_is_called_a_violation() {
+fn live_checker_has_no_false_positives() {
     let mut checks = BTreeMap::<SafetyRule, u64>::new();
     for seed in 0..20 {
         let plan = RunPlan::draw(seed, PROFILES[seed as usize % PROFILES.len()], &Limits::default());
@@ -56,9 +57,9 @@ fn no_fault_that_a_correct_cluster_survives_is_called_a_violation() {
             continue;
         }
         let mut console = Console { judge: LiveJudge::default(), rng: Rng::new(seed), nodes: BTreeMap::new() };
-        let mut sink = |report: &TurnReport<'_>| console.hears(report);
-        let ended = World::new(plan, None).with_reports(&mut sink).run();
-        assert_eq!(ended.violation, None, "seed {seed}");
+        let mut sink = |report: &TurnReport<'_>| console.receive(report);
+        let result = World::new(plan, None).with_reports(&mut sink).run();
+        assert_eq!(result.violation, None, "seed {seed}");
         let board = console.judge.view(Silence::default());
         assert_eq!(board.verdict(), SafetyVerdict::Ok, "seed {seed}: {board:#?}");
         for line in board.rules {
@@ -66,8 +67,8 @@ fn no_fault_that_a_correct_cluster_survives_is_called_a_violation() {
         }
     }
     for (rule, checks) in checks {
-        // Nobody tells this judge of clients.
-        let is_of_clients = matches!(rule, SafetyRule::Durability | SafetyRule::Linearizability);
-        assert!(is_of_clients || checks > 30, "{rule:?}: {checks}");
+        // These rules are never checked here, because the checker receives no client operations.
+        let needs_clients = matches!(rule, SafetyRule::Durability | SafetyRule::Linearizability);
+        assert!(needs_clients || checks > 30, "{rule:?}: {checks}");
     }
 }

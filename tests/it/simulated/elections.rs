@@ -1,11 +1,11 @@
-//! Trials of elections in virtual time, as in Figure 16 of the paper.
+//! Tests the simulated election trials, which reproduce Figure 16 of the Raft paper.
 
 use raft_tui::sim::{ElectionSetting, ElectionTrial};
 
 const MS: u64 = 1_000;
 const TRIALS: u64 = 60;
 
-/// Five servers and a millisecond for each tick, as the paper's test had them.
+/// Returns settings like those in the paper: five servers and a tick of one millisecond.
 fn setting(longest_ms: u64) -> ElectionSetting {
     ElectionSetting {
         seed: 1,
@@ -23,13 +23,14 @@ fn run(setting: &ElectionSetting) -> Vec<ElectionTrial> {
 }
 
 fn median_us(trials: &[ElectionTrial]) -> u64 {
-    let mut times: Vec<_> = trials.iter().map(|trial| trial.without_leader_us.expect("it has a leader")).collect();
+    let mut times: Vec<_> =
+        trials.iter().map(|trial| trial.without_leader_us.expect("the trial should elect a leader")).collect();
     times.sort_unstable();
     times[times.len() / 2]
 }
 
 #[test]
-fn more_randomness_means_fewer_split_votes_and_less_time_without_a_leader() {
+fn wider_timeout_range_speeds_up_elections() {
     let all = [150, 155, 200].map(|longest_ms| run(&setting(longest_ms)));
     let split = all.each_ref().map(|trials| trials.iter().map(|trial| trial.split_votes).sum::<u64>());
     assert!(split[0] > split[1] && split[1] > split[2], "{split:?}");
@@ -39,21 +40,21 @@ fn more_randomness_means_fewer_split_votes_and_less_time_without_a_leader() {
         // The crash comes at most half an election timeout after the last heartbeat.
         assert!(trial.without_leader_us > Some(75 * MS) && trial.terms > trial.split_votes, "{trial:?}");
     }
-    assert_eq!(run(&setting(155)), all[1], "equal seeds give equal trials");
+    assert_eq!(run(&setting(155)), all[1], "the same seed should give the same trials");
     assert_ne!(run(&ElectionSetting { seed: 2, ..setting(155) }), all[1]);
 }
 
 #[test]
-fn a_majority_that_is_left_elects_with_pre_votes_too() {
+fn remaining_majority_elects_with_pre_vote() {
     let fewer = ElectionSetting { failed: 2, pre_vote: true, tick_us: 10 * MS, ..setting(300) };
     assert_eq!(fewer.check(), Ok(()));
     assert!(run(&fewer).iter().all(|trial| trial.without_leader_us.is_some()));
-    for (wrong, why) in [
+    for (invalid, expected) in [
         (ElectionSetting { failed: 3, ..fewer }, "majority"),
         (ElectionSetting { failed: 0, ..fewer }, "the leader must fail"),
         (ElectionSetting { timeout_us: (155 * MS, 300 * MS), ..fewer }, "--tick"),
         (ElectionSetting { latency_us: (2, 1), ..fewer }, "start with the lower time"),
     ] {
-        assert!(wrong.check().is_err_and(|said| said.contains(why)), "{wrong:?}");
+        assert!(invalid.check().is_err_and(|error| error.contains(expected)), "{invalid:?}");
     }
 }

@@ -1,6 +1,6 @@
-//! Rare situations in which a node, or one of the simulator's checks, was once wrong. Each has a seed that must still reach it.
+//! Pins a seed for each rare situation in which a node or a simulator check once had a bug.
 //!
-//! Any change to what seeds draw changes their runs. To get a new table, run
+//! Any change to the simulator's random draws changes these runs. To regenerate the table, run
 //! `cargo test --release --test it -- --ignored --nocapture simulated::regressions`.
 
 use raft_tui::sim::swarm::run;
@@ -21,13 +21,13 @@ const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
 
 #[test]
 #[ignore = "slow"]
-fn each_rare_situation_is_reached_and_breaks_no_rule() {
+fn rare_situations_are_reached_without_violations() {
     assert_eq!(SEEDS.map(|(situation, _)| situation), Situation::RARE);
     for (situation, seed) in SEEDS {
-        let ended = run(seed, Profile::Everything, &Limits::default());
-        assert_eq!(ended.violation, None, "seed {seed}");
+        let report = run(seed, Profile::Everything, &Limits::default());
+        assert_eq!(report.violation, None, "seed {seed}");
         assert!(
-            ended.coverage.count(situation) > 0,
+            report.coverage.count(situation) > 0,
             "seed {seed} no longer reaches {situation:?}: see the top of this file"
         );
     }
@@ -50,6 +50,6 @@ fn find_a_seed_for_each_rare_situation() {
 }
 
 #[test]
-fn a_quarantine_may_end_without_the_commits_of_a_term_that_the_node_never_reached() {
+fn quarantine_may_end_without_later_term_commits() {
     assert_eq!(run(444_243_070, Profile::Everything, &Limits::default()).violation, None);
 }

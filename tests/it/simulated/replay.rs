@@ -1,4 +1,4 @@
-//! A seed is a run: the same trace, byte for byte, every time.
+//! Tests that the simulator is deterministic: a seed always gives the same trace, byte for byte.
 
 use raft_tui::sim::RunPlan;
 use raft_tui::sim::swarm::{run, shrink};
@@ -8,7 +8,7 @@ use super::traced;
 use crate::support::sweep::sweep;
 
 #[test]
-fn the_same_seed_gives_the_same_trace() {
+fn same_seed_gives_same_trace() {
     for seed in 0..sweep(1, 12) {
         let (first, lines) = traced(seed, Profile::Everything);
         let (second, again) = traced(seed, Profile::Everything);
@@ -20,25 +20,29 @@ fn the_same_seed_gives_the_same_trace() {
 
 #[test]
 #[ignore = "slow"]
-fn a_run_nobody_watches_is_the_same_run() {
+fn text_trace_does_not_change_run() {
     for seed in 0..sweep(1, 12) {
-        let watched = traced(seed, Profile::Everything).0;
-        let alone = run(seed, Profile::Everything, &Limits::default());
-        assert_eq!((watched.fingerprint, watched.events), (alone.fingerprint, alone.events), "seed {seed}");
+        let with_trace = traced(seed, Profile::Everything).0;
+        let without_trace = run(seed, Profile::Everything, &Limits::default());
+        assert_eq!(
+            (with_trace.fingerprint, with_trace.events),
+            (without_trace.fingerprint, without_trace.events),
+            "seed {seed}"
+        );
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn other_seeds_are_other_runs() {
+fn different_seeds_give_different_fingerprints() {
     let fingerprints: std::collections::BTreeSet<u64> =
         (0..20).map(|seed| run(seed, Profile::Crash, &Limits::default()).fingerprint).collect();
     assert_eq!(fingerprints.len(), 20);
 }
 
-/// Cutting a fault out leaves the others as they were drawn.
+/// Removing faults from a plan must leave the remaining faults unchanged.
 #[test]
-fn faults_keep_their_numbers_when_others_go() {
+fn removing_faults_preserves_the_rest() {
     let all = RunPlan::draw(3, Profile::Everything, &Limits::default()).faults;
     let keep: Vec<usize> = all.iter().map(|fault| fault.number).filter(|number| number % 3 == 0).collect();
     let some = RunPlan::draw(3, Profile::Everything, &Limits { keep: Some(keep), ..Limits::default() }).faults;
@@ -47,6 +51,6 @@ fn faults_keep_their_numbers_when_others_go() {
 }
 
 #[test]
-fn a_seed_that_breaks_nothing_is_not_shrunk() {
+fn passing_seed_is_not_shrunk() {
     assert!(shrink(1, Profile::Quiet, &Limits::default(), 10).is_none());
 }

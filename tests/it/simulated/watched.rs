@@ -1,5 +1,5 @@
-//! What a run can write down: what clients saw, and what each node did. Judged by judges that know neither the simulator
-//! nor its own.
+//! Verifies the client histories and node traces of simulated runs with checkers that are
+//! independent of the simulator.
 
 use raft_tui::check::Property;
 use raft_tui::check::clients::judge;
@@ -21,27 +21,30 @@ fn plan(seed: u64) -> RunPlan {
 fn history(seed: u64) -> Vec<HistoryRecord> {
     let mut records = Vec::new();
     let mut sink = |record: &HistoryRecord| records.push(record.clone());
-    let ended = World::new(plan(seed), None).with_history(&mut sink).run();
-    assert_eq!(ended.violation, None, "seed {seed}");
+    let report = World::new(plan(seed), None).with_history(&mut sink).run();
+    assert_eq!(report.violation, None, "seed {seed}");
     records
 }
 
 fn trace(plan: RunPlan) -> Vec<TraceLine> {
-    trace_of_sound(plan).unwrap_or_default()
+    trace_if_undamaged(plan).unwrap_or_default()
 }
 
-/// `None`: the memory of a node was damaged on purpose, or its disk was rolled back: its trace shows that.
-fn trace_of_sound(plan: RunPlan) -> Option<Vec<TraceLine>> {
+/// Returns the node traces of a run, or `None` if a node was deliberately corrupted in memory or
+/// rolled back, which its trace would reveal.
+fn trace_if_undamaged(plan: RunPlan) -> Option<Vec<TraceLine>> {
     let mut lines = Vec::new();
     let mut sink = |line: &TraceLine| lines.push(line.clone());
-    let ended = World::new(plan, None).with_node_traces(true, &mut sink).run();
-    assert_eq!(ended.violation, None);
-    ([Situation::DamageNoticed, Situation::DiskRestored].map(|it| ended.coverage.count(it)) == [0, 0]).then_some(lines)
+    let report = World::new(plan, None).with_node_traces(true, &mut sink).run();
+    assert_eq!(report.violation, None);
+    ([Situation::DamageNoticed, Situation::DiskRestored].map(|it| report.coverage.count(it)) == [0, 0]).then_some(lines)
 }
 
 #[test]
-fn what_clients_saw_is_linearizable_to_a_judge_that_knows_nothing_else() {
-    let (mut ok, mut fail, mut info) = (0, 0, 0);
+fn client_histories_are_linearizable() {
+    let mut ok = 0;
+    let mut fail = 0;
+    let mut info = 0;
     for seed in 0..sweep(4, 40) {
         let records = history(seed);
         let text: String = records.iter().map(|record| history::line(record) + "\n").collect();
@@ -49,7 +52,7 @@ fn what_clients_saw_is_linearizable_to_a_judge_that_knows_nothing_else() {
         let summary = judge(&records).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
         assert!(summary.too_hard.is_empty(), "seed {seed}: {summary:?}");
         let unended = records.len() as u64 - 2 * summary.operations;
-        assert_eq!(unended, 0, "seed {seed}: every operation ends");
+        assert_eq!(unended, 0, "seed {seed}: every operation should end");
         ok += summary.ok;
         fail += summary.fail;
         info += summary.info;
@@ -57,67 +60,70 @@ fn what_clients_saw_is_linearizable_to_a_judge_that_knows_nothing_else() {
     assert!(ok > sweep(400, 4_000) && fail > sweep(0, 400) && info > sweep(0, 100), "{ok} {fail} {info}");
 }
 
-/// Lets reads see what was overwritten before they were asked for, in a history that was right.
+/// Rewrites a read in a valid history to return an overwritten value, which the checker must catch.
 #[test]
 #[ignore = "slow"]
-fn a_stale_read_among_what_clients_saw_is_caught() {
+fn injected_stale_read_is_detected() {
     let mut caught = 0;
     for seed in 0..20 {
         let mut records = history(seed);
-        let asked = |op: u64, records: &[HistoryRecord]| {
+        let invoked = |op: u64, records: &[HistoryRecord]| {
             records.iter().find_map(|record| match &record.event {
                 HistoryEvent::Invoke { key, call, .. } if record.op == op => Some((key.clone(), call.clone())),
                 _ => None,
             })
         };
-        // The last read of a key whose value an earlier read had seen differently.
+        // Find the last read for which another read of the same key returned a different value.
         let reads: Vec<_> = (records.iter().enumerate())
-            .filter_map(|(place, record)| match &record.event {
+            .filter_map(|(position, record)| match &record.event {
                 HistoryEvent::Ok { result: CallResult::Value(value), .. } => {
-                    Some((place, asked(record.op, &records)?.0, value.clone()))
+                    Some((position, invoked(record.op, &records)?.0, value.clone()))
                 }
                 _ => None,
             })
             .collect();
-        let stale = reads.iter().rev().find_map(|(place, key, now)| {
-            let old = reads.iter().find(|(_, of, value)| of == key && value != now && value.is_some())?;
-            Some((*place, old.2.clone()))
+        let stale = reads.iter().rev().find_map(|(position, key, current)| {
+            let old =
+                reads.iter().find(|(_, other_key, value)| other_key == key && value != current && value.is_some())?;
+            Some((*position, old.2.clone()))
         });
-        let Some((place, old)) = stale else { continue };
-        let HistoryEvent::Ok { result, .. } = &mut records[place].event else { unreachable!("it is a read") };
+        let Some((position, old)) = stale else { continue };
+        let HistoryEvent::Ok { result, .. } = &mut records[position].event else {
+            unreachable!("the record should be a read result")
+        };
         *result = CallResult::Value(old);
         let Err(violation) = judge(&records) else { continue };
         assert_eq!(violation.property, Property::Linearizability, "{violation}");
         caught += 1;
     }
-    // An old value may be right where writes were under way at the same time.
+    // Not every rewrite is caught, because an old value can be valid during concurrent writes.
     assert!(caught >= 10, "{caught}");
 }
 
 #[test]
-fn lists_leave_a_gap_in_the_numbers_and_nothing_else() {
+fn list_operations_leave_gaps_in_history() {
     let records = history(1);
-    let asked: Vec<u64> = (records.iter())
+    let invoked: Vec<u64> = (records.iter())
         .filter(|record| matches!(record.event, HistoryEvent::Invoke { .. }))
         .map(|record| record.op)
         .collect();
-    assert!(asked.is_sorted_by(|one, next| one < next));
-    assert!(asked.len() < *asked.last().expect("somebody asks") as usize);
+    assert!(invoked.is_sorted_by(|one, next| one < next));
+    assert!(invoked.len() < *invoked.last().unwrap() as usize);
     let reads = |record: &HistoryRecord| matches!(&record.event, HistoryEvent::Invoke { call: Call::Get, .. });
     assert!(records.iter().any(reads));
 }
 
 #[test]
 #[ignore = "slow"]
-fn what_nodes_did_keeps_the_rules_of_raft_to_a_judge_that_knows_nothing_else() {
+fn node_traces_pass_independent_checker() {
     let mut all = Checker::default();
     for seed in 0..30 {
-        // A disk that rots may bring back less than was durable; it says so.
+        // Leave out disk faults, because a damaged disk may legitimately lose durable entries.
         let profile = [Profile::Quiet, Profile::Network, Profile::Crash][seed as usize % 3];
         let plan = RunPlan::draw(seed, profile, &Limits::default());
         let mut checker = Checker::of(plan.nodes as usize);
         for line in trace(plan) {
-            checker.line(&serde_json::to_string(&line.json()).expect("it is JSON"));
+            checker.line(&serde_json::to_string(&line.json()).unwrap());
         }
         assert_eq!(checker.count("gap"), 0);
         for (ev, count) in checker.counts {
@@ -131,43 +137,46 @@ fn what_nodes_did_keeps_the_rules_of_raft_to_a_judge_that_knows_nothing_else() {
     }
 }
 
-/// The judge of `raft-tui trace check` sees less than that of the simulator, and must not see more.
+/// The checker of `raft-tui trace check` has less information than the simulator's, so it must
+/// accept every run that the simulator accepts.
 #[test]
-fn what_nodes_did_under_every_fault_is_sound_to_the_judge_of_traces() {
-    let (mut applied, mut caught) = (0, 0);
+fn trace_checker_accepts_only_valid_traces() {
+    let mut applied = 0;
+    let mut caught = 0;
     for seed in 0..sweep(3, 50) {
-        let Some(lines) = trace_of_sound(plan(seed)) else { continue };
-        let lines: Vec<_> = lines.iter().map(|line| serde_json::to_string(&line.json()).expect("it is JSON")).collect();
-        let judge = |lines: &[String]| {
-            let mut judge = TraceJudge::default();
-            judge.begin_file();
-            for (place, line) in lines.iter().enumerate() {
-                judge.line(line).unwrap_or_else(|why| panic!("seed {seed}, line {}: {why}", place + 1))?;
+        let Some(lines) = trace_if_undamaged(plan(seed)) else { continue };
+        let lines: Vec<_> = lines.iter().map(|line| serde_json::to_string(&line.json()).unwrap()).collect();
+        let check = |lines: &[String]| {
+            let mut checker = TraceJudge::default();
+            checker.begin_file();
+            for (position, line) in lines.iter().enumerate() {
+                checker.line(line).unwrap_or_else(|error| panic!("seed {seed}, line {}: {error}", position + 1))?;
             }
-            judge.finish()
+            checker.finish()
         };
-        applied += judge(&lines).unwrap_or_else(|violation| panic!("seed {seed}: {violation}")).applied;
-        // One node applies another command than it should.
-        let mut wrong = lines;
-        let last = wrong.iter().rposition(|line| line.contains(r#""ev":"apply""#));
-        let Some(line) = last.map(|place| &mut wrong[place]) else { continue };
-        *line = format!(r#"{}"h":"{}"}}"#, line.split(r#""h":"#).next().expect("a start"), "0".repeat(32));
-        caught += usize::from(judge(&wrong).is_err());
+        applied += check(&lines).unwrap_or_else(|violation| panic!("seed {seed}: {violation}")).applied;
+        // Corrupt the trace so that one node appears to apply a different command.
+        let mut corrupted = lines;
+        let last = corrupted.iter().rposition(|line| line.contains(r#""ev":"apply""#));
+        let Some(line) = last.map(|position| &mut corrupted[position]) else { continue };
+        *line = format!(r#"{}"h":"{}"}}"#, line.split(r#""h":"#).next().unwrap(), "0".repeat(32));
+        caught += usize::from(check(&corrupted).is_err());
     }
     assert!(applied > sweep(100, 4_000) && caught >= sweep(1, 30), "{applied} {caught}");
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_run_that_is_written_down_is_the_same_run() {
+fn recording_does_not_change_run() {
     for seed in [3, 4, 8] {
-        let (mut lines, mut records) = (0, 0);
+        let mut lines = 0;
+        let mut records = 0;
         let mut line = |_: &TraceLine| lines += 1;
         let mut record = |_: &HistoryRecord| records += 1;
         let world = World::new(plan(seed), None).with_node_traces(true, &mut line).with_history(&mut record);
-        let written = world.run();
-        let alone = run(seed, PROFILES[seed as usize % PROFILES.len()], &Limits::default());
-        assert_eq!((written.fingerprint, written.events), (alone.fingerprint, alone.events), "seed {seed}");
+        let recorded = world.run();
+        let unrecorded = run(seed, PROFILES[seed as usize % PROFILES.len()], &Limits::default());
+        assert_eq!((recorded.fingerprint, recorded.events), (unrecorded.fingerprint, unrecorded.events), "seed {seed}");
         assert!(lines > 0 && records > 0);
     }
 }
