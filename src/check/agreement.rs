@@ -1,16 +1,16 @@
-//! What must be the same whoever tells it, such as the entry at a committed index.
+//! A map of facts that all nodes must agree on, such as the entry at a committed index.
 //!
-//! Kept true: what was told first decides; memory is bounded where that is asked for: then the lowest keys are forgotten.
-//! Not here: which facts these are (`traces.rs`, `live.rs`).
+//! The first report of each fact is the reference for later ones. The map can be bounded, in which
+//! case the lowest keys are evicted.
 
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
-/// Facts by key, each with who told it first.
+/// A map from each key to the first value reported for it and the node that reported it.
 #[derive(Clone, Debug)]
 pub(super) struct Agreement<K, V, N> {
-    told: BTreeMap<K, (V, N)>,
-    most: usize,
+    facts: BTreeMap<K, (V, N)>,
+    capacity: usize,
 }
 
 impl<K, V, N> Default for Agreement<K, V, N> {
@@ -20,39 +20,46 @@ impl<K, V, N> Default for Agreement<K, V, N> {
 }
 
 impl<K, V, N> Agreement<K, V, N> {
-    /// Keeps only so many, those with the highest keys.
-    pub(super) const fn at_most(most: usize) -> Self {
-        Self { told: BTreeMap::new(), most }
+    /// Creates a map that keeps only the `capacity` highest keys.
+    pub(super) const fn at_most(capacity: usize) -> Self {
+        Self { facts: BTreeMap::new(), capacity }
     }
 }
 
 impl<K: Ord, V, N> Agreement<K, V, N> {
-    /// `who` tells `value`. Returns what was told first if that does not fit, and by whom.
-    pub(super) fn told(&mut self, key: K, value: V, who: N, fits: impl Fn(&V, &V) -> bool) -> Option<&(V, N)> {
-        if self.told.len() >= self.most && !self.told.contains_key(&key) {
-            if self.told.first_key_value().is_some_and(|(lowest, _)| key < *lowest) {
+    /// Records that `reporter` reported `value` for `key`. If that conflicts with the first report,
+    /// returns the first value and its reporter.
+    pub(super) fn told(
+        &mut self,
+        key: K,
+        value: V,
+        reporter: N,
+        is_consistent: impl Fn(&V, &V) -> bool,
+    ) -> Option<&(V, N)> {
+        if self.facts.len() >= self.capacity && !self.facts.contains_key(&key) {
+            if self.facts.first_key_value().is_some_and(|(lowest, _)| key < *lowest) {
                 return None;
             }
-            self.told.pop_first();
+            self.facts.pop_first();
         }
-        match self.told.entry(key) {
-            std::collections::btree_map::Entry::Vacant(place) => {
-                place.insert((value, who));
+        match self.facts.entry(key) {
+            std::collections::btree_map::Entry::Vacant(slot) => {
+                slot.insert((value, reporter));
                 None
             }
             std::collections::btree_map::Entry::Occupied(known) => {
                 let known = known.into_mut();
-                (!fits(&known.0, &value)).then_some(known)
+                (!is_consistent(&known.0, &value)).then_some(known)
             }
         }
     }
 
-    /// The facts with these keys, in their order.
+    /// Returns the facts in a range of keys, in key order.
     pub(super) fn range(&self, keys: impl RangeBounds<K>) -> impl DoubleEndedIterator<Item = (&K, &(V, N))> {
-        self.told.range(keys)
+        self.facts.range(keys)
     }
 
     pub(super) fn len(&self) -> usize {
-        self.told.len()
+        self.facts.len()
     }
 }

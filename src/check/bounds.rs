@@ -1,14 +1,21 @@
-//! Bounded resources (paper §7; thesis 10.2.1).
+//! Checks that a node's resource usage stays bounded (paper §7; thesis 10.2.1).
 //!
-//! For a leader: messages and bytes in flight to each follower, uncommitted bytes, waiting reads. For every node: the
-//! length of its log before it takes a snapshot, and the entries it keeps behind one.
+//! For a leader, the bounds cover the messages and bytes in flight to each follower, the
+//! uncommitted bytes and the pending reads. For every node, they cover the length of the log before
+//! a snapshot is taken, and the entries retained behind a snapshot.
 //!
-//! There are five exceptions. One entry may exceed what is left of a bound. New configurations are never refused. A new leader starts
-//! with the uncommitted bytes it inherits. Entries that a responding follower lacks are kept while they are smaller than the snapshot.
-//! While a snapshot is being sent no newer one is taken, until the log outweighs it and has either `snapshot_bytes` or four times
-//! `snapshot_entries`.
+//! There are five exceptions:
 //!
-//! Kept true: bounds come from the options, exceptions from observed events, and sizes from the judge's own model of the log.
+//! - A single entry may exceed the remainder of a bound.
+//! - Configuration entries are never refused.
+//! - A new leader starts with the uncommitted bytes that it inherits.
+//! - Entries that a responsive follower lacks are retained while they are smaller than the
+//!   snapshot.
+//! - While a snapshot is being sent, no newer one is taken until the log is larger than that
+//!   snapshot and has reached either `snapshot_bytes` or four times `snapshot_entries`.
+//!
+//! The bounds come from the node's options, the exceptions from observed events, and the sizes from
+//! the checker's own model of the log.
 
 use super::cluster_model::{ClusterModel, NodeModel};
 use super::{CheckResult, Property, broken};
@@ -18,7 +25,7 @@ use crate::raft::{
     Status, Term, Ticks,
 };
 
-/// The bounds that the options set.
+/// The resource bounds that follow from a node's options.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
     window_messages: usize,
@@ -33,12 +40,13 @@ pub(super) struct Bounds {
     limits: FixedLimits,
 }
 
-/// The size of a node's log from the first entry of the cluster up to each of the node's indexes.
+/// The cumulative size of the log, from the cluster's first entry up to each of a node's indexes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogBytes {
-    /// Up to the entry before the first one on disk.
+    /// The size up to the entry that precedes the first one on disk.
     before_first: u64,
-    /// Up to the last entry that all followers have; as `last` without followers.
+    /// The size up to the last entry that all followers have. Equals `last` if there are no
+    /// followers.
     matched: u64,
     snapshot: u64,
     pub(crate) applied: u64,
@@ -66,7 +74,8 @@ impl LogBytes {
         })
     }
 
-    /// Checks the sizes that a node reports, by which it bounds its memory. Only applied entries may be evicted.
+    /// Checks the sizes that a node reports and uses to bound its memory. Only applied entries may
+    /// be evicted from memory.
     pub(crate) fn check(self, status: &Status) -> CheckResult {
         let uncommitted = if status.role == Role::Leader { self.last - self.commit } else { 0 };
         let in_memory = self.last - self.applied..=self.last - self.before_first;
@@ -99,40 +108,45 @@ impl Bounds {
     }
 }
 
-/// What one node has used since its start.
+/// A node's resource usage since it started.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Usage {
-    /// Bytes of the largest entry it has stored.
+    /// The size of the largest entry that the node has stored, in bytes.
     largest: u64,
-    /// Bytes of all configurations it has stored.
+    /// The total size of the configuration entries that the node has stored, in bytes.
     configurations: u64,
-    /// Bytes of entries stored in this turn.
+    /// The size of the entries stored in the current turn, in bytes.
     stored: u64,
-    /// After the previous turn: the term it led, and its uncommitted bytes.
+    /// The node's term and uncommitted bytes after the previous turn, if it was the leader.
     led: Option<(Term, u64)>,
     snapshot_bytes: u64,
-    /// A snapshot is being taken.
-    taking: bool,
-    /// The size of the committed log when the last snapshot was begun or installed. `None` until the end of that turn.
+    /// Whether a snapshot is being taken.
+    taking_snapshot: bool,
+    /// The size of the committed log when the last snapshot was started or installed. `None` until
+    /// the end of that turn.
     grows_from: Option<u64>,
-    /// In this turn a snapshot was taken.
-    taken: bool,
-    /// In this turn the node became leader, or a follower came, left, restarted or changed its mode: what followers have
-    /// before and after the turn does not say what was kept for them within it.
-    unsure: bool,
-    /// In this turn entries were applied.
+    /// Whether a snapshot was completed in the current turn.
+    snapshot_taken: bool,
+    /// Whether, in the current turn, the node became leader or a follower joined, left, restarted
+    /// or changed mode. The followers' progress before and after such a turn does not show which
+    /// entries had to be retained during it.
+    followers_changed: bool,
+    /// Whether entries were applied in the current turn.
     applied: bool,
-    /// After the previous turn: the bytes of the log that were not in memory, and those that all followers had.
+    /// The log bytes evicted from memory, and the log bytes that all followers had, after the
+    /// previous turn.
     evicted: (u64, u64),
-    /// After the previous turn it was in quarantine.
+    /// Whether the node was in quarantine after the previous turn.
     was_quarantined: bool,
-    /// A follower needs a snapshot.
+    /// Whether any follower needs a snapshot.
     sends_snapshot: bool,
-    /// After the previous turn: size of the log, and the index before it.
+    /// The size of the log after the previous turn.
     log_bytes: u64,
+    /// The index preceding the log's first entry after the previous turn.
     before_first: Index,
-    /// After the previous turn: `match_index` of each follower, and whether entries were kept for it.
-    had: Vec<(Index, bool)>,
+    /// Each follower's `match_index` after the previous turn, and whether entries were retained for
+    /// it.
+    follower_progress: Vec<(Index, bool)>,
 }
 
 impl Usage {
@@ -153,31 +167,38 @@ impl Usage {
     }
 
     pub(super) fn installs(&mut self, size_bytes: u64) {
-        (self.snapshot_bytes, self.grows_from) = (size_bytes, None);
+        self.snapshot_bytes = size_bytes;
+        self.grows_from = None;
     }
 
     pub(super) fn takes_snapshot(&mut self) {
-        (self.taking, self.grows_from) = (true, None);
+        self.taking_snapshot = true;
+        self.grows_from = None;
     }
 
     pub(super) fn event(&mut self, event: &Event) {
         match event.kind {
             EventKind::SnapshotTaken { size_bytes, .. } => {
-                (self.taking, self.taken, self.snapshot_bytes) = (false, true, size_bytes);
+                self.taking_snapshot = false;
+                self.snapshot_taken = true;
+                self.snapshot_bytes = size_bytes;
             }
             EventKind::Applied { .. } => self.applied = true,
-            EventKind::PeerRestarted { .. } | EventKind::MembersChanged { .. } => self.unsure = true,
+            EventKind::PeerRestarted { .. } | EventKind::MembersChanged { .. } => self.followers_changed = true,
             EventKind::PeerMode { mode, .. } => {
                 self.sends_snapshot |= mode == ProgressMode::Snapshot;
-                self.unsure = true;
+                self.followers_changed = true;
             }
-            EventKind::BecameLeader => (self.led, self.unsure) = (None, true),
+            EventKind::BecameLeader => {
+                self.led = None;
+                self.followers_changed = true;
+            }
             _ => {}
         }
     }
 
-    /// Checks the node's status after a turn. A new node, which does not know the members at its applied index yet, takes no
-    /// snapshot.
+    /// Checks the node's status after a turn. `is_new` marks a joining node that does not know the
+    /// membership at its applied index yet, and so cannot take a snapshot.
     pub(super) fn check(
         &mut self,
         bounds: &Bounds,
@@ -187,35 +208,41 @@ impl Usage {
         status: &Status,
     ) -> CheckResult {
         let id = status.id;
-        reads(id, status)?;
+        check_pending_reads(id, status)?;
         if let Some(bytes) = bytes {
-            self.evicted(bounds, bytes, status)?;
+            self.check_eviction(bounds, bytes, status)?;
             self.grows_from.get_or_insert(bytes.commit);
         }
-        self.windows(bounds, id, status)?;
-        self.uncommitted(bounds, id, status)?;
-        self.kept(bounds, bytes, status)?;
-        self.needed(bounds, id, status)?;
+        self.check_windows(bounds, id, status)?;
+        self.check_uncommitted(bounds, id, status)?;
+        self.check_retained(bounds, bytes, status)?;
+        self.check_compaction(bounds, id, status)?;
         if !is_new {
-            self.grown(bounds, node, bytes, status)?;
+            self.check_snapshot_due(bounds, node, bytes, status)?;
         }
-        (self.stored, self.taken, self.applied, self.unsure) = (0, false, false, false);
+        self.stored = 0;
+        self.snapshot_taken = false;
+        self.applied = false;
+        self.followers_changed = false;
         self.sends_snapshot = status.peers.iter().any(|peer| peer.mode == ProgressMode::Snapshot);
-        (self.log_bytes, self.before_first) = (status.log_bytes, status.first_index.previous());
+        self.log_bytes = status.log_bytes;
+        self.before_first = status.first_index.previous();
         self.was_quarantined = status.quarantined;
-        self.had.clear();
-        self.had.extend(status.peers.iter().map(|peer| (peer.match_index, is_awaited(bounds, peer))));
+        self.follower_progress.clear();
+        self.follower_progress
+            .extend(status.peers.iter().map(|peer| (peer.match_index, is_retained_for(bounds, peer))));
         Ok(())
     }
 
-    fn windows(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
-        let most_bytes = bounds.window_bytes + bounds.append_bytes.max(self.largest);
+    fn check_windows(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
+        let max_bytes = bounds.window_bytes + bounds.append_bytes.max(self.largest);
         for peer in &status.peers {
-            let (messages, bytes) = (peer.in_flight_messages, peer.in_flight_bytes);
-            if messages > bounds.window_messages || bytes > most_bytes {
+            let messages = peer.in_flight_messages;
+            let bytes = peer.in_flight_bytes;
+            if messages > bounds.window_messages || bytes > max_bytes {
                 return broken(Property::Bounds, || {
                     format!(
-                        "{id} has {messages} messages with {bytes} bytes in flight to {}; the limits are {} and {most_bytes}",
+                        "{id} has {messages} messages with {bytes} bytes in flight to {}; the limits are {} and {max_bytes}",
                         peer.id, bounds.window_messages
                     )
                 });
@@ -229,7 +256,7 @@ impl Usage {
         Ok(())
     }
 
-    fn uncommitted(&mut self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
+    fn check_uncommitted(&mut self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
         let term = status.hard_state.current_term;
         let before = std::mem::take(&mut self.led);
         if status.role != Role::Leader {
@@ -246,32 +273,36 @@ impl Usage {
             });
         }
         let Some((_, inherited)) = before.filter(|(led, _)| *led == term) else { return Ok(()) };
-        let most = inherited.max(bounds.uncommitted_bytes + self.largest) + self.configurations;
-        if bytes <= most {
+        let limit = inherited.max(bounds.uncommitted_bytes + self.largest) + self.configurations;
+        if bytes <= limit {
             return Ok(());
         }
-        broken(Property::Bounds, || format!("{id} has {bytes} uncommitted bytes; the limit is {most}"))
+        broken(Property::Bounds, || format!("{id} has {bytes} uncommitted bytes; the limit is {limit}"))
     }
 
-    /// Checks the entries that are kept behind a snapshot taken in this turn.
-    fn kept(&self, bounds: &Bounds, bytes: Option<LogBytes>, status: &Status) -> CheckResult {
-        let (id, before_first) = (status.id, status.first_index.previous());
+    /// Checks that a snapshot taken in this turn does not retain too many entries behind it.
+    fn check_retained(&self, bounds: &Bounds, bytes: Option<LogBytes>, status: &Status) -> CheckResult {
+        let id = status.id;
+        let before_first = status.first_index.previous();
         let kept_bytes = bytes.map_or(0, |bytes| bytes.snapshot.saturating_sub(bytes.before_first));
         let kept = status.snapshot.0.saturating_sub(before_first.0);
-        if !self.taken || (kept <= bounds.keep_entries && kept_bytes <= bounds.limits.keep_bytes) {
+        if !self.snapshot_taken || (kept <= bounds.keep_entries && kept_bytes <= bounds.limits.keep_bytes) {
             return Ok(());
         }
-        // In the same turn a follower may have answered again, received all it lacked, or become silent; or the node has
-        // stopped leading, and then nothing says whose answers came before that.
+        // Within this turn, a follower may have become responsive, caught up or gone silent. If the
+        // node has stopped leading, there is no record of which followers replied before that.
         let stopped = status.role != Role::Leader;
-        let before = self.had.iter().filter(|(_, awaited)| *awaited || stopped).map(|(had, _)| *had);
-        let now = status.peers.iter().enumerate().filter(|(_, peer)| is_awaited(bounds, peer)).map(|(place, peer)| {
-            let had = self.had.get(place).map_or(peer.match_index, |(had, _)| *had);
-            had.min(peer.match_index)
-        });
+        let before =
+            self.follower_progress.iter().filter(|(_, awaited)| *awaited || stopped).map(|(matched, _)| *matched);
+        let now = status.peers.iter().enumerate().filter(|(_, peer)| is_retained_for(bounds, peer)).map(
+            |(position, peer)| {
+                let matched = self.follower_progress.get(position).map_or(peer.match_index, |(matched, _)| *matched);
+                matched.min(peer.match_index)
+            },
+        );
         let lacks = before.chain(now).min().unwrap_or(Index(u64::MAX));
-        let light = status.log_bytes < self.snapshot_bytes + self.stored;
-        if light && (lacks < status.snapshot || self.unsure) {
+        let is_log_smaller = status.log_bytes < self.snapshot_bytes + self.stored;
+        if is_log_smaller && (lacks < status.snapshot || self.followers_changed) {
             return Ok(());
         }
         broken(Property::Bounds, || {
@@ -283,17 +314,18 @@ impl Usage {
         })
     }
 
-    /// Checks that a snapshot taken in this turn has left the entries that followers lack, if the log was lighter than
-    /// the snapshot. Otherwise a slow follower may need one snapshot after another, for ever.
-    fn needed(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
-        let light = self.log_bytes + self.stored < self.snapshot_bytes;
-        if !self.taken || !light || self.unsure {
+    /// Checks that a snapshot taken in this turn retained the entries that followers lack, if the
+    /// log was smaller than the snapshot. Otherwise a slow follower could need one snapshot after
+    /// another indefinitely.
+    fn check_compaction(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
+        let is_log_smaller = self.log_bytes + self.stored < self.snapshot_bytes;
+        if !self.snapshot_taken || !is_log_smaller || self.followers_changed {
             return Ok(());
         }
         let before_first = status.first_index.previous();
-        let lacking = status.peers.iter().zip(&self.had).find(|(peer, (had, was_awaited))| {
+        let lacking = status.peers.iter().zip(&self.follower_progress).find(|(peer, (had, was_awaited))| {
             let had_all = *had >= self.before_first;
-            *was_awaited && is_awaited(bounds, peer) && had_all && peer.match_index.max(*had) < before_first
+            *was_awaited && is_retained_for(bounds, peer) && had_all && peer.match_index.max(*had) < before_first
         });
         let Some((peer, _)) = lacking else { return Ok(()) };
         broken(Property::Bounds, || {
@@ -301,19 +333,26 @@ impl Usage {
         })
     }
 
-    /// Checks the entries since the last snapshot.
-    fn grown(&self, bounds: &Bounds, node: &NodeModel, bytes: Option<LogBytes>, status: &Status) -> CheckResult {
+    /// Checks that the node starts a snapshot once enough has been applied since the last one.
+    fn check_snapshot_due(
+        &self,
+        bounds: &Bounds,
+        node: &NodeModel,
+        bytes: Option<LogBytes>,
+        status: &Status,
+    ) -> CheckResult {
         let entries = status.applied.0.saturating_sub(status.snapshot.0);
         let grown = bytes.zip(self.grows_from).map_or(0, |(bytes, from)| bytes.applied.saturating_sub(from));
         let is_long = entries >= bounds.snapshot_entries || (entries > 0 && grown >= bounds.snapshot_bytes);
-        let is_worth = self.snapshot_bytes <= bounds.limits.large_snapshot_bytes || grown >= self.snapshot_bytes / 4;
-        if !(self.applied && is_long && is_worth) || self.taking || node.installing.is_some() {
+        let is_worthwhile =
+            self.snapshot_bytes <= bounds.limits.large_snapshot_bytes || grown >= self.snapshot_bytes / 4;
+        if !(self.applied && is_long && is_worthwhile) || self.taking_snapshot || node.installing.is_some() {
             return Ok(());
         }
         let is_within_limits = entries < bounds.snapshot_entries.saturating_mul(4) && grown < bounds.snapshot_bytes;
-        let few = is_within_limits || status.log_bytes < self.snapshot_bytes + self.stored;
+        let may_defer = is_within_limits || status.log_bytes < self.snapshot_bytes + self.stored;
         let sends = self.sends_snapshot || status.peers.iter().any(|peer| peer.mode == ProgressMode::Snapshot);
-        if few && sends {
+        if may_defer && sends {
             return Ok(());
         }
         broken(Property::Bounds, || {
@@ -325,11 +364,13 @@ impl Usage {
         })
     }
 
-    /// Checks that a follower with a large state evicts applied entries, and that a leader evicts none that a follower lacks.
-    fn evicted(&mut self, bounds: &Bounds, bytes: LogBytes, status: &Status) -> CheckResult {
-        let (id, evicted) = (status.id, bytes.last.saturating_sub(status.log_bytes));
+    /// Checks that a follower with a large state evicts applied entries from memory, and that a
+    /// leader evicts no entry that a follower lacks.
+    fn check_eviction(&mut self, bounds: &Bounds, bytes: LogBytes, status: &Status) -> CheckResult {
+        let id = status.id;
+        let evicted = bytes.last.saturating_sub(status.log_bytes);
         let (evicted_before, matched_before) = std::mem::replace(&mut self.evicted, (evicted, bytes.matched));
-        if !self.applied || self.taken || self.unsure {
+        if !self.applied || self.snapshot_taken || self.followers_changed {
             return Ok(());
         }
         if self.led.is_some() && evicted > evicted_before.max(matched_before).max(bytes.matched) {
@@ -337,26 +378,28 @@ impl Usage {
         }
         let is_large = self.snapshot_bytes / 4 > bounds.keep_in_memory_bytes;
         let is_exempt = self.led.is_some() || status.role == Role::Leader || self.was_quarantined || status.quarantined;
-        let (held, most) = (bytes.applied.saturating_sub(evicted), bounds.keep_in_memory_bytes);
-        if is_large && !is_exempt && held > most + self.largest {
+        let held = bytes.applied.saturating_sub(evicted);
+        let limit = bounds.keep_in_memory_bytes;
+        if is_large && !is_exempt && held > limit + self.largest {
             return broken(Property::Bounds, || {
-                format!("{id} keeps {held} bytes of applied entries; the limit is {most}")
+                format!("{id} keeps {held} bytes of applied entries; the limit is {limit}")
             });
         }
         Ok(())
     }
 }
 
-/// Whether entries are kept for this follower: it responds and does not need a snapshot.
-fn is_awaited(bounds: &Bounds, peer: &PeerStatus) -> bool {
+/// Returns whether the leader retains entries for a follower, which it does if the follower is
+/// responsive and does not need a snapshot.
+fn is_retained_for(bounds: &Bounds, peer: &PeerStatus) -> bool {
     peer.silent_ticks < bounds.timeout && peer.mode != ProgressMode::Snapshot
 }
 
-fn reads(id: NodeId, status: &Status) -> CheckResult {
-    // Reads of its own clients, and on a leader those that followers have forwarded.
-    let most = 2 * READS_WAITING_MAX;
-    if status.pending_reads <= most {
+fn check_pending_reads(id: NodeId, status: &Status) -> CheckResult {
+    // The limit applies separately to the node's own reads and to reads forwarded by followers.
+    let limit = 2 * READS_WAITING_MAX;
+    if status.pending_reads <= limit {
         return Ok(());
     }
-    broken(Property::Bounds, || format!("{} reads are waiting on {id}; the limit is {most}", status.pending_reads))
+    broken(Property::Bounds, || format!("{} reads are waiting on {id}; the limit is {limit}", status.pending_reads))
 }

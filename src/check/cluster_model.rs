@@ -1,7 +1,7 @@
-//! The judge's model of the whole cluster.
+//! The checker's model of the whole cluster.
 //!
-//! Kept true: it is built from disk writes and messages; a node's own reports are used only where those show nothing.
-//! Not here: the checks (one file for each property).
+//! The model is built from disk writes and messages. A node's own reports are used only for facts
+//! that those do not reveal.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,85 +12,89 @@ use super::members::Configurations;
 use crate::machine::sessions::SessionRequest;
 use crate::raft::{Configuration, Digest, Epoch, HardState, Index, NodeId, Term};
 
-/// The judge's model of one node.
+/// The checker's model of one node.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeModel {
     pub(super) up: bool,
     pub(super) epoch: Epoch,
-    /// The log with all writes that the node has asked for since its start.
+    /// The node's log, including all requested writes, whether or not they are durable.
     pub(super) log: LogModel,
-    /// The log that is certain to survive a crash.
+    /// The log that is guaranteed to survive a crash.
     pub(super) durable: LogModel,
-    /// The term and vote that are certain to survive a crash.
+    /// The term and vote that are guaranteed to survive a crash.
     pub(super) hard_state: HardState,
-    /// Writes that are not durable yet, oldest first.
+    /// The writes that are not durable yet, oldest first.
     pub(super) pending: VecDeque<Write>,
-    /// The log it had promised before its disk lost a part of it; kept until the log is whole again.
+    /// The durable log from before the node's disk lost data. Kept until the node leaves
+    /// quarantine.
     pub(super) lost: Option<LogModel>,
     pub(super) quarantined: bool,
-    /// What the leader of each term had committed when this incarnation began.
+    /// The index that the leader of each term had committed when this incarnation started.
     pub(super) committed_before: BTreeMap<Term, Index>,
-    /// In quarantine: the last index that it had, as far as it knows that.
+    /// For a quarantined node, the last index that it had before losing data, if it knows that
+    /// index.
     pub(super) knows_promised: Option<Index>,
-    /// The quarantine is recorded on its disk.
+    /// Whether the quarantine is recorded on the node's disk.
     pub(super) quarantine_on_disk: bool,
-    /// Last index that was promised: synced, or loaded at a start. An unsynced entry that survives a crash is not
-    /// promised.
+    /// The last index that was synced, or loaded at startup. An unsynced entry that happens to
+    /// survive a crash does not count.
     pub(super) promised: Index,
-    /// Its disk was damaged in a way that a crash does not explain.
+    /// Whether the node's disk was damaged beyond what a crash can cause.
     pub(super) damaged: bool,
-    /// The term in which it leads, if it does.
+    /// The node's term, if it is the leader.
     pub(super) leads: Option<Term>,
     pub(super) commit: Index,
     pub(super) applied: Index,
-    /// Last index of a received snapshot that is not installed yet.
+    /// The last index of a received snapshot that is not installed yet.
     pub(super) installing: Option<Index>,
-    /// Writes of this turn that move the start of the log. They are applied after the turn's events, which refer to the
-    /// log before them.
+    /// The writes of the current turn that move the start of the log. They are applied after the
+    /// turn's events, which still refer to the old log.
     pub(super) start_moves: Vec<Write>,
-    /// Lowest index truncated in this turn.
+    /// The lowest index truncated in the current turn.
     pub(super) truncated: Option<Index>,
 }
 
-/// An entry that some node has or had in its log.
+/// An entry that is or was in some node's log.
 #[derive(Clone, Debug)]
-pub(super) struct Known {
+pub(super) struct KnownEntry {
     pub(super) term: Term,
     pub(super) chain: Digest,
     pub(super) proposed_at_us: u64,
-    /// Virtual time at which an entry with this timestamp was first written, in microseconds.
+    /// The virtual time at which an entry with this timestamp was first written, in microseconds.
     pub(super) stamped_us: u64,
-    /// The size of the log up to and including it.
+    /// The size of the log up to and including this entry.
     pub(super) bytes_to: u64,
-    /// No client command of its term comes before it, and it is none itself.
+    /// Whether this entry precedes the first client command of its term.
     pub(super) is_before_commands: bool,
-    /// What the machine must apply; `None` for a no-op. For an entry of a session it is known when that is committed.
+    /// The command that state machines must apply, or `None` for a no-op. For a session entry, it
+    /// is set when the entry is committed.
     pub(super) command: Option<Bytes>,
-    /// Of an entry of a session that is not committed yet.
+    /// The session request in this entry, until the entry is committed.
     pub(super) session: Option<SessionRequest>,
-    /// It is committed, and repeats a command or comes too late: no machine must apply it.
+    /// Whether this committed entry is a duplicate or late session command, which must not be
+    /// applied.
     pub(super) is_repeated: bool,
 }
 
-/// The judge's model of the cluster.
+/// The checker's model of all nodes and of the committed log.
 #[derive(Clone, Debug)]
 pub(super) struct ClusterModel {
     pub(super) configurations: Configurations,
     nodes: Vec<NodeModel>,
-    /// Committed entries by index; index 0 is the position before the log.
+    /// The committed entries by index. Index 0 is the position before the first entry.
     pub(super) committed: Vec<(Term, Digest)>,
-    /// Highest index that the leader of each term has committed.
+    /// The highest index committed by the leader of each term.
     pub(super) commits: BTreeMap<Term, Index>,
     /// All entries that any node ever wrote, by index.
-    pub(super) entries: Vec<Vec<Known>>,
-    /// Virtual time in microseconds.
+    pub(super) entries: Vec<Vec<KnownEntry>>,
+    /// The virtual time, in microseconds.
     pub(super) now_us: u64,
-    /// Digest of the state machine after each index, once a node has reported it.
+    /// The state machine's digest after each index, once a node has reported it.
     pub(super) digests: Vec<Option<Digest>>,
 }
 
 impl ClusterModel {
-    /// `nodes`: how many there are, also those that may become members later.
+    /// Creates a model of `nodes` nodes, including those that may become members later.
     pub(super) fn new(first: Configuration, nodes: usize) -> Self {
         Self {
             configurations: Configurations::new(first),
@@ -112,7 +116,7 @@ impl ClusterModel {
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = (NodeId, &NodeModel)> {
-        self.nodes.iter().enumerate().map(|(place, node)| (NodeId(place as u64 + 1), node))
+        self.nodes.iter().enumerate().map(|(position, node)| (NodeId(position as u64 + 1), node))
     }
 
     pub(super) fn frontier(&self) -> Index {
@@ -123,15 +127,16 @@ impl ClusterModel {
         self.committed.get(index.0 as usize).copied()
     }
 
-    pub(super) fn known(&self, index: Index, term: Term) -> Option<&Known> {
+    pub(super) fn known(&self, index: Index, term: Term) -> Option<&KnownEntry> {
         self.entries.get(index.0 as usize)?.iter().find(|known| known.term == term)
     }
 
-    pub(super) fn known_mut(&mut self, index: Index, term: Term) -> Option<&mut Known> {
+    pub(super) fn known_mut(&mut self, index: Index, term: Term) -> Option<&mut KnownEntry> {
         self.entries.get_mut(index.0 as usize)?.iter_mut().find(|known| known.term == term)
     }
 
-    /// The holders that count for a commit: not those that received the entry in quarantine.
+    /// Returns the nodes whose copy of an entry counts toward a commit. A copy received in
+    /// quarantine does not count.
     pub(super) fn counted_holders(&self, index: Index, entry: (Term, Digest)) -> Vec<NodeId> {
         let counts = |id: &NodeId| {
             let node = self.node(*id);
@@ -140,7 +145,7 @@ impl ClusterModel {
         self.holders(index, entry).into_iter().filter(counts).collect()
     }
 
-    /// Nodes whose disk has this entry, or had promised it.
+    /// Returns the nodes that have the entry on disk, or had it there before losing data.
     pub(super) fn holders(&self, index: Index, entry: (Term, Digest)) -> Vec<NodeId> {
         let holds = |node: &NodeModel| {
             node.durable.covers(index, entry) || node.lost.as_ref().is_some_and(|lost| lost.covers(index, entry))

@@ -1,14 +1,14 @@
-//! A leader commits an entry of its own term that is durable on a majority (paper §5.3, §5.4.2, Figure 8).
+//! Checks that a leader only commits an entry of its own term that is durable on a majority (paper
+//! §5.3, §5.4.2, Figure 8).
 //!
-//! Kept true: copies are counted on the disks, not in the leader's `match_index`.
-//! Not here: whether all nodes agree on the entry (`state_machine_safety.rs`).
+//! Copies are counted on the modeled disks, not taken from the leader's `match_index`.
 
 use super::cluster_model::ClusterModel;
 use super::members::is_quorum;
 use super::{CheckResult, Property, broken};
 use crate::raft::{Epoch, Index, NodeId, Status, Term, names};
 
-/// `node` is the first to commit everything up to `index`.
+/// Checks the commit of `index` by `node`, which is the first node to commit that index.
 pub(super) fn check(cluster: &ClusterModel, node: NodeId, term: Term, index: Index) -> CheckResult {
     if cluster.node(node).leads != Some(term) {
         return broken(Property::CommitOnQuorum, || {
@@ -23,9 +23,11 @@ pub(super) fn check(cluster: &ClusterModel, node: NodeId, term: Term, index: Ind
     }
     let holders = cluster.counted_holders(index, entry);
     let log = &cluster.node(node).log;
-    let (then, now) = (cluster.members_at(log, index), cluster.members_at(log, log.last_index()));
-    // Once a joint configuration is committed, the next one decides, also on the entries between them.
-    if is_quorum(then, &holders) || then.index() < index && is_quorum(now, &holders) {
+    let at_entry = cluster.members_at(log, index);
+    let latest = cluster.members_at(log, log.last_index());
+    // Once a joint configuration is committed, the next configuration also decides on the entries
+    // between the two.
+    if is_quorum(at_entry, &holders) || (at_entry.index() < index && is_quorum(latest, &holders)) {
         return Ok(());
     }
     broken(Property::CommitOnQuorum, || {
@@ -33,7 +35,8 @@ pub(super) fn check(cluster: &ClusterModel, node: NodeId, term: Term, index: Ind
     })
 }
 
-/// `leader` has noticed that `peer` has started again: it must not go on counting what that has lost.
+/// Checks that a leader that has noticed a peer's restart no longer counts entries that the peer
+/// lost.
 pub(super) fn counts_what_is_there(
     cluster: &ClusterModel,
     leader: NodeId,
@@ -42,14 +45,14 @@ pub(super) fn counts_what_is_there(
     status: &Status,
 ) -> CheckResult {
     let model = cluster.node(peer);
-    // A newer leader may have removed what the peer had acknowledged to this one.
+    // A newer leader may have truncated entries that the peer had acknowledged to this leader.
     let is_current = model.epoch == epoch && model.hard_state.current_term <= status.hard_state.current_term;
     let counted = status.peers.iter().find(|progress| progress.id == peer).map_or(Index::ZERO, |peer| peer.match_index);
-    let there = model.durable.last_index();
-    if !is_current || counted <= there {
+    let durable = model.durable.last_index();
+    if !is_current || counted <= durable {
         return Ok(());
     }
     broken(Property::CommitOnQuorum, || {
-        format!("{leader} counts the log of {peer} up to {counted}, but it restarted with {there}")
+        format!("{leader} counts the log of {peer} up to {counted}, but it restarted with {durable}")
     })
 }

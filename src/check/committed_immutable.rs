@@ -1,17 +1,15 @@
-//! A committed entry is never removed from a log that has it (paper §5.3, §5.4.3).
-//!
-//! Kept true: checked at every truncation.
-//! Not here: the leader's own log (`leader_append_only.rs`).
+//! Checks that no truncation removes a committed entry from a log (paper §5.3, §5.4.3).
 
 use super::cluster_model::ClusterModel;
 use super::log_model::LogModel;
 use super::{CheckResult, Property, broken};
 use crate::raft::{Index, NodeId, Term};
 
-/// `node` truncated its log from `from` on, in `term`. Its log was `before`; the model has the log after it.
+/// Checks that `node` removed no committed entry when it truncated its log at `from` in `term`.
+/// `before` is the log before the truncation, and the model holds the log after it.
 ///
-/// A node that is behind may still follow the leader of an earlier term, so entries that only higher terms have
-/// committed do not count.
+/// A lagging node may still follow the leader of an earlier term, so entries that were committed
+/// only in later terms are ignored.
 pub(super) fn check(cluster: &ClusterModel, node: NodeId, before: &LogModel, from: Index, term: Term) -> CheckResult {
     let after = &cluster.node(node).log;
     let commit = cluster.node(node).commit;
@@ -20,7 +18,8 @@ pub(super) fn check(cluster: &ClusterModel, node: NodeId, before: &LogModel, fro
             format!("{node} truncates its log starting at {from}, but its commit index is {commit}")
         });
     }
-    // Several messages may have arrived in one turn: the entry in the same place shows the leader's term.
+    // Several messages may have arrived in one turn, so take the leader's term from the entry that
+    // replaced the truncated one.
     let term = after.at(from).map_or(term, |(replacing, _)| replacing);
     let frontier = cluster.commits.range(..=term).map(|(_, index)| *index).max().unwrap_or_default();
     let mut index = from;

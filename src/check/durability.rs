@@ -1,8 +1,8 @@
-//! An acknowledged write is on the disks of a majority at all times (paper §5.3, §8; Figure 2).
+//! Checks that every acknowledged write is on a majority of disks at all times (paper §5.3, §8;
+//! Figure 2).
 //!
-//! Kept true: checked after every crash, after every start and at the end of a run; a recovered log is compared entry
-//! by entry with what its disk had promised.
-//! Not here: promises between nodes (`promises.rs`).
+//! The check runs after every crash, after every start and at the end of a run. A recovered log is
+//! compared entry by entry with what had been synced to that disk.
 
 use super::cluster_model::{ClusterModel, NodeModel};
 use super::log_model::LogModel;
@@ -21,18 +21,18 @@ pub(super) fn check(cluster: &ClusterModel, acknowledged: Index) -> CheckResult 
     })
 }
 
-/// Checks that a node recovered everything its disk had promised, or starts in quarantine.
+/// Checks that a node either recovered everything that it had synced, or starts in quarantine.
 pub(super) fn recovered(node: &NodeModel, id: NodeId, recovered: &Recovered) -> CheckResult {
-    let brought = LogModel::recovered(recovered);
-    let whole = brought.last() == node.durable.last() && brought.base() == node.durable.base();
-    // Damage may remove entries that survived a crash but were never promised.
-    let enough = node.damaged && brought.last_index() >= node.promised;
-    if recovered.quarantine.is_none() && !whole && !enough {
+    let log = LogModel::recovered(recovered);
+    let is_complete = log.last() == node.durable.last() && log.base() == node.durable.base();
+    // Disk damage may remove entries that survived a crash but were never synced.
+    let has_all_synced = node.damaged && log.last_index() >= node.promised;
+    if recovered.quarantine.is_none() && !is_complete && !has_all_synced {
         return broken(Property::Durability, || {
             format!(
                 "{id} starts with {}..{} and without quarantine, but its disk had promised {}..{}",
-                brought.base().position,
-                brought.last(),
+                log.base().position,
+                log.last(),
                 node.durable.base().position,
                 node.promised
             )
@@ -47,17 +47,17 @@ pub(super) fn recovered(node: &NodeModel, id: NodeId, recovered: &Recovered) -> 
         });
     }
     let mut chain = recovered.base.chain;
-    // Only damage can alter an entry on its disk.
+    // Only disk damage can alter a stored entry, so undamaged nodes skip this check.
     for entry in recovered.entries.iter().filter(|_| node.damaged) {
         if !entry.continues(chain) {
             return broken(Property::Detection, || format!("{id} starts with the damaged entry {}", entry.position()));
         }
         chain = entry.chain;
     }
-    let mut index = brought.base().position.index;
-    while index <= brought.last_index() {
-        if let (Some(here), Some(promised)) = (brought.at(index), node.durable.at(index))
-            && here != promised
+    let mut index = log.base().position.index;
+    while index <= log.last_index() {
+        if let (Some(actual), Some(promised)) = (log.at(index), node.durable.at(index))
+            && actual != promised
         {
             return broken(Property::Durability, || format!("{id} recovers a different entry {index} than it wrote"));
         }
@@ -66,9 +66,9 @@ pub(super) fn recovered(node: &NodeModel, id: NodeId, recovered: &Recovered) -> 
     Ok(())
 }
 
-/// Checks that a node that leaves quarantine has everything that was committed before its incarnation began, as far as
-/// the leader of `term` and earlier ones had committed it. It may have promised any of it; one that knows how far its
-/// log went, no more than that.
+/// Checks that a node leaving quarantine has every entry that the leaders of `term` and earlier
+/// terms had committed before its incarnation started, since it may have acknowledged any of them.
+/// A node that knows where its log ended only needs the entries up to there.
 pub(super) fn whole_again(cluster: &ClusterModel, id: NodeId, term: Term) -> CheckResult {
     let node = cluster.node(id);
     let mut needed = node.committed_before.range(..=term).map(|(_, index)| *index).max().unwrap_or_default();

@@ -1,9 +1,7 @@
-//! A second implementation of the key-value store, which keeps all versions (paper §8).
+//! A reference implementation of the key-value store that keeps every version (paper §8).
 //!
-//! Every key has its value after each index that changed it, so a read at any index can be answered.
-//!
-//! Kept true: it gets every committed command once, in order.
-//! Not here: encoding of commands and replies (`machine/kv`).
+//! The model stores each key's value after every index that changed it, so it can answer a read at
+//! any index. The caller must apply each committed command exactly once, in log order.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +9,7 @@ use bytes::Bytes;
 
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 
-/// All versions of all keys.
+/// A multi-version key-value store, indexed by log index.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KvModel {
     keys: BTreeMap<Bytes, Vec<(u64, Option<Bytes>)>>,
@@ -41,7 +39,8 @@ impl KvModel {
                     .value_at(key, index)
                     .map_or(Some(0), |value| str::from_utf8(value).ok().and_then(|text| text.parse::<i64>().ok()));
                 let Some(sum) = number.and_then(|number| number.checked_add(*delta)) else {
-                    // The text is not compared, but its length counts against the replies that sessions keep.
+                    // Error texts are not compared, but their length counts toward the size limit
+                    // on a session's cached replies.
                     return KvReply::Error("the value is not a whole number of 64 bits".to_owned());
                 };
                 (key, Some(Bytes::from(sum.to_string())), KvReply::Number(sum))
@@ -51,7 +50,7 @@ impl KvModel {
         reply
     }
 
-    /// The expected reply to `query` after everything up to `index` was applied.
+    /// Returns the expected reply to `query` after everything up to `index` has been applied.
     pub(super) fn query(&self, index: u64, query: &KvQuery) -> KvReply {
         match query {
             KvQuery::Get { key } => KvReply::Value(self.value_at(key, index).cloned()),
@@ -69,10 +68,10 @@ impl KvModel {
     }
 }
 
-/// Whether a reply is the expected one.
-pub(super) fn agrees(right: &KvReply, given: &KvReply) -> bool {
-    match (right, given) {
+/// Returns whether a reply matches the expected one. Any two errors match.
+pub(super) fn agrees(expected: &KvReply, actual: &KvReply) -> bool {
+    match (expected, actual) {
         (KvReply::Error(_), KvReply::Error(_)) => true,
-        (right, given) => right == given,
+        (expected, actual) => expected == actual,
     }
 }

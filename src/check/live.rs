@@ -1,13 +1,13 @@
-//! Judges a cluster while it runs, by what its nodes report of themselves and what clients were told (paper Figure 3).
+//! Checks a running cluster, using the nodes' status reports and the replies to clients (paper
+//! Figure 3).
 //!
-//! Reports arrive late, and some never do. So nodes are compared only in facts that hold for good once they are true: who
-//! led a term, which entry is committed at an index. What changes is compared within one report, or with the one before
-//! it of the same node in the same run.
+//! Reports can be late or lost. Nodes are therefore compared only on facts that stay true forever,
+//! such as the leader of a term or the entry committed at an index. Values that change are compared
+//! within one report, or with the previous report from the same incarnation of the same node.
 //!
-//! Kept true: a correct cluster never breaks a rule here, however late reports come and whatever is missing; memory is
-//! bounded; what was not reported is `unknown`, and judged again when reports come.
-//! Not here: where reports come from (`session/hub/safety.rs`), the judge that sees every write and message
-//! ([`Judge`](super::Judge)).
+//! A correct cluster never fails these checks, however many reports are late or missing. A rule
+//! that lacks data is `unknown` until reports arrive. Memory use is bounded. For simulations,
+//! [`Checker`](super::Checker) makes stronger checks, because it sees every write and message.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,22 +26,24 @@ use super::{
 use crate::raft::{Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Status, Term};
 use crate::util::queue_map::QueueMap;
 
-/// Facts of each kind that are kept, the newest.
+/// The maximum number of facts kept of each kind. The newest ones are kept.
 const FACTS_MAX: usize = 2_048;
 
-/// Terms whose leaders are remembered.
+/// The number of terms whose leaders are remembered.
 const TERMS_MAX: usize = 1_000;
 
-/// Acknowledged writes that are looked for in each report, and committed entries, the newest.
+/// The number of recent acknowledged writes and committed entries that each report is checked
+/// against.
 const COMPARED_MAX: usize = 64;
 
-/// A node whose clock was so much further before, in microseconds, in the same run or a later one, has another store now.
-const ANOTHER_US: u64 = 2_000_000;
+/// If a node's clock goes back by more than this many microseconds within one epoch, the node is
+/// assumed to have a new store.
+const CLOCK_RESET_US: u64 = 2_000_000;
 
-/// How long it is said that events were missed, in microseconds of cluster time.
-const MISSED_TOLD_US: u64 = 5_000_000;
+/// How long the verdict mentions missed events, in microseconds of cluster time.
+const MISSED_NOTICE_US: u64 = 5_000_000;
 
-/// A rule that is judged while a cluster runs: a line of the board.
+/// A safety rule that is checked on a running cluster, and shown as one row of the safety board.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SafetyRule {
     ElectionSafety,
@@ -53,15 +55,15 @@ pub enum SafetyRule {
     EqualStates,
     Monotonic,
     Promise,
-    /// Writes that clients of this console were told of are not lost.
+    /// Writes acknowledged to this console's clients are never lost.
     Durability,
     Linearizability,
-    /// No node has stopped because a rule was broken.
+    /// No node has halted because of a safety violation that it detected itself.
     OwnChecks,
 }
 
 impl SafetyRule {
-    /// All, in the order of the board.
+    /// All rules, in display order.
     pub const ALL: [Self; 11] = [
         Self::ElectionSafety,
         Self::LeaderAppendOnly,
@@ -76,7 +78,7 @@ impl SafetyRule {
         Self::OwnChecks,
     ];
 
-    /// Its name, in output for people and programs.
+    /// Returns the rule's name, as used in both human-readable and machine-readable output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -94,7 +96,7 @@ impl SafetyRule {
         }
     }
 
-    /// What it says, in a few words.
+    /// Returns a short description of the rule.
     #[must_use]
     pub const fn meaning(self) -> &'static str {
         match self {
@@ -112,35 +114,36 @@ impl SafetyRule {
         }
     }
 
-    /// Whether it is judged by what nodes report, and not by what clients are told alone.
+    /// Returns whether checking the rule requires node reports, and not only client replies.
     const fn needs_reports(self) -> bool {
         !matches!(self, Self::Linearizability)
     }
 }
 
-/// What is known of a rule.
+/// The result of checking a safety rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SafetyVerdict {
-    /// It held whenever it was checked.
+    /// The rule has held in every check so far.
     Ok,
-    /// It was broken; that stays so.
+    /// The rule was violated. This verdict is permanent.
     Violated {
-        /// What was observed, in one sentence.
+        /// A one-sentence description of the violation.
         evidence: String,
-        /// The node that showed it, if any did.
+        /// The node on which the violation was observed, if any.
         node: Option<NodeId>,
-        /// When it was noticed: cluster time in microseconds.
+        /// The cluster time at which the violation was detected, in microseconds.
         at_us: u64,
     },
-    /// Something is missing to judge it now.
+    /// There is currently not enough data to check the rule.
     Unknown {
-        /// What is missing, in a few words.
+        /// A short description of the missing data.
+        #[serde(rename = "why")]
         why: String,
     },
 }
 
 impl SafetyVerdict {
-    /// Its word, in output for people and programs.
+    /// Returns the verdict's name, as used in both human-readable and machine-readable output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -151,33 +154,33 @@ impl SafetyVerdict {
     }
 }
 
-/// A line of the board.
+/// The status of one safety rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleView {
     pub rule: SafetyRule,
     pub verdict: SafetyVerdict,
-    /// How often it was checked.
+    /// The number of times that the rule was checked.
     pub checks: u64,
 }
 
-/// The board: is the cluster still safe, as far as this console sees it.
+/// The safety board, which shows whether the cluster is safe as far as this console can observe.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SafetyView {
-    /// All rules; none before the first look.
+    /// The status of each rule. Empty before the first check.
     pub rules: Vec<RuleView>,
-    /// What is missing to judge the whole cluster now; `None`: nothing.
+    /// A description of the data that is missing to check the whole cluster, if any.
     pub missing: Option<String>,
-    /// Members whose reports are judged now, or that are known not to run.
+    /// The number of members that are either reporting or known to be stopped.
     pub covered: usize,
-    /// All members.
+    /// The total number of members.
     pub members: usize,
-    /// Events that this console was too slow for, or that nobody told it.
+    /// The number of events that never reached this console, for example because it was too slow.
     pub missed: u64,
 }
 
 impl SafetyView {
-    /// The worst of all rules. One of which nothing can be known yet, such as the order of writes before the first, does not
-    /// count.
+    /// Returns the worst verdict across all rules. Rules that have nothing to check yet, such as
+    /// linearizability before the first write, are ignored.
     #[must_use]
     pub fn verdict(&self) -> SafetyVerdict {
         let violated = self.violations().next().map(|line| line.verdict.clone());
@@ -191,34 +194,34 @@ impl SafetyView {
         violated.or_else(unknown).unwrap_or(SafetyVerdict::Ok)
     }
 
-    /// The rules that were broken.
+    /// Returns the rules that were violated.
     pub fn violations(&self) -> impl Iterator<Item = &RuleView> {
         self.rules.iter().filter(|line| matches!(line.verdict, SafetyVerdict::Violated { .. }))
     }
 
-    /// How often any rule was checked.
+    /// Returns the total number of checks across all rules.
     #[must_use]
     pub fn checks(&self) -> u64 {
         self.rules.iter().map(|line| line.checks).fold(0, u64::saturating_add)
     }
 }
 
-/// What a node reports of itself.
+/// The parts of a node's report that the safety checks use.
 #[derive(Clone, Copy, Debug)]
 pub struct SafetyReport<'a> {
     pub status: &'a Status,
-    /// Fingerprints of its log up to some entries.
+    /// The hash chain of the node's log at selected entries.
     pub marks: &'a [(LogPosition, Digest)],
-    /// The last entry that it has acknowledged to a leader, and the term of that leader.
+    /// The last index that the node acknowledged to a leader, and that leader's term.
     pub acknowledged: Option<LogPosition>,
-    /// When, by the node's own clock, in microseconds.
+    /// The time of the report on the node's own clock, in microseconds.
     pub at_us: u64,
 }
 
-/// The part of a report that every engine has.
+/// The subset of a node's status that every engine reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PolledPosition {
-    /// Only positions with the same value are compared.
+    /// Identifies the Raft group. Only positions in the same group are compared.
     pub group: u64,
     /// Identifies the address that was polled. Each address counts its own epochs.
     pub route: u64,
@@ -228,32 +231,32 @@ pub struct PolledPosition {
     pub commit: Option<Index>,
 }
 
-/// What the last report of a node told, in its present run.
+/// The values from the last report of a node's current incarnation.
 #[derive(Clone, Debug, Default)]
-struct Known {
+struct LastReport {
     epoch: Epoch,
     at_us: u64,
     last_status: LastStatus,
-    /// The term in which it led, and the end of its log.
+    /// The node's term and last log entry, if it was the leader.
     led: Option<(Term, LogPosition)>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Line {
+struct RuleState {
     checks: u64,
     violated: Option<SafetyVerdict>,
 }
 
-/// An operation of a client that has no end yet.
+/// A client operation that has not completed yet.
 #[derive(Debug)]
 pub struct Invocation {
-    /// The highest index that clients had been told of.
+    /// The highest index returned to any client before this invocation.
     floor: Index,
-    era: u64,
+    generation: u64,
     open: Option<OpenOperation>,
 }
 
-/// What a client is told in the end.
+/// The outcome of an operation, as seen by its client.
 #[derive(Clone, Copy, Debug)]
 pub enum ClientEnd<'a> {
     Wrote { entry: LogPosition, reply: &'a [u8] },
@@ -262,38 +265,39 @@ pub enum ClientEnd<'a> {
     Unknown,
 }
 
-/// What reports cannot tell now.
+/// Describes how much of the cluster the current reports cover.
 #[derive(Clone, Debug, Default)]
 pub struct Silence {
-    /// What is missing, in a few words; `None`: nothing.
+    /// A short description of the missing reports, if any.
     pub missing: Option<String>,
     pub covered: usize,
     pub members: usize,
 }
 
-/// Judges one cluster while it runs.
+/// Checks the safety rules on one running cluster.
 #[derive(Clone, Debug)]
 pub struct LiveJudge {
-    nodes: BTreeMap<NodeId, Known>,
+    nodes: BTreeMap<NodeId, LastReport>,
     positions: BTreeMap<NodeId, PolledPosition>,
     elections: Elections,
-    /// Fingerprint of the log up to an entry, by its index and term.
+    /// The log's hash chain up to each entry, keyed by the entry's index and term.
     chains: Agreement<(Index, Term), Digest, NodeId>,
     committed: Agreement<Index, (Term, Digest), NodeId>,
     committed_in: CommittedIn,
     digests: Agreement<Index, Digest, NodeId>,
-    /// Entries of writes that clients were told of.
+    /// The log positions of the writes acknowledged to clients.
     promised: QueueMap<Index, Term>,
-    /// The highest index that any client was told.
+    /// The highest index returned to any client.
     returned: Index,
     missed: u64,
     missed_at_us: Option<u64>,
-    /// How often the cluster was created anew.
-    era: u64,
-    /// The last reports of the former one, which may be shown again.
-    former: BTreeMap<NodeId, (Epoch, u64)>,
+    /// The number of times that the cluster has been recreated.
+    generation: u64,
+    /// The epoch and time of each node's last report from the previous cluster, so that repeats of
+    /// those reports can be ignored.
+    previous_reports: BTreeMap<NodeId, (Epoch, u64)>,
     window: Option<ClientWindow>,
-    lines: BTreeMap<SafetyRule, Line>,
+    rule_states: BTreeMap<SafetyRule, RuleState>,
     now_us: u64,
 }
 
@@ -311,16 +315,16 @@ impl Default for LiveJudge {
             returned: Index::ZERO,
             missed: 0,
             missed_at_us: None,
-            era: 0,
-            former: BTreeMap::new(),
+            generation: 0,
+            previous_reports: BTreeMap::new(),
             window: None,
-            lines: SafetyRule::ALL.map(|rule| (rule, Line::default())).into(),
+            rule_states: SafetyRule::ALL.map(|rule| (rule, RuleState::default())).into(),
             now_us: 0,
         }
     }
 }
 
-/// Term of the entry at `index` in a node's log, as far as its status tells.
+/// Returns the term of the entry at `index`, if the node's status covers that index.
 #[must_use]
 pub fn term_at(status: &Status, index: Index) -> Option<Term> {
     if index < status.first_index || index > status.last.index {
@@ -331,59 +335,65 @@ pub fn term_at(status: &Status, index: Index) -> Option<Term> {
 }
 
 impl LiveJudge {
-    /// It is now so late, in microseconds of cluster time.
+    /// Sets the current cluster time, in microseconds.
     pub fn set_now(&mut self, now_us: u64) {
         self.now_us = now_us;
     }
 
-    fn note(&mut self, rule: SafetyRule, node: impl Into<Option<NodeId>>, checked: CheckResult) {
-        let line = self.lines.entry(rule).or_default();
+    fn record_check(&mut self, rule: SafetyRule, node: impl Into<Option<NodeId>>, result: CheckResult) {
+        let line = self.rule_states.entry(rule).or_default();
         line.checks = line.checks.saturating_add(1);
-        if let (Err(violation), None) = (checked, &line.violated) {
+        if let (Err(violation), None) = (result, &line.violated) {
             let Violation { evidence, .. } = *violation;
             line.violated = Some(SafetyVerdict::Violated { evidence, node: node.into(), at_us: self.now_us });
         }
     }
 
-    /// A node reports itself. One that is not newer than what is known says nothing.
+    /// Checks a node's status report. A report that is not newer than the previous one is ignored,
+    /// unless it shows that the cluster was recreated.
     pub fn report(&mut self, report: &SafetyReport<'_>) {
         let status = report.status;
         let id = status.id;
-        if self.former.get(&id) == Some(&(status.epoch, report.at_us)) {
+        if self.previous_reports.get(&id) == Some(&(status.epoch, report.at_us)) {
             return;
         }
-        let mut known = self.nodes.remove(&id).unwrap_or_default();
-        if (status.epoch, report.at_us) <= (known.epoch, known.at_us) {
-            let is_another = status.epoch < known.epoch || known.at_us - report.at_us > ANOTHER_US;
-            if !is_another {
-                self.nodes.insert(id, known);
+        let mut last = self.nodes.remove(&id).unwrap_or_default();
+        if (status.epoch, report.at_us) <= (last.epoch, last.at_us) {
+            let is_recreated = status.epoch < last.epoch || last.at_us - report.at_us > CLOCK_RESET_US;
+            if !is_recreated {
+                self.nodes.insert(id, last);
                 return;
             }
-            self.forget();
-            known = Known::default();
+            self.reset();
+            last = LastReport::default();
         }
-        if status.epoch != known.epoch {
-            known = Known { epoch: status.epoch, ..Known::default() };
+        if status.epoch != last.epoch {
+            last = LastReport { epoch: status.epoch, ..LastReport::default() };
         }
-        known.at_us = report.at_us;
-        self.note(SafetyRule::OwnChecks, id, status.halted.as_ref().map_or(Ok(()), |why| stopped(id, why)));
-        // What stopped in the middle of a turn is judged only by what it says is committed.
+        last.at_us = report.at_us;
+        self.record_check(
+            SafetyRule::OwnChecks,
+            id,
+            status.halted.as_ref().map_or(Ok(()), |evidence| halted(id, evidence)),
+        );
+        // A halted node may have stopped in the middle of a turn, so only its log is checked.
         if status.halted.is_none() {
-            let checked = known.last_status.check(id, status).and_then(|()| order::indexes(id, status));
-            self.note(SafetyRule::Monotonic, id, checked);
-            self.promises(report);
-            self.leadership(&mut known, status);
+            let result = last.last_status.check(id, status).and_then(|()| order::indexes(id, status));
+            self.record_check(SafetyRule::Monotonic, id, result);
+            self.check_acknowledgment(report);
+            self.check_leader(&mut last, status);
         }
-        // What a disk has lost says nothing about what was written to it.
+        // A quarantined node has lost data, so its log is no evidence of what was written.
         if !status.quarantined {
-            self.log(report);
+            self.check_log(report);
             self.committed_in.told(status.commit, status.hard_state.current_term);
             self.committed_in.keep_newest(TERMS_MAX);
         }
-        self.nodes.insert(id, known);
+        self.nodes.insert(id, last);
     }
 
-    /// Checks a member that reports no log: one leader in a term, and a term and a commit index that never fall while it runs.
+    /// Checks a member that does not report its log. Each term must have at most one leader, and
+    /// the member's term and commit index must never decrease while it runs.
     pub fn position(&mut self, node: NodeId, now: &PolledPosition) {
         let before = self
             .positions
@@ -393,14 +403,15 @@ impl LiveJudge {
             return;
         }
         if now.role == Some(Role::Leader) {
-            // Earlier leaders are not remembered: a restored cluster keeps its ids, and counts its terms again.
+            // Earlier leaders are not remembered, because a restored cluster keeps its IDs but
+            // restarts its terms.
             let is_rival = |(other, position): &(&NodeId, &PolledPosition)| {
                 **other != node && position.role == now.role && position.term == now.term && position.group == now.group
             };
             let result = self.positions.iter().find(is_rival).map_or(Ok(()), |(other, _)| {
                 broken(Property::ElectionSafety, || format!("{other} and {node} both lead term {}", now.term))
             });
-            self.note(SafetyRule::ElectionSafety, node, result);
+            self.record_check(SafetyRule::ElectionSafety, node, result);
         }
         let fall = before.and_then(|before| match before.commit.zip(now.commit) {
             _ if now.term < before.term => {
@@ -409,7 +420,11 @@ impl LiveJudge {
             Some((was, is)) if is < was => Some(format!("the commit index of {node} fell from {was} to {is}")),
             Some(_) | None => None,
         });
-        self.note(SafetyRule::Monotonic, node, fall.map_or(Ok(()), |fall| broken(Property::Monotonic, || fall)));
+        self.record_check(
+            SafetyRule::Monotonic,
+            node,
+            fall.map_or(Ok(()), |fall| broken(Property::Monotonic, || fall)),
+        );
     }
 
     /// Forgets the roles of polled members that no longer respond.
@@ -419,43 +434,61 @@ impl LiveJudge {
         }
     }
 
-    /// The cluster was created anew under the same name: nothing that was true of the former one is true of it.
-    fn forget(&mut self) {
+    /// Discards all facts about the cluster, because it was recreated under the same name.
+    fn reset(&mut self) {
         let old = std::mem::take(self);
-        let Self { nodes, missed, missed_at_us, window, lines, now_us, era, .. } = old;
+        let Self { nodes, missed, missed_at_us, window, rule_states, now_us, generation, .. } = old;
         let window = window.map(|_| ClientWindow::default());
-        let former = nodes.into_iter().map(|(node, known)| (node, (known.epoch, known.at_us))).collect();
-        *self = Self { missed, missed_at_us, window, lines, now_us, former, era: era + 1, ..Self::default() };
+        let previous_reports = nodes.into_iter().map(|(node, known)| (node, (known.epoch, known.at_us))).collect();
+        *self = Self {
+            missed,
+            missed_at_us,
+            window,
+            rule_states,
+            now_us,
+            previous_reports,
+            generation: generation + 1,
+            ..Self::default()
+        };
     }
 
-    fn promises(&mut self, report: &SafetyReport<'_>) {
+    fn check_acknowledgment(&mut self, report: &SafetyReport<'_>) {
         let status = report.status;
         let own_term = |entry: &LogPosition| entry.term == status.hard_state.current_term && !status.quarantined;
         if let Some(last) = report.acknowledged.filter(own_term) {
             let durable = status.durable.max(status.snapshot);
-            self.note(SafetyRule::Promise, status.id, promises::acknowledged(status.id, last.index.0, durable.0));
+            self.record_check(
+                SafetyRule::Promise,
+                status.id,
+                promises::acknowledged(status.id, last.index.0, durable.0),
+            );
         }
     }
 
-    fn leadership(&mut self, known: &mut Known, status: &Status) {
-        let (id, term) = (status.id, status.hard_state.current_term);
+    fn check_leader(&mut self, last: &mut LastReport, status: &Status) {
+        let id = status.id;
+        let term = status.hard_state.current_term;
         if status.role != Role::Leader {
-            known.led = None;
+            last.led = None;
             return;
         }
         let led = self.elections.leads(&id, term);
-        self.note(SafetyRule::ElectionSafety, id, led);
+        self.record_check(SafetyRule::ElectionSafety, id, led);
         self.elections.keep_newest(TERMS_MAX);
-        if let Some((_, before)) = known.led.filter(|(led, _)| *led == term) {
+        if let Some((_, before)) = last.led.filter(|(led, _)| *led == term) {
             let here = term_at(status, before.index);
-            self.note(SafetyRule::LeaderAppendOnly, id, leader_append_only::kept(id, before, status.last, here));
+            self.record_check(
+                SafetyRule::LeaderAppendOnly,
+                id,
+                leader_append_only::kept(id, before, status.last, here),
+            );
         }
-        known.led = Some((term, status.last));
-        self.completeness(status);
+        last.led = Some((term, status.last));
+        self.check_completeness(status);
     }
 
-    /// A leader has all that was committed before its term.
-    fn completeness(&mut self, status: &Status) {
+    /// Checks that a leader has every entry that was committed before its term.
+    fn check_completeness(&mut self, status: &Status) {
         let term = status.hard_state.current_term;
         let Some(index) = self.committed_in.before(term) else { return };
         let entries = self.committed.range(..=index).rev().take(COMPARED_MAX);
@@ -464,31 +497,31 @@ impl LiveJudge {
         };
         let lost =
             entries.filter(lacks).map(|(at, _)| *at).last().or_else(|| (index > status.last.index).then_some(index));
-        let checked = lost.map_or(Ok(()), |lost| {
+        let result = lost.map_or(Ok(()), |lost| {
             broken(Property::LeaderCompleteness, || {
                 format!("{} leads term {term} without entry {lost}, which was committed before (§5.4)", status.id)
             })
         });
-        self.note(SafetyRule::LeaderCompleteness, status.id, checked);
+        self.record_check(SafetyRule::LeaderCompleteness, status.id, result);
     }
 
-    fn log(&mut self, report: &SafetyReport<'_>) {
+    fn check_log(&mut self, report: &SafetyReport<'_>) {
         let status = report.status;
         let id = status.id;
         for (entry, chain) in report.marks {
             let other = self.chains.told((entry.index, entry.term), *chain, id, Digest::eq);
-            let checked = other.map_or(Ok(()), |(_, other)| {
+            let result = other.map_or(Ok(()), |(_, other)| {
                 broken(Property::LogMatching, || {
                     format!("{id} and {other} both have the entry {entry}, but their logs differ before it (§5.3)")
                 })
             });
-            self.note(SafetyRule::LogMatching, id, checked);
+            self.record_check(SafetyRule::LogMatching, id, result);
         }
         for (entry, chain) in report.marks.iter().filter(|(entry, _)| entry.index <= status.commit) {
             let this = (entry.term, *chain);
             let known = self.committed.told(entry.index, this, id, PartialEq::eq).map(|(known, _)| *known);
-            let checked = state_machine_safety::committed(id, entry.index, this, known.unwrap_or(this));
-            self.note(SafetyRule::StateMachineSafety, id, checked);
+            let result = state_machine_safety::committed(id, entry.index, this, known.unwrap_or(this));
+            self.record_check(SafetyRule::StateMachineSafety, id, result);
         }
         let earlier = self.committed.range(status.first_index..=status.commit.max(status.first_index)).rev();
         let differing = earlier.take(COMPARED_MAX).find_map(|(index, ((term, chain), _))| {
@@ -496,32 +529,34 @@ impl LiveJudge {
             state_machine_safety::committed(id, *index, (here, *chain), (*term, *chain)).err()
         });
         if let Some(violation) = differing {
-            self.note(SafetyRule::StateMachineSafety, id, Err(violation));
+            self.record_check(SafetyRule::StateMachineSafety, id, Err(violation));
         }
         if status.applied > Index::ZERO && status.halted.is_none() {
             let other = self.digests.told(status.applied, status.digest, id, Digest::eq);
-            let checked = other.map_or(Ok(()), |(_, other)| states_differ(id, *other, status.applied));
-            self.note(SafetyRule::EqualStates, id, checked);
+            let result = other.map_or(Ok(()), |(_, other)| states_differ(id, *other, status.applied));
+            self.record_check(SafetyRule::EqualStates, id, result);
         }
-        self.durability(status);
+        self.check_durability(status);
     }
 
-    /// Whoever has committed as far as a client was told has the client's entry there.
-    fn durability(&mut self, status: &Status) {
+    /// Checks that a node that has committed the index of an acknowledged write has that write's
+    /// entry there.
+    fn check_durability(&mut self, status: &Status) {
         let until = status.commit.min(status.last.index);
         if until < status.first_index {
             return;
         }
-        let told = self.promised.up_to(until).rev().take(COMPARED_MAX);
-        let here = told.filter_map(|(index, term)| Some((index, term, term_at(status, index)?)));
-        let (mut any, mut lost) = (false, None);
+        let acknowledged = self.promised.up_to(until).rev().take(COMPARED_MAX);
+        let here = acknowledged.filter_map(|(index, term)| Some((index, term, term_at(status, index)?)));
+        let mut any = false;
+        let mut lost = None;
         for (index, term, here) in here {
             any = true;
             if here != *term {
                 lost = Some((index, *term, here));
             }
         }
-        let checked = lost.map_or(Ok(()), |(index, term, here)| {
+        let result = lost.map_or(Ok(()), |(index, term, here)| {
             broken(Property::Durability, || {
                 let id = status.id;
                 format!(
@@ -530,39 +565,39 @@ impl LiveJudge {
             })
         });
         if any {
-            self.note(SafetyRule::Durability, status.id, checked);
+            self.record_check(SafetyRule::Durability, status.id, result);
         }
     }
 
-    /// Something happened in a node.
+    /// Checks an event reported by a node.
     pub fn event(&mut self, node: NodeId, event: &Event) {
         match &event.kind {
             EventKind::BecameLeader => {
                 let led = self.elections.leads(&node, event.term);
-                self.note(SafetyRule::ElectionSafety, node, led);
+                self.record_check(SafetyRule::ElectionSafety, node, led);
             }
             EventKind::VoteCounted { from, granted: true, pre: false, .. } => {
                 let voted = self.elections.voted(from, event.term, &node);
                 self.elections.keep_newest(TERMS_MAX);
-                self.note(SafetyRule::ElectionSafety, node, voted);
+                self.record_check(SafetyRule::ElectionSafety, node, voted);
             }
             EventKind::StateDisputed { index } => {
                 let differs = broken(Property::StateMachineSafety, || {
                     format!("after entry {index}, the state of {node} differs from its leader's (§5.4.3)")
                 });
-                self.note(SafetyRule::EqualStates, node, differs);
+                self.record_check(SafetyRule::EqualStates, node, differs);
             }
             EventKind::Violated { evidence } => self.stopped_itself(node, evidence),
             _ => {}
         }
     }
 
-    /// A node has found a rule broken and has halted.
+    /// Records that a node detected a safety violation and halted.
     pub fn stopped_itself(&mut self, node: NodeId, evidence: &str) {
-        self.note(SafetyRule::OwnChecks, node, stopped(node, evidence));
+        self.record_check(SafetyRule::OwnChecks, node, halted(node, evidence));
     }
 
-    /// So many events of nodes were not told: a leader or a vote may have been among them.
+    /// Records that `count` node events were missed. They may have included an election or a vote.
     pub const fn miss(&mut self, count: u64) {
         if count > 0 {
             self.missed = self.missed.saturating_add(count);
@@ -570,28 +605,29 @@ impl LiveJudge {
         }
     }
 
-    /// The highest index that clients were told of by now. Whoever invokes an operation keeps it until that returns.
+    /// Returns the highest index returned to any client so far. A caller that invokes an operation
+    /// saves this as the operation's floor.
     #[must_use]
     pub const fn returned(&self) -> Index {
         self.returned
     }
 
-    /// From now on clients are judged by the values that they see too: nobody else writes, and they speak to the key-value store
-    /// that ships.
+    /// Enables checking the values that clients see. This is only valid if the cluster runs the
+    /// built-in key-value store and has no other writers.
     pub fn knows_all_clients(&mut self) {
         self.window.get_or_insert_default();
     }
 
-    /// A client invokes an operation.
-    pub fn invoked(&mut self, asked: &EncodedCall) -> Invocation {
-        let open = self.window.as_mut().and_then(|window| window.invoked(asked));
-        Invocation { floor: self.returned, era: self.era, open }
+    /// Records that a client has invoked an operation.
+    pub fn invoked(&mut self, call: &EncodedCall) -> Invocation {
+        let open = self.window.as_mut().and_then(|window| window.invoked(call));
+        Invocation { floor: self.returned, generation: self.generation, open }
     }
 
-    /// An operation has ended for its client, which was answered through `node`.
+    /// Checks the outcome of an operation that was answered through `node`.
     pub fn ended(&mut self, invocation: Invocation, outcome: &ClientEnd<'_>, node: Option<NodeId>) {
-        let Invocation { floor, era, open } = invocation;
-        if era != self.era {
+        let Invocation { floor, generation, open } = invocation;
+        if generation != self.generation {
             return;
         }
         match *outcome {
@@ -604,45 +640,46 @@ impl LiveJudge {
             ClientEnd::NoEffect => HistoryEvent::Fail { why: String::new() },
             ClientEnd::Unknown => HistoryEvent::Info { why: String::new() },
         };
-        let judged = open.zip(self.window.as_mut()).and_then(|(open, window)| window.ended(open, &event()));
-        if let Some(judged) = judged {
-            self.note(SafetyRule::Linearizability, node, judged);
+        let result = open.zip(self.window.as_mut()).and_then(|(open, window)| window.ended(open, &event()));
+        if let Some(result) = result {
+            self.record_check(SafetyRule::Linearizability, node, result);
         }
     }
 
-    /// A client's write is applied, says `node`; when it was invoked, clients had been told of `floor`.
+    /// Checks a write that `node` acknowledged at `entry`. `floor` is the highest index that had
+    /// been returned to any client when the write was invoked.
     pub fn wrote(&mut self, floor: Index, entry: LogPosition, node: Option<NodeId>) {
         self.returned = self.returned.max(entry.index);
         self.promised.insert(entry.index, entry.term);
         let is_full = self.promised.len() > FACTS_MAX;
         self.promised.pop_first_if(|_, _| is_full);
-        self.note(SafetyRule::Linearizability, node, linearizable::writes_after("a write", floor, entry.index));
+        self.record_check(SafetyRule::Linearizability, node, linearizable::writes_after("a write", floor, entry.index));
     }
 
-    /// A client's read is answered by the state after `index`, through `node`.
+    /// Checks a read that `node` answered from the state after `index`.
     pub fn read(&mut self, floor: Index, index: Index, node: Option<NodeId>) {
         self.returned = self.returned.max(index);
-        let who = fmt::from_fn(|f| match node {
+        let label = fmt::from_fn(|f| match node {
             Some(node) => write!(f, "a read through {node}"),
             None => f.write_str("a read"),
         });
-        self.note(SafetyRule::Linearizability, node, linearizable::reads_after(who, floor, index));
+        self.record_check(SafetyRule::Linearizability, node, linearizable::reads_after(label, floor, index));
     }
 
-    /// The board, as far as reports reach.
+    /// Returns the safety board, given how much of the cluster the reports cover.
     #[must_use]
-    pub fn view(&self, silence: Silence) -> SafetyView {
-        let Silence { missing, covered, members } = silence;
-        let is_recent = |at_us: &u64| self.now_us.saturating_sub(*at_us) < MISSED_TOLD_US;
-        let untold = self.missed_at_us.filter(is_recent).map(|_| format!("{} events were missed", self.missed));
+    pub fn view(&self, coverage: Silence) -> SafetyView {
+        let Silence { missing, covered, members } = coverage;
+        let is_recent = |at_us: &u64| self.now_us.saturating_sub(*at_us) < MISSED_NOTICE_US;
+        let missed_notice = self.missed_at_us.filter(is_recent).map(|_| format!("{} events were missed", self.missed));
         let is_polled = self.nodes.is_empty() && !self.positions.is_empty();
         let view = |rule: SafetyRule| {
-            let Line { checks, violated } = self.lines.get(&rule).cloned().unwrap_or_default();
+            let RuleState { checks, violated } = self.rule_states.get(&rule).cloned().unwrap_or_default();
             let verdict = match (violated, &missing) {
                 (Some(violated), _) => violated,
                 (None, Some(why)) if rule.needs_reports() => SafetyVerdict::Unknown { why: why.clone() },
-                (None, None) if rule == SafetyRule::ElectionSafety && untold.is_some() => {
-                    SafetyVerdict::Unknown { why: untold.clone().unwrap_or_default() }
+                (None, None) if rule == SafetyRule::ElectionSafety && missed_notice.is_some() => {
+                    SafetyVerdict::Unknown { why: missed_notice.clone().unwrap_or_default() }
                 }
                 (None, _)
                     if checks == 0
@@ -651,17 +688,17 @@ impl LiveJudge {
                 {
                     SafetyVerdict::Unknown { why: "these members do not report enough data to check this".to_owned() }
                 }
-                (None, _) if checks == 0 => SafetyVerdict::Unknown { why: nothing_yet(rule).to_owned() },
+                (None, _) if checks == 0 => SafetyVerdict::Unknown { why: no_data_reason(rule).to_owned() },
                 (None, _) => SafetyVerdict::Ok,
             };
             RuleView { rule, verdict, checks }
         };
         let rules = SafetyRule::ALL.map(view).into();
-        SafetyView { rules, missing: missing.or(untold), covered, members, missed: self.missed }
+        SafetyView { rules, missing: missing.or(missed_notice), covered, members, missed: self.missed }
     }
 }
 
-const fn nothing_yet(rule: SafetyRule) -> &'static str {
+const fn no_data_reason(rule: SafetyRule) -> &'static str {
     match rule {
         SafetyRule::ElectionSafety | SafetyRule::LeaderAppendOnly => "no leader yet",
         SafetyRule::LeaderCompleteness => "no leader change yet",
@@ -676,8 +713,8 @@ const fn nothing_yet(rule: SafetyRule) -> &'static str {
     }
 }
 
-fn stopped(node: NodeId, why: &str) -> CheckResult {
-    broken(Property::Evidence, || format!("{node} halted: {why}"))
+fn halted(node: NodeId, evidence: &str) -> CheckResult {
+    broken(Property::Evidence, || format!("{node} halted: {evidence}"))
 }
 
 fn states_differ(one: NodeId, other: NodeId, after: Index) -> CheckResult {
@@ -686,7 +723,8 @@ fn states_differ(one: NodeId, other: NodeId, after: Index) -> CheckResult {
     })
 }
 
-/// `ok`, `VIOLATED: n1 and n3 both lead term 4`, `unknown: no reports from n5 for 12s`.
+/// Formats a verdict as, for example, `ok`, `VIOLATED: n1 and n3 both lead term 4` or
+/// `unknown: no reports from n5 for 12s`.
 impl fmt::Display for SafetyVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,11 +1,9 @@
-//! Local reads (paper §8; `docs/reference/formats.md`, `level`).
+//! Checks local reads (paper §8; `level` in `docs/reference/formats.md`).
 //!
-//! A local read is not linearizable: it is as stale as its node, without a bound. But it returns a state that the
-//! cluster has been in: the state after the node's applied index, which comes with the reply. That index is committed,
-//! and it does not fall while the node runs.
-//!
-//! Kept true: a reply is judged when the node gives it, against the judge's own model.
-//! Not here: linearizable reads (`linearizable.rs`).
+//! A local read is not linearizable, and can be arbitrarily stale. It must still return a state
+//! that the cluster has been in: the state after the node's applied index, which is included in the
+//! reply. That index must be committed, and must not decrease while the node runs. Each reply is
+//! compared with the checker's reference model at the moment the node produces it.
 
 use super::cluster_model::ClusterModel;
 use super::kv_model::agrees;
@@ -34,9 +32,9 @@ pub(super) fn check(
     if index != applied {
         return broken(Property::LocalReads, || format!("{id} reports a read at {index}, but has applied {applied}"));
     }
-    let right = witness.expected_reply(index, query);
+    let expected = witness.expected_reply(index, query);
     match KvReply::decode(reply) {
-        Ok(given) if agrees(&right, &given) => Ok(()),
-        given => broken(Property::LocalReads, || format!("{id} reads {given:?} at {index}, expected {right:?}")),
+        Ok(actual) if agrees(&expected, &actual) => Ok(()),
+        actual => broken(Property::LocalReads, || format!("{id} reads {actual:?} at {index}, expected {expected:?}")),
     }
 }

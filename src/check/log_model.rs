@@ -1,15 +1,13 @@
-//! The judge's model of a log: terms and chains, without commands (paper §5.3).
+//! The checker's model of a log, which stores terms and hash chains but no commands (paper §5.3).
 //!
-//! It is built from the node's disk writes, not from its reports.
-//!
-//! Kept true: indexes are contiguous from the base on.
-//! Not here: which entries exist at all (`log_matching.rs`).
+//! The model is built from the node's disk writes, not from its reports. Indexes are contiguous
+//! from the base onward.
 
 use std::collections::VecDeque;
 
 use crate::raft::{Base, Digest, HardState, Index, LogPosition, Persist, Recovered, Term};
 
-/// Terms and chains of one log.
+/// The term and hash chain of each entry in one log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogModel {
     base: Base,
@@ -39,7 +37,8 @@ impl LogModel {
         Index(self.base.position.index.0 + self.entries.len() as u64)
     }
 
-    /// Term and chain at `index`, from the base on.
+    /// Returns the term and hash chain at `index`, or `None` if the index is outside the log and
+    /// its base.
     pub(super) fn at(&self, index: Index) -> Option<(Term, Digest)> {
         let offset = index.0.checked_sub(self.base.position.index.0)?;
         if offset == 0 {
@@ -48,18 +47,18 @@ impl LogModel {
         self.entries.get(offset as usize - 1).copied()
     }
 
-    /// Whether the entry at `index` is this one, or lies below the base.
+    /// Returns whether the log has `entry` at `index`, or has compacted that index.
     pub(super) fn covers(&self, index: Index, entry: (Term, Digest)) -> bool {
         index < self.base.position.index || self.at(index) == Some(entry)
     }
 
-    /// Applies a write. An error says why the write does not fit the log.
+    /// Applies a write, or returns the reason why it is inconsistent with the log.
     pub(super) fn apply(&mut self, write: &Write) -> Result<(), String> {
         self.apply_end(write)?;
         self.apply_start(write)
     }
 
-    /// Applies truncation and new entries.
+    /// Applies the parts of a write that change the end of the log: truncation and new entries.
     pub(super) fn apply_end(&mut self, write: &Write) -> Result<(), String> {
         if let Some(from) = write.truncate_from {
             let keep = from.0.checked_sub(self.base.position.index.0 + 1);
@@ -77,7 +76,8 @@ impl LogModel {
         Ok(())
     }
 
-    /// Applies a received snapshot and compaction.
+    /// Applies the parts of a write that change the start of the log: a received snapshot and
+    /// compaction.
     pub(super) fn apply_start(&mut self, write: &Write) -> Result<(), String> {
         if let Some(base) = write.replaced_by {
             *self = Self { base, entries: VecDeque::new() };
@@ -96,7 +96,7 @@ impl LogModel {
     }
 }
 
-/// A disk write, without commands.
+/// A disk write, without the commands of its entries.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
     pub(super) number: u64,
@@ -125,16 +125,14 @@ impl Write {
             compact_to: persist.compact_to,
         }
     }
-}
 
-impl Write {
-    /// The last index that the write does not change.
+    /// Returns the last index that the write does not change.
     pub(super) fn last_unchanged(&self) -> Index {
         let end = self.replaced_by.map(|base| base.position.index);
         self.truncate_from.map(Index::previous).or(end).unwrap_or(Index(u64::MAX))
     }
 
-    /// Whether the write changes the first index of the log.
+    /// Returns whether the write changes the first index of the log.
     pub(super) fn moves_start(&self) -> bool {
         self.replaced_by.is_some() || self.compact_to.is_some()
     }

@@ -1,11 +1,10 @@
-//! Configurations follow each other safely (paper §6; thesis 4.1 to 4.3, with the correction of 2015).
+//! Checks that membership changes are safe (paper §6; thesis 4.1 to 4.3, with the 2015 correction).
 //!
-//! A leader appends a configuration only when the one before is committed, and after it has committed an entry of its own
-//! term. Voters change through a joint configuration. Ids of removed members never come back. Each node uses the newest
-//! configuration in its log.
+//! A leader may append a configuration only after the previous one is committed, and after it has
+//! committed an entry of its own term. Voters change through a joint configuration. The IDs of
+//! removed members are never reused. Each node uses the newest configuration in its log.
 //!
-//! Kept true: majorities are counted here, not by the code under test.
-//! Not here: what majorities decide (`commit_quorum.rs`, `election_safety.rs`).
+//! Majorities are computed here, independently of the code under test.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +18,7 @@ use crate::raft::{Configuration, Entry, Index, LogPosition, NodeId, Status, Term
 pub(super) struct Configurations {
     first: Configuration,
     written: BTreeMap<(Index, Term), Configuration>,
-    /// Written for the first time in this turn, by the leader that made them.
+    /// The positions of the configurations that a leader created in the current turn.
     new: Vec<LogPosition>,
 }
 
@@ -28,7 +27,7 @@ impl Configurations {
         Self { first, written: BTreeMap::new(), new: Vec::new() }
     }
 
-    /// An entry was written for the first time.
+    /// Records a newly created entry if it is a configuration.
     pub(super) fn note(&mut self, entry: &Entry) {
         if let Some(configuration) = Configuration::of(entry) {
             self.written.insert((entry.index, entry.term), configuration);
@@ -37,49 +36,53 @@ impl Configurations {
     }
 }
 
-/// Whether these nodes decide: more than half of the voters, and while joint of both sets.
+/// Returns whether `nodes` include a majority of the voters. A joint configuration requires a
+/// majority of both voter sets.
 pub(super) fn is_quorum(configuration: &Configuration, nodes: &[NodeId]) -> bool {
-    let halves = [configuration.voters(), configuration.outgoing()];
-    halves.into_iter().enumerate().all(|(place, half)| {
-        let agree = half.iter().filter(|voter| nodes.contains(voter)).count();
-        2 * agree > half.len() || place == 1 && half.is_empty()
+    let voter_sets = [configuration.voters(), configuration.outgoing()];
+    voter_sets.into_iter().enumerate().all(|(position, voters)| {
+        let agree = voters.iter().filter(|voter| nodes.contains(voter)).count();
+        2 * agree > voters.len() || (position == 1 && voters.is_empty())
     })
 }
 
 impl ClusterModel {
     fn log_has(&self, log: &LogModel, index: Index, term: Term) -> bool {
         match log.at(index) {
-            Some((here, _)) => here == term,
+            Some((entry_term, _)) => entry_term == term,
             None => {
-                index < log.base().position.index && self.committed_at(index).is_some_and(|(there, _)| there == term)
+                index < log.base().position.index
+                    && self.committed_at(index).is_some_and(|(committed_term, _)| committed_term == term)
             }
         }
     }
 
-    /// The configuration of this log after the entry at `index`.
+    /// Returns the configuration that is in effect in `log` at `index`.
     pub(super) fn members_at(&self, log: &LogModel, index: Index) -> &Configuration {
         let known = self.configurations.written.range(..=(index, Term(u64::MAX))).rev();
-        let mut here = known.filter(|((at, term), _)| self.log_has(log, *at, *term));
-        here.next().map_or(&self.configurations.first, |(_, configuration)| configuration)
+        let mut in_log = known.filter(|((at, term), _)| self.log_has(log, *at, *term));
+        in_log.next().map_or(&self.configurations.first, |(_, configuration)| configuration)
     }
 
-    /// The newest committed configuration.
+    /// Returns the newest committed configuration.
     pub(super) fn committed_members(&self) -> &Configuration {
         let known = self.configurations.written.iter().rev();
-        let mut committed =
-            known.filter(|((at, term), _)| self.committed_at(*at).is_some_and(|(there, _)| there == *term));
+        let mut committed = known.filter(|((at, term), _)| {
+            self.committed_at(*at).is_some_and(|(committed_term, _)| committed_term == *term)
+        });
         committed.next().map_or(&self.configurations.first, |(_, configuration)| configuration)
     }
 
-    /// The newest committed configuration, and all that may follow it.
+    /// Returns the newest committed configuration, and every configuration that may follow it.
     pub(super) fn possible_members(&self) -> impl Iterator<Item = &Configuration> {
         let committed = self.committed_members();
         let later = self.configurations.written.values().filter(|other| other.index() > committed.index());
         std::iter::once(committed).chain(later)
     }
 
-    /// Whether what these nodes have is safe now. When a joint configuration is committed, the next one decides alone as soon
-    /// as a leader has written it.
+    /// Returns whether an entry stored on `holders` is safe from loss. Once a joint configuration
+    /// is committed, a majority of the next configuration is enough, as soon as a leader has
+    /// written that configuration.
     pub(super) fn keeps_committed(&self, holders: &[NodeId]) -> bool {
         let committed = self.committed_members();
         is_quorum(committed, holders)
@@ -90,20 +93,20 @@ impl ClusterModel {
     }
 }
 
-/// Checks the configurations that were made in this turn.
+/// Checks the configurations that were created in the current turn.
 pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
     for LogPosition { index, term } in std::mem::take(&mut cluster.configurations.new) {
         let log = &cluster.node(id).log;
         let before = cluster.members_at(log, index.previous());
         let Some(next) = cluster.configurations.written.get(&(index, term)) else { continue };
-        let told = |why: &str| {
-            broken(Property::Members, || format!("{id} writes `{next}` at {index}@{term} after `{before}`: {why}"))
+        let violation = |reason: &str| {
+            broken(Property::Members, || format!("{id} writes `{next}` at {index}@{term} after `{before}`: {reason}"))
         };
         if before.index() > cluster.frontier() {
-            return told("that one is not committed");
+            return violation("that one is not committed");
         }
         if !cluster.commits.contains_key(&term) {
-            return told("it has committed nothing in its term yet");
+            return violation("it has committed nothing in its term yet");
         }
         let follows = if before.is_joint() {
             !next.is_joint() && next.voters() == before.voters()
@@ -113,10 +116,10 @@ pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
             next.outgoing() == before.voters()
         };
         if !follows {
-            return told("their majorities may have no member in common");
+            return violation("their majorities may have no member in common");
         }
         if next.learners().iter().any(|learner| next.voters().contains(learner)) {
-            return told("a voter is a learner too");
+            return violation("a voter is a learner too");
         }
         let earlier = cluster.configurations.written.range(..(index, Term::ZERO));
         let in_this_log =
@@ -125,7 +128,7 @@ pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
         let was_removed =
             |node: &NodeId| !before.is_member(*node) && in_this_log.iter().any(|earlier| earlier.is_member(*node));
         if next.members().iter().any(was_removed) {
-            return told("an id is used again");
+            return violation("an id is used again");
         }
     }
     Ok(())
@@ -135,9 +138,9 @@ pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
 pub(super) fn in_force(cluster: &ClusterModel, id: NodeId, status: &Status) -> CheckResult {
     let node = cluster.node(id);
     let newest = cluster.members_at(&node.log, status.last.index);
-    // A new node is sent the log from its start, and the first members are not in it.
-    let knows_nobody = status.configuration == Configuration::unknown() && newest.is_first();
-    if node.installing.is_some() || knows_nobody || status.configuration == *newest {
+    // A joining node receives the log from the start, but the initial membership is not in the log.
+    let is_joining = status.configuration == Configuration::unknown() && newest.is_first();
+    if node.installing.is_some() || is_joining || status.configuration == *newest {
         return Ok(());
     }
     broken(Property::Members, || {
@@ -145,16 +148,18 @@ pub(super) fn in_force(cluster: &ClusterModel, id: NodeId, status: &Status) -> C
     })
 }
 
-/// Checks that a snapshot has the members of its last entry.
+/// Checks that a snapshot contains the configuration in effect at its last entry.
 pub(super) fn in_snapshot(cluster: &ClusterModel, id: NodeId, last: Index, found: &Configuration) -> CheckResult {
-    let right = cluster.members_at(&cluster.node(id).log, last);
-    if found == right {
+    let expected = cluster.members_at(&cluster.node(id).log, last);
+    if found == expected {
         return Ok(());
     }
-    broken(Property::Snapshots, || format!("{id} takes a snapshot at {last} with `{found}`, the members are `{right}`"))
+    broken(Property::Snapshots, || {
+        format!("{id} takes a snapshot at {last} with `{found}`, the members are `{expected}`")
+    })
 }
 
-/// Checks that a node which is told that it was removed, or concludes so, really was.
+/// Checks that a node that is treated as removed, by itself or by a peer, really has been removed.
 pub(super) fn was_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
     let members = cluster.committed_members();
     if id < members.next_id() && !members.is_member(id) {

@@ -1,35 +1,15 @@
-//! The judge of simulated runs and recorded histories (paper Figure 3). Pure.
+//! Safety checkers for simulated runs, live clusters, traces and client histories (paper Figure 3).
+//! This module performs no I/O.
 //!
-//! | property | section | file |
-//! | --- | --- | --- |
-//! | Election Safety, by claims and by votes | §5.2 | `election_safety.rs` |
-//! | Leader Append-Only | §5.3 | `leader_append_only.rs` |
-//! | Log Matching | §5.3 | `log_matching.rs` |
-//! | Leader Completeness | §5.4 | `leader_completeness.rs` |
-//! | State Machine Safety | §5.4.3 | `state_machine_safety.rs` |
-//! | commit on a durable majority, in the leader's own term | §5.3, §5.4.2 | `commit_quorum.rs` |
-//! | committed entries are never removed | §5.4.3 | `committed_immutable.rs` |
-//! | values that must not fall | Figure 2 | `monotonic.rs` |
-//! | order of a node's indexes | Figure 2 | `order.rs` |
-//! | no promise before persistence | §5, Figure 2 | `promises.rs` |
-//! | durability of acknowledged writes | §8 | `durability.rs` |
-//! | snapshots contain the committed entries | §7 | `snapshots.rs` |
-//! | bounded resources | §7 | `bounds.rs` |
-//! | three outcomes | §8 | `outcomes.rs` |
-//! | linearizability, by index | §8, thesis 6.4 | `linearizable.rs`, `kv_model.rs` |
-//! | exactly once | thesis 6.3 | `sessions.rs` |
-//! | every member reads the log | | `versions.rs` |
-//! | local reads | §8 | `local_reads.rs` |
-//! | linearizability, by search | §8 | `wing_gong.rs` |
-//! | linearizability of a recorded history | §8 | `history.rs` |
-//! | traces of real nodes | Figure 3 | `traces.rs` |
-//! | clusters that run | Figure 3, §8 | `live.rs`, `window.rs` |
+//! - [`Checker`] checks a simulated run against every [`Property`] that concerns the whole cluster.
+//!   It maintains a model of the cluster, built from disk writes, messages and events, and each
+//!   call checks only what has changed.
+//! - [`live`] checks a running cluster from its status reports.
+//! - [`traces`] checks the trace files written by real nodes.
+//! - [`clients`] checks a recorded client history for linearizability.
 //!
-//! [`Judge`] keeps a model of the whole cluster (`cluster_model.rs`, `log_model.rs`), built from disk writes, messages
-//! and events. Each call checks only what has changed.
-//!
-//! Kept true: a judge changes nothing in what it judges; the same calls give the same result.
-//! Not here: running a cluster (`sim/`), the promises of a single node (`sim/conduct/`), whether it makes progress (`sim/liveness.rs`).
+//! Checkers never affect the system that they observe, and the same calls always give the same
+//! result. The rules for a single node's behavior and the liveness checks are in the `sim` module.
 
 mod agreement;
 mod bounds;
@@ -89,56 +69,58 @@ pub use property::Property;
 use sessions::SessionModel;
 pub use sessions::SessionsSeen;
 
-/// A broken property with its evidence.
+/// A violated property and the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{property}: {evidence}")]
 pub struct Violation {
     pub property: Property,
-    /// What was observed, in one sentence.
+    /// A one-sentence description of the violation.
     pub evidence: String,
 }
 
-/// Result of a check; an error is a broken property.
+/// The result of a check, which is an error if a property is violated.
 pub type CheckResult = Result<(), Box<Violation>>;
 
-/// Reports a broken property.
+/// Returns a [`Violation`] of `property` as an error.
 pub fn broken(property: Property, evidence: impl FnOnce() -> String) -> CheckResult {
     Err(Box::new(Violation { property, evidence: evidence() }))
 }
 
-/// Judges one run of one cluster.
+/// Checks the safety properties during one simulated run of a cluster.
 #[derive(Clone, Debug)]
 pub struct Judge {
     cluster: ClusterModel,
     elections: Elections,
     last_status: Vec<LastStatus>,
     usage: Vec<Usage>,
-    /// The bounds of each node; empty if they are not checked.
+    /// The resource bounds of each node. Empty if bounds are not checked.
     bounds: Vec<Bounds>,
-    /// Per node: highest index of a local read since its start.
+    /// For each node, the highest index of a local read since the node started.
     read_at: Vec<Index>,
-    /// Per node: index of the last command it applied.
+    /// For each node, the index of the last command that it applied.
     last_command: Vec<Index>,
     outcomes: Outcomes,
     sessions: SessionModel,
     witness: Witness,
-    /// Peers of which a node has noticed in this turn that they have started again, with their epoch.
+    /// The peers whose restart the current node has noticed in this turn, with their new epochs.
     restarted: Vec<(NodeId, Epoch)>,
-    /// More disks may be lost than a cluster survives, so acknowledged writes may be lost too.
+    /// Whether the run may lose more disks than the cluster tolerates, in which case acknowledged
+    /// writes may be lost too.
     disks_may_die: bool,
-    /// What nodes read that run an older version of the program.
-    older: BTreeMap<NodeId, u16>,
+    /// The newest log entry version that each node supports, for nodes that run an older release.
+    log_versions: BTreeMap<NodeId, u16>,
 }
 
 impl Judge {
-    /// A judge for a new cluster. With `disks_may_die` it does not require acknowledged writes to survive.
+    /// Creates a checker for a new cluster. If `disks_may_die` is set, acknowledged writes are not
+    /// required to survive.
     #[must_use]
     pub fn new(configuration: Configuration, disks_may_die: bool) -> Self {
         let nodes = configuration.voters().len();
         Self::with_spares(configuration, nodes, disks_may_die)
     }
 
-    /// The same for `nodes` nodes, of which some may become members later.
+    /// Like [`new`](Self::new), but for `nodes` nodes, some of which may become members later.
     #[must_use]
     pub fn with_spares(configuration: Configuration, nodes: usize, disks_may_die: bool) -> Self {
         let cluster = ClusterModel::new(configuration, nodes);
@@ -155,48 +137,50 @@ impl Judge {
             witness: Witness::default(),
             restarted: Vec::new(),
             disks_may_die,
-            older: BTreeMap::new(),
+            log_versions: BTreeMap::new(),
         }
     }
 
-    /// Also checks the bounds that these options set, for all nodes.
+    /// Enables checking the resource bounds in `options` on all nodes.
     #[must_use]
     pub fn with_bounds(mut self, options: &Options) -> Self {
         self.bounds = vec![Bounds::of(options, FixedLimits::DEFAULT); self.usage.len()];
         self
     }
 
-    /// With other bounds for the sessions of clients than nodes usually have.
+    /// Overrides the default limits on client sessions.
     #[must_use]
     pub fn with_sessions(mut self, limits: SessionLimits) -> Self {
         self.sessions = SessionModel::new(limits);
         self
     }
 
-    /// What has happened to the sessions of clients.
+    /// Returns statistics about client sessions.
     #[must_use]
     pub fn sessions_seen(&self) -> SessionsSeen {
-        self.sessions.seen()
+        self.sessions.stats()
     }
 
-    /// The options of one node, if it has its own. After [`Judge::with_bounds`].
+    /// Overrides the resource bounds of one node. Has no effect before
+    /// [`with_bounds`](Self::with_bounds).
     pub(crate) fn bound(&mut self, options: &Options, limits: FixedLimits) {
         if let Some(bounds) = self.bounds.get_mut(options.id.0 as usize - 1) {
             *bounds = Bounds::of(options, limits);
         }
     }
 
-    /// Virtual time has advanced to `now_us`.
+    /// Advances the virtual time to `now_us`.
     pub(crate) const fn set_time(&mut self, now_us: u64) {
         self.cluster.now_us = now_us;
     }
 
-    /// The sizes in the log of a node with this status; `None` while a snapshot replaces it.
+    /// Returns the cumulative log sizes at the indexes in a node's status, or `None` while the node
+    /// is installing a snapshot.
     pub(crate) fn log_bytes(&self, status: &Status) -> Option<LogBytes> {
         LogBytes::of(&self.cluster, status)
     }
 
-    /// Whether a node with this status votes in its committed configuration, or in its newest one.
+    /// Returns whether the node is a voter in either its committed or its newest configuration.
     pub(crate) fn may_lead(&self, status: &Status) -> bool {
         let node = self.cluster.node(status.id);
         let votes = |members: &Configuration| members.is_voter(status.id);
@@ -204,7 +188,7 @@ impl Judge {
             && (votes(&status.configuration) || votes(self.cluster.members_at(&node.log, status.commit)))
     }
 
-    /// The last index that the node has applied.
+    /// Returns the last index that the node has applied.
     pub(crate) fn applied_on(&self, id: NodeId) -> Index {
         self.cluster.node(id).applied
     }
@@ -217,47 +201,48 @@ impl Judge {
         &mut self.usage[id.0 as usize - 1]
     }
 
-    /// The newest committed configuration.
+    /// Returns the newest committed configuration.
     #[must_use]
     pub fn members(&self) -> &Configuration {
         self.cluster.committed_members()
     }
 
-    /// The newest committed configuration, and all that may follow it.
+    /// Returns the newest committed configuration, and every configuration that may follow it.
     pub fn possible_members(&self) -> impl Iterator<Item = &Configuration> {
         self.cluster.possible_members()
     }
 
-    /// The highest committed index.
+    /// Returns the highest committed index.
     #[must_use]
     pub fn frontier(&self) -> Index {
         self.cluster.frontier()
     }
 
-    /// The term of the committed entry at `index`.
+    /// Returns the term of the committed entry at `index`.
     #[must_use]
     pub fn committed_term(&self, index: Index) -> Option<Term> {
         self.cluster.committed_at(index).map(|(term, _)| term)
     }
 
-    /// The term of the entry that the node has at `index`.
+    /// Returns the term of the entry at `index` in the node's log.
     #[must_use]
     pub fn term_in_log(&self, id: NodeId, index: Index) -> Option<Term> {
         self.cluster.node(id).log.at(index).map(|(term, _)| term)
     }
 
-    /// Whether the node is in quarantine.
+    /// Returns whether the node is in quarantine.
     #[must_use]
     pub fn is_quarantined(&self, id: NodeId) -> bool {
         self.cluster.node(id).quarantined
     }
 
-    /// Whether the node's disk says that it is in quarantine.
+    /// Returns whether the node's quarantine is recorded on its disk.
     pub(crate) fn has_stored_quarantine(&self, id: NodeId) -> bool {
         self.cluster.node(id).quarantine_on_disk
     }
 
-    /// The node starts with what its disk gave back.
+    /// Checks the state that a node recovered from its disk at startup, and resets the node's
+    /// model.
     pub fn booted(&mut self, id: NodeId, recovered: &Recovered) -> CheckResult {
         let node = self.cluster.node(id);
         let reached = node.hard_state.current_term.max(recovered.hard_state.current_term);
@@ -292,17 +277,18 @@ impl Judge {
         node.promised = node.durable.last_index();
         node.damaged = false;
         node.leads = None;
-        (node.commit, node.applied) = (covered, covered);
+        node.commit = covered;
+        node.applied = covered;
         node.installing = None;
         Ok(())
     }
 
-    /// The node runs a program that reads entries up to this version.
+    /// Records that the node runs a release that supports log entries up to `version`.
     pub fn runs(&mut self, id: NodeId, version: u16) {
-        self.older.insert(id, version);
+        self.log_versions.insert(id, version);
     }
 
-    /// The node asks its disk for a write.
+    /// Checks a disk write that a node has requested, and applies it to the model.
     pub fn write_requested(&mut self, id: NodeId, persist: &Persist) -> CheckResult {
         if let Some(first) = persist.entries.first() {
             let index = first.index.previous();
@@ -320,8 +306,8 @@ impl Judge {
         let write = Write::of(persist);
         let node = self.cluster.node_mut(id);
         let before = persist.truncate_from.map(|from| (from, node.log.clone()));
-        if let Err(why) = node.log.apply_end(&write) {
-            return broken(Property::Order, || format!("{id}: {why}"));
+        if let Err(error) = node.log.apply_end(&write) {
+            return broken(Property::Order, || format!("{id}: {error}"));
         }
         let received = persist.snapshot.as_ref().filter(|snapshot| snapshot.discard_log);
         node.installing = received.map(|snapshot| snapshot.meta.last.index).or(node.installing);
@@ -334,10 +320,10 @@ impl Judge {
             node.truncated = Some(node.truncated.map_or(from, |lowest| lowest.min(from)));
             committed_immutable::check(&self.cluster, id, &before, from, persist.point.term)?;
         }
-        versions::check(&self.cluster, &self.older, id, &persist.entries)
+        versions::check(&self.cluster, &self.log_versions, id, &persist.entries)
     }
 
-    /// The node reports an event. To be called after the writes of the same turn.
+    /// Checks an event reported by a node. Must be called after the writes of the same turn.
     pub fn event(&mut self, id: NodeId, event: &Event) -> CheckResult {
         self.usage(id).event(event);
         match &event.kind {
@@ -365,7 +351,8 @@ impl Judge {
                 node.quarantined = false;
                 durability::whole_again(&self.cluster, id, event.term)?;
                 self.cluster.node_mut(id).lost = None;
-                // What it had promised counts no more, only what it has.
+                // The entries that the node lost no longer count as copies, so check durability
+                // again.
                 self.committed_is_durable()
             }
             EventKind::PeerRestarted { peer, epoch } => {
@@ -414,7 +401,8 @@ impl Judge {
         let node = self.cluster.node_mut(id);
         // The next snapshot may have arrived in the same turn.
         node.installing = node.installing.filter(|next| *next != last);
-        (node.commit, node.applied) = (last, last);
+        node.commit = last;
+        node.applied = last;
         self.last_command[id.0 as usize - 1] = last;
     }
 
@@ -452,7 +440,8 @@ impl Judge {
             commit_quorum::check(&self.cluster, id, leads, index)?;
             leader_completeness::committed(&self.cluster, index, leads)?;
         }
-        // A leader that was paused may learn late of what it had committed, and a later one has committed more by then.
+        // Record this even below the frontier: a paused leader may learn of its own commit only
+        // after a later leader has committed more.
         if leads > Term::ZERO {
             let highest = self.cluster.commits.entry(leads).or_default();
             *highest = index.max(*highest);
@@ -460,7 +449,7 @@ impl Judge {
         Ok(())
     }
 
-    /// The node sends a message.
+    /// Checks a message that a node is sending.
     pub fn sent(&mut self, envelope: &Envelope) -> CheckResult {
         if let crate::raft::Message::RequestVoteReply { granted: true } = envelope.message {
             self.elections.voted(&envelope.from, envelope.term, &envelope.to)?;
@@ -468,32 +457,33 @@ impl Judge {
         promises::check(&self.cluster, envelope)
     }
 
-    /// The node applied the command at `index`.
+    /// Checks the command that a node applied at `index`.
     pub fn command_applied(&mut self, id: NodeId, index: Index, command: &[u8]) -> CheckResult {
         let before = std::mem::replace(&mut self.last_command[id.0 as usize - 1], index);
         state_machine_safety::applied(&self.cluster, id, before, index, command)
     }
 
-    /// The node takes a snapshot of its state machine.
+    /// Checks a snapshot that a node is taking of its state machine.
     pub fn snapshot_taken(&mut self, id: NodeId, request: &SnapshotRequest, digest: Digest) -> CheckResult {
         self.usage(id).takes_snapshot();
         self.state_frozen(id, request, digest)
     }
 
-    /// The node freezes its state, for a snapshot or a backup.
+    /// Checks the state that a node has frozen for a snapshot or a backup.
     pub(crate) fn state_frozen(&mut self, id: NodeId, request: &SnapshotRequest, digest: Digest) -> CheckResult {
         members::in_snapshot(&self.cluster, id, request.last.index, &request.configuration)?;
         snapshots::check(&mut self.cluster, id, request.last, request.chain, digest)?;
         state_machine_safety::digest(&mut self.cluster, id, request.last.index, digest)
     }
 
-    /// The node's status after a turn; `led_before` says whether it led before the turn.
+    /// Checks a node's status after a turn. `led_before` is whether the node was the leader before
+    /// the turn.
     pub fn status(&mut self, id: NodeId, status: &Status, led_before: bool) -> CheckResult {
         self.last_status[id.0 as usize - 1].check(id, status)?;
         let node = self.cluster.node_mut(id);
         for write in std::mem::take(&mut node.start_moves) {
-            if let Err(why) = node.log.apply_start(&write) {
-                return broken(Property::Order, || format!("{id}: {why}"));
+            if let Err(error) = node.log.apply_start(&write) {
+                return broken(Property::Order, || format!("{id}: {error}"));
             }
         }
         for (peer, epoch) in std::mem::take(&mut self.restarted) {
@@ -517,55 +507,58 @@ impl Judge {
         Ok(())
     }
 
-    /// The node's disk has synced all writes up to `number`.
+    /// Records that the node's disk has synced all writes up to `number`.
     pub fn synced(&mut self, id: NodeId, number: u64) -> CheckResult {
         while self.cluster.node(id).pending.front().is_some_and(|write| write.number <= number) {
-            self.settle_one(id)?;
+            self.persist_next_write(id)?;
         }
         let node = self.cluster.node_mut(id);
-        // Entries that a pending write removes are no longer promised.
+        // Entries that a pending write will remove are no longer guaranteed to survive.
         let left = node.pending.iter().map(Write::last_unchanged).min();
         let last = node.durable.last_index();
         node.promised = left.map_or(last, |left| left.min(last));
         Ok(())
     }
 
-    /// The node's disk has recorded a quarantine that its leader ordered.
+    /// Records that the node has persisted a quarantine ordered by its leader.
     pub(crate) fn quarantine_stored(&mut self, id: NodeId) {
         self.cluster.node_mut(id).quarantine_on_disk = true;
     }
 
-    /// The disk of a node that is down was replaced by an earlier copy, which cannot tell what is missing.
+    /// Records that a stopped node's disk was replaced by an older copy, so that the node cannot
+    /// detect what it has lost.
     pub(crate) fn rolled_back(&mut self, id: NodeId) {
         let node = self.cluster.node_mut(id);
-        (node.lost, node.damaged, node.promised) = (Some(node.durable.clone()), true, Index::ZERO);
+        node.lost = Some(node.durable.clone());
+        node.damaged = true;
+        node.promised = Index::ZERO;
     }
 
-    /// The node's disk has recorded the end of its quarantine.
+    /// Records that the node has persisted the end of its quarantine.
     pub fn quarantine_cleared(&mut self, id: NodeId) {
         self.cluster.node_mut(id).quarantine_on_disk = false;
     }
 
-    fn settle_one(&mut self, id: NodeId) -> CheckResult {
+    fn persist_next_write(&mut self, id: NodeId) -> CheckResult {
         let node = self.cluster.node_mut(id);
         let Some(write) = node.pending.pop_front() else { return Ok(()) };
         node.promised = node.promised.min(write.last_unchanged());
-        if let Err(why) = node.durable.apply(&write) {
-            return broken(Property::Order, || format!("{id}: {why}"));
+        if let Err(error) = node.durable.apply(&write) {
+            return broken(Property::Order, || format!("{id}: {error}"));
         }
-        write.hard_state.map_or(Ok(()), |hard_state| self.settle_hard_state(id, hard_state))
+        write.hard_state.map_or(Ok(()), |hard_state| self.persist_hard_state(id, hard_state))
     }
 
-    fn settle_hard_state(&mut self, id: NodeId, hard_state: crate::raft::HardState) -> CheckResult {
+    fn persist_hard_state(&mut self, id: NodeId, hard_state: crate::raft::HardState) -> CheckResult {
         self.cluster.node_mut(id).hard_state = hard_state;
         hard_state.voted_for.map_or(Ok(()), |candidate| self.elections.voted(&id, hard_state.current_term, &candidate))
     }
 
-    /// The node crashed. Its oldest `kept` unsynced writes survived, and with `torn` also term and vote of the next
-    /// one.
+    /// Records a crash in which the node's oldest `kept` unsynced writes survived. If `torn` is
+    /// set, the term and vote of the next write survived too.
     pub fn crashed(&mut self, id: NodeId, kept: usize, torn: bool) -> CheckResult {
         for _ in 0..kept {
-            self.settle_one(id)?;
+            self.persist_next_write(id)?;
         }
         let node = self.cluster.node_mut(id);
         let vote = node.pending.front().and_then(|write| write.hard_state).filter(|_| torn);
@@ -573,12 +566,12 @@ impl Judge {
         node.up = false;
         node.leads = None;
         if let Some(hard_state) = vote {
-            self.settle_hard_state(id, hard_state)?;
+            self.persist_hard_state(id, hard_state)?;
         }
         self.durability()
     }
 
-    /// Synced data on the node's disk was damaged.
+    /// Records that synced data on the node's disk was damaged.
     pub fn damaged(&mut self, id: NodeId) {
         self.cluster.node_mut(id).damaged = true;
     }
@@ -588,12 +581,13 @@ impl Judge {
         if self.disks_may_die { Ok(()) } else { durability::check(&self.cluster, self.witness.acknowledged()) }
     }
 
-    /// Checks that all that is committed is on a majority of the disks, whether or not a client knows of it.
+    /// Checks that all committed entries are on a majority of the disks, even if they were never
+    /// acknowledged to a client.
     fn committed_is_durable(&self) -> CheckResult {
         if self.disks_may_die { Ok(()) } else { durability::check(&self.cluster, self.cluster.frontier()) }
     }
 
-    /// A client starts an operation; `command` is `None` for a read.
+    /// Records that a client has invoked an operation. `command` is `None` for a read.
     pub fn invoked(&mut self, operation: u64, command: Option<&[u8]>) {
         self.witness.invoked(operation, self.cluster.frontier());
         if let Some(command) = command {
@@ -601,7 +595,7 @@ impl Judge {
         }
     }
 
-    /// A client's command was acknowledged.
+    /// Checks the acknowledgment of a client's command.
     pub fn write_returned(
         &mut self,
         operation: u64,
@@ -612,45 +606,45 @@ impl Judge {
         self.witness.wrote(&self.cluster, operation, command, position, reply)
     }
 
-    /// A client was told the reply to a command of its session, perhaps once more.
+    /// Checks that every reply to a session command, including replies to retries, is the same.
     pub fn replied_in_session(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
         self.sessions.told(operation, position, reply)
     }
 
-    /// A client's read returned.
+    /// Checks the result of a client's read.
     pub fn read_returned(&mut self, operation: u64, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
         self.witness.read(&self.cluster, operation, query, index, reply)
     }
 
-    /// A read was answered after its client had given up.
+    /// Checks the result of a read that was answered after its client had given up.
     pub fn read_returned_late(&mut self, operation: u64, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
         self.witness.read_late(operation, query, index, reply)
     }
 
-    /// The client of a command that had given up is told that it had no effect.
+    /// Checks a "not applied" reply to a command whose client had already given up.
     pub fn refused_late(&mut self, command: &[u8]) -> CheckResult {
         self.outcomes.refused(command)
     }
 
-    /// The node answered a local read.
+    /// Checks a node's reply to a local read.
     pub fn local_read(&mut self, id: NodeId, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
         let floor = &mut self.read_at[id.0 as usize - 1];
         let before = std::mem::replace(floor, index.max(*floor));
         local_reads::check(&self.cluster, &self.witness, id, before, query, index, reply)
     }
 
-    /// A client was told that its request had no effect; `command` is `None` for a read.
+    /// Checks a reply saying that a client's request had no effect. `command` is `None` for a read.
     pub fn refused(&mut self, operation: u64, command: Option<&[u8]>) -> CheckResult {
         self.witness.gave_up(operation);
         command.map_or(Ok(()), |command| self.outcomes.refused(command))
     }
 
-    /// The outcome of a client's request stays unknown.
+    /// Records that a client's request ended with an unknown outcome.
     pub fn unknown(&mut self, operation: u64) {
         self.witness.gave_up(operation);
     }
 
-    /// The expected reply of a state machine that has applied everything up to `index`.
+    /// Returns the expected reply of a state machine that has applied everything up to `index`.
     #[must_use]
     pub fn expected_reply(&self, index: Index, query: &KvQuery) -> KvReply {
         self.witness.expected_reply(index, query)

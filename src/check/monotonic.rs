@@ -1,15 +1,14 @@
-//! Values that must not fall (paper Figure 2).
+//! Checks the values that must never decrease (paper Figure 2).
 //!
-//! Across restarts: the term, the vote within a term, the epoch. Between restarts also: commit index and applied index.
-//!
-//! Kept true: a restart is compared with what the disk had promised before it.
-//! Not here: how these values relate to each other (`order.rs`).
+//! The term, the vote within a term and the epoch are monotonic across restarts; at startup, they
+//! are compared with what was last synced to disk. The commit and applied indexes are monotonic
+//! between restarts.
 
 use super::cluster_model::NodeModel;
 use super::{CheckResult, Property, broken};
 use crate::raft::{Epoch, HardState, Index, NodeId, Status};
 
-/// The values in the last status of one node.
+/// The monotonic values from a node's last status.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LastStatus {
     hard_state: HardState,
@@ -18,26 +17,26 @@ pub(super) struct LastStatus {
 }
 
 impl LastStatus {
-    /// Checks what a node recovered at its start.
+    /// Checks the term, vote and epoch that a node recovered at startup.
     pub(super) fn booted(&mut self, node: &NodeModel, id: NodeId, hard_state: HardState, epoch: Epoch) -> CheckResult {
         if epoch <= node.epoch {
             return broken(Property::Monotonic, || {
                 format!("{id} starts with epoch {epoch} after epoch {}", node.epoch)
             });
         }
-        may_follow(id, node.hard_state, hard_state)?;
+        check_hard_state(id, node.hard_state, hard_state)?;
         *self = Self { hard_state, commit: Index::ZERO, applied: Index::ZERO };
         Ok(())
     }
 
     /// Checks the node's status after a turn.
     pub(super) fn check(&mut self, id: NodeId, status: &Status) -> CheckResult {
-        may_follow(id, self.hard_state, status.hard_state)?;
-        for (what, was, is) in
+        check_hard_state(id, self.hard_state, status.hard_state)?;
+        for (what, old, new) in
             [("commit index", self.commit, status.commit), ("applied index", self.applied, status.applied)]
         {
-            if is < was {
-                return broken(Property::Monotonic, || format!("the {what} of {id} falls from {was} to {is}"));
+            if new < old {
+                return broken(Property::Monotonic, || format!("the {what} of {id} falls from {old} to {new}"));
             }
         }
         *self = Self { hard_state: status.hard_state, commit: status.commit, applied: status.applied };
@@ -45,17 +44,17 @@ impl LastStatus {
     }
 }
 
-fn may_follow(id: NodeId, was: HardState, is: HardState) -> CheckResult {
-    if is.current_term < was.current_term {
+fn check_hard_state(id: NodeId, old: HardState, new: HardState) -> CheckResult {
+    if new.current_term < old.current_term {
         return broken(Property::Monotonic, || {
-            format!("the term of {id} falls from {} to {}", was.current_term, is.current_term)
+            format!("the term of {id} falls from {} to {}", old.current_term, new.current_term)
         });
     }
-    if is.current_term == was.current_term && was.voted_for.is_some() && is.voted_for != was.voted_for {
+    if new.current_term == old.current_term && old.voted_for.is_some() && new.voted_for != old.voted_for {
         return broken(Property::Monotonic, || {
             format!(
                 "the vote of {id} in term {} changes from {:?} to {:?}",
-                is.current_term, was.voted_for, is.voted_for
+                new.current_term, old.voted_for, new.voted_for
             )
         });
     }

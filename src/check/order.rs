@@ -1,10 +1,8 @@
-//! The order of a node's indexes (paper Figure 2).
+//! Checks the relative order of a node's indexes (paper Figure 2).
 //!
-//! `first ≤ snapshot + 1`, `snapshot ≤ applied ≤ commit ≤ last`, `applied ≤ durable`, and for a leader's followers
-//! `match < next ≤ last + 1`.
-//!
-//! Kept true: the log in a node's status is the log that it has written to its disk.
-//! Not here: how the indexes change (`monotonic.rs`).
+//! Every status must satisfy `first ≤ snapshot + 1`, `snapshot ≤ applied ≤ commit ≤ last` and
+//! `applied ≤ durable`. A leader must also have `match < next ≤ last + 1` for each follower. The
+//! log that a node reports must be the log that it has written to disk.
 
 use super::cluster_model::NodeModel;
 use super::{CheckResult, Property, broken};
@@ -33,7 +31,7 @@ pub(super) fn check(node: &NodeModel, id: NodeId, status: &Status) -> CheckResul
     Ok(())
 }
 
-/// What a status tells by itself.
+/// Checks the order of the indexes within one status, without using the cluster model.
 pub(super) fn indexes(id: NodeId, status: &Status) -> CheckResult {
     let Status { first_index, last, commit, applied, snapshot, durable, .. } = *status;
     let ordered: [(&str, Index, Index); 6] = [

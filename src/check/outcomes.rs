@@ -1,11 +1,9 @@
-//! Three outcomes: applied, not applied, unknown (paper §8). A command that was reported as not applied never takes
-//! effect.
+//! Checks that a command reported as not applied never takes effect (paper §8). The other two
+//! possible outcomes are applied and unknown.
 //!
-//! A command is committed at most as often as it was submitted and not refused. Commands of a workload are unique, so
-//! each is committed at most once.
-//!
-//! Kept true: checked at the commit and at the refusal, so the later of the two finds a violation.
-//! Not here: what the command did (`linearizable.rs`).
+//! A command may be committed at most as often as it was submitted and not refused. A workload's
+//! commands are unique, so each is committed at most once. The check runs on both commit and
+//! refusal, so whichever comes later detects the violation.
 
 use std::collections::BTreeMap;
 
@@ -15,41 +13,41 @@ use super::{CheckResult, Property, broken};
 use crate::raft::Index;
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Fact {
+struct Counts {
     submitted: u32,
     refused: u32,
     committed: u32,
     at: Index,
 }
 
-/// Counts for each command, by its hash.
+/// How often each command was submitted, refused and committed, keyed by the command's hash.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outcomes {
-    facts: BTreeMap<u128, Fact>,
+    commands: BTreeMap<u128, Counts>,
 }
 
 impl Outcomes {
     pub(super) fn submitted(&mut self, command: &[u8]) {
-        self.facts.entry(xxh3_128(command)).or_default().submitted += 1;
+        self.commands.entry(xxh3_128(command)).or_default().submitted += 1;
     }
 
-    /// A client was told that its command was not applied.
+    /// Records that a command was reported as not applied, and checks that it was not committed.
     pub(super) fn refused(&mut self, command: &[u8]) -> CheckResult {
-        let fact = self.facts.entry(xxh3_128(command)).or_default();
-        fact.refused += 1;
-        fact.hold()
+        let counts = self.commands.entry(xxh3_128(command)).or_default();
+        counts.refused += 1;
+        counts.check()
     }
 
     pub(super) fn committed(&mut self, index: Index, command: &[u8]) -> CheckResult {
-        let fact = self.facts.entry(xxh3_128(command)).or_default();
-        fact.committed += 1;
-        fact.at = index;
-        fact.hold()
+        let counts = self.commands.entry(xxh3_128(command)).or_default();
+        counts.committed += 1;
+        counts.at = index;
+        counts.check()
     }
 }
 
-impl Fact {
-    fn hold(self) -> CheckResult {
+impl Counts {
+    fn check(self) -> CheckResult {
         if self.committed + self.refused <= self.submitted {
             return Ok(());
         }

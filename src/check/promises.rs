@@ -1,9 +1,8 @@
-//! No promise before persistence (paper §5, Figure 2: "updated on stable storage before responding to RPCs").
+//! Checks that a message is only sent once the state it relies on is durable (paper §5, Figure 2:
+//! "updated on stable storage before responding to RPCs").
 //!
-//! When a message leaves, it is compared with what its sender's disk would have after a crash at this moment.
-//!
-//! Kept true: after any crash, the sender could send every message that passes again.
-//! Not here: whether earlier promises still hold (`durability.rs`).
+//! Each outgoing message is compared with what the sender's disk would contain after a crash at
+//! that moment. A message passes only if the sender could send it again after such a crash.
 
 use std::fmt::Display;
 
@@ -15,8 +14,8 @@ use crate::raft::{Envelope, Index, LogPosition, Message, NodeId, Term};
 pub(super) fn check(cluster: &ClusterModel, envelope: &Envelope) -> CheckResult {
     let Envelope { from, to, term, ref message, .. } = *envelope;
     let node = cluster.node(from);
-    let speaks_for_own_term = !matches!(message, Message::PreVote { .. } | Message::PreVoteReply { granted: true, .. });
-    if speaks_for_own_term && node.hard_state.current_term < term {
+    let uses_own_term = !matches!(message, Message::PreVote { .. } | Message::PreVoteReply { granted: true, .. });
+    if uses_own_term && node.hard_state.current_term < term {
         return not_durable(envelope, &format!("the disk has term {}", node.hard_state.current_term));
     }
     let is_uncounted = matches!(message, Message::AppendEntriesReply(reply) if !reply.counted);
@@ -62,8 +61,8 @@ pub(super) fn check(cluster: &ClusterModel, envelope: &Envelope) -> CheckResult 
     }
 }
 
-fn not_durable(envelope: &Envelope, why: &str) -> CheckResult {
-    broken(Property::Promise, || format!("`{envelope}` was sent, but {why}"))
+fn not_durable(envelope: &Envelope, reason: &str) -> CheckResult {
+    broken(Property::Promise, || format!("`{envelope}` was sent, but {reason}"))
 }
 
 fn entry_is_durable(cluster: &ClusterModel, envelope: &Envelope, last: LogPosition) -> CheckResult {
@@ -74,7 +73,8 @@ fn entry_is_durable(cluster: &ClusterModel, envelope: &Envelope, last: LogPositi
     not_durable(envelope, &format!("the disk has synced only up to {}", durable.last()))
 }
 
-/// Checks that the log is durable up to `index`, and equal to the leader's there.
+/// Checks that the sender's log is durable up to `index`, and matches the leader's log at that
+/// index.
 fn log_is_durable(cluster: &ClusterModel, envelope: &Envelope, index: Index) -> CheckResult {
     let durable = &cluster.node(envelope.from).durable;
     if index > durable.last_index() {
@@ -93,7 +93,7 @@ fn leader_of(cluster: &ClusterModel, id: NodeId, term: Term) -> Option<&super::c
     Some(cluster.node(id)).filter(|node| node.up && node.leads == Some(term))
 }
 
-/// A node has acknowledged its log up to `index`, and up to `durable` it is on its disk.
+/// Checks that a node has not acknowledged entries beyond its `durable` index.
 pub(super) fn acknowledged(node: impl Display, index: u64, durable: u64) -> CheckResult {
     if index <= durable {
         return Ok(());

@@ -1,7 +1,4 @@
-//! The properties that a run is judged by.
-//!
-//! Kept true: their names in reports do not change.
-//! Not here: how each is checked (the table in `mod.rs`).
+//! The properties that the checkers verify. Their names appear in reports and must not change.
 
 use std::fmt;
 
@@ -22,23 +19,24 @@ pub enum Property {
     CommitOnQuorum,
     /// A committed entry is never removed (I7).
     CommittedImmutable,
-    /// Terms, commit indexes and applied indexes do not fall (I8).
+    /// Terms, commit indexes and applied indexes never decrease (I8).
     Monotonic,
-    /// A node's indexes have the right order, such as `applied ≤ commit` (I9).
+    /// A node's indexes are correctly ordered, for example `applied ≤ commit` (I9).
     Order,
-    /// A message leaves only when what it promises is durable (I10).
+    /// A message is only sent once the state it relies on is durable (I10).
     Promise,
     /// An acknowledged write is on the disks of a majority (I11).
     Durability,
-    /// Clients see one store with one order of operations (I12, I15).
+    /// Clients observe a single store with a single order of operations (I12, I15).
     Linearizability,
     /// A local read returns a committed state that the node has applied (I15).
     LocalReads,
-    /// A command that was reported as not applied never takes effect, and none takes effect twice (I13, I14).
+    /// A command reported as not applied never takes effect, and no command takes effect twice
+    /// (I13, I14).
     Outcomes,
-    /// A snapshot contains exactly the committed entries up to its last one (I17).
+    /// A snapshot contains exactly the committed entries up to its last index (I17).
     Snapshots,
-    /// A healed majority works again (I20).
+    /// The cluster makes progress again once a majority has been healed (I20).
     Liveness,
     /// Logs, windows and queues stay within their bounds (I21).
     Bounds,
@@ -46,19 +44,21 @@ pub enum Property {
     Assertion,
     /// A node reports a violation only if there is one.
     Evidence,
-    /// Damage does not stay unnoticed.
+    /// Corrupted data is always detected.
     Detection,
-    /// Members change one step at a time, and every node uses the newest ones in its log (I16).
+    /// Membership changes one step at a time, and every node uses the newest configuration in its
+    /// log (I16).
     Members,
-    /// A command of a session acts once, however often it is sent, and its reply does not change (I13).
+    /// A session command takes effect once, however often it is sent, and its reply never changes
+    /// (I13).
     ExactlyOnce,
-    /// An entry is of a kind that every member reads.
+    /// Every member supports the version of every entry in the log.
     Versions,
     /// A node votes, campaigns, changes its term and steps down only when the protocol says so.
     Protocol,
-    /// A majority has confirmed each read and each lease, and voters keep what they have confirmed.
+    /// A majority confirms each read and each lease, and voters honor the leases that they confirm.
     Confirmation,
-    /// Each request is answered once and in time, and the answer is true.
+    /// Each request gets exactly one timely and truthful reply.
     Answers,
 }
 
@@ -93,7 +93,7 @@ impl Property {
         Self::Answers,
     ];
 
-    /// Its name in reports.
+    /// Returns the property's name, as used in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -1,11 +1,14 @@
-//! Compares the data of members that report a revision: a counter that each applied entry raises by zero or one.
+//! Compares the data of members that report a revision, which is a counter that each applied entry
+//! increases by zero or one.
 //!
-//! The revision is the same function of the log index on every correct member. A member reads the two under no common lock,
-//! however, so a sample has a range of indexes. On an idle member that range is a single index.
+//! The revision is the same function of the log index on every correct member. However, a member
+//! does not read its revision and its index atomically, so each sample has a range of possible
+//! indexes. On an idle member, that range is a single index.
 
 use std::collections::BTreeSet;
 
-/// Why equal states are unknown, if not all members have a sample at one index.
+/// The reason shown when the members' states cannot be compared, because they have no samples at a
+/// common index.
 pub const NOT_COMPARED: &str = "revisions not compared";
 
 /// A revision that a member had after some entry in `earliest..=latest`.
@@ -17,7 +20,8 @@ pub struct RevisionSample {
 }
 
 impl RevisionSample {
-    /// `applied_before` must come from an earlier reply on the same connection, and `commit` must be read after `revision`.
+    /// Creates a sample. `applied_before` must come from an earlier reply on the same connection,
+    /// and `commit` must be read after `revision`.
     #[must_use]
     pub fn new(applied_before: u64, revision: u64, commit: u64) -> Option<Self> {
         (revision > 0 && (1..=commit).contains(&applied_before)).then_some(Self {
@@ -27,14 +31,15 @@ impl RevisionSample {
         })
     }
 
-    /// Whether one revision is further ahead than the entries between the samples can explain.
+    /// Returns whether the two revisions differ by more than the entries between the samples can
+    /// explain.
     #[must_use]
     pub fn contradicts(self, other: Self) -> bool {
         let outruns = |a: Self, b: Self| a.revision.saturating_sub(b.revision) > a.latest.saturating_sub(b.earliest);
         outruns(self, other) || outruns(other, self)
     }
 
-    /// Whether both show the same revision at exactly the same index.
+    /// Returns whether both samples show the same revision at exactly the same index.
     #[must_use]
     pub fn confirms(self, other: Self) -> bool {
         self == other && self.earliest == self.latest
@@ -48,9 +53,11 @@ impl std::fmt::Display for RevisionSample {
     }
 }
 
-/// Given the pairs of members whose data differs, returns the members that differ from a majority of the voters.
+/// Given the pairs of members whose data differs, returns the members that differ from a majority
+/// of the voters.
 ///
-/// Returns `None` if that does not explain every difference, so that nobody can tell which data is right.
+/// Returns `None` if those members do not account for every difference, in which case the correct
+/// data cannot be identified.
 pub fn outliers<Id: Copy + Ord>(differences: &BTreeSet<(Id, Id)>, voters: &[Id]) -> Option<BTreeSet<Id>> {
     let is_outvoted = |member: Id, ignored: &BTreeSet<Id>| {
         let differs =
@@ -84,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_write_shows_when_idle_and_under_writes_but_a_snapshot_does_not() {
+    fn detects_missing_write_but_not_snapshot() {
         assert!(sample(9, 23, 9).contradicts(sample(9, 22, 9)));
         assert!(sample(100, 90, 102).contradicts(sample(101, 70, 103)));
         assert!(!sample(10, 4_990, 5_000).contradicts(sample(10, 5, 10)));
@@ -92,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_majority_that_agrees_singles_out_a_member() {
+    fn outliers_require_an_agreeing_majority() {
         let find =
             |pairs: &[(u8, u8)], voters: &[u8]| outliers(&pairs.iter().copied().collect(), voters).map(Vec::from_iter);
         assert_eq!(find(&[], &[1, 2, 3]), Some(vec![]));

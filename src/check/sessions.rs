@@ -1,95 +1,104 @@
-//! Sessions of clients: a command acts once, however often it is committed, and its reply never changes (thesis 6.3).
+//! Checks client sessions: a command takes effect once, however often it is committed, and its
+//! reply never changes (thesis 6.3).
 //!
-//! A second implementation of the table that nodes keep. It remembers every command that acted, and looks through all
-//! sessions for the one to close.
-//!
-//! Kept true: it gets every committed entry of a session once, in order.
-//! Not here: whether nodes do as this says (`state_machine_safety.rs`), replies (`linearizable.rs`).
+//! This is a simple reference implementation of the session table that nodes keep. It remembers
+//! every applied command, and scans all sessions to choose one to evict. The caller must pass it
+//! each committed session entry exactly once, in log order.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::cluster_model::Known;
+use super::cluster_model::KnownEntry;
 use super::{CheckResult, Property, broken};
 use crate::machine::kv::KvReply;
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
 use crate::raft::{Index, LogPosition};
 
-/// What a kept reply costs besides its own length.
+/// The overhead charged for a cached reply, in addition to its length.
 const REPLY_COST_BYTES: u64 = 64;
 
 #[derive(Clone, Debug, Default)]
-struct Seen {
+struct Session {
     at: Index,
-    us: u64,
+    time_us: u64,
     unanswered: u64,
-    /// The commands that have acted, with the entry of each and what its reply costs in bytes.
-    acted: BTreeMap<u64, (Index, u64)>,
+    /// The applied commands by number, each with its log index and the cost of its reply in bytes.
+    applied_commands: BTreeMap<u64, (Index, u64)>,
 }
 
-/// The sessions of a cluster after its newest committed entry.
+/// The state of all client sessions after the newest committed entry.
 #[derive(Clone, Debug)]
 pub(crate) struct SessionModel {
     limits: SessionLimits,
-    open: BTreeMap<u64, Seen>,
-    seen: SessionsSeen,
-    /// The command of the newest entry, if it acts and its reply is not known yet.
-    acting: Option<Stamp>,
-    /// What clients were told, by operation.
-    told: BTreeMap<u64, (LogPosition, Bytes)>,
+    open: BTreeMap<u64, Session>,
+    stats: SessionsSeen,
+    /// The command in the newest entry, if it takes effect and its reply has not been recorded yet.
+    pending_reply: Option<Stamp>,
+    /// The first reply that a client received for each operation.
+    first_replies: BTreeMap<u64, (LogPosition, Bytes)>,
 }
 
-/// What has happened to the sessions of a cluster, in numbers.
+/// Statistics about a cluster's client sessions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SessionsSeen {
-    /// Commands that were committed again, and did not act.
+    /// The number of duplicate commands that were committed but not applied.
     pub repeated: u64,
-    /// Sessions that ended because they were idle.
+    /// The number of sessions that expired because they were idle.
     pub expired: u64,
-    /// Sessions that ended to make room for another.
+    /// The number of sessions that were evicted to stay within the limits.
     pub replaced: u64,
 }
 
 impl SessionModel {
     pub(super) fn new(limits: SessionLimits) -> Self {
-        Self { limits, open: BTreeMap::new(), seen: SessionsSeen::default(), acting: None, told: BTreeMap::new() }
+        Self {
+            limits,
+            open: BTreeMap::new(),
+            stats: SessionsSeen::default(),
+            pending_reply: None,
+            first_replies: BTreeMap::new(),
+        }
     }
 
-    pub(super) fn seen(&self) -> SessionsSeen {
-        self.seen
+    pub(super) fn stats(&self) -> SessionsSeen {
+        self.stats
     }
 
-    /// The entry of a session at `index` is committed. What is left of it is what the machine must apply.
-    pub(super) fn committed(&mut self, index: Index, entry: &mut Known) {
+    /// Applies the committed session entry at `index`, and sets `entry.command` to the command that
+    /// state machines must apply, if any.
+    pub(super) fn committed(&mut self, index: Index, entry: &mut KnownEntry) {
         let Some(request) = entry.session.take() else { return };
-        let us = entry.proposed_at_us;
+        let time_us = entry.proposed_at_us;
         let before = self.open.len();
         let idle_us = self.limits.idle.as_micros() as u64;
-        self.open.retain(|_, session| us - session.us <= idle_us);
-        self.seen.expired += (before - self.open.len()) as u64;
+        self.open.retain(|_, session| time_us - session.time_us <= idle_us);
+        self.stats.expired += (before - self.open.len()) as u64;
         match request {
             SessionRequest::Open => {
-                self.open.insert(index.0, Seen { at: index, us, ..Seen::default() });
+                self.open.insert(index.0, Session { at: index, time_us, ..Session::default() });
                 if self.open.len() > self.limits.sessions {
                     self.close_oldest();
                 }
             }
             SessionRequest::Submit { stamp, command } => {
-                entry.command = self.acts(index, us, stamp).then_some(command);
+                entry.command = self.admit_command(index, time_us, stamp).then_some(command);
                 entry.is_repeated = entry.command.is_none();
-                self.acting = entry.command.is_some().then_some(stamp);
+                self.pending_reply = entry.command.is_some().then_some(stamp);
             }
         }
     }
 
-    /// The newest entry has this reply. Sessions are closed while the kept replies are too large.
+    /// Records the reply to the newest entry, and evicts sessions until the cached replies fit
+    /// their limit.
     pub(super) fn replied(&mut self, reply: Option<&KvReply>) {
-        let (Some(stamp), Some(reply)) = (self.acting.take(), reply) else { return };
+        let (Some(stamp), Some(reply)) = (self.pending_reply.take(), reply) else { return };
         if let Some(session) = self.open.get_mut(&stamp.session) {
-            session.acted.insert(stamp.number, (session.at, reply.encode().len() as u64 + REPLY_COST_BYTES));
+            session.applied_commands.insert(stamp.number, (session.at, reply.encode().len() as u64 + REPLY_COST_BYTES));
         }
-        let kept = |session: &Seen| session.acted.range(session.unanswered..).map(|(_, (_, bytes))| bytes).sum::<u64>();
+        let kept = |session: &Session| {
+            session.applied_commands.range(session.unanswered..).map(|(_, (_, bytes))| bytes).sum::<u64>()
+        };
         while self.open.values().map(kept).sum::<u64>() > self.limits.kept_bytes {
             self.close_oldest();
         }
@@ -98,22 +107,23 @@ impl SessionModel {
     fn close_oldest(&mut self) {
         let oldest = self.open.iter().min_by_key(|(_, session)| session.at).map(|(id, _)| *id);
         oldest.and_then(|oldest| self.open.remove(&oldest));
-        self.seen.replaced += 1;
+        self.stats.replaced += 1;
     }
 
-    fn acts(&mut self, index: Index, us: u64, stamp: Stamp) -> bool {
+    fn admit_command(&mut self, index: Index, time_us: u64, stamp: Stamp) -> bool {
         let Some(session) = self.open.get_mut(&stamp.session) else { return false };
-        (session.at, session.us) = (index, us);
+        session.at = index;
+        session.time_us = time_us;
         session.unanswered = session.unanswered.max(stamp.unanswered);
-        if session.acted.contains_key(&stamp.number) {
-            self.seen.repeated += 1;
+        if session.applied_commands.contains_key(&stamp.number) {
+            self.stats.repeated += 1;
             return false;
         }
-        let kept = session.acted.range(session.unanswered..).count();
+        let kept = session.applied_commands.range(session.unanswered..).count();
         stamp.number >= session.unanswered && kept < self.limits.in_flight
     }
 
-    /// A client was told that its session has expired.
+    /// Checks that a session reported as expired is not open.
     pub(crate) fn check_expired(&self, stamp: Stamp) -> CheckResult {
         if !self.open.contains_key(&stamp.session) {
             return Ok(());
@@ -121,9 +131,10 @@ impl SessionModel {
         broken(Property::ExactlyOnce, || format!("session {} is reported as expired, but is open", stamp.session))
     }
 
-    /// A client was told that its command has had no effect, by an entry after `applied`.
+    /// Checks that a command reported as not applied did not take effect at or before the index
+    /// `applied`.
     pub(crate) fn check_not_applied(&self, stamp: Stamp, applied: Index) -> CheckResult {
-        match self.open.get(&stamp.session).and_then(|session| session.acted.get(&stamp.number)) {
+        match self.open.get(&stamp.session).and_then(|session| session.applied_commands.get(&stamp.number)) {
             Some((at, _)) if *at <= applied => broken(Property::ExactlyOnce, || {
                 format!("{stamp:?} is reported as not applied, but took effect at {at}")
             }),
@@ -131,11 +142,11 @@ impl SessionModel {
         }
     }
 
-    /// A client was told the reply to its operation, perhaps not for the first time.
+    /// Checks that a reply matches any earlier reply to the same operation.
     pub(super) fn told(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
-        let told = (position, reply.clone());
-        let first = self.told.entry(operation).or_insert_with(|| told.clone());
-        if *first == told {
+        let actual = (position, reply.clone());
+        let first = self.first_replies.entry(operation).or_insert_with(|| actual.clone());
+        if *first == actual {
             return Ok(());
         }
         broken(Property::ExactlyOnce, || {

@@ -1,7 +1,8 @@
-//! A snapshot contains exactly the committed entries up to its last one (paper §7, Figure 13).
+//! Checks that a snapshot contains exactly the committed entries up to its last index (paper §7,
+//! Figure 13).
 //!
-//! Kept true: checked when a snapshot is taken, when a disk records it and when a node starts from it.
-//! Not here: files and checksums (`storage/`).
+//! The check runs when a snapshot is taken, when it is written to disk, and when a node starts from
+//! it.
 
 use super::cluster_model::ClusterModel;
 use super::{CheckResult, Property, broken};

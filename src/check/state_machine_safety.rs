@@ -1,16 +1,16 @@
-//! State Machine Safety: no two nodes apply different entries at the same index (paper §5.4.3, Figure 3).
+//! State Machine Safety: no two nodes apply different entries at the same index (paper §5.4.3,
+//! Figure 3).
 //!
-//! Checked at commit (one chain for each index), when a command is applied (each once, in order) and after it (the
-//! state machine's digest).
-//!
-//! Kept true: the first commit of an index decides its entry for all nodes.
-//! Not here: whether the entry could be committed (`commit_quorum.rs`).
+//! The first commit of an index determines its entry for all nodes. The property is checked at
+//! three points: on commit, by comparing hash chains; on apply, by requiring each command once and
+//! in order; and after apply, by comparing state machine digests.
 
 use super::cluster_model::ClusterModel;
 use super::{CheckResult, Property, broken};
 use crate::raft::{Digest, Index, NodeId, Term};
 
-/// `node` commits `entry` at `index`, where `known` is already committed.
+/// Checks that the `entry` that `node` commits at `index` equals `known`, the entry already
+/// committed there.
 pub(super) fn committed(node: NodeId, index: Index, entry: (Term, Digest), known: (Term, Digest)) -> CheckResult {
     if entry == known {
         return Ok(());
@@ -20,7 +20,8 @@ pub(super) fn committed(node: NodeId, index: Index, entry: (Term, Digest), known
     })
 }
 
-/// `node` applied `command` at `index`; the last command before it was at `before`.
+/// Checks that `command` is committed at `index`, and that no command was skipped since `before`,
+/// the index of the node's previous command.
 pub(super) fn applied(
     cluster: &ClusterModel,
     node: NodeId,
@@ -61,13 +62,14 @@ fn is_repeated(cluster: &ClusterModel, index: Index) -> bool {
     known.is_some_and(|known| known.is_repeated)
 }
 
-/// `node` reports the digest of its state machine after `index`.
+/// Checks that a node's state machine digest after `index` equals the digests that other nodes
+/// reported.
 pub(super) fn digest(cluster: &mut ClusterModel, node: NodeId, index: Index, digest: Digest) -> CheckResult {
-    let place = index.0 as usize;
-    if cluster.digests.len() <= place {
-        cluster.digests.resize(place + 1, None);
+    let slot = index.0 as usize;
+    if cluster.digests.len() <= slot {
+        cluster.digests.resize(slot + 1, None);
     }
-    let known = *cluster.digests[place].get_or_insert(digest);
+    let known = *cluster.digests[slot].get_or_insert(digest);
     if known == digest {
         return Ok(());
     }

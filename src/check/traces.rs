@@ -1,11 +1,11 @@
-//! Checks traces: what real nodes wrote of themselves (`docs/reference/formats.md`).
+//! Checks the trace files written by real nodes (`docs/reference/formats.md`).
 //!
-//! The lines of one node are in the order in which it did things, so they are judged one by one. Lines of different nodes
-//! are in no order that could be relied upon: what concerns several nodes is compared in whatever order it comes, and
-//! Leader Completeness at the end.
+//! A node's lines are in the order of its actions, so they are checked one by one. Lines of
+//! different nodes have no reliable order, so cross-node facts are compared in whatever order they
+//! arrive, and Leader Completeness is checked at the end.
 //!
-//! Kept true: nothing is believed but the lines; what follows a gap is not judged by what came before it.
-//! Not here: finding and reading files (`cli/trace_check.rs`), the judge of simulated runs ([`Judge`](super::Judge)).
+//! The checks rely on the trace lines alone. After a gap, a node's lines are not checked against
+//! its earlier state.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::raft::{Index, Term};
 use crate::util::codec::no_object;
 use crate::util::text::sanitize_str;
 
-/// An entry: its term, and the hash of its command where a line told it.
+/// A log entry's term, and the hash of its command if a trace line included it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Entry {
     term: u64,
@@ -28,27 +28,28 @@ struct Entry {
 }
 
 impl Entry {
-    /// Whether both can be the same, as far as the hashes are known.
-    fn fits(&self, other: &Self) -> bool {
+    /// Returns whether the two entries could be the same. An unknown hash matches any hash.
+    fn is_consistent_with(&self, other: &Self) -> bool {
         self.term == other.term && (self.hash.is_none() || other.hash.is_none() || self.hash == other.hash)
     }
 }
 
-/// The entry that a line is about.
+/// Returns the entry that a trace line refers to.
 fn entry(line: &ReadLine) -> Entry {
     Entry { term: line.et, hash: line.h.clone() }
 }
 
-/// A node in the middle of its trace.
+/// The state of a node, reconstructed from the trace lines read so far.
 #[derive(Debug, Default)]
 struct Node {
     seq: u64,
     epoch: u64,
-    /// Its log and indexes are known: it has started, and no line of this incarnation is missing.
+    /// Whether the node's log and indexes are known, which requires a `boot` line with no gap after
+    /// it.
     known: bool,
     term: u64,
     vote: Option<String>,
-    /// The newest term that any line told, durable or not.
+    /// The highest term in any of the node's lines, whether or not it was durable.
     newest_term: u64,
     log: OrdMap<u64, Entry>,
     first: u64,
@@ -63,7 +64,7 @@ impl Node {
     }
 }
 
-/// Who won an election, and with which log.
+/// The winner of an election, and its log at that time.
 #[derive(Debug)]
 struct Elected {
     node: String,
@@ -72,22 +73,22 @@ struct Elected {
     log: OrdMap<u64, Entry>,
 }
 
-/// Why a line says nothing about Raft.
+/// The reason why a trace line cannot be checked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnreadableLine {
-    /// It is not one of a trace.
+    /// The line is not in the trace format.
     #[error("it is not a valid trace line: {0}; pass only files that were written with --trace")]
     Format(String),
-    /// A line before it is missing, though the node did not say so.
+    /// An earlier line is missing, although the node did not record a gap.
     #[error("it is event number {found} of {node}, but number {wanted} is missing")]
     Missing {
         node: String,
-        /// Which one should be here.
+        /// The expected sequence number.
         wanted: u64,
-        /// Which one is here.
+        /// The actual sequence number.
         found: u64,
     },
-    /// The node started earlier than what was read before.
+    /// The line starts an incarnation that is no newer than one already read.
     #[error(
         "this run of {0} is older than one that was already read: pass the files of one cluster, each \
      only once"
@@ -97,46 +98,47 @@ pub enum UnreadableLine {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TraceCounts {
-    /// Nodes that wrote anything.
+    /// The number of nodes that wrote at least one line.
     pub nodes: usize,
     pub lines: u64,
-    /// Elections that were won.
+    /// The number of elections that were won.
     pub elections: usize,
-    /// Entries that any node has applied.
+    /// The number of entries that at least one node applied.
     pub applied: usize,
-    /// Places at which lines are missing, by the nodes' own account.
+    /// The number of gaps that the nodes recorded in their traces.
     pub gaps: u64,
 }
 
-/// Reads traces of one cluster, line by line.
+/// Checks the traces of one cluster, line by line.
 #[derive(Debug, Default)]
 pub struct TraceJudge {
     nodes: BTreeMap<String, Node>,
     elections: Elections<String>,
     elected: Vec<Elected>,
-    /// Hash of an entry's command by index and term.
+    /// The hash of each entry's command, keyed by index and term.
     hashes: Agreement<(u64, u64), String, ()>,
     applied: Agreement<u64, Entry, String>,
-    /// Digests of the state after an entry, by snapshots.
+    /// The state machine's digest at each index where a snapshot was taken.
     digests: Agreement<u64, String, String>,
     committed: CommittedIn,
     counts: TraceCounts,
 }
 
 impl TraceJudge {
-    /// A file begins: in it the lines of each node are counted from 1.
+    /// Starts a new file, in which each node's sequence numbers restart at 1.
     pub fn begin_file(&mut self) {
         for node in self.nodes.values_mut() {
             node.seq = 0;
         }
     }
 
-    /// The next line of the file; an error is a broken rule.
+    /// Checks the next line of the file. The outer error is an unreadable line, and the inner error
+    /// is a safety violation.
     pub fn line(&mut self, text: &str) -> Result<CheckResult, UnreadableLine> {
         let incomplete = || "a field is missing or has the wrong type".to_owned();
         let line: ReadLine = serde_json::from_str(text).map_err(|error| {
-            let is_other = error.is_data() && text.trim_start().starts_with('{');
-            UnreadableLine::Format(if is_other { incomplete() } else { no_object(&error) })
+            let is_incomplete = error.is_data() && text.trim_start().starts_with('{');
+            UnreadableLine::Format(if is_incomplete { incomplete() } else { no_object(&error) })
         })?;
         let seq = line.seq.ok_or_else(|| UnreadableLine::Format(incomplete()))?;
         let name = sanitize_str(&line.node);
@@ -149,68 +151,72 @@ impl TraceJudge {
         }
         node.seq = seq;
         self.counts.lines += 1;
-        Ok(self.judge(&name, &line))
+        Ok(self.check_line(&name, &line))
     }
 
-    fn judge(&mut self, name: &str, line: &ReadLine) -> CheckResult {
+    fn check_line(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let node = self.nodes.entry(name.to_owned()).or_default();
         node.newest_term = node.newest_term.max(line.term);
         match line.ev.as_str() {
-            "boot" => node.boots(name, line)?,
+            "boot" => node.check_boot(name, line)?,
             "vote" | "term" => {
-                node.enters_term(name, line)?;
-                self.votes(name, line)?;
+                node.check_term(name, line)?;
+                self.check_vote(name, line)?;
             }
-            "leader" => self.leads(name, line)?,
+            "leader" => self.check_leader(name, line)?,
             "gap" => {
                 self.counts.gaps += 1;
                 node.known = false;
             }
-            "apply" => self.applies(name, line)?,
-            "send" => node.promises(name, line)?,
+            "apply" => self.check_apply(name, line)?,
+            "send" => node.check_send(name, line)?,
             "append" | "truncate" | "durable" | "commit" | "snapshot" | "compact" => {
                 if node.known {
-                    node.changes_log(name, line)?;
+                    node.check_log_change(name, line)?;
                 }
-                self.compares(name, line)?;
+                self.check_agreement(name, line)?;
             }
-            // What arrives, and the end of an incarnation, which says nothing that the next start does not.
+            // Received messages need no check, and a shutdown or crash reveals nothing that the
+            // next `boot` line does not.
             _ => {}
         }
         Ok(())
     }
 
-    fn votes(&mut self, name: &str, line: &ReadLine) -> CheckResult {
+    fn check_vote(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let Some(candidate) = &line.r#for else { return Ok(()) };
         self.elections.voted(&name.to_owned(), Term(line.term), &sanitize_str(candidate))
     }
 
-    fn leads(&mut self, name: &str, line: &ReadLine) -> CheckResult {
+    fn check_leader(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         self.elections.elected(&name.to_owned(), Term(line.term))?;
         if let Some(node) = self.nodes.get(name).filter(|node| node.known) {
-            let (first, log) = (node.first, node.log.clone());
+            let first = node.first;
+            let log = node.log.clone();
             self.elected.push(Elected { node: name.to_owned(), term: line.term, first, log });
         }
         Ok(())
     }
 
-    fn applies(&mut self, name: &str, line: &ReadLine) -> CheckResult {
+    fn check_apply(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let entry = entry(line);
         if let Some(node) = self.nodes.get_mut(name).filter(|node| node.known) {
-            node.applies(name, line.i, &entry)?;
+            node.check_apply(name, line.i, &entry)?;
         }
         let term = entry.term;
-        let Some((first, other)) = self.applied.told(line.i, entry, name.to_owned(), Entry::fits) else {
+        let Some((first, other)) = self.applied.told(line.i, entry, name.to_owned(), Entry::is_consistent_with) else {
             return Ok(());
         };
         broken(Property::StateMachineSafety, || {
-            let (one, two) = (term, first.term);
-            format!("{name} applies entry {} of term {one}, but {other} applies one of term {two} (§5.4.3)", line.i)
+            format!(
+                "{name} applies entry {} of term {term}, but {other} applies one of term {} (§5.4.3)",
+                line.i, first.term
+            )
         })
     }
 
-    /// What must be the same on all nodes.
-    fn compares(&mut self, name: &str, line: &ReadLine) -> CheckResult {
+    /// Checks the facts in a line that must be the same on all nodes.
+    fn check_agreement(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         match (line.ev.as_str(), &line.h) {
             ("append", Some(hash)) if self.hashes.told((line.i, line.et), hash.clone(), (), String::eq).is_some() => {
                 return broken(Property::LogMatching, || {
@@ -233,26 +239,29 @@ impl TraceJudge {
         Ok(())
     }
 
-    /// All files were read: what only shows then.
+    /// Checks Leader Completeness once all files have been read, and returns the totals.
     pub fn finish(self) -> Result<TraceCounts, Box<super::Violation>> {
         for leader in &self.elected {
             for (index, (entry, _)) in self.applied.range(leader.first..) {
                 let is_older = self.committed.of(Index(*index)).is_some_and(|term| term.0 < leader.term);
-                if is_older && !leader.log.get(index).is_some_and(|known| known.fits(entry)) {
+                if is_older && !leader.log.get(index).is_some_and(|known| known.is_consistent_with(entry)) {
                     broken(Property::LeaderCompleteness, || {
-                        let (node, term) = (&leader.node, leader.term);
+                        let node = &leader.node;
+                        let term = leader.term;
                         format!("{node} was elected in term {term} without entry {index}, which was committed (§5.4)")
                     })?;
                 }
             }
         }
-        let (nodes, elections, applied) = (self.nodes.len(), self.elections.count(), self.applied.len());
+        let nodes = self.nodes.len();
+        let elections = self.elections.count();
+        let applied = self.applied.len();
         Ok(TraceCounts { nodes, elections, applied, ..self.counts })
     }
 }
 
 impl Node {
-    fn boots(&mut self, name: &str, line: &ReadLine) -> CheckResult {
+    fn check_boot(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let lost_vote = line.term == self.term && self.vote.is_some() && line.vote != self.vote;
         if line.term < self.term || lost_vote {
             return broken(Property::Durability, || format!("{name} starts and has forgotten its term or vote (§5.2)"));
@@ -263,11 +272,11 @@ impl Node {
             });
         }
         let mut log = OrdMap::new();
-        for (place, (from, term)) in line.terms.iter().enumerate() {
-            let to = line.terms.get(place + 1).map_or(line.last, |(next, _)| next.saturating_sub(1));
+        for (position, (from, term)) in line.terms.iter().enumerate() {
+            let to = line.terms.get(position + 1).map_or(line.last, |(next, _)| next.saturating_sub(1));
             for index in (*from).max(line.first)..=to {
                 let new = Entry { term: *term, hash: None };
-                let known = self.log.get(&index).filter(|known| known.fits(&new)).cloned();
+                let known = self.log.get(&index).filter(|known| known.is_consistent_with(&new)).cloned();
                 log.insert(index, known.unwrap_or(new));
             }
         }
@@ -288,34 +297,35 @@ impl Node {
         Ok(())
     }
 
-    fn enters_term(&mut self, name: &str, line: &ReadLine) -> CheckResult {
-        let is_new = line.term > self.term || line.term == self.term && self.vote.is_none() && line.r#for.is_some();
+    fn check_term(&mut self, name: &str, line: &ReadLine) -> CheckResult {
+        let is_new = line.term > self.term || (line.term == self.term && self.vote.is_none() && line.r#for.is_some());
         if self.known && !is_new {
             return broken(Property::Monotonic, || {
                 format!("{name} was in term {} and goes to {} (§5.1)", self.term, line.term)
             });
         }
-        (self.term, self.vote) = (line.term, line.r#for.clone());
+        self.term = line.term;
+        self.vote.clone_from(&line.r#for);
         Ok(())
     }
 
-    /// What a node acknowledges is on its disk. An answer to the leader of a former term may be late: what it was about may
-    /// have been replaced since.
-    fn promises(&self, name: &str, line: &ReadLine) -> CheckResult {
+    /// Checks that a node only acknowledges durable entries. A reply to the leader of an earlier
+    /// term is skipped, because its entries may have been replaced since.
+    fn check_send(&self, name: &str, line: &ReadLine) -> CheckResult {
         let Some(message) = line.m.as_ref().filter(|message| self.known && message.term >= self.newest_term) else {
             return Ok(());
         };
         message.r#match.map_or(Ok(()), |index| promises::acknowledged(name, index, self.durable))
     }
 
-    fn applies(&mut self, name: &str, index: u64, entry: &Entry) -> CheckResult {
+    fn check_apply(&mut self, name: &str, index: u64, entry: &Entry) -> CheckResult {
         if index != self.applied + 1 || index > self.commit || index > self.durable {
             return broken(Property::Order, || {
                 let Self { applied, commit, durable, .. } = self;
                 format!("{name} applies entry {index} after {applied}, with {commit} committed and {durable} durable")
             });
         }
-        if !self.log.get(&index).is_some_and(|known| known.fits(entry)) {
+        if !self.log.get(&index).is_some_and(|known| known.is_consistent_with(entry)) {
             return broken(Property::StateMachineSafety, || {
                 format!("{name} applies an entry {index} that differs from the one in its log (§5.3)")
             });
@@ -324,8 +334,9 @@ impl Node {
         Ok(())
     }
 
-    fn changes_log(&mut self, name: &str, line: &ReadLine) -> CheckResult {
-        let (index, last) = (line.i, self.last());
+    fn check_log_change(&mut self, name: &str, line: &ReadLine) -> CheckResult {
+        let index = line.i;
+        let last = self.last();
         match line.ev.as_str() {
             "append" if index != last + 1 => {
                 return broken(Property::Order, || format!("{name} appends entry {index} after {last}"));
@@ -357,7 +368,10 @@ impl Node {
             "commit" => self.commit = index,
             "snapshot" if line.installed => {
                 self.log = OrdMap::new();
-                (self.first, self.durable, self.commit, self.applied) = (index + 1, index, index, index);
+                self.first = index + 1;
+                self.durable = index;
+                self.commit = index;
+                self.applied = index;
             }
             "compact" => {
                 self.first = index + 1;

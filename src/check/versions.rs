@@ -1,7 +1,7 @@
-//! No entry is of a kind that a member cannot read, while members run different versions of the program.
+//! Checks that, in a cluster of mixed releases, the log contains no entry that a member cannot
+//! read.
 //!
-//! Kept true: who is removed by an entry need not read it.
-//! Not here: which kinds there are (`raft/versions.rs`).
+//! A member does not need to be able to read the entry that removes it.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,24 @@ use super::cluster_model::ClusterModel;
 use super::{CheckResult, Property, broken};
 use crate::raft::{Entry, NodeId};
 
-/// Checks the entries that a node writes. `older`: what nodes read whose program is not the newest.
+/// Checks the entries that a node writes. `log_versions` holds the newest entry version supported
+/// by each node that runs an older release.
 pub(super) fn check(
     cluster: &ClusterModel,
-    older: &BTreeMap<NodeId, u16>,
+    log_versions: &BTreeMap<NodeId, u16>,
     id: NodeId,
     entries: &[Entry],
 ) -> CheckResult {
-    if older.is_empty() {
+    if log_versions.is_empty() {
         return Ok(());
     }
     for entry in entries.iter().filter(|entry| entry.version() > 1) {
         let members = cluster.members_at(&cluster.node(id).log, entry.index).after_joint();
-        let cannot = |node: &NodeId| older.get(node).is_some_and(|reads| *reads < entry.version());
-        if let Some(node) = members.members().into_iter().find(cannot) {
+        let cannot_read = |node: &NodeId| log_versions.get(node).is_some_and(|supported| *supported < entry.version());
+        if let Some(node) = members.members().into_iter().find(cannot_read) {
             return broken(Property::Versions, || {
-                let (at, version) = (entry.position(), entry.version());
+                let at = entry.position();
+                let version = entry.version();
                 format!("{id} writes entry {at}, which requires version {version}, but {node} does not support it")
             });
         }

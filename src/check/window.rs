@@ -1,51 +1,53 @@
-//! Linearizability of the clients of a cluster that runs, by the values that they saw, over a bounded window.
+//! Checks the values seen by a running cluster's clients for linearizability, over bounded windows.
 //!
-//! Each key is judged whenever nobody waits for an operation on it: is there an order that explains all results since the
-//! last such moment? What the key held then is known from its last operation, where no other overlapped that.
+//! A key is checked whenever it has no open operations: the checker searches for an order that
+//! explains all results since the previous such point. The key's value at that point is known if
+//! its last operation did not overlap any other.
 //!
-//! Kept true: a window only ever forgets, so it may miss a violation and never invents one, as long as nobody else writes;
-//! memory is bounded.
-//! Not here: the search (`wing_gong.rs`), the order of log indexes (`linearizable.rs`), who may be judged so (`live.rs`).
+//! Memory is bounded by discarding information. The checker may therefore miss a violation, but it
+//! never reports a false one, provided that there are no other writers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::clients::{effect, shown};
+use super::clients::{effect, format_value};
 use super::history::{Call, EncodedCall, HistoryEvent};
 use super::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
 use super::{CheckResult, Property, broken};
 use crate::machine::kv::{KvCommand, KvQuery};
 use crate::util::text::sanitize;
 
-/// Keys that are judged at the same time.
+/// The maximum number of keys tracked at the same time.
 const KEYS_MAX: usize = 64;
 
-/// Operations on one key in a window; with more, it is given up, and begins anew.
+/// The maximum number of operations in a key's window. A larger window is abandoned, and a new one
+/// starts.
 const OPERATIONS_MAX: usize = 128;
 
-/// Steps of the search for one window.
+/// The maximum number of search steps for one window.
 const STEPS_MAX: usize = 5_000;
 
-/// Operations that the evidence names.
+/// The maximum number of operations listed in a violation's evidence.
 const NAMED_MAX: usize = 4;
 
-/// Keys that are remembered because a write may still take effect there; with more, nothing is judged any more.
-const HAUNTED_MAX: usize = 4_096;
+/// The maximum number of keys remembered as having a write with an unknown outcome. Beyond this
+/// limit, checking stops.
+const TAINTED_MAX: usize = 4_096;
 
-/// An operation without an end yet.
+/// A client operation that has not completed yet.
 #[derive(Debug)]
 pub(super) struct OpenOperation {
     key: Bytes,
     call: Call,
     invoked: u64,
-    /// Whether it belongs to a window.
-    is_judged: bool,
+    /// Whether the operation belongs to a window.
+    is_tracked: bool,
 }
 
-/// What a key held before a window.
+/// The value of a key at the start of a window.
 #[derive(Clone, Debug, Default)]
-enum Before {
+enum InitialValue {
     #[default]
     Unknown,
     Value(Option<Bytes>),
@@ -53,44 +55,45 @@ enum Before {
 
 #[derive(Clone, Debug, Default)]
 struct KeyWindow {
-    before: Before,
+    before: InitialValue,
     operations: Vec<KeyOperation>,
     open: usize,
-    /// It was given up, until nothing is open.
-    is_given_up: bool,
+    /// Whether the window grew too large. It stays abandoned until the key has no open operations.
+    is_abandoned: bool,
 }
 
-/// What clients saw lately.
+/// The recent operations of clients, grouped by key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClientWindow {
     keys: BTreeMap<Bytes, KeyWindow>,
-    /// Where a write with an unknown outcome may take effect at any later time.
-    haunted: BTreeSet<Bytes>,
-    /// Open operations of no window. While there are any, no key gets a new one.
-    unjudged: usize,
-    /// Counts invocations and ends.
-    moment: u64,
+    /// The keys with a write of unknown outcome, which may take effect at any later time.
+    tainted: BTreeSet<Bytes>,
+    /// The number of open operations that belong to no window. While there are any, no new key is
+    /// tracked.
+    untracked: usize,
+    /// A logical clock that advances on every invocation and completion.
+    clock: u64,
 }
 
 impl ClientWindow {
-    /// A client invokes an operation; `None` for one on many keys.
-    pub(super) fn invoked(&mut self, asked: &EncodedCall) -> Option<OpenOperation> {
-        let (key, call) = match asked {
+    /// Records an invocation. Returns `None` if the call is not a single-key operation.
+    pub(super) fn invoked(&mut self, encoded: &EncodedCall) -> Option<OpenOperation> {
+        let (key, call) = match encoded {
             EncodedCall::Command(command) => Call::of_command(&KvCommand::decode(command).ok()?),
             EncodedCall::Query(query) => Call::of_query(&KvQuery::decode(query).ok()?)?,
         };
-        self.moment += 1;
-        let is_judged = self.keys.contains_key(&key) || self.has_room_for(&key);
-        if is_judged {
+        self.clock += 1;
+        let is_tracked = self.keys.contains_key(&key) || self.try_make_space(&key);
+        if is_tracked {
             self.keys.entry(key.clone()).or_default().open += 1;
         } else {
-            self.unjudged += 1;
+            self.untracked += 1;
         }
-        Some(OpenOperation { key, call, invoked: self.moment, is_judged })
+        Some(OpenOperation { key, call, invoked: self.clock, is_tracked })
     }
 
-    fn has_room_for(&mut self, key: &Bytes) -> bool {
-        if self.unjudged > 0 || self.haunted.contains(key) || self.haunted.len() >= HAUNTED_MAX {
+    fn try_make_space(&mut self, key: &Bytes) -> bool {
+        if self.untracked > 0 || self.tainted.contains(key) || self.tainted.len() >= TAINTED_MAX {
             return false;
         }
         if self.keys.len() < KEYS_MAX {
@@ -100,26 +103,27 @@ impl ClientWindow {
         unused.is_some_and(|unused| self.keys.remove(&unused).is_some())
     }
 
-    /// The operation has ended. Gives a result where that closes a window.
+    /// Records the completion of an operation. Returns a check result if this closes a window that
+    /// could be checked.
     pub(super) fn ended(&mut self, operation: OpenOperation, end: &HistoryEvent) -> Option<CheckResult> {
-        self.moment += 1;
-        let OpenOperation { key, call, invoked, is_judged } = operation;
+        self.clock += 1;
+        let OpenOperation { key, call, invoked, is_tracked } = operation;
         let (returned, result) = match end {
-            HistoryEvent::Ok { result, .. } => (Some(self.moment), Some(result)),
+            HistoryEvent::Ok { result, .. } => (Some(self.clock), Some(result)),
             HistoryEvent::Fail { .. } | HistoryEvent::Info { .. } | HistoryEvent::Invoke { .. } => (None, None),
         };
         let had_effect = !matches!(end, HistoryEvent::Fail { .. });
-        // A result of the wrong type tells nothing of what was done.
+        // A result of the wrong type is treated like an unknown outcome.
         let effect = effect(&call, result);
         let is_certain = returned.is_some() && effect.is_ok();
         let may_act_later = had_effect && !is_certain && !matches!(effect, Ok(None));
-        if may_act_later && self.haunted.len() < HAUNTED_MAX {
-            self.haunted.insert(key.clone());
+        if may_act_later && self.tainted.len() < TAINTED_MAX {
+            self.tainted.insert(key.clone());
         } else if may_act_later {
             self.keys.clear();
         }
-        if !is_judged {
-            self.unjudged = self.unjudged.saturating_sub(1);
+        if !is_tracked {
+            self.untracked = self.untracked.saturating_sub(1);
             return None;
         }
         let window = self.keys.get_mut(&key)?;
@@ -127,28 +131,28 @@ impl ClientWindow {
         let effect = effect.ok().flatten().filter(|_| had_effect);
         window.operations.extend(effect.map(|effect| KeyOperation { invoked, returned, effect }));
         if window.operations.len() > OPERATIONS_MAX {
-            window.is_given_up = true;
+            window.is_abandoned = true;
             window.operations.clear();
         }
         if window.open > 0 {
             return None;
         }
-        let judged = window.judge(&key);
-        window.begin_anew();
-        if self.haunted.contains(&key) {
+        let verdict = window.check(&key);
+        window.restart();
+        if self.tainted.contains(&key) {
             self.keys.remove(&key);
         }
-        judged
+        verdict
     }
 }
 
 impl KeyWindow {
-    fn judge(&self, key: &Bytes) -> Option<CheckResult> {
-        let Before::Value(before) = &self.before else { return None };
-        if self.is_given_up {
+    fn check(&self, key: &Bytes) -> Option<CheckResult> {
+        let InitialValue::Value(before) = &self.before else { return None };
+        if self.is_abandoned {
             return None;
         }
-        // The moments of clients count from 1.
+        // Client operations have timestamps from 1, so the initial value is written at time 0.
         let first =
             before.clone().map(|value| KeyOperation { invoked: 0, returned: Some(0), effect: KeyEffect::Set(value) });
         let operations: Vec<_> = first.into_iter().chain(self.operations.iter().cloned()).collect();
@@ -156,45 +160,45 @@ impl KeyWindow {
             SearchResult::Linearizable => Some(Ok(())),
             SearchResult::Undecided => None,
             SearchResult::Impossible(stuck) => Some(broken(Property::Linearizability, || {
-                let named: Vec<_> = stuck.iter().take(NAMED_MAX).map(|stuck| words(&stuck.effect)).collect();
-                let held = shown(before.as_ref());
+                let named: Vec<_> = stuck.iter().take(NAMED_MAX).map(|stuck| describe(&stuck.effect)).collect();
+                let held = format_value(before.as_ref());
                 format!("key `{}` held {held}, and no order of writes explains {}", sanitize(key), named.join(", "))
             })),
         }
     }
 
-    /// The next window begins with the value after this one.
-    fn begin_anew(&mut self) {
+    /// Starts the next window from the value that this window left, if that value is known.
+    fn restart(&mut self) {
         let certain = self.operations.iter().filter(|operation| operation.returned.is_some());
         let last = certain.clone().max_by_key(|operation| operation.invoked);
         let is_alone = |last: &KeyOperation| {
             certain.clone().all(|other| other == last || other.returned.is_some_and(|returned| returned < last.invoked))
         };
-        if last.is_some() || self.is_given_up {
-            let alone = last.filter(|last| !self.is_given_up && is_alone(last));
-            self.before = alone.map_or(Before::Unknown, |last| after(&last.effect));
+        if last.is_some() || self.is_abandoned {
+            let alone = last.filter(|last| !self.is_abandoned && is_alone(last));
+            self.before = alone.map_or(InitialValue::Unknown, |last| value_after(&last.effect));
         }
         self.operations.clear();
-        self.is_given_up = false;
+        self.is_abandoned = false;
     }
 }
 
-/// What the key holds after an operation, if that tells.
-fn after(effect: &KeyEffect) -> Before {
+/// Returns the key's value after an operation, if the operation determines it.
+fn value_after(effect: &KeyEffect) -> InitialValue {
     match effect {
-        KeyEffect::Get(value) => Before::Value(value.clone()),
-        KeyEffect::Set(value) => Before::Value(Some(value.clone())),
-        KeyEffect::Delete(_) => Before::Value(None),
-        KeyEffect::Cas { new, swapped: Some(true), .. } => Before::Value(Some(new.clone())),
-        KeyEffect::Incr { sum: Some(Some(sum)), .. } => Before::Value(Some(Bytes::from(sum.to_string()))),
-        KeyEffect::Cas { .. } | KeyEffect::Incr { .. } => Before::Unknown,
+        KeyEffect::Get(value) => InitialValue::Value(value.clone()),
+        KeyEffect::Set(value) => InitialValue::Value(Some(value.clone())),
+        KeyEffect::Delete(_) => InitialValue::Value(None),
+        KeyEffect::Cas { new, swapped: Some(true), .. } => InitialValue::Value(Some(new.clone())),
+        KeyEffect::Incr { sum: Some(Some(sum)), .. } => InitialValue::Value(Some(Bytes::from(sum.to_string()))),
+        KeyEffect::Cas { .. } | KeyEffect::Incr { .. } => InitialValue::Unknown,
     }
 }
 
-fn words(effect: &KeyEffect) -> String {
+fn describe(effect: &KeyEffect) -> String {
     match effect {
-        KeyEffect::Get(value) => format!("a read of {}", shown(value.as_ref())),
-        KeyEffect::Set(value) => format!("a write of {}", shown(Some(value))),
+        KeyEffect::Get(value) => format!("a read of {}", format_value(value.as_ref())),
+        KeyEffect::Set(value) => format!("a write of {}", format_value(Some(value))),
         KeyEffect::Delete(_) => "a deletion".to_owned(),
         KeyEffect::Cas { .. } => "a compare-and-swap".to_owned(),
         KeyEffect::Incr { .. } => "an increment".to_owned(),

@@ -1,68 +1,73 @@
-//! Linearizability by search, from the clients' view alone (Wing and Gong 1993, with Lowe's memoization).
+//! A linearizability search that uses only what clients observed (Wing and Gong 1993, with Lowe's
+//! memoization).
 //!
-//! For each key: is there an order of the operations that respects real time and in which every result is right? A
-//! write with an unknown outcome may take effect at any time after its invocation, or never. The search tries
-//! operations that returned early first and unknown ones last, prunes choices that cannot help, remembers visited
-//! states, and gives up after a bound.
+//! For a single key, the search looks for an order of operations that respects real time and
+//! explains every result. A write with an unknown outcome may take effect at any time after its
+//! invocation, or never. The search tries operations that returned early first and those with
+//! unknown outcomes last. It prunes choices that cannot help, memoizes visited states, and gives up
+//! after a step limit.
 //!
-//! Kept true: no index, term or node of the cluster is trusted.
-//! Not here: operations on several keys (LIST is judged by `linearizable.rs` only).
+//! No index, term or node reported by the cluster is trusted. Multi-key operations are not
+//! supported, so LIST is only checked by the `linearizable` module.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-/// What an operation did with its key, as its client saw it.
+/// The effect of an operation on its key, as seen by the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyEffect {
-    /// Read the key and found this value.
+    /// A read that returned this value.
     Get(Option<Bytes>),
     Set(Bytes),
-    /// Deleted the key; whether it had existed, if that is known.
+    /// A deletion, and whether the key existed, if known.
     Delete(Option<bool>),
     Cas {
-        /// Value that the key had to have; `None`: it must not exist.
+        /// The value that the key must have for the swap, or `None` if the key must not exist.
         expected: Option<Bytes>,
-        /// Value after a swap.
+        /// The key's value after a successful swap.
         new: Bytes,
-        /// Whether it was swapped, if that is known.
+        /// Whether the swap succeeded, if known.
         swapped: Option<bool>,
     },
-    /// Added to a number; a missing key counts as zero.
+    /// An increment. A missing key counts as zero.
     Incr {
-        /// Number that was added.
+        /// The amount to add.
         delta: i64,
-        /// The sum, if the result is known; the inner `None` means that the value was not a number.
+        /// The sum, if the result is known. An inner `None` means that the value was not a number.
         sum: Option<Option<i64>>,
     },
 }
 
-/// An operation on one key, with its invocation and its return on one clock.
+/// An operation on one key, with its invocation and return times on a common clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyOperation {
-    /// Time of the invocation.
+    /// The time at which the operation was invoked.
     pub invoked: u64,
-    /// Time of the return; `None` when the outcome is unknown, so that it may take effect at any later time.
+    /// The time at which the operation returned, or `None` if its outcome is unknown and it may
+    /// take effect at any later time.
     pub returned: Option<u64>,
-    /// What it did, with its result.
+    /// The operation and its result.
     pub effect: KeyEffect,
 }
 
-/// Result of a search.
+/// The result of a linearizability search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SearchResult {
-    /// There is an order that explains all results.
+    /// Some order of the operations explains all results.
     Linearizable,
-    /// There is no such order. Holds the operations that could not be placed where the search had come farthest.
+    /// No order explains all results. Holds the operations that could not be placed at the point
+    /// where the search got farthest.
     Impossible(Vec<KeyOperation>),
-    /// The search reached its bound.
+    /// The search reached its step limit.
     Undecided,
 }
 
-/// Value of the key; `None` when it does not exist.
+/// The value of a key, or `None` if the key does not exist.
 type Value = Option<Bytes>;
 
-/// Value of the key after the operation; `None` if the operation's result would be wrong here.
+/// Returns the key's value after the operation, or `None` if the operation's result is impossible
+/// for `value`.
 fn step(value: Option<&Bytes>, effect: &KeyEffect) -> Option<Value> {
     match effect {
         KeyEffect::Get(found) => (found.as_ref() == value).then(|| value.cloned()),
@@ -83,7 +88,7 @@ fn step(value: Option<&Bytes>, effect: &KeyEffect) -> Option<Value> {
     }
 }
 
-/// Whether the result says that the operation changed nothing.
+/// Returns whether the operation's result shows that it changed nothing.
 fn is_read_only(effect: &KeyEffect) -> bool {
     match effect {
         KeyEffect::Get(_) => true,
@@ -94,12 +99,12 @@ fn is_read_only(effect: &KeyEffect) -> bool {
     }
 }
 
-/// Whether INCR would accept the value.
+/// Returns whether INCR would accept the value.
 fn is_number(value: &Bytes) -> bool {
     str::from_utf8(value).is_ok_and(|text| text.parse::<i64>().is_ok())
 }
 
-/// Set of placed operations, as bits.
+/// A bit set of the operations that have been placed in the order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Placed(Vec<u64>);
 
@@ -116,7 +121,8 @@ impl Placed {
         self.0[operation / 64] & (1 << (operation % 64)) != 0
     }
 
-    /// The set without full words at its start and empty words at its end, which keeps states of long histories small.
+    /// Returns the set without its leading full words and trailing empty words, which keeps the
+    /// memoized states of long histories small.
     fn key(&self, low: usize) -> Self {
         let rest = self.0.get(low / 64..).unwrap_or_default();
         let used = rest.iter().rposition(|word| *word != 0).map_or(0, |last| last + 1);
@@ -125,48 +131,51 @@ impl Placed {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum OperationRef {
     Certain(usize),
     Unknown(usize),
 }
 
-/// A possible next operation, and the value after it.
+/// A candidate for the next operation, and the key's value after it.
 #[derive(Clone, Debug)]
 struct Choice {
-    place: Place,
+    place: OperationRef,
     after: Value,
 }
 
-/// A state on the path: the operation that led to it, the value before, and the choices left.
+/// A frame of the search stack: the operation that led here, the key's previous value, and the
+/// remaining choices.
 struct Frame {
-    came_by: Option<(Place, Value)>,
+    entered_by: Option<(OperationRef, Value)>,
     choices: std::vec::IntoIter<Choice>,
 }
 
-/// A visited state: first operation that is not placed, placed operations from there on, placed unknown ones, value.
+/// A memoized search state: the first unplaced operation, the placed operations after it, the
+/// placed operations with unknown outcomes, and the key's value.
 type State = (usize, Placed, Placed, Value);
 
 struct Search {
-    /// Operations with a result, by time of invocation.
+    /// The operations with a known result, in invocation order.
     certain: Vec<KeyOperation>,
-    /// Operations with an unknown outcome, by time of invocation.
+    /// The operations with an unknown outcome, in invocation order.
     unknown: Vec<KeyOperation>,
-    /// Unknown writes whose value appears in no result and no comparison; they are interchangeable.
-    nameless: Vec<bool>,
+    /// For each operation in `unknown`, whether it writes a value that no read or comparison
+    /// mentions. Such writes are interchangeable.
+    unobserved: Vec<bool>,
     placed: Placed,
     placed_unknown: Placed,
     /// The first operation in `certain` that is not placed.
     low: usize,
-    left: usize,
+    remaining: usize,
     value: Value,
-    seen: BTreeSet<State>,
+    visited: BTreeSet<State>,
 }
 
 impl Search {
     fn new(operations: &[KeyOperation]) -> Self {
         let mut operations: Vec<_> = operations.to_vec();
         operations.sort_by_key(|operation| (operation.invoked, operation.returned));
-        let named: BTreeSet<Bytes> = operations
+        let observed: BTreeSet<Bytes> = operations
             .iter()
             .filter_map(|operation| match &operation.effect {
                 KeyEffect::Get(found) => found.clone(),
@@ -176,24 +185,25 @@ impl Search {
             .collect();
         let (certain, unknown): (Vec<_>, Vec<_>) =
             operations.into_iter().partition(|operation| operation.returned.is_some());
-        let nameless = unknown.iter().map(|operation| match &operation.effect {
-            KeyEffect::Set(value) => !named.contains(value) && !is_number(value),
+        let unobserved = unknown.iter().map(|operation| match &operation.effect {
+            KeyEffect::Set(value) => !observed.contains(value) && !is_number(value),
             KeyEffect::Get(_) | KeyEffect::Delete(_) | KeyEffect::Cas { .. } | KeyEffect::Incr { .. } => false,
         });
         Self {
-            nameless: nameless.collect(),
+            unobserved: unobserved.collect(),
             placed: Placed::of(certain.len()),
             placed_unknown: Placed::of(unknown.len()),
             low: 0,
-            left: certain.len(),
+            remaining: certain.len(),
             value: None,
-            seen: BTreeSet::new(),
+            visited: BTreeSet::new(),
             certain,
             unknown,
         }
     }
 
-    /// The operations with a result that may come next, and the first return among those that are not placed.
+    /// Returns the completed operations that may be placed next, and the earliest return time of
+    /// any unplaced operation.
     fn candidates(&self) -> (Vec<usize>, u64) {
         let mut first_return = u64::MAX;
         let mut open = Vec::new();
@@ -211,71 +221,75 @@ impl Search {
         (open, first_return)
     }
 
-    /// The choices for the next operation, without those that cannot matter. A read whose result is right now can be
-    /// placed at once. An unknown operation that changes nothing, or whose effect is overwritten before any read, can
-    /// be left for later.
-    fn choices(&self, came_by: Option<Place>) -> Vec<Choice> {
+    /// Returns the useful choices for the next operation. A read whose result matches the current
+    /// value is placed immediately. An operation with an unknown outcome is deferred if it would
+    /// change nothing, or if its effect would be overwritten before any read.
+    fn choices(&self, entered_by: Option<OperationRef>) -> Vec<Choice> {
         let (candidates, first_return) = self.candidates();
-        let unseen = matches!(came_by, Some(Place::Unknown(_)));
+        let follows_unknown = matches!(entered_by, Some(OperationRef::Unknown(_)));
         let mut choices = Vec::new();
         for at in candidates {
             let effect = &self.certain[at].effect;
             let Some(after) = step(self.value.as_ref(), effect) else { continue };
-            let choice = Choice { place: Place::Certain(at), after };
+            let choice = Choice { place: OperationRef::Certain(at), after };
             if is_read_only(effect) {
                 return vec![choice];
             }
-            if !(unseen && matches!(effect, KeyEffect::Set(_))) {
+            if !(follows_unknown && matches!(effect, KeyEffect::Set(_))) {
                 choices.push(choice);
             }
         }
-        let mut nameless = false;
+        let mut tried_unobserved = false;
         for (at, operation) in self.unknown.iter().enumerate() {
             if operation.invoked > first_return {
                 break;
             }
-            let blind = matches!(operation.effect, KeyEffect::Set(_) | KeyEffect::Delete(_));
-            if self.placed_unknown.has(at) || unseen && blind || self.nameless[at] && nameless {
+            let is_blind_write = matches!(operation.effect, KeyEffect::Set(_) | KeyEffect::Delete(_));
+            if self.placed_unknown.has(at)
+                || (follows_unknown && is_blind_write)
+                || (self.unobserved[at] && tried_unobserved)
+            {
                 continue;
             }
             let after = step(self.value.as_ref(), &operation.effect);
             if let Some(after) = after.filter(|after| *after != self.value) {
-                nameless |= self.nameless[at];
-                choices.push(Choice { place: Place::Unknown(at), after });
+                tried_unobserved |= self.unobserved[at];
+                choices.push(Choice { place: OperationRef::Unknown(at), after });
             }
         }
         choices
     }
 
-    /// Places a choice and returns the value before it; `None` if that leads to a visited state.
+    /// Places an operation, and returns the key's previous value. Returns `None` and undoes the
+    /// step if the resulting state was already visited.
     fn take(&mut self, choice: Choice) -> Option<Value> {
         self.toggle(choice.place);
         let before = std::mem::replace(&mut self.value, choice.after);
         let state = (self.low, self.placed.key(self.low), self.placed_unknown.clone(), self.value.clone());
-        if self.seen.insert(state) {
+        if self.visited.insert(state) {
             return Some(before);
         }
         self.undo(choice.place, before);
         None
     }
 
-    fn undo(&mut self, place: Place, before: Value) {
+    fn undo(&mut self, place: OperationRef, before: Value) {
         self.toggle(place);
         self.value = before;
     }
 
-    fn toggle(&mut self, place: Place) {
+    fn toggle(&mut self, place: OperationRef) {
         match place {
-            Place::Unknown(at) => self.placed_unknown.toggle(at),
-            Place::Certain(at) => {
+            OperationRef::Unknown(at) => self.placed_unknown.toggle(at),
+            OperationRef::Certain(at) => {
                 self.placed.toggle(at);
                 if self.placed.has(at) {
-                    self.left -= 1;
+                    self.remaining -= 1;
                     while self.low < self.certain.len() && self.placed.has(self.low) {
                         self.low += 1;
                     }
                 } else {
-                    self.left += 1;
+                    self.remaining += 1;
                     self.low = self.low.min(at);
                 }
             }
@@ -283,15 +297,15 @@ impl Search {
     }
 }
 
-/// Searches for a linearization of `operations`, all on one key that did not exist before, in at most `steps_max`
-/// steps.
+/// Searches for a linearization of `operations` in at most `steps_max` steps. All operations must
+/// be on the same key, which must not exist initially.
 #[must_use]
 pub fn search(operations: &[KeyOperation], steps_max: usize) -> SearchResult {
     let mut search = Search::new(operations);
-    let mut path = vec![Frame { came_by: None, choices: search.choices(None).into_iter() }];
+    let mut path = vec![Frame { entered_by: None, choices: search.choices(None).into_iter() }];
     let mut farthest: (usize, Vec<KeyOperation>) = (usize::MAX, Vec::new());
     for _ in 0..steps_max {
-        if search.left == 0 {
+        if search.remaining == 0 {
             return SearchResult::Linearizable;
         }
         let Some(frame) = path.last_mut() else { return SearchResult::Impossible(farthest.1) };
@@ -299,15 +313,15 @@ pub fn search(operations: &[KeyOperation], steps_max: usize) -> SearchResult {
             let place = choice.place;
             if let Some(before) = search.take(choice) {
                 let choices = search.choices(Some(place)).into_iter();
-                path.push(Frame { came_by: Some((place, before)), choices });
+                path.push(Frame { entered_by: Some((place, before)), choices });
             }
             continue;
         }
-        if search.left < farthest.0 {
+        if search.remaining < farthest.0 {
             let stuck = search.candidates().0.into_iter().map(|at| search.certain[at].clone());
-            farthest = (search.left, stuck.collect());
+            farthest = (search.remaining, stuck.collect());
         }
-        if let Some((place, before)) = path.pop().and_then(|frame| frame.came_by) {
+        if let Some((place, before)) = path.pop().and_then(|frame| frame.entered_by) {
             search.undo(place, before);
         }
     }

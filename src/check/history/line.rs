@@ -1,8 +1,7 @@
-//! A record as a line of JSON, and back.
+//! Converts history records to and from lines of JSON.
 //!
-//! Kept true: equal records give equal bytes; reading ignores unknown fields and unknown kinds of line, and never
-//! panics.
-//! Not here: the order of records (`recorder.rs`, `check/clients.rs`).
+//! Equal records always serialize to the same bytes. Parsing ignores unknown fields and unknown
+//! kinds of line, and never panics.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -13,29 +12,30 @@ use crate::raft::{Index, NodeId, Term};
 use crate::util::codec::{EXACT_MAX, base64, from_base64};
 use crate::util::text::{sanitize_str, without_bom};
 
-/// The first line of a history: the version of the format.
+/// The first line of a history, which gives the format version.
 pub const HEADER: &str = r#"{"e":"start","version":1}"#;
 
-/// How much of a line an error shows, in characters.
-const SHOWN: usize = 80;
+/// The maximum number of characters of a line that an error message quotes.
+const EXCERPT_CHARS: usize = 80;
 
-/// Why a line is not a valid record.
+/// The reason why a line is not a valid history record.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidRecord {
-    /// The line is not a JSON object; holds the line, shortened and safe to show.
+    /// The line is not a JSON object. Holds the line, truncated and sanitized.
     #[error("not a JSON object: {0}")]
     Json(String),
     /// A field is missing or has a value of the wrong type.
     #[error("the field `{field}` must be {wanted}: {line}")]
     Field {
-        /// Name of the field.
+        /// The name of the field.
         field: &'static str,
-        /// Type that it must have, with its article.
+        /// A description of the expected type, such as "a number".
         wanted: &'static str,
-        /// The line, shortened and safe to show.
+        /// The offending line, truncated and sanitized.
         line: String,
     },
-    /// A kind of line from a newer version; [`read`] skips it.
+    /// The kind of line is unknown, probably because a newer release wrote it. [`read`] skips such
+    /// lines.
     #[error("`{0}` is not one of invoke, ok, fail, info")]
     Kind(String),
 }
@@ -44,9 +44,9 @@ pub enum InvalidRecord {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {number}: {why}")]
 pub struct InvalidHistory {
-    /// Line number, counting from 1.
+    /// The line number, counting from 1.
     pub number: usize,
-    /// What is wrong with it.
+    /// The reason why the line is invalid.
     pub why: InvalidRecord,
 }
 
@@ -83,7 +83,7 @@ fn signed(number: i64) -> Value {
     if number.unsigned_abs() > EXACT_MAX { number.to_string().into() } else { number.into() }
 }
 
-/// Text as it is, other bytes as `{"b64":"…"}`.
+/// Converts bytes to a JSON string if they are UTF-8, and to `{"b64":"…"}` otherwise.
 #[must_use]
 pub fn text(bytes: &Bytes) -> Value {
     match str::from_utf8(bytes) {
@@ -96,11 +96,12 @@ fn text_or_null(bytes: Option<&Bytes>) -> Value {
     bytes.map_or(Value::Null, text)
 }
 
-/// The line, without a line feed.
+/// Formats a record as one line of JSON, without a trailing newline.
 #[must_use]
 pub fn line(record: &HistoryRecord) -> String {
-    let (op, t) = (number(record.op), number(record.t_ns));
-    let none = Fields {
+    let op = number(record.op);
+    let t = number(record.t_ns);
+    let base = Fields {
         e: "info",
         op,
         c: None,
@@ -123,22 +124,23 @@ pub fn line(record: &HistoryRecord) -> String {
                 Call::Incr(delta) => Some(signed(*delta)),
             };
             let n = node.map(|node| node.to_string());
-            Fields { e: "invoke", c: Some(client), f: Some(call.name()), k: Some(text(key)), a: argument, n, ..none }
+            Fields { e: "invoke", c: Some(client), f: Some(call.name()), k: Some(text(key)), a: argument, n, ..base }
         }
         HistoryEvent::Ok { result, term, index } => {
             let r = match result {
                 CallResult::Done => None,
                 CallResult::Value(value) => Some(text_or_null(value.as_ref())),
-                CallResult::Yes(yes) => Some((*yes).into()),
+                CallResult::Yes(flag) => Some((*flag).into()),
                 CallResult::Number(sum) => Some(signed(*sum)),
             };
-            let (term, i) = (term.map(|term| number(term.0)), index.map(|index| number(index.0)));
-            Fields { e: "ok", r, term, i, ..none }
+            let term = term.map(|term| number(term.0));
+            let i = index.map(|index| number(index.0));
+            Fields { e: "ok", r, term, i, ..base }
         }
-        HistoryEvent::Fail { why } => Fields { e: "fail", why: Some(why), ..none },
-        HistoryEvent::Info { why } => Fields { why: Some(why), ..none },
+        HistoryEvent::Fail { why } => Fields { e: "fail", why: Some(why), ..base },
+        HistoryEvent::Info { why } => Fields { why: Some(why), ..base },
     };
-    // Text and numbers with string keys always serialize.
+    // Serializing strings and numbers under string keys cannot fail.
     serde_json::to_string(&fields).unwrap_or_default()
 }
 
@@ -177,7 +179,7 @@ fn call_of(fields: &Value) -> Option<Call> {
 fn result_of(fields: &Value) -> Option<CallResult> {
     match fields.get("r") {
         None => Some(CallResult::Done),
-        Some(Value::Bool(yes)) => Some(CallResult::Yes(*yes)),
+        Some(Value::Bool(flag)) => Some(CallResult::Yes(*flag)),
         Some(Value::Number(number)) => number.as_i64().map(CallResult::Number),
         Some(Value::Null) => Some(CallResult::Value(None)),
         Some(value) => bytes_of(value).map(|value| CallResult::Value(Some(value))),
@@ -185,62 +187,64 @@ fn result_of(fields: &Value) -> Option<CallResult> {
 }
 
 pub fn parse(line: &str) -> Result<HistoryRecord, InvalidRecord> {
-    let fields: Value = serde_json::from_str(without_bom(line)).map_err(|_| InvalidRecord::Json(shown(line)))?;
+    let fields: Value = serde_json::from_str(without_bom(line)).map_err(|_| InvalidRecord::Json(excerpt(line)))?;
     if !fields.is_object() {
-        return Err(InvalidRecord::Json(shown(line)));
+        return Err(InvalidRecord::Json(excerpt(line)));
     }
-    let wrong = |field, wanted| InvalidRecord::Field { field, wanted, line: shown(line) };
-    let word = |name: &'static str| fields[name].as_str().map(str::to_owned).ok_or_else(|| wrong(name, "text"));
+    let invalid_field = |field, wanted| InvalidRecord::Field { field, wanted, line: excerpt(line) };
+    let string_field =
+        |name: &'static str| fields[name].as_str().map(str::to_owned).ok_or_else(|| invalid_field(name, "text"));
     let optional_number = |name: &'static str| match fields.get(name) {
         None | Some(Value::Null) => Ok(None),
-        Some(value) => unsigned_of(value).map(Some).ok_or_else(|| wrong(name, "a number")),
+        Some(value) => unsigned_of(value).map(Some).ok_or_else(|| invalid_field(name, "a number")),
     };
-    let kind = word("e")?;
+    let kind = string_field("e")?;
     let event = match kind.as_str() {
         "invoke" => HistoryEvent::Invoke {
-            client: word("c")?,
-            key: bytes_of(&fields["k"]).ok_or_else(|| wrong("k", "text"))?,
-            call: call_of(&fields).ok_or_else(|| wrong("a", "an argument of its `f` (get, set, del, cas, incr)"))?,
+            client: string_field("c")?,
+            key: bytes_of(&fields["k"]).ok_or_else(|| invalid_field("k", "text"))?,
+            call: call_of(&fields)
+                .ok_or_else(|| invalid_field("a", "an argument of its `f` (get, set, del, cas, incr)"))?,
             node: match fields.get("n") {
                 None | Some(Value::Null) => None,
                 Some(node) => Some(
                     node.as_str()
                         .and_then(|node| node.parse::<NodeId>().ok())
-                        .ok_or_else(|| wrong("n", "a node id"))?,
+                        .ok_or_else(|| invalid_field("n", "a node id"))?,
                 ),
             },
         },
         "ok" => HistoryEvent::Ok {
-            result: result_of(&fields).ok_or_else(|| wrong("r", "a result"))?,
+            result: result_of(&fields).ok_or_else(|| invalid_field("r", "a result"))?,
             term: optional_number("term")?.map(Term),
             index: optional_number("i")?.map(Index),
         },
-        "fail" => HistoryEvent::Fail { why: word("why")? },
-        "info" => HistoryEvent::Info { why: word("why")? },
-        other => return Err(InvalidRecord::Kind(shown(other))),
+        "fail" => HistoryEvent::Fail { why: string_field("why")? },
+        "info" => HistoryEvent::Info { why: string_field("why")? },
+        other => return Err(InvalidRecord::Kind(excerpt(other))),
     };
-    let op = unsigned_of(&fields["op"]).ok_or_else(|| wrong("op", "a number"))?;
-    let t_ns = unsigned_of(&fields["t"]).ok_or_else(|| wrong("t", "a number"))?;
+    let op = unsigned_of(&fields["op"]).ok_or_else(|| invalid_field("op", "a number"))?;
+    let t_ns = unsigned_of(&fields["t"]).ok_or_else(|| invalid_field("t", "a number"))?;
     Ok(HistoryRecord { op, t_ns, event })
 }
 
-/// Reads a whole history; skips empty lines and unknown kinds of line.
+/// Parses a whole history, skipping empty lines and unknown kinds of line.
 pub fn read(text: &str) -> Result<Vec<HistoryRecord>, InvalidHistory> {
     let mut records = Vec::new();
-    for (place, line) in text.lines().enumerate() {
+    for (position, line) in text.lines().enumerate() {
         if line.trim().is_empty() {
             continue;
         }
         match parse(line) {
             Ok(record) => records.push(record),
             Err(InvalidRecord::Kind(_)) => {}
-            Err(why) => return Err(InvalidHistory { number: place + 1, why }),
+            Err(why) => return Err(InvalidHistory { number: position + 1, why }),
         }
     }
     Ok(records)
 }
 
-fn shown(text: &str) -> String {
-    let short: String = text.chars().take(SHOWN).collect();
+fn excerpt(text: &str) -> String {
+    let short: String = text.chars().take(EXCERPT_CHARS).collect();
     sanitize_str(&short) + if short.len() < text.len() { "…" } else { "" }
 }

@@ -1,18 +1,14 @@
-//! What clients saw, one JSON object per line, for linearizability checkers (`docs/reference/formats.md`, "History of client
-//! operations"; paper §8).
+//! The history format, which records client operations as one JSON object per line for
+//! linearizability checkers (`docs/reference/formats.md`, "History of client operations"; paper
+//! §8).
 //!
-//! A client invokes an operation (`invoke`) and learns that it took effect (`ok`), that it had no effect (`fail`), or
-//! that its outcome is unknown (`info`). The order of the lines is the order in time: there is one writer, an `invoke`
-//! is written before the request is sent, and the end after the response has arrived.
+//! A client invokes an operation (`invoke`), and later learns that it took effect (`ok`), had no
+//! effect (`fail`), or has an unknown outcome (`info`). Lines are in time order: there is a single
+//! writer, an `invoke` is written before the request is sent, and a completion is written after the
+//! response has arrived.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `mod.rs` | a record |
-//! | `line.rs` | a record as a line, and back |
-//! | `recorder.rs` | operation numbers, client names and time, by the rules of the format |
-//!
-//! Kept true: fields are only ever added; [`parse`] reads what [`line()`] writes.
-//! Not here: whether a history is right (`check/clients.rs`), the file (`cli/`), LIST (the format does not have it).
+//! Fields are only ever added to the format, and [`parse`] reads everything that [`line()`] writes.
+//! The format does not support LIST.
 
 mod line;
 mod recorder;
@@ -25,51 +21,52 @@ pub use recorder::Recorder;
 
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 
-/// The longest value in bytes.
+/// The maximum size of a value, in bytes.
 pub use crate::machine::kv::VALUE_MAX;
 use crate::raft::{Index, NodeId, Term};
 
 /// A line of a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistoryRecord {
-    /// Number of the operation.
+    /// The number that identifies the operation.
     pub op: u64,
-    /// Time in nanoseconds, on a clock that never goes back.
+    /// The time in nanoseconds, on a monotonic clock.
     pub t_ns: u64,
-    /// What happened to the operation.
+    /// The operation's invocation or completion.
     pub event: HistoryEvent,
 }
 
-/// The invocation of an operation, or its end.
+/// The invocation or completion of a client operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HistoryEvent {
     /// A client invokes an operation.
     Invoke {
-        /// Name of the client. After an `info` it continues under a new name.
+        /// The name of the client. After an `info`, the client continues under a new name.
         client: String,
-        /// Key of the operation.
+        /// The key that the operation accesses.
         key: Bytes,
         /// The operation on the key.
         call: Call,
-        /// Node that was asked, if it is known.
+        /// The node that the request was sent to, if known.
         node: Option<NodeId>,
     },
-    /// It took effect, between its `invoke` and now.
+    /// The operation took effect at some point between its invocation and this record.
     Ok {
         result: CallResult,
-        /// Term of the log entry; `None` for a read.
+        /// The term of the operation's log entry, or `None` for a read.
         term: Option<Term>,
-        /// Index of the log entry; for a read, the last entry that it saw.
+        /// The index of the operation's log entry. For a read, this is the last entry that it
+        /// observed.
         index: Option<Index>,
     },
-    /// It had no effect and never will.
+    /// The operation had no effect, and never will.
     Fail {
-        /// Reason, in a few words.
+        /// A short description of the failure.
         why: String,
     },
-    /// The outcome is unknown: it may take effect at any later time, or never.
+    /// The outcome is unknown. The operation may take effect at any later time, or never.
     Info {
-        /// Reason, in a few words.
+        /// A short explanation of why the outcome is unknown.
         why: String,
     },
 }
@@ -81,17 +78,17 @@ pub enum Call {
     Set(Bytes),
     Del,
     Cas {
-        /// Value that the key must have; `None`: it must not exist.
+        /// The value that the key must have for the swap, or `None` if the key must not exist.
         expected: Option<Bytes>,
-        /// Value to write then.
+        /// The value to write if the comparison succeeds.
         new: Bytes,
     },
-    /// Adds to a number; a missing key counts as zero.
+    /// Adds to a number. A missing key counts as zero.
     Incr(i64),
 }
 
 impl Call {
-    /// The key of a command, and the operation on it.
+    /// Splits a command into its key and the operation on that key.
     #[must_use]
     pub fn of_command(command: &KvCommand) -> (Bytes, Self) {
         match command.clone() {
@@ -102,7 +99,8 @@ impl Call {
         }
     }
 
-    /// The key of a query, and the operation on it; `None` for LIST, which reads many keys.
+    /// Splits a query into its key and the operation on that key. Returns `None` for LIST, which
+    /// reads many keys.
     #[must_use]
     pub fn of_query(query: &KvQuery) -> Option<(Bytes, Self)> {
         match query {
@@ -111,7 +109,7 @@ impl Call {
         }
     }
 
-    /// The same operation in the store's bytes.
+    /// Encodes the operation as a command or query of the key-value store.
     #[must_use]
     pub fn encode(self, key: Bytes) -> EncodedCall {
         EncodedCall::Command(match self {
@@ -123,7 +121,7 @@ impl Call {
         })
     }
 
-    /// Its name in the format.
+    /// Returns the operation's name in the history format.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -136,28 +134,30 @@ impl Call {
     }
 }
 
-/// An operation in the store's bytes.
+/// An operation encoded for the key-value store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EncodedCall {
     Command(Bytes),
     Query(Bytes),
 }
 
-/// What a successful operation returned.
+/// The result of a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallResult {
     /// `set` returns nothing.
     Done,
-    /// `get` returns the value; `None` when the key does not exist.
+    /// `get` returns the value, or `None` if the key does not exist.
     Value(Option<Bytes>),
-    /// `del` returns whether the key existed, `cas` whether it has swapped.
+    /// `del` returns whether the key existed, and `cas` returns whether it swapped.
+    #[serde(rename = "Yes")]
     Yes(bool),
-    /// `incr` returns the sum. One beyond 2^53 is written as text, and read as [`CallResult::Value`].
+    /// `incr` returns the sum. A sum beyond 2^53 is written as a string, and is read back as
+    /// [`CallResult::Value`].
     Number(i64),
 }
 
 impl HistoryEvent {
-    /// [`HistoryEvent::answered`] for a reply in the store's bytes.
+    /// Like [`HistoryEvent::from_reply`], but decodes the reply first.
     #[must_use]
     pub fn of_reply(reply: &[u8], term: Option<Term>, index: Option<Index>) -> Self {
         match KvReply::decode(reply) {
@@ -166,7 +166,8 @@ impl HistoryEvent {
         }
     }
 
-    /// The end of an operation with a reply from the store. An error from the store is a `fail`: nothing was changed.
+    /// Creates the completion event for a reply from the store. An error reply becomes a `fail`,
+    /// because it means that nothing was changed.
     #[must_use]
     pub fn answered(reply: &KvReply, term: Option<Term>, index: Option<Index>) -> Self {
         let result = match reply {

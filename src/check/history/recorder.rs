@@ -1,8 +1,7 @@
-//! Creates the records of a new history by the rules of the format.
+//! Creates well-formed history records.
 //!
-//! Kept true: operation numbers rise; time never goes back; a client has at most one open operation; after an `info` it
-//! continues under a new name; an operation ends once.
-//! Not here: the clients (`sim/`, `cli/`), where records are written.
+//! Operation numbers increase, time never goes backward, and each operation completes at most once.
+//! A client has at most one open operation, and continues under a new name after an `info`.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +16,7 @@ struct Client {
     open: Option<u64>,
 }
 
-/// Numbers operations and names clients.
+/// Assigns operation numbers and client names while a history is being recorded.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder {
     last_op: u64,
@@ -29,7 +28,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// A recorder for a new history.
+    /// Creates a recorder for a new history.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -52,12 +51,13 @@ impl Recorder {
         self.last_t_ns
     }
 
-    /// Uses up an operation number without a record.
+    /// Consumes an operation number without creating a record.
     pub fn skip(&mut self) {
         self.last_op += 1;
     }
 
-    /// A client invokes an operation. To be called before the request is sent. `None` if there is no such client.
+    /// Records an invocation, and must be called before the request is sent. Returns `None` if
+    /// there is no such client.
     pub fn invoke(
         &mut self,
         t_ns: u64,
@@ -66,7 +66,8 @@ impl Recorder {
         call: Call,
         node: Option<NodeId>,
     ) -> Option<HistoryRecord> {
-        // Its last operation is still open. To a checker, a client with a new operation is a new client.
+        // The client's previous operation is still open, so a checker must see this as a new
+        // client.
         if self.clients.get(client)?.open.is_some() {
             self.rename(client);
         }
@@ -83,21 +84,22 @@ impl Recorder {
         })
     }
 
-    /// An operation ends for its client. `None` if it had ended before.
+    /// Records the completion of an operation. Returns `None` if the operation has already
+    /// completed.
     pub fn end(&mut self, t_ns: u64, op: u64, event: HistoryEvent) -> Option<HistoryRecord> {
-        let place = self.open.remove(&op)?;
+        let client_index = self.open.remove(&op)?;
         let t_ns = self.now(t_ns);
-        let client = self.clients.get_mut(place)?;
+        let client = self.clients.get_mut(client_index)?;
         if client.open == Some(op) {
             client.open = None;
             if matches!(event, HistoryEvent::Info { .. }) {
-                self.rename(place);
+                self.rename(client_index);
             }
         }
         Some(HistoryRecord { op, t_ns, event })
     }
 
-    /// Ends the history: the outcome of every open operation is unknown.
+    /// Ends the history by completing every open operation with an unknown outcome.
     pub fn close(&mut self, t_ns: u64, why: &str) -> Vec<HistoryRecord> {
         let open: Vec<u64> = self.open.keys().copied().collect();
         open.into_iter().filter_map(|op| self.end(t_ns, op, HistoryEvent::Info { why: why.to_owned() })).collect()

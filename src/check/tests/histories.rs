@@ -1,4 +1,4 @@
-//! Histories of client operations, made by hand or drawn from a store that is right.
+//! Helpers that build client histories, either step by step or randomly from a correct store.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recor
 use crate::raft::rng::Rng;
 use bytes::Bytes;
 
-/// A history that grows.
+/// A builder for a client history.
 #[derive(Default)]
 pub(crate) struct History {
     recorder: Recorder,
@@ -32,14 +32,14 @@ pub(crate) fn value(text: &str) -> CallResult {
 }
 
 impl History {
-    /// Client number `client` asks; the number of the operation.
+    /// Records an invocation by the given client, and returns the operation's number.
     pub(crate) fn invoke(&mut self, client: usize, key: &str, call: Call) -> u64 {
         while self.clients <= client {
             self.recorder.client();
             self.clients += 1;
         }
         self.t_ns += 1;
-        let record = self.recorder.invoke(self.t_ns, client, bytes(key), call, None).expect("the client is there");
+        let record = self.recorder.invoke(self.t_ns, client, bytes(key), call, None).unwrap();
         let op = record.op;
         self.records.push(record);
         op
@@ -47,7 +47,7 @@ impl History {
 
     pub(crate) fn end(&mut self, op: u64, event: HistoryEvent) {
         self.t_ns += 1;
-        self.records.push(self.recorder.end(self.t_ns, op, event).expect("it is open"));
+        self.records.push(self.recorder.end(self.t_ns, op, event).unwrap());
     }
 
     pub(crate) fn ok(&mut self, op: u64, result: CallResult) {
@@ -62,8 +62,8 @@ impl History {
         self.end(op, HistoryEvent::Info { why: "timeout".into() });
     }
 
-    /// Asked and answered before anything else happens.
-    pub(crate) fn did(&mut self, key: &str, call: Call, result: CallResult) {
+    /// Records an operation that completes before any other starts.
+    pub(crate) fn complete(&mut self, key: &str, call: Call, result: CallResult) {
         let op = self.invoke(0, key, call);
         self.ok(op, result);
     }
@@ -85,7 +85,7 @@ fn apply(store: &mut BTreeMap<Bytes, Bytes>, key: &Bytes, call: &Call) -> CallRe
             CallResult::Yes(swaps)
         }
         Call::Incr(delta) => {
-            let old = store.get(key).map_or(0, |value| str::from_utf8(value).expect("text").parse().expect("a number"));
+            let old = store.get(key).map_or(0, |value| str::from_utf8(value).unwrap().parse().unwrap());
             store.insert(key.clone(), bytes(&i64::to_string(&(old + delta))));
             CallResult::Number(old + delta)
         }
@@ -99,16 +99,23 @@ struct Open {
     applied: Option<CallResult>,
 }
 
-/// What `clients` clients of a store that is right see in `operations` operations on keys that change after `a_key` of
-/// them. Of a thousand operations, `unknown` end with an info; some of these take effect later, some never.
-pub(crate) fn drawn(seed: u64, operations: u64, clients: usize, a_key: u64, unknown: u64) -> Vec<HistoryRecord> {
+/// Generates a random history of `operations` operations by `clients` clients against a correct
+/// store, switching to a new key every `ops_per_key` operations. About `unknown` in 1,000
+/// operations end with `info`; some of those take effect later, and some never do.
+pub(crate) fn random_history(
+    seed: u64,
+    operations: u64,
+    clients: usize,
+    ops_per_key: u64,
+    unknown: u64,
+) -> Vec<HistoryRecord> {
     let mut rng = Rng::new(seed);
     let mut history = History::default();
     let mut store = BTreeMap::new();
     let mut open: Vec<Option<Open>> = (0..clients).map(|_| None).collect();
     let mut late: Vec<(Bytes, Call)> = Vec::new();
-    let mut asked = 0;
-    while asked < operations || open.iter().any(Option::is_some) {
+    let mut invoked = 0;
+    while invoked < operations || open.iter().any(Option::is_some) {
         if !late.is_empty() && rng.chance(1, 40) {
             let (key, call) = late.swap_remove(rng.below(late.len() as u64) as usize);
             if rng.chance(1, 2) {
@@ -117,16 +124,16 @@ pub(crate) fn drawn(seed: u64, operations: u64, clients: usize, a_key: u64, unkn
         }
         let client = rng.below(clients as u64) as usize;
         match &mut open[client] {
-            None if asked < operations => {
-                asked += 1;
-                let generation = asked / a_key;
+            None if invoked < operations => {
+                invoked += 1;
+                let generation = invoked / ops_per_key;
                 let number = generation.is_multiple_of(4);
                 let key = bytes(&format!("k{generation}"));
                 let known = store.get(&key).cloned();
                 let call = match rng.below(10) {
-                    0..=2 if number => Call::Incr(asked.cast_signed()),
-                    0..=2 => set(&format!("v{asked}")),
-                    3..=4 if !number => Call::Cas { expected: known, new: bytes(&format!("v{asked}")) },
+                    0..=2 if number => Call::Incr(invoked.cast_signed()),
+                    0..=2 => set(&format!("v{invoked}")),
+                    3..=4 if !number => Call::Cas { expected: known, new: bytes(&format!("v{invoked}")) },
                     5 => Call::Del,
                     _ => Call::Get,
                 };
@@ -136,15 +143,15 @@ pub(crate) fn drawn(seed: u64, operations: u64, clients: usize, a_key: u64, unkn
             None => {}
             Some(Open { op, .. }) if rng.chance(unknown, 2_000) => {
                 history.info(*op);
-                let Open { key, call, applied, .. } = open[client].take().expect("it is open");
+                let Open { key, call, applied, .. } = open[client].take().unwrap();
                 if applied.is_none() {
                     late.push((key, call));
                 }
             }
             Some(Open { key, call, applied: applied @ None, .. }) => *applied = Some(apply(&mut store, key, call)),
             Some(_) => {
-                let Open { op, applied, .. } = open[client].take().expect("it is open");
-                history.ok(op, applied.expect("it took effect"));
+                let Open { op, applied, .. } = open[client].take().unwrap();
+                history.ok(op, applied.unwrap());
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Histories of client operations: their lines, and the rules that a recorder keeps.
+//! Tests of the history format and the history recorder.
 
 use crate::check::history::{
     Call, CallResult, HEADER, HistoryEvent, HistoryRecord, InvalidRecord, Recorder, line, parse, read,
@@ -25,10 +25,10 @@ fn info() -> HistoryEvent {
 }
 
 #[test]
-fn every_record_has_its_form_and_is_read_back() {
+fn records_round_trip_through_json() {
     let cas = |expected| Call::Cas { expected, new: bytes("v17") };
     let raw = Bytes::from_static(&[0xff, 0]);
-    for (record, form) in [
+    for (record, json) in [
         (
             invoke(cas(Some(bytes("v9")))),
             r#"{"e":"invoke","op":17,"c":"c3","f":"cas","k":"x","a":["v9","v17"],"t":123456789,"n":"n2"}"#,
@@ -67,23 +67,23 @@ fn every_record_has_its_form_and_is_read_back() {
         ),
         (HistoryRecord { op: 19, t_ns: 8, event: info() }, r#"{"e":"info","op":19,"why":"timeout","t":8}"#),
     ] {
-        assert_eq!(line(&record), form);
-        assert_eq!(parse(form), Ok(record));
+        assert_eq!(line(&record), json);
+        assert_eq!(parse(json), Ok(record));
     }
 }
 
 #[test]
-fn a_sum_beyond_a_double_is_text() {
-    let form = r#"{"e":"ok","op":1,"r":"9223372036854775807","t":5}"#;
+fn large_sum_is_written_as_string() {
+    let json = r#"{"e":"ok","op":1,"r":"9223372036854775807","t":5}"#;
     assert_eq!(
         line(&HistoryRecord {
             op: 1,
             t_ns: 5,
             event: HistoryEvent::Ok { result: CallResult::Number(i64::MAX), term: None, index: None }
         }),
-        form
+        json
     );
-    let read = parse(form).expect("it is a record").event;
+    let read = parse(json).unwrap().event;
     assert_eq!(
         read,
         HistoryEvent::Ok { result: CallResult::Value(Some(bytes("9223372036854775807"))), term: None, index: None }
@@ -91,16 +91,16 @@ fn a_sum_beyond_a_double_is_text() {
 }
 
 #[test]
-fn fields_and_kinds_of_later_are_passed_over() {
+fn ignores_unknown_fields_and_kinds() {
     let text = "{\"e\":\"fail\",\"op\":1,\"why\":\"x\",\"t\":2,\"new\":[1]}\n\n{\"e\":\"pause\",\"op\":2}\n";
-    let records = read(text).expect("it is a history");
+    let records = read(text).unwrap();
     assert_eq!(records, [HistoryRecord { op: 1, t_ns: 2, event: HistoryEvent::Fail { why: "x".into() } }]);
     assert_eq!(parse(r#"{"e":"pause"}"#), Err(InvalidRecord::Kind("pause".into())));
 }
 
 #[test]
-fn what_is_no_record_is_told_with_its_line_and_is_safe_to_show() {
-    for wrong in [
+fn invalid_record_error_is_sanitized() {
+    for invalid in [
         "",
         "[]",
         "7",
@@ -118,17 +118,16 @@ fn what_is_no_record_is_told_with_its_line_and_is_safe_to_show() {
         r#"{"e":"invoke","op":1,"t":2,"c":"c1","f":"get"}"#,
         r#"{"e":"invoke","op":1,"t":2,"c":"c1","f":"get","k":"x","n":"m2"}"#,
     ] {
-        assert!(parse(wrong).is_err(), "{wrong}");
+        assert!(parse(invalid).is_err(), "{invalid}");
     }
-    let error =
-        read("{\"e\":\"info\",\"op\":1,\"why\":\"x\",\"t\":2}\n{\"e\":\"\u{9b}2J\u{202e}\"}\n{}").expect_err("wrong");
+    let error = read("{\"e\":\"info\",\"op\":1,\"why\":\"x\",\"t\":2}\n{\"e\":\"\u{9b}2J\u{202e}\"}\n{}").unwrap_err();
     assert_eq!(error.to_string(), "line 3: the field `e` must be text: {}");
-    let error = parse("{\"e\":\"ok\",\"op\":\"\u{202e}\"}").expect_err("wrong").to_string();
+    let error = parse("{\"e\":\"ok\",\"op\":\"\u{202e}\"}").unwrap_err().to_string();
     assert!(error.contains("\\u{202e}") && !error.contains('\u{202e}'), "{error}");
 }
 
 #[test]
-fn commands_queries_and_replies_have_their_form() {
+fn converts_commands_queries_and_replies() {
     let key = bytes("x");
     let set = KvCommand::Set { key: key.clone(), value: bytes("v") };
     assert_eq!(Call::of_command(&set), (key.clone(), Call::Set(bytes("v"))));
@@ -138,33 +137,34 @@ fn commands_queries_and_replies_have_their_form() {
     let ok = |result| HistoryEvent::Ok { result, term: None, index: None };
     assert_eq!(HistoryEvent::answered(&KvReply::Stored, None, None), ok(CallResult::Done));
     assert_eq!(HistoryEvent::answered(&KvReply::Deleted(true), None, None), ok(CallResult::Yes(true)));
-    // A store that refuses has changed nothing.
+    // An error reply means that the store changed nothing.
     let refused = HistoryEvent::answered(&KvReply::Error("no number".into()), Some(Term(1)), Some(Index(1)));
     assert_eq!(refused, HistoryEvent::Fail { why: "no number".into() });
 }
 
-fn named(record: Option<&HistoryRecord>) -> (u64, String) {
-    let record = record.expect("a record");
+fn op_and_client(record: Option<&HistoryRecord>) -> (u64, String) {
+    let record = record.unwrap();
     let HistoryEvent::Invoke { client, .. } = &record.event else { panic!("{record:?}") };
     (record.op, client.clone())
 }
 
 #[test]
-fn after_an_info_a_client_goes_on_under_a_new_name() {
+fn client_is_renamed_after_info() {
     let mut recorder = Recorder::new();
-    let (first, second) = (recorder.client(), recorder.client());
+    let first = recorder.client();
+    let second = recorder.client();
     let call = |recorder: &mut Recorder, t_ns, client| {
-        named(recorder.invoke(t_ns, client, bytes("x"), Call::Get, None).as_ref())
+        op_and_client(recorder.invoke(t_ns, client, bytes("x"), Call::Get, None).as_ref())
     };
     assert_eq!(call(&mut recorder, 1, first), (1, "c1".into()));
     assert_eq!(call(&mut recorder, 2, second), (2, "c2".into()));
     assert!(recorder.end(3, 1, info()).is_some());
-    assert_eq!(recorder.end(4, 1, info()), None, "it ended once");
+    assert_eq!(recorder.end(4, 1, info()), None, "an operation should end only once");
     assert!(recorder.end(5, 2, HistoryEvent::Fail { why: "busy".into() }).is_some());
     assert_eq!(call(&mut recorder, 6, first), (3, "c3".into()));
     assert_eq!(call(&mut recorder, 7, second), (4, "c2".into()));
     recorder.skip();
-    // Asking again without having heard: one name has one operation open.
+    // A client that invokes again with an operation still open gets a new name.
     assert_eq!(call(&mut recorder, 8, second), (6, "c4".into()));
     let ends: Vec<u64> = recorder.close(9, "the end").iter().map(|record| record.op).collect();
     assert_eq!(ends, [3, 4, 6]);
@@ -172,17 +172,17 @@ fn after_an_info_a_client_goes_on_under_a_new_name() {
 }
 
 #[test]
-fn time_never_goes_back_in_a_history() {
+fn recorder_keeps_time_monotonic() {
     let mut recorder = Recorder::new();
     let client = recorder.client();
-    let first = recorder.invoke(10, client, bytes("x"), Call::Get, None).expect("a record");
-    let end = recorder.end(4, first.op, info()).expect("a record");
+    let first = recorder.invoke(10, client, bytes("x"), Call::Get, None).unwrap();
+    let end = recorder.end(4, first.op, info()).unwrap();
     assert_eq!((first.t_ns, end.t_ns), (10, 10));
     assert_eq!(recorder.invoke(1, 7, bytes("x"), Call::Get, None), None, "there is no such client");
 }
 
 #[test]
-fn the_examples_of_the_documentation_are_records() {
+fn documented_examples_round_trip() {
     let text = include_str!("../../../docs/reference/formats.md");
     let examples: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("    {\"e\":")).collect();
     assert_eq!(examples.len(), 5);

@@ -1,4 +1,5 @@
-//! The judge of traces (`raft-tui trace check`): each rule, broken by one line.
+//! Tests of the trace checker behind `raft-tui trace check`. Each rule is violated by changing one
+//! line.
 
 use crate::check::Property::{
     CommittedImmutable, Durability, ElectionSafety, LeaderCompleteness, LogMatching, Monotonic, Order, Promise,
@@ -7,8 +8,9 @@ use crate::check::Property::{
 use crate::check::Violation;
 use crate::check::traces::{TraceCounts, TraceJudge, UnreadableLine};
 
-/// Two nodes: n1 leads term 1 and commits two entries, which n2 has too. Then n2 starts again and leads term 2.
-const SOUND: &[&str] = &[
+/// A valid trace of two nodes: n1 leads term 1 and commits two entries, which n2 also has. Then n2
+/// restarts and leads term 2.
+const VALID: &[&str] = &[
     r#"{"ev":"boot","node":"n1","seq":1,"epoch":1,"term":0,"vote":null,"snap":null,"first":1,"last":0,"terms":[]}"#,
     r#"{"ev":"boot","node":"n2","seq":1,"epoch":1,"term":0,"vote":null,"snap":null,"first":1,"last":0,"terms":[]}"#,
     r#"{"ev":"vote","node":"n1","seq":2,"term":1,"for":"n1"}"#,
@@ -30,76 +32,79 @@ const SOUND: &[&str] = &[
     r#"{"ev":"leader","node":"n2","seq":10,"term":2,"voters":["n1","n2"]}"#,
 ];
 
-fn judge(lines: &[String]) -> Result<Result<TraceCounts, Box<Violation>>, UnreadableLine> {
-    let mut judge = TraceJudge::default();
-    judge.begin_file();
+fn check_trace(lines: &[String]) -> Result<Result<TraceCounts, Box<Violation>>, UnreadableLine> {
+    let mut checker = TraceJudge::default();
+    checker.begin_file();
     for line in lines {
-        if let Err(violation) = judge.line(line)? {
+        if let Err(violation) = checker.line(line)? {
             return Ok(Err(violation));
         }
     }
-    Ok(judge.finish())
+    Ok(checker.finish())
 }
 
-fn sound() -> Vec<String> {
-    SOUND.iter().map(|line| (*line).to_owned()).collect()
+fn valid_trace() -> Vec<String> {
+    VALID.iter().map(|line| (*line).to_owned()).collect()
 }
 
 #[test]
-fn a_sound_trace_is_counted() {
-    let counts = judge(&sound()).expect("it can be read").expect("it is sound");
+fn valid_trace_passes_with_counts() {
+    let counts = check_trace(&valid_trace()).unwrap().unwrap();
     assert_eq!(counts, TraceCounts { nodes: 2, lines: 19, elections: 2, applied: 2, gaps: 0 });
 }
 
 #[test]
-fn each_broken_rule_is_named() {
-    for (place, from, to, property) in [
+fn reports_the_violated_property() {
+    for (index, from, to, property) in [
         (18, "\"term\":2", "\"term\":1", ElectionSafety),
         (17, "\"term\":2", "\"term\":1", Monotonic),
         (9, "bb", "cc", LogMatching),
         (14, "bb", "cc", StateMachineSafety),
         (14, "\"i\":2", "\"i\":3", Order),
         (12, "\"i\":2", "\"i\":3", Order),
-        // What it acknowledges is not durable.
+        // The follower acknowledges an entry that is not durable.
         (10, "\"i\":2", "\"i\":1", Promise),
         (16, "\"vote\":\"n1\"", "\"vote\":\"n2\"", Durability),
         (16, "\"last\":2", "\"last\":1", Durability),
-        // It says so itself, and is elected all the same.
+        // The node reports that it lost an entry, but is elected anyway.
         (16, "\"last\":2", "\"quarantined\":true,\"last\":1", LeaderCompleteness),
     ] {
-        let mut lines = sound();
-        lines[place] = lines[place].replace(from, to);
-        assert_ne!(lines[place], SOUND[place], "{place}");
-        let judged = judge(&lines).unwrap_or_else(|why| panic!("{place}: {why}"));
-        let found = judged.expect_err(&lines[place]);
-        assert_eq!(found.property, property, "{}: {found}", lines[place]);
+        let mut lines = valid_trace();
+        lines[index] = lines[index].replace(from, to);
+        assert_ne!(lines[index], VALID[index], "{index}");
+        let result = check_trace(&lines).unwrap_or_else(|error| panic!("{index}: {error}"));
+        let found = result.expect_err(&lines[index]);
+        assert_eq!(found.property, property, "{}: {found}", lines[index]);
     }
-    let mut lines = sound();
+    let mut lines = valid_trace();
     lines.truncate(15);
     lines.push(r#"{"ev":"truncate","node":"n1","seq":10,"term":1,"from":2}"#.to_owned());
-    let removed = judge(&lines).expect("it can be read").expect_err("what is committed stays");
+    let removed = check_trace(&lines).unwrap().unwrap_err();
     assert_eq!(removed.property, CommittedImmutable);
 }
 
 #[test]
-fn a_line_that_is_missing_or_strange_is_no_broken_rule() {
-    let mut lines = sound();
+fn missing_or_malformed_line_is_unreadable() {
+    let mut lines = valid_trace();
     lines.remove(5);
-    assert_eq!(judge(&lines), Err(UnreadableLine::Missing { node: "n1".into(), wanted: 4, found: 5 }));
+    assert_eq!(check_trace(&lines), Err(UnreadableLine::Missing { node: "n1".into(), wanted: 4, found: 5 }));
     lines[5] = r#"{"ev":"gap","node":"n1","seq":4,"lost":2}"#.to_owned();
-    assert!(matches!(judge(&lines), Err(UnreadableLine::Missing { .. })), "it does not say that many");
-    for strange in ["", "{}", "no JSON", "\u{1b}[2J"] {
-        assert!(matches!(judge(&[strange.to_owned()]), Err(UnreadableLine::Format(_))), "{strange:?}");
+    assert!(
+        matches!(check_trace(&lines), Err(UnreadableLine::Missing { .. })),
+        "a gap should not excuse a skipped sequence number"
+    );
+    for malformed in ["", "{}", "no JSON", "\u{1b}[2J"] {
+        assert!(matches!(check_trace(&[malformed.to_owned()]), Err(UnreadableLine::Format(_))), "{malformed:?}");
     }
-    let twice = [sound(), sound()].concat();
-    assert!(judge(&twice).is_err());
+    let twice = [valid_trace(), valid_trace()].concat();
+    assert!(check_trace(&twice).is_err());
 }
 
 #[test]
-fn what_comes_after_a_gap_is_not_judged_by_what_came_before() {
-    let mut lines = sound();
-    // n1 does not tell what it appended.
+fn gap_discards_earlier_node_state() {
+    let mut lines = valid_trace();
+    // Replace one of n1's `append` lines with a gap.
     lines[5] = r#"{"ev":"gap","node":"n1","seq":4,"lost":1}"#.to_owned();
-    let counts = judge(&lines).expect("it can be read").expect("nothing is wrong");
+    let counts = check_trace(&lines).unwrap().unwrap();
     assert_eq!(counts.gaps, 1);
 }

@@ -1,4 +1,5 @@
-//! The judge judged: histories that are right, and histories in which one thing is wrong.
+//! Tests of the linearizability search and the simulation checker, using valid histories and
+//! histories with a single defect.
 
 use crate::check::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
 use crate::check::{CheckResult, Judge, Property};
@@ -32,38 +33,38 @@ fn impossible(operations: &[KeyOperation]) -> bool {
 }
 
 #[test]
-fn a_history_in_order_is_linearizable() {
+fn sequential_history_is_linearizable() {
     assert_eq!(search(&[], STEPS), SearchResult::Linearizable);
     assert_eq!(search(&[get(0, 1, None), set(2, 3, "a"), get(4, 5, Some("a"))], STEPS), SearchResult::Linearizable);
 }
 
 #[test]
-fn operations_at_the_same_time_may_take_either_order() {
+fn concurrent_operations_may_take_either_order() {
     for (first, second) in [(None, Some("a")), (Some("a"), Some("a")), (None, None)] {
         let history = [set(0, 10, "a"), get(1, 2, first), get(3, 4, second)];
         assert_eq!(search(&history, STEPS), SearchResult::Linearizable, "{first:?} {second:?}");
     }
-    // Once somebody has seen it, nobody after may not see it.
+    // Once one read has observed the write, every later read must observe it too.
     assert!(impossible(&[set(0, 10, "a"), get(1, 2, Some("a")), get(3, 4, None)]));
 }
 
 #[test]
-fn a_stale_read_is_found() {
+fn search_detects_stale_read() {
     assert!(impossible(&[set(0, 1, "a"), set(2, 3, "b"), get(4, 5, Some("a"))]));
 }
 
 #[test]
-fn a_lost_write_is_found() {
+fn search_detects_lost_write() {
     assert!(impossible(&[set(0, 1, "a"), get(2, 3, None)]));
 }
 
 #[test]
-fn a_value_from_nowhere_is_found() {
+fn search_detects_value_never_written() {
     assert!(impossible(&[set(0, 1, "a"), get(2, 3, Some("b"))]));
 }
 
 #[test]
-fn a_write_of_unknown_outcome_may_come_late_or_never() {
+fn unknown_write_applies_late_or_never() {
     let unknown = KeyOperation { invoked: 0, returned: None, effect: KeyEffect::Set(value("a")) };
     assert_eq!(search(&[unknown.clone(), get(5, 6, None)], STEPS), SearchResult::Linearizable);
     assert_eq!(search(&[unknown.clone(), get(5, 6, None), get(7, 8, Some("a"))], STEPS), SearchResult::Linearizable);
@@ -71,7 +72,7 @@ fn a_write_of_unknown_outcome_may_come_late_or_never() {
 }
 
 #[test]
-fn only_one_of_two_swaps_from_the_same_value_succeeds() {
+fn only_one_competing_cas_succeeds() {
     let cas = |invoked, new, swapped| KeyOperation {
         invoked,
         returned: Some(10),
@@ -82,7 +83,7 @@ fn only_one_of_two_swaps_from_the_same_value_succeeds() {
 }
 
 #[test]
-fn a_number_counted_twice_is_found() {
+fn search_detects_double_increment() {
     let incr = |invoked, returned, delta, sum| KeyOperation {
         invoked,
         returned: Some(returned),
@@ -93,7 +94,7 @@ fn a_number_counted_twice_is_found() {
 }
 
 #[test]
-fn a_delete_that_found_what_was_not_there_is_found() {
+fn search_detects_delete_of_missing_key() {
     let delete = |invoked, existed| KeyOperation {
         invoked,
         returned: Some(invoked + 1),
@@ -107,7 +108,7 @@ fn a_delete_that_found_what_was_not_there_is_found() {
 }
 
 #[test]
-fn a_search_that_takes_too_long_says_so() {
+fn search_is_undecided_at_step_limit() {
     let history: Vec<_> = (0..40)
         .map(|at| KeyOperation {
             invoked: at,
@@ -119,10 +120,10 @@ fn a_search_that_takes_too_long_says_so() {
     assert_eq!(search(&history, 1_000), SearchResult::Undecided);
 }
 
-// A cluster of three, told to the judge by hand.
+/// Feeds the checker the scripted actions of a three-node cluster.
 #[derive(Clone)]
-struct Told {
-    judge: Judge,
+struct Fixture {
+    checker: Judge,
     writes: [u64; 3],
 }
 
@@ -154,42 +155,40 @@ fn event(term: u64, kind: EventKind) -> Event {
     Event { term: Term(term), cause: Cause::Tick, kind }
 }
 
-fn broken(verdict: CheckResult) -> Option<Property> {
+fn violated_property(verdict: CheckResult) -> Option<Property> {
     verdict.err().map(|violation| violation.property)
 }
 
-impl Told {
+impl Fixture {
     fn new() -> Self {
-        let mut judge = Judge::new(Configuration::first(3), false);
+        let mut checker = Judge::new(Configuration::first(3), false);
         for id in 1..=3 {
-            judge
-                .booted(NodeId(id), &Recovered { epoch: Epoch(1), ..Recovered::default() })
-                .expect("a first incarnation");
+            checker.booted(NodeId(id), &Recovered { epoch: Epoch(1), ..Recovered::default() }).unwrap();
         }
-        Self { judge, writes: [0; 3] }
+        Self { checker, writes: [0; 3] }
     }
 
-    fn ask(&mut self, id: u64, hard_state: Option<HardState>, entries: Vec<Entry>) -> CheckResult {
+    fn write(&mut self, id: u64, hard_state: Option<HardState>, entries: Vec<Entry>) -> CheckResult {
         let number = &mut self.writes[id as usize - 1];
         *number += 1;
-        self.judge.write_requested(NodeId(id), &persist(*number, hard_state, entries))
+        self.checker.write_requested(NodeId(id), &persist(*number, hard_state, entries))
     }
 
     fn sync(&mut self, id: u64) -> CheckResult {
-        self.judge.synced(NodeId(id), self.writes[id as usize - 1])
+        self.checker.synced(NodeId(id), self.writes[id as usize - 1])
     }
 
-    /// n1 leads term 1 with the votes of n1 and n2.
+    /// Elects n1 as the leader of term 1, with the votes of n1 and n2.
     fn elect(&mut self) {
         for id in [1, 2] {
-            self.ask(id, Some(hard(1, 1)), vec![]).expect("a vote");
-            self.sync(id).expect("synced");
+            self.write(id, Some(hard(1, 1)), vec![]).unwrap();
+            self.sync(id).unwrap();
         }
-        self.judge.event(NodeId(1), &event(1, EventKind::BecameLeader)).expect("elected");
+        self.checker.event(NodeId(1), &event(1, EventKind::BecameLeader)).unwrap();
     }
 
     fn commit(&mut self, id: u64, index: u64) -> CheckResult {
-        self.judge.event(NodeId(id), &event(1, EventKind::Committed { index: Index(index) }))
+        self.checker.event(NodeId(id), &event(1, EventKind::Committed { index: Index(index) }))
     }
 }
 
@@ -198,68 +197,77 @@ fn command() -> KvCommand {
 }
 
 #[test]
-fn a_leader_needs_the_votes_of_a_majority() {
-    let mut told = Told::new();
-    told.ask(1, Some(hard(1, 1)), vec![]).expect("a vote");
-    told.sync(1).expect("synced");
-    assert_eq!(broken(told.judge.event(NodeId(1), &event(1, EventKind::BecameLeader))), Some(Property::ElectionSafety));
+fn leader_needs_majority_of_votes() {
+    let mut fixture = Fixture::new();
+    fixture.write(1, Some(hard(1, 1)), vec![]).unwrap();
+    fixture.sync(1).unwrap();
+    assert_eq!(
+        violated_property(fixture.checker.event(NodeId(1), &event(1, EventKind::BecameLeader))),
+        Some(Property::ElectionSafety)
+    );
 }
 
 #[test]
-fn a_term_has_one_leader_and_a_node_one_vote() {
-    let mut told = Told::new();
-    told.elect();
-    assert_eq!(broken(told.judge.event(NodeId(3), &event(1, EventKind::BecameLeader))), Some(Property::ElectionSafety));
-    let mut told = Told::new();
-    told.elect();
-    told.ask(2, Some(hard(1, 3)), vec![]).expect("asked");
-    assert_eq!(broken(told.sync(2)), Some(Property::ElectionSafety));
+fn detects_second_leader_and_second_vote() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
+    assert_eq!(
+        violated_property(fixture.checker.event(NodeId(3), &event(1, EventKind::BecameLeader))),
+        Some(Property::ElectionSafety)
+    );
+    let mut fixture = Fixture::new();
+    fixture.elect();
+    fixture.write(2, Some(hard(1, 3)), vec![]).unwrap();
+    assert_eq!(violated_property(fixture.sync(2)), Some(Property::ElectionSafety));
 }
 
 #[test]
-fn an_entry_that_a_member_cannot_read_is_found() {
+fn detects_entry_unreadable_by_a_member() {
     let session = || vec![Entry::chained(Digest(0), LogPosition::new(1, 1), EntryKind::Session, 0, Bytes::new())];
-    let mut told = Told::new();
-    told.elect();
-    told.judge.runs(NodeId(3), SESSIONS_SINCE);
-    told.clone().ask(1, None, session()).expect("all read it");
-    told.judge.runs(NodeId(3), SESSIONS_SINCE - 1);
-    assert_eq!(broken(told.ask(1, None, session())), Some(Property::Versions));
+    let mut fixture = Fixture::new();
+    fixture.elect();
+    fixture.checker.runs(NodeId(3), SESSIONS_SINCE);
+    fixture.clone().write(1, None, session()).unwrap();
+    fixture.checker.runs(NodeId(3), SESSIONS_SINCE - 1);
+    assert_eq!(violated_property(fixture.write(1, None, session())), Some(Property::Versions));
 }
 
 #[test]
-fn one_place_of_one_term_has_one_history() {
-    let mut told = Told::new();
-    told.elect();
-    told.ask(1, None, vec![entry(Digest(0), 1, 1, None)]).expect("appended");
-    assert_eq!(broken(told.ask(2, None, vec![entry(Digest(0), 1, 1, Some(&command()))])), Some(Property::LogMatching));
+fn detects_different_entries_at_same_position() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
+    fixture.write(1, None, vec![entry(Digest(0), 1, 1, None)]).unwrap();
+    assert_eq!(
+        violated_property(fixture.write(2, None, vec![entry(Digest(0), 1, 1, Some(&command()))])),
+        Some(Property::LogMatching)
+    );
 }
 
 #[test]
-fn a_commit_needs_a_durable_majority() {
-    let mut told = Told::new();
-    told.elect();
+fn commit_needs_durable_majority() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
     for id in [1, 2] {
-        told.ask(id, None, vec![entry(Digest(0), 1, 1, None)]).expect("appended");
+        fixture.write(id, None, vec![entry(Digest(0), 1, 1, None)]).unwrap();
     }
-    told.sync(1).expect("synced");
-    assert_eq!(broken(told.commit(1, 1)), Some(Property::CommitOnQuorum));
-    let mut told = Told::new();
-    told.elect();
+    fixture.sync(1).unwrap();
+    assert_eq!(violated_property(fixture.commit(1, 1)), Some(Property::CommitOnQuorum));
+    let mut fixture = Fixture::new();
+    fixture.elect();
     for id in [1, 2] {
-        told.ask(id, None, vec![entry(Digest(0), 1, 1, None)]).expect("appended");
-        told.sync(id).expect("synced");
+        fixture.write(id, None, vec![entry(Digest(0), 1, 1, None)]).unwrap();
+        fixture.sync(id).unwrap();
     }
-    told.commit(1, 1).expect("committed");
-    assert_eq!(told.judge.frontier(), Index(1));
+    fixture.commit(1, 1).unwrap();
+    assert_eq!(fixture.checker.frontier(), Index(1));
 }
 
 #[test]
-fn an_acknowledgement_that_leaves_before_the_sync_is_a_broken_promise() {
-    let mut told = Told::new();
-    told.elect();
-    told.ask(1, None, vec![entry(Digest(0), 1, 1, None)]).expect("appended");
-    told.ask(2, None, vec![entry(Digest(0), 1, 1, None)]).expect("appended");
+fn detects_acknowledgment_before_sync() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
+    fixture.write(1, None, vec![entry(Digest(0), 1, 1, None)]).unwrap();
+    fixture.write(2, None, vec![entry(Digest(0), 1, 1, None)]).unwrap();
     let outcome = AppendOutcome::Accepted { match_index: Index(1) };
     let reply = AppendEntriesReply { stream: 1, round: 1, counted: true, outcome };
     let envelope = Envelope {
@@ -270,175 +278,198 @@ fn an_acknowledgement_that_leaves_before_the_sync_is_a_broken_promise() {
         term: Term(1),
         message: Message::AppendEntriesReply(reply),
     };
-    assert_eq!(broken(told.judge.sent(&envelope)), Some(Property::Promise));
-    told.sync(2).expect("synced");
-    told.judge.sent(&envelope).expect("kept");
+    assert_eq!(violated_property(fixture.checker.sent(&envelope)), Some(Property::Promise));
+    fixture.sync(2).unwrap();
+    fixture.checker.sent(&envelope).unwrap();
 }
 
 #[test]
-fn what_was_acknowledged_must_outlive_a_crash() {
-    let mut told = Told::new();
-    told.elect();
+fn acknowledged_write_must_survive_crash() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
     let command = command();
     let first = entry(Digest(0), 1, 1, Some(&command));
-    told.judge.invoked(7, Some(&command.encode()));
+    fixture.checker.invoked(7, Some(&command.encode()));
     for id in [1, 2] {
-        told.ask(id, None, vec![first.clone()]).expect("appended");
-        told.sync(id).expect("synced");
+        fixture.write(id, None, vec![first.clone()]).unwrap();
+        fixture.sync(id).unwrap();
     }
-    told.commit(1, 1).expect("committed");
+    fixture.commit(1, 1).unwrap();
     let position = LogPosition::new(1, 1);
     let reply = KvReply::Stored.encode();
-    told.judge.write_returned(7, &command.encode(), position, &reply).expect("right");
-    told.judge.crashed(NodeId(2), 0, false).expect("nothing is lost");
-    // The disk comes back without it and does not say so.
+    fixture.checker.write_returned(7, &command.encode(), position, &reply).unwrap();
+    fixture.checker.crashed(NodeId(2), 0, false).unwrap();
+    // The node restarts without the entry, and is not quarantined.
     let recovered = Recovered { epoch: Epoch(2), hard_state: hard(1, 1), ..Recovered::default() };
-    assert_eq!(broken(told.judge.booted(NodeId(2), &recovered)), Some(Property::Durability));
+    assert_eq!(violated_property(fixture.checker.booted(NodeId(2), &recovered)), Some(Property::Durability));
     let whole = Recovered { base: Base::default(), entries: vec![first], ..recovered };
-    told.judge.booted(NodeId(2), &whole).expect("all is there");
+    fixture.checker.booted(NodeId(2), &whole).unwrap();
 }
 
 #[test]
-fn a_restart_may_not_forget_a_vote() {
-    let mut told = Told::new();
-    told.elect();
-    told.judge.crashed(NodeId(2), 0, false).expect("nothing is lost");
+fn restart_must_not_forget_vote() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
+    fixture.checker.crashed(NodeId(2), 0, false).unwrap();
     let recovered = Recovered { epoch: Epoch(2), ..Recovered::default() };
-    assert_eq!(broken(told.judge.booted(NodeId(2), &recovered)), Some(Property::Monotonic));
+    assert_eq!(violated_property(fixture.checker.booted(NodeId(2), &recovered)), Some(Property::Monotonic));
 }
 
-/// Told of a node that comes back in quarantine with one entry less than was committed.
+/// A node restarts in quarantine, missing one committed entry.
 #[test]
-fn quarantine_lasts_until_all_is_back_that_was_committed_before() {
-    let mut told = Told::new();
-    told.elect();
+fn quarantine_lasts_until_committed_entries_return() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
     let first = entry(Digest(0), 1, 1, None);
     let second = entry(first.chain, 2, 1, None);
     for id in [1, 2] {
-        told.ask(id, None, vec![first.clone(), second.clone()]).expect("appended");
-        told.sync(id).expect("synced");
+        fixture.write(id, None, vec![first.clone(), second.clone()]).unwrap();
+        fixture.sync(id).unwrap();
     }
-    told.commit(1, 2).expect("committed");
-    told.judge.crashed(NodeId(2), 0, false).expect("nothing is lost yet");
-    told.judge.damaged(NodeId(2));
+    fixture.commit(1, 2).unwrap();
+    fixture.checker.crashed(NodeId(2), 0, false).unwrap();
+    fixture.checker.damaged(NodeId(2));
     let quarantine = Some("an entry is gone".to_owned());
     let entries = vec![first];
     let recovered = Recovered { epoch: Epoch(2), hard_state: hard(1, 1), entries, quarantine, ..Recovered::default() };
-    told.judge.booted(NodeId(2), &recovered).expect("it says so");
+    fixture.checker.booted(NodeId(2), &recovered).unwrap();
     let left = event(1, EventKind::QuarantineLeft);
-    assert_eq!(broken(told.judge.clone().event(NodeId(2), &left)), Some(Property::Durability));
-    told.ask(2, None, vec![second]).expect("appended");
-    told.sync(2).expect("synced");
-    told.judge.event(NodeId(2), &left).expect("all is back");
+    assert_eq!(violated_property(fixture.checker.clone().event(NodeId(2), &left)), Some(Property::Durability));
+    fixture.write(2, None, vec![second]).unwrap();
+    fixture.sync(2).unwrap();
+    fixture.checker.event(NodeId(2), &left).unwrap();
 }
 
 #[test]
-fn a_damaged_entry_may_not_pass_for_a_sound_one() {
-    let mut told = Told::new();
+fn detects_damaged_entry_after_recovery() {
+    let mut fixture = Fixture::new();
     let mut first = entry(Digest(0), 1, 1, None);
-    told.ask(2, Some(hard(1, 1)), vec![first.clone()]).expect("appended");
-    told.sync(2).expect("synced");
-    told.judge.crashed(NodeId(2), 0, false).expect("nothing is lost");
-    told.judge.damaged(NodeId(2));
+    fixture.write(2, Some(hard(1, 1)), vec![first.clone()]).unwrap();
+    fixture.sync(2).unwrap();
+    fixture.checker.crashed(NodeId(2), 0, false).unwrap();
+    fixture.checker.damaged(NodeId(2));
     first.proposed_at_us ^= 1;
     let recovered = Recovered { epoch: Epoch(2), hard_state: hard(1, 1), entries: vec![first], ..Recovered::default() };
-    assert_eq!(broken(told.judge.booted(NodeId(2), &recovered)), Some(Property::Detection));
+    assert_eq!(violated_property(fixture.checker.booted(NodeId(2), &recovered)), Some(Property::Detection));
 }
 
 #[test]
-fn time_does_not_fall_along_a_log() {
-    let mut told = Told::new();
+fn log_timestamps_must_not_decrease() {
+    let mut fixture = Fixture::new();
     let at = |before, index, us| Entry::chained(before, LogPosition::new(index, 1), EntryKind::NoOp, us, Bytes::new());
     let first = at(Digest(0), 1, 500);
     let later = at(first.chain, 2, 500);
     let earlier = at(first.chain, 2, 499);
-    told.ask(1, Some(hard(1, 1)), vec![first]).expect("appended");
-    let mut other = told.judge.clone();
-    assert_eq!(broken(other.write_requested(NodeId(1), &persist(2, None, vec![earlier]))), Some(Property::Order));
-    told.ask(1, None, vec![later]).expect("equal times are fine");
+    fixture.write(1, Some(hard(1, 1)), vec![first]).unwrap();
+    let mut other = fixture.checker.clone();
+    assert_eq!(
+        violated_property(other.write_requested(NodeId(1), &persist(2, None, vec![earlier]))),
+        Some(Property::Order)
+    );
+    fixture.write(1, None, vec![later]).unwrap();
 }
 
 #[test]
-fn what_was_refused_may_not_be_committed() {
-    let mut told = Told::new();
-    told.elect();
+fn refused_command_must_not_commit() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
     let command = command();
-    told.judge.invoked(7, Some(&command.encode()));
-    told.judge.refused(7, Some(&command.encode())).expect("refused");
+    fixture.checker.invoked(7, Some(&command.encode()));
+    fixture.checker.refused(7, Some(&command.encode())).unwrap();
     for id in [1, 2] {
-        told.ask(id, None, vec![entry(Digest(0), 1, 1, Some(&command))]).expect("appended");
-        told.sync(id).expect("synced");
+        fixture.write(id, None, vec![entry(Digest(0), 1, 1, Some(&command))]).unwrap();
+        fixture.sync(id).unwrap();
     }
-    assert_eq!(broken(told.commit(1, 1)), Some(Property::Outcomes));
+    assert_eq!(violated_property(fixture.commit(1, 1)), Some(Property::Outcomes));
 }
 
 #[test]
-fn a_command_that_nobody_asked_for_may_not_be_committed() {
-    let mut told = Told::new();
-    told.elect();
+fn unsubmitted_command_must_not_commit() {
+    let mut fixture = Fixture::new();
+    fixture.elect();
     for id in [1, 2] {
-        told.ask(id, None, vec![entry(Digest(0), 1, 1, Some(&command()))]).expect("appended");
-        told.sync(id).expect("synced");
+        fixture.write(id, None, vec![entry(Digest(0), 1, 1, Some(&command()))]).unwrap();
+        fixture.sync(id).unwrap();
     }
-    assert_eq!(broken(told.commit(1, 1)), Some(Property::Outcomes));
+    assert_eq!(violated_property(fixture.commit(1, 1)), Some(Property::Outcomes));
 }
 
-/// Operation 7, a write, is on the disks of a majority.
-fn written() -> (Told, KvCommand) {
-    let mut told = Told::new();
-    told.elect();
+/// Returns a cluster in which operation 7, a write, is durable on a majority but not yet committed.
+fn written() -> (Fixture, KvCommand) {
+    let mut fixture = Fixture::new();
+    fixture.elect();
     let command = command();
-    told.judge.invoked(7, Some(&command.encode()));
+    fixture.checker.invoked(7, Some(&command.encode()));
     for id in [1, 2] {
-        told.ask(id, None, vec![entry(Digest(0), 1, 1, Some(&command))]).expect("appended");
-        told.sync(id).expect("synced");
+        fixture.write(id, None, vec![entry(Digest(0), 1, 1, Some(&command))]).unwrap();
+        fixture.sync(id).unwrap();
     }
-    (told, command)
+    (fixture, command)
 }
 
 #[test]
-fn a_read_may_not_be_older_than_what_had_returned() {
-    let (mut told, command) = written();
-    told.commit(1, 1).expect("committed");
-    told.judge.write_returned(7, &command.encode(), LogPosition::new(1, 1), &KvReply::Stored.encode()).expect("right");
+fn read_must_reflect_completed_writes() {
+    let (mut fixture, command) = written();
+    fixture.commit(1, 1).unwrap();
+    fixture.checker.write_returned(7, &command.encode(), LogPosition::new(1, 1), &KvReply::Stored.encode()).unwrap();
     let query = KvQuery::Get { key: value("k") };
-    told.judge.invoked(8, None);
+    fixture.checker.invoked(8, None);
     let stale = KvReply::Value(None).encode();
-    assert_eq!(broken(told.judge.read_returned(8, &query, Index(0), &stale)), Some(Property::Linearizability));
-    told.judge.invoked(9, None);
-    assert_eq!(broken(told.judge.read_returned(9, &query, Index(1), &stale)), Some(Property::Linearizability));
-    told.judge.invoked(10, None);
-    told.judge.read_returned(10, &query, Index(1), &KvReply::Value(Some(value("v"))).encode()).expect("right");
+    assert_eq!(
+        violated_property(fixture.checker.read_returned(8, &query, Index(0), &stale)),
+        Some(Property::Linearizability)
+    );
+    fixture.checker.invoked(9, None);
+    assert_eq!(
+        violated_property(fixture.checker.read_returned(9, &query, Index(1), &stale)),
+        Some(Property::Linearizability)
+    );
+    fixture.checker.invoked(10, None);
+    fixture.checker.read_returned(10, &query, Index(1), &KvReply::Value(Some(value("v"))).encode()).unwrap();
 }
 
 #[test]
-fn a_local_read_tells_what_its_node_has_applied_and_does_not_go_back() {
-    let (mut told, _) = written();
+fn local_read_must_match_applied_state() {
+    let (mut fixture, _) = written();
     let query = KvQuery::Get { key: value("k") };
-    let (old, new) = (KvReply::Value(None).encode(), KvReply::Value(Some(value("v"))).encode());
-    let reads =
-        |judge: &mut Judge, index, reply: &[u8]| broken(judge.local_read(NodeId(1), &query, Index(index), reply));
-    assert_eq!(reads(&mut told.judge.clone(), 1, &new), Some(Property::LocalReads), "not committed");
-    told.commit(1, 1).expect("committed");
-    assert_eq!(reads(&mut told.judge.clone(), 1, &new), Some(Property::LocalReads), "not applied");
-    assert_eq!(reads(&mut told.judge.clone(), 0, &new), Some(Property::LocalReads), "what comes after");
-    let mut fresh = told.judge.clone();
-    fresh.booted(NodeId(3), &Recovered { epoch: Epoch(2), ..Recovered::default() }).expect("a second incarnation");
-    assert_eq!(broken(fresh.local_read(NodeId(3), &query, Index(0), &old)), None, "as old as its node is behind");
-    told.judge.event(NodeId(1), &event(1, EventKind::Applied { index: Index(1) })).expect("applied");
-    assert_eq!(reads(&mut told.judge.clone(), 1, &old), Some(Property::LocalReads), "another state");
-    assert_eq!(reads(&mut told.judge, 1, &new), None);
-    assert_eq!(reads(&mut told.judge, 0, &old), Some(Property::LocalReads), "back again");
+    let old = KvReply::Value(None).encode();
+    let new = KvReply::Value(Some(value("v"))).encode();
+    let reads = |checker: &mut Judge, index, reply: &[u8]| {
+        violated_property(checker.local_read(NodeId(1), &query, Index(index), reply))
+    };
+    assert_eq!(reads(&mut fixture.checker.clone(), 1, &new), Some(Property::LocalReads), "the index is not committed");
+    fixture.commit(1, 1).unwrap();
+    assert_eq!(reads(&mut fixture.checker.clone(), 1, &new), Some(Property::LocalReads), "the index is not applied");
+    assert_eq!(
+        reads(&mut fixture.checker.clone(), 0, &new),
+        Some(Property::LocalReads),
+        "the value is newer than the index"
+    );
+    let mut fresh = fixture.checker.clone();
+    fresh.booted(NodeId(3), &Recovered { epoch: Epoch(2), ..Recovered::default() }).unwrap();
+    assert_eq!(
+        violated_property(fresh.local_read(NodeId(3), &query, Index(0), &old)),
+        None,
+        "a lagging node may return an old value"
+    );
+    fixture.checker.event(NodeId(1), &event(1, EventKind::Applied { index: Index(1) })).unwrap();
+    assert_eq!(
+        reads(&mut fixture.checker.clone(), 1, &old),
+        Some(Property::LocalReads),
+        "the value is older than the index"
+    );
+    assert_eq!(reads(&mut fixture.checker, 1, &new), None);
+    assert_eq!(reads(&mut fixture.checker, 0, &old), Some(Property::LocalReads), "the read index went backward");
 }
 
-// A leader and its follower n2, told to a judge that knows the bounds.
+/// Returns a checker with tight resource bounds, and the status of n1 with n2 as its follower.
 fn bounded() -> (Judge, Status) {
     let mut options = Options::new(NodeId(1), Configuration::first(3));
     (options.window_messages, options.window_bytes, options.append_bytes_max) = (2, 1_000, 100);
     (options.uncommitted_bytes_max, options.snapshot_entries, options.keep_entries) = (500, 10, 3);
-    let mut judge = Judge::new(Configuration::first(3), false).with_bounds(&options);
+    let mut checker = Judge::new(Configuration::first(3), false).with_bounds(&options);
     let recovered = Recovered { epoch: Epoch(1), ..Recovered::default() };
-    judge.booted(NodeId(1), &recovered).expect("a first incarnation");
+    checker.booted(NodeId(1), &recovered).unwrap();
     let mut status = Raft::new(options, recovered, 1).status();
     status.peers = vec![PeerStatus {
         id: NodeId(2),
@@ -451,20 +482,20 @@ fn bounded() -> (Judge, Status) {
         snapshot: None,
         counted: true,
     }];
-    judge.status(NodeId(1), &status, false).expect("nothing is held");
-    (judge, status)
+    checker.status(NodeId(1), &status, false).unwrap();
+    (checker, status)
 }
 
-fn holds(change: impl FnOnce(&mut Status)) -> Option<Property> {
-    let (mut judge, mut status) = bounded();
+fn check_status(change: impl FnOnce(&mut Status)) -> Option<Property> {
+    let (mut checker, mut status) = bounded();
     change(&mut status);
-    broken(judge.status(NodeId(1), &status, false))
+    violated_property(checker.status(NodeId(1), &status, false))
 }
 
 #[test]
-fn what_is_in_flight_and_what_waits_is_bounded() {
+fn in_flight_messages_and_reads_are_bounded() {
     let in_flight = |messages, bytes, mode| {
-        holds(|status| {
+        check_status(|status| {
             let peer = &mut status.peers[0];
             (peer.in_flight_messages, peer.in_flight_bytes, peer.mode) = (messages, bytes, mode);
         })
@@ -473,91 +504,92 @@ fn what_is_in_flight_and_what_waits_is_bounded() {
     assert_eq!(in_flight(3, 1_000, ProgressMode::Replicate), Some(Property::Bounds));
     assert_eq!(in_flight(2, 1_101, ProgressMode::Replicate), Some(Property::Bounds));
     assert_eq!(in_flight(1, 10, ProgressMode::Probe), Some(Property::Bounds));
-    assert_eq!(holds(|status| status.pending_reads = 2 * READS_WAITING_MAX), None);
-    assert_eq!(holds(|status| status.pending_reads = 2 * READS_WAITING_MAX + 1), Some(Property::Bounds));
+    assert_eq!(check_status(|status| status.pending_reads = 2 * READS_WAITING_MAX), None);
+    assert_eq!(check_status(|status| status.pending_reads = 2 * READS_WAITING_MAX + 1), Some(Property::Bounds));
 }
 
 #[test]
-fn what_a_leader_has_not_committed_is_bounded_but_for_what_it_inherits() {
+fn uncommitted_bytes_are_bounded_unless_inherited() {
     let leads = |first: u64, then: u64| {
-        let (mut judge, mut status) = bounded();
-        judge.write_requested(NodeId(1), &persist(1, None, vec![entry(Digest(0), 1, 1, None)])).expect("appended");
+        let (mut checker, mut status) = bounded();
+        checker.write_requested(NodeId(1), &persist(1, None, vec![entry(Digest(0), 1, 1, None)])).unwrap();
         let largest = entry(Digest(0), 1, 1, None).cost_bytes();
         (status.role, status.hard_state, status.last) = (Role::Leader, hard(1, 1), LogPosition::new(1, 1));
         status.uncommitted_bytes = first + largest;
-        judge.status(NodeId(1), &status, false).expect("whatever it inherits");
+        checker.status(NodeId(1), &status, false).unwrap();
         status.uncommitted_bytes = then + largest;
-        broken(judge.status(NodeId(1), &status, true))
+        violated_property(checker.status(NodeId(1), &status, true))
     };
     assert_eq!(leads(0, 500), None);
     assert_eq!(leads(0, 501), Some(Property::Bounds));
     assert_eq!(leads(900, 800), None);
     assert_eq!(leads(900, 901), Some(Property::Bounds));
     assert_eq!(
-        holds(|status| (status.role, status.uncommitted_bytes) = (Role::Leader, 1)),
+        check_status(|status| (status.role, status.uncommitted_bytes) = (Role::Leader, 1)),
         Some(Property::Bounds),
-        "all is committed, and it counts something"
+        "a fully committed log should have no uncommitted bytes"
     );
 }
 
-/// n1 leads and has applied twelve entries, of which ten are enough for a snapshot.
+/// Returns a cluster whose leader n1 has applied twelve entries, with a snapshot due after ten.
 fn applied_twelve() -> (Judge, Status) {
     let (_, mut status) = bounded();
     let mut options = Options::new(NodeId(1), Configuration::first(3));
     (options.snapshot_entries, options.keep_entries) = (10, 3);
-    let mut told = Told::new();
-    told.judge = told.judge.with_bounds(&options);
-    told.elect();
+    let mut fixture = Fixture::new();
+    fixture.checker = fixture.checker.with_bounds(&options);
+    fixture.elect();
     let mut before = Digest(0);
     for index in 1..=12 {
         let next = entry(before, index, 1, None);
         before = next.chain;
         for id in [1, 2] {
-            told.ask(id, None, vec![next.clone()]).expect("appended");
-            told.sync(id).expect("synced");
+            fixture.write(id, None, vec![next.clone()]).unwrap();
+            fixture.sync(id).unwrap();
         }
     }
-    told.commit(1, 12).expect("committed");
-    told.judge.event(NodeId(1), &event(1, EventKind::Applied { index: Index(12) })).expect("applied");
+    fixture.commit(1, 12).unwrap();
+    fixture.checker.event(NodeId(1), &event(1, EventKind::Applied { index: Index(12) })).unwrap();
     (status.role, status.hard_state, status.last) = (Role::Leader, hard(1, 1), LogPosition::new(12, 1));
     (status.durable, status.commit, status.applied) = (Index(12), Index(12), Index(12));
     let peer = &mut status.peers[0];
     (peer.match_index, peer.next_index) = (Index(12), Index(13));
-    (told.judge, status)
+    (fixture.checker, status)
 }
 
 #[test]
-fn a_log_does_not_grow_without_a_snapshot_and_goes_when_there_is_one() {
-    let (judge, status) = applied_twelve();
-    let told = |judge: &Judge, status: &Status| broken(judge.clone().status(NodeId(1), status, true));
-    assert_eq!(told(&judge, &status), Some(Property::Bounds), "no snapshot is taken");
+fn log_must_be_snapshotted_and_compacted() {
+    let (checker, status) = applied_twelve();
+    let check = |checker: &Judge, status: &Status| violated_property(checker.clone().status(NodeId(1), status, true));
+    assert_eq!(check(&checker, &status), Some(Property::Bounds), "a snapshot is overdue");
     let sends = |mode| {
         let mut status = status.clone();
         status.peers[0].mode = mode;
         status
     };
-    assert_eq!(told(&judge, &sends(ProgressMode::Snapshot)), None, "one is being sent");
-    assert_eq!(told(&judge, &sends(ProgressMode::Probe)), Some(Property::Bounds));
-    let (mut taking, last) = (judge, status.last);
+    assert_eq!(check(&checker, &sends(ProgressMode::Snapshot)), None, "a snapshot transfer defers the next snapshot");
+    assert_eq!(check(&checker, &sends(ProgressMode::Probe)), Some(Property::Bounds));
+    let mut taking = checker;
+    let last = status.last;
     let chain = (1..=12).fold(Digest(0), |before, index| entry(before, index, 1, None).chain);
     let configuration = Configuration::first(3);
     let request = SnapshotRequest { last, chain, configuration, proposed_at_us: 0 };
-    taking.snapshot_taken(NodeId(1), &request, status.digest).expect("taken");
-    taking.status(NodeId(1), &status, true).expect("it is being taken");
-    taking.event(NodeId(1), &event(1, EventKind::SnapshotTaken { last, size_bytes: 1_000 })).expect("taken");
+    taking.snapshot_taken(NodeId(1), &request, status.digest).unwrap();
+    taking.status(NodeId(1), &status, true).unwrap();
+    taking.event(NodeId(1), &event(1, EventKind::SnapshotTaken { last, size_bytes: 1_000 })).unwrap();
     let keeps = |lacks, log_bytes, silent_ticks| {
         let mut status = Status { snapshot: last.index, log_bytes, ..status.clone() };
         let peer = &mut status.peers[0];
         (peer.match_index, peer.silent_ticks) = (Index(lacks), silent_ticks);
-        told(&taking, &status)
+        check(&taking, &status)
     };
-    assert_eq!(keeps(3, 900, 0), None, "a follower that answers lacks them");
-    assert_eq!(keeps(12, 900, 0), Some(Property::Bounds), "nobody lacks them");
-    assert_eq!(keeps(3, 900, 15), Some(Property::Bounds), "who lacks them does not answer");
-    assert_eq!(keeps(3, 5_000, 0), Some(Property::Bounds), "they weigh more than the snapshot");
+    assert_eq!(keeps(3, 900, 0), None, "a responsive follower needs the entries");
+    assert_eq!(keeps(12, 900, 0), Some(Property::Bounds), "no follower needs the entries");
+    assert_eq!(keeps(3, 900, 15), Some(Property::Bounds), "only an unresponsive follower needs the entries");
+    assert_eq!(keeps(3, 5_000, 0), Some(Property::Bounds), "the entries are larger than the snapshot");
 }
 
-/// All orders, one after another, without any thought.
+/// Checks linearizability by brute force, trying every order of the operations.
 fn some_order_explains(left: &mut Vec<KeyOperation>, value: Option<&Bytes>) -> bool {
     if left.iter().all(|operation| operation.returned.is_none()) {
         return true;
@@ -577,12 +609,12 @@ fn some_order_explains(left: &mut Vec<KeyOperation>, value: Option<&Bytes>) -> b
             KeyEffect::Delete(existed) => existed.is_none_or(|existed| existed == found.is_some()).then_some(None),
             KeyEffect::Cas { expected, new, swapped } => {
                 let swaps = *expected == found;
-                swapped.is_none_or(|told| told == swaps).then(|| if swaps { Some(new.clone()) } else { found })
+                swapped.is_none_or(|actual| actual == swaps).then(|| if swaps { Some(new.clone()) } else { found })
             }
             KeyEffect::Incr { delta, sum } => {
-                let right = number.map(|number| number + delta);
-                let after = right.map_or(found, |right| Some(Bytes::from(right.to_string())));
-                sum.is_none_or(|told| told == right).then_some(after)
+                let expected_sum = number.map(|number| number + delta);
+                let after = expected_sum.map_or(found, |expected_sum| Some(Bytes::from(expected_sum.to_string())));
+                sum.is_none_or(|actual| actual == expected_sum).then_some(after)
             }
         };
         let explained = after.is_some_and(|after| some_order_explains(left, after.as_ref()));
@@ -592,7 +624,7 @@ fn some_order_explains(left: &mut Vec<KeyOperation>, value: Option<&Bytes>) -> b
 }
 
 #[test]
-fn the_search_finds_what_trying_all_orders_finds() {
+fn search_agrees_with_brute_force() {
     let mut rng = Rng::new(11);
     let mut found = [0, 0];
     for _ in 0..30_000 {
@@ -601,28 +633,29 @@ fn the_search_finds_what_trying_all_orders_finds() {
             let invoked = rng.below(12);
             let returned = rng.chance(2, 3).then(|| invoked + rng.below(8));
             let mut text = || ["a", "b", "c", "1", "3"].map(value)[rng.below(5) as usize].clone();
-            let (first, second) = (text(), text());
-            let told = returned.is_some();
+            let first = text();
+            let second = text();
+            let has_result = returned.is_some();
             let effect = match rng.below(8) {
-                0..=1 if told => KeyEffect::Get(rng.chance(4, 5).then_some(first)),
+                0..=1 if has_result => KeyEffect::Get(rng.chance(4, 5).then_some(first)),
                 0..=3 => KeyEffect::Set(first),
-                4 => KeyEffect::Delete(told.then(|| rng.chance(1, 2))),
+                4 => KeyEffect::Delete(has_result.then(|| rng.chance(1, 2))),
                 5..=6 => {
                     let expected = rng.chance(2, 3).then_some(first);
-                    KeyEffect::Cas { expected, new: second, swapped: told.then(|| rng.chance(1, 2)) }
+                    KeyEffect::Cas { expected, new: second, swapped: has_result.then(|| rng.chance(1, 2)) }
                 }
                 _ => {
-                    let sum = told.then(|| rng.chance(2, 3).then(|| rng.below(5).cast_signed()));
+                    let sum = has_result.then(|| rng.chance(2, 3).then(|| rng.below(5).cast_signed()));
                     KeyEffect::Incr { delta: 1 + rng.below(2).cast_signed(), sum }
                 }
             };
             history.push(KeyOperation { invoked, returned, effect });
         }
-        let right = some_order_explains(&mut history.clone(), None);
-        found[usize::from(right)] += 1;
-        let told = search(&history, STEPS);
-        assert_ne!(told, SearchResult::Undecided);
-        assert_eq!(told == SearchResult::Linearizable, right, "{history:?}");
+        let expected = some_order_explains(&mut history.clone(), None);
+        found[usize::from(expected)] += 1;
+        let result = search(&history, STEPS);
+        assert_ne!(result, SearchResult::Undecided);
+        assert_eq!(result == SearchResult::Linearizable, expected, "{history:?}");
     }
     assert!(found.iter().all(|count| *count > 5_000), "{found:?}");
 }

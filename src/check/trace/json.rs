@@ -1,10 +1,8 @@
-//! A JSON value with ordered fields, for writing only.
+//! A write-only JSON value that preserves field order.
 //!
-//! The public formats have rules for values: integers that a double cannot hold exactly become strings, bytes that are
-//! not UTF-8 become `{"b64":"…"}`, node ids are `"n1"`, a log position is `[index, term]`.
-//!
-//! Kept true: equal values give equal bytes, in every version.
-//! Not here: reading JSON (`cores/json/`), serializing to bytes (callers use `serde_json`).
+//! The public formats have rules for values: integers that a double cannot represent exactly become
+//! strings, bytes that are not UTF-8 become `{"b64":"…"}`, node IDs are written as `"n1"`, and a
+//! log position is `[index, term]`. Equal values serialize to the same bytes in every release.
 
 use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
 
@@ -17,16 +15,16 @@ pub enum Json {
     /// An unknown or missing value.
     Null,
     Bool(bool),
-    /// An integer; written as text if a double cannot hold it exactly.
+    /// An integer, which is written as a string if a double cannot represent it exactly.
     Number(u64),
     Text(String),
     List(Vec<Self>),
-    /// An object; the fields keep this order.
+    /// An object whose fields are written in this order.
     Object(Vec<(&'static str, Self)>),
 }
 
 impl Json {
-    /// Bytes as text if they are UTF-8, otherwise as base64.
+    /// Converts bytes to a string if they are UTF-8, and to a base64 object otherwise.
     #[must_use]
     pub fn bytes(bytes: &[u8]) -> Self {
         match str::from_utf8(bytes) {
@@ -35,13 +33,13 @@ impl Json {
         }
     }
 
-    /// A 128-bit number as 32 hexadecimal digits.
+    /// Formats a 128-bit number as 32 hexadecimal digits.
     #[must_use]
     pub fn hex(number: u128) -> Self {
         Self::Text(format!("{number:032x}"))
     }
 
-    /// A field of an object, by name.
+    /// Returns the field with the given name, if this value is an object that has one.
     #[must_use]
     pub fn field(&self, name: &str) -> Option<&Self> {
         match self {
@@ -55,7 +53,7 @@ impl Serialize for Json {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Null => serializer.serialize_unit(),
-            Self::Bool(yes) => serializer.serialize_bool(*yes),
+            Self::Bool(value) => serializer.serialize_bool(*value),
             Self::Number(number) if *number > EXACT_MAX => serializer.collect_str(number),
             Self::Number(number) => serializer.serialize_u64(*number),
             Self::Text(text) => serializer.serialize_str(text),
@@ -78,8 +76,8 @@ impl Serialize for Json {
 }
 
 impl From<bool> for Json {
-    fn from(yes: bool) -> Self {
-        Self::Bool(yes)
+    fn from(value: bool) -> Self {
+        Self::Bool(value)
     }
 }
 

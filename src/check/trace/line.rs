@@ -1,17 +1,16 @@
-//! A line of a trace as it is read again.
+//! Deserialization of trace lines.
 //!
-//! Kept true: a field that a line lacks is as if it said nothing; fields that are not known are passed over, for later versions
-//! may add some.
-//! Not here: writing lines (`mod.rs`), whether they keep the rules (`check/traces.rs`), how they look (`recording/traces.rs`).
+//! Missing fields get default values. Unknown fields are ignored, because later releases may add
+//! some.
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-/// Which fields there are depends on `ev`.
+/// A parsed trace line. The event type `ev` determines which other fields are present.
 #[derive(Debug, Deserialize)]
 pub struct ReadLine {
     pub ev: String,
-    /// `n1`.
+    /// The name of the node, such as `n1`.
     pub node: String,
     pub seq: Option<u64>,
     #[serde(default)]
@@ -46,7 +45,7 @@ pub struct ReadLine {
     pub m: Option<ReadMessage>,
 }
 
-/// Where something begins, or who sent it.
+/// The `from` field of a trace line: the first truncated index, or the sender of a message.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 pub enum ReadFrom {
@@ -54,7 +53,7 @@ pub enum ReadFrom {
     Node(String),
 }
 
-/// What is read of a message.
+/// The fields of a traced message that readers use.
 #[derive(Debug, Deserialize)]
 pub struct ReadMessage {
     pub id: Option<String>,
@@ -63,7 +62,7 @@ pub struct ReadMessage {
     #[serde(default)]
     pub term: u64,
     pub granted: Option<bool>,
-    /// How far the sender's log is that of the leader: a promise.
+    /// The index up to which the sender acknowledges that its log matches the leader's.
     pub r#match: Option<u64>,
     #[serde(default)]
     pub entries: Vec<(u64, u64)>,
@@ -71,7 +70,7 @@ pub struct ReadMessage {
 }
 
 impl ReadLine {
-    /// The index that `from` says.
+    /// Returns the `from` field if it is a log index.
     #[must_use]
     pub const fn from_index(&self) -> Option<u64> {
         if let Some(ReadFrom::Index(index)) = &self.from { Some(*index) } else { None }

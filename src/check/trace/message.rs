@@ -1,21 +1,22 @@
-//! A message as a JSON object: id, cause, type, term and fields.
+//! Converts a Raft message to a JSON object with its ID, cause, type, term and fields.
 //!
-//! Kept true: two messages that differ for the protocol have different objects, except for the bytes of commands and
-//! snapshots.
-//! Not here: messages as text for people (`Display` in `raft/message.rs`).
+//! Messages that differ for the protocol produce different objects, except that the bytes of
+//! commands and snapshots are omitted.
 
 use super::Json;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{Cause, Entry, Envelope, Epoch, Message, NodeId};
 
-/// The id of a message: its sender, the sender's epoch, and the message's number in that epoch.
+/// Returns a message's ID, which consists of its sender, the sender's epoch, and its number within
+/// that epoch.
 #[must_use]
 pub fn id(envelope: &Envelope) -> String {
     format!("{}/{}/{}", envelope.from, envelope.epoch, envelope.number)
 }
 
-/// A cause as text: the id of a message, or `boot`, `tick`, `client #4`, `disk 7`, `machine`. `epoch_of` returns the
-/// newest known epoch of a peer; messages of earlier epochs are ignored and cause nothing.
+/// Formats a cause as a message ID, or as text such as `boot`, `tick`, `client #4`, `disk 7` or
+/// `machine`. `epoch_of` returns a peer's newest known epoch, which is enough because messages from
+/// earlier epochs are ignored and cause nothing.
 #[must_use]
 pub fn cause(cause: &Cause, epoch_of: impl Fn(NodeId) -> Option<Epoch>) -> String {
     match cause {
@@ -26,7 +27,7 @@ pub fn cause(cause: &Cause, epoch_of: impl Fn(NodeId) -> Option<Epoch>) -> Strin
     }
 }
 
-/// The message as a JSON object, with its cause if that is known.
+/// Converts a message to a JSON object, including its cause if known.
 #[must_use]
 pub fn message(envelope: &Envelope, cause: Option<String>) -> Json {
     let mut fields: Vec<(&'static str, Json)> = vec![("id", id(envelope).into())];
@@ -57,8 +58,8 @@ pub fn message(envelope: &Envelope, cause: Option<String>) -> Json {
             match reply.outcome {
                 AppendOutcome::Accepted { match_index } => fields.push(("match", match_index.into())),
                 AppendOutcome::Rejected { prev, hint } => {
-                    let why = vec![("prev", Json::from(prev)), ("hint", hint.into())];
-                    fields.push(("reject", Json::Object(why)));
+                    let rejection = vec![("prev", Json::from(prev)), ("hint", hint.into())];
+                    fields.push(("reject", Json::Object(rejection)));
                 }
                 AppendOutcome::NotChecked => fields.push(("not_looked", true.into())),
                 AppendOutcome::Disputed { match_index, index, digest } => {

@@ -1,11 +1,11 @@
-//! The trace of what nodes do, one JSON object per line, for other programs (`docs/reference/formats.md`, "Trace of what nodes
-//! did").
+//! The trace format, which records what nodes do as one JSON object per line
+//! (`docs/reference/formats.md`, "Trace of what nodes did").
 //!
-//! A trace has everything that the safety properties of Figure 3 need: durable votes, stored entries, commits and
-//! applied entries. An independent checker can be written from these lines alone.
+//! A trace contains everything needed to check the safety properties of Figure 3: durable votes,
+//! stored entries, commits and applied entries. An independent checker can be written from these
+//! lines alone.
 //!
-//! Kept true: fields are only ever added; the lines of one node are numbered from 1, without a gap.
-//! Not here: when a line is written (`node/tracer.rs`), the file (`cli/`).
+//! Fields are only ever added to the format. Each node's lines are numbered consecutively from 1.
 
 pub mod json;
 pub mod line;
@@ -18,127 +18,128 @@ pub use json::Json;
 use crate::raft::event::StepDownReason;
 use crate::raft::{Base, Digest, Index, LogPosition, NodeId, Recovered, Term};
 
-/// Version of the format; each start of a node begins with it.
+/// The version of the trace format, which is included in each `boot` line.
 pub const VERSION: u64 = 1;
 
-/// Identifies a command in a trace: its xxh3 hash in 128 bits. A no-op has the hash of zero bytes.
+/// Returns the 128-bit xxh3 hash that identifies a command in a trace. A no-op has the hash of the
+/// empty string.
 #[must_use]
 pub fn command_hash(command: &[u8]) -> Digest {
     Digest(xxh3_128(command))
 }
 
-/// Something that a node did.
+/// An action of a node, as recorded in its trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TraceRecord {
-    /// The node started with what its disk gave back.
+    /// The node started with the state recovered from its disk.
     Boot {
-        /// Number of starts of this node so far.
+        /// The number of times that the node has started.
         epoch: u64,
         term: Term,
-        /// Candidate that got the node's vote in that term.
+        /// The candidate that the node voted for in `term`.
         vote: Option<NodeId>,
-        /// Commit index at the start: the last index of the snapshot.
+        /// The commit index at startup, which is the last index of the snapshot.
         commit: Index,
-        /// Last entry of the snapshot.
+        /// The last entry covered by the snapshot.
         snapshot: Option<LogPosition>,
-        /// First index of the log.
+        /// The first index of the log.
         first: Index,
-        /// Last index of the log.
+        /// The last index of the log.
         last: Index,
-        /// First entry of each term in the log.
+        /// The first entry of each term in the log.
         terms: Vec<LogPosition>,
-        /// The log may be incomplete.
+        /// Whether the node is quarantined because its log may be incomplete.
         quarantined: bool,
     },
-    /// A new current term is durable, without a vote.
+    /// The node persisted a new term without a vote.
     Term { term: Term },
-    /// A vote is durable; a candidate's vote for itself counts too.
+    /// The node persisted a vote, possibly for itself.
     Vote {
-        /// Term of the vote.
+        /// The term in which the vote was cast.
         term: Term,
-        /// Candidate that got the vote.
+        /// The candidate that received the vote.
         candidate: NodeId,
     },
-    /// The node was elected.
+    /// The node was elected leader.
     Leader {
-        /// Term in which it leads.
+        /// The term in which the node was elected.
         term: Term,
-        /// Voting members at that time.
+        /// The voters at the time of the election.
         voters: Vec<NodeId>,
-        /// While voters change: those before the change.
+        /// The previous voters, if the configuration is joint.
         outgoing: Vec<NodeId>,
     },
-    /// The node leads no more.
+    /// The node stopped being the leader.
     StepDown {
-        /// The term in which it led.
+        /// The term in which the node was the leader.
         term: Term,
         why: StepDownReason,
     },
-    /// An entry was appended to the log; it is not durable yet.
+    /// An entry was appended to the log, but is not durable yet.
     Append {
-        /// Current term of the node.
+        /// The node's current term.
         term: Term,
-        /// Index and term of the entry.
+        /// The index and term of the entry.
         at: LogPosition,
-        /// Hash of its command.
+        /// The hash of the entry's command.
         hash: Digest,
     },
-    /// A conflicting suffix was removed.
+    /// A conflicting suffix was removed from the log.
     Truncate {
-        /// Current term of the node.
+        /// The node's current term.
         term: Term,
-        /// First index that was removed.
+        /// The first index that was removed.
         from: Index,
     },
-    /// The durable index rose.
+    /// The node's durable index advanced.
     Durable { index: Index },
-    /// The node's commit index rose.
+    /// The node's commit index advanced.
     Commit {
-        /// Current term of the node.
+        /// The node's current term.
         term: Term,
         index: Index,
     },
     /// An entry was applied.
     Apply {
-        /// Index and term of the entry.
+        /// The index and term of the entry.
         at: LogPosition,
-        /// Hash of its command.
+        /// The hash of the entry's command.
         hash: Digest,
     },
-    /// A snapshot was taken and is durable, or one was installed.
+    /// The node took and persisted a snapshot, or installed one.
     Snapshot {
         last: LogPosition,
-        /// Digest of the state machine.
+        /// The digest of the state machine.
         digest: Digest,
-        /// Whether it came from the leader and replaced the log and the state machine.
+        /// Whether the snapshot came from the leader, and replaced the log and the state machine.
         installed: bool,
     },
     /// Entries that a snapshot covers were removed from the start of the log.
     Compact {
-        /// Last entry that was removed.
+        /// The last entry that was removed.
         to: LogPosition,
     },
     /// A message was sent.
     Send {
         to: NodeId,
-        /// The message as an object.
+        /// The message as a JSON object.
         message: Json,
     },
     Recv {
         from: NodeId,
-        /// The message as an object.
+        /// The message as a JSON object.
         message: Json,
     },
-    /// The node stopped as if its process had been killed; what was not durable is lost.
+    /// The node stopped as if its process had been killed, losing all unsynced data.
     Crash {
-        /// Reason, if the node halted by itself.
+        /// The reason, if the node halted by itself.
         why: Option<String>,
     },
-    /// The node shut down cleanly; everything it stored is durable.
+    /// The node shut down cleanly, so everything that it stored is durable.
     Stop,
-    /// Lines were dropped because the file was too slow.
+    /// Trace lines were dropped because they could not be written fast enough.
     Gap {
-        /// Number of dropped lines.
+        /// The number of dropped lines.
         lost: u64,
     },
 }
@@ -146,41 +147,41 @@ pub enum TraceRecord {
 /// A line of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceLine {
-    /// Node that the line is about.
+    /// The node that the line describes.
     pub node: NodeId,
-    /// Number of the line, counting the lines of this node from 1.
+    /// The line's sequence number, counting from 1 for each node.
     pub seq: u64,
-    /// Cluster time in microseconds.
+    /// The cluster time, in microseconds.
     pub at_us: u64,
-    /// What the node did.
+    /// The action that the node performed.
     pub record: TraceRecord,
 }
 
 impl TraceLine {
-    /// The line as a JSON object.
+    /// Converts the line to a JSON object.
     #[must_use]
     pub fn json(&self) -> Json {
-        let (name, own) = self.record.fields();
+        let (name, record_fields) = self.record.fields();
         let mut fields: Vec<(&'static str, Json)> = vec![
             ("ev", name.into()),
             ("node", self.node.into()),
             ("seq", self.seq.into()),
             ("at_us", Json::Number(self.at_us)),
         ];
-        fields.extend(own);
+        fields.extend(record_fields);
         Json::Object(fields)
     }
 }
 
 impl TraceRecord {
-    /// The first record of a node that starts with this state.
+    /// Creates the first record of a node that starts with the recovered state.
     #[must_use]
     pub fn boot(recovered: &Recovered) -> Self {
         let Recovered { epoch, hard_state, snapshot, base, entries, quarantine, promised: _ } = recovered;
         let snapshot = snapshot.as_ref().map(|meta| meta.last);
         let mut base: Base = *base;
         let mut entries = entries.as_slice();
-        // The snapshot replaces a log that does not have its last entry.
+        // If the log does not contain the snapshot's last entry, the snapshot replaces the log.
         let has = |last: LogPosition| base.position == last || entries.iter().any(|entry| entry.position() == last);
         if let Some(last) = snapshot.filter(|last| !has(*last)) {
             base.position = last;
@@ -205,7 +206,7 @@ impl TraceRecord {
         }
     }
 
-    /// Name and fields of the record in the format.
+    /// Returns the record's event name and fields in the trace format.
     fn fields(&self) -> (&'static str, Vec<(&'static str, Json)>) {
         match self {
             Self::Boot { epoch, term, vote, commit, snapshot, first, last, terms, quarantined } => (
