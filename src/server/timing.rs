@@ -1,34 +1,37 @@
-//! How long election timeouts are, how often a leader sends heartbeats, and whether clocks are trusted, as an operator sets it.
+//! The operator's timing settings: the election timeout, the heartbeat interval and lease reads.
 //!
-//! Kept true: a follower waits for at least three heartbeats before it campaigns, so one or two may be lost.
-//! Not here: what the core does with them (`raft/`).
+//! The election timeout spans at least three heartbeats, so one or two lost heartbeats do not
+//! trigger an election.
 
 use crate::raft::TICK_US;
 use crate::raft::{Options, Ticks};
 
-/// Longest setting: a minute of cluster time.
+/// The maximum election timeout or heartbeat interval: one minute of cluster time.
 const TIME_MAX_US: u64 = 60_000_000;
-/// Heartbeats in the shortest election timeout, at least.
+/// The minimum number of heartbeat intervals in the shortest election timeout.
 const HEARTBEATS_MIN: u64 = 3;
 
-/// Election timeout and heartbeat of a node, in cluster time.
+/// The election timeout and heartbeat interval of a node, in cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// Shortest election timeout; the longest is nearly twice as long.
+    /// The minimum election timeout. The randomized timeout is up to almost twice as long.
     pub election_timeout_ticks: Ticks,
-    /// Time between two heartbeats.
+    /// The interval between heartbeats.
     pub heartbeat_ticks: Ticks,
-    /// Whether a leader may answer reads by its lease.
+    /// Whether a leader may serve reads from its lease, without contacting a majority.
     pub lease_reads: bool,
 }
 
 impl Timing {
-    /// The paper's: 150 to 300 ms, with heartbeats every 50 ms. For nodes that share a process.
+    /// The Raft paper's election timeout of 150 to 300 ms, with heartbeats every 50 ms. Used for
+    /// nodes that share a process.
     pub const PAPER: Self = Self { election_timeout_ticks: 15, heartbeat_ticks: 5, lease_reads: false };
-    /// 300 to 600 ms, with heartbeats every 50 ms: a leader whose process gets no CPU for 200 ms stays leader.
+    /// An election timeout of 300 to 600 ms, with heartbeats every 50 ms. A leader whose process
+    /// gets no CPU for 200 ms stays the leader.
     pub const PROCESS: Self = Self { election_timeout_ticks: 30, heartbeat_ticks: 5, lease_reads: false };
 
-    /// The same with another election timeout or heartbeat, in microseconds.
+    /// Overrides the election timeout or the heartbeat interval, given in microseconds, and
+    /// validates the result.
     pub fn with(self, election_timeout_us: Option<u64>, heartbeat_us: Option<u64>) -> Result<Self, String> {
         let ticks = |us: Option<u64>, default: Ticks| match us {
             None => Ok(default),
@@ -50,7 +53,7 @@ impl Timing {
         Ok(Self { election_timeout_ticks, heartbeat_ticks, ..self })
     }
 
-    /// That of a node with these options.
+    /// Extracts the timing settings from Raft options.
     #[must_use]
     pub const fn of(options: &Options) -> Self {
         Self {
@@ -60,7 +63,7 @@ impl Timing {
         }
     }
 
-    /// These options with this timing.
+    /// Returns `options` with these timing settings applied.
     #[must_use]
     pub fn applied_to(self, options: Options) -> Options {
         let Self { election_timeout_ticks, heartbeat_ticks, lease_reads } = self;

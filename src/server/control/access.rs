@@ -5,7 +5,7 @@ use crate::model::operation::Access;
 use crate::model::policy::{Armed, ChaosKeys, Forbidden};
 use crate::util::mutants::mutant;
 
-/// The access that a request takes.
+/// Returns the access level that a request requires.
 #[must_use]
 pub const fn needed(request: &ControlRequest) -> Access {
     match request {
@@ -18,7 +18,7 @@ pub const fn needed(request: &ControlRequest) -> Access {
         | ControlRequest::InSession(_)
         | ControlRequest::Transfer { .. }
         | ControlRequest::ChangeMembers { .. }
-        // Who may watch reads one value at a time. Everything at once, to be carried away, takes more.
+        // A viewer may read one value at a time, but copying the whole state requires more.
         | ControlRequest::BeginBackup
         | ControlRequest::ReadBackup { .. } => Access::Operator,
         ControlRequest::Fault(_)
@@ -30,7 +30,7 @@ pub const fn needed(request: &ControlRequest) -> Access {
     }
 }
 
-/// What the session must be armed for, if it must.
+/// Returns the access level for which the session must be armed, if the request requires arming.
 #[must_use]
 pub const fn arms_needed(request: &ControlRequest) -> Option<Access> {
     match request {
@@ -51,8 +51,8 @@ pub const fn arms_needed(request: &ControlRequest) -> Option<Access> {
     }
 }
 
-/// Whether a request is told in the audit log: what changes the cluster or takes all its values away, but not each command of a
-/// client.
+/// Returns whether a request is written to the audit log. Administrative requests and backups are
+/// audited, but ordinary client commands and reads are not.
 #[must_use]
 pub const fn is_audited(request: &ControlRequest) -> bool {
     !matches!(
@@ -66,7 +66,8 @@ pub const fn is_audited(request: &ControlRequest) -> bool {
     )
 }
 
-/// Whether a connection with access `has`, whose session is `armed`, may have `request` at `now_ms`.
+/// Checks that a connection with the access level `has` may make `request` at `now_ms`, given the
+/// arming state of its session.
 pub fn check(
     request: &ControlRequest,
     has: Access,

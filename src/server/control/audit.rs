@@ -1,12 +1,12 @@
-//! The audit log: who asked to change what on this node, and what came of it.
+//! The audit log, which records who requested each change on this node and what the result was.
 //!
-//! One JSON object a line in a file of the node's folder. Each line carries the hash of the line before, so a line that
-//! is changed, taken out or put in is noticed by [`verify`] (not against one who writes the whole file anew: copy it away
-//! for that). Lines go through a bounded queue to a thread of its own; what finds no room is counted, and the next line
-//! says how many are missing.
+//! The log is a file in the data directory with one JSON object per line. Each line contains the
+//! hash of the previous line, so [`verify`] detects modified, deleted and inserted lines. It cannot
+//! detect a rewrite of the whole file; copy the log to another machine to guard against that.
 //!
-//! Kept true: nobody waits for the disk here; a line holds nothing that a terminal would obey, and no secret.
-//! Not here: what is worth a line (`policy.rs`, `server/`).
+//! Callers never wait for the disk: entries pass through a bounded queue to a writer thread. If the
+//! queue is full, the entry is dropped and the next line records the number of dropped entries.
+//! Lines contain neither terminal control sequences nor secrets.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -24,38 +24,39 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::util::durable;
 use crate::util::text::{clip, is_safe, sanitize_str, utc};
 
-/// Its name in the node's folder.
+/// The name of the audit log file in the data directory.
 pub const FILE: &str = "audit.log";
 
-/// A file of so many bytes is put aside, and so many are kept.
+/// The file size at which the audit log is rotated.
 const FILE_BYTES_MAX: u64 = 8 << 20;
+/// The number of rotated audit log files to keep.
 const FILES_KEPT: u32 = 4;
 
-/// Lines that wait for the disk.
-const WAITING: usize = 1_024;
+/// The maximum number of entries waiting to be written.
+const QUEUE_CAPACITY: usize = 1_024;
 
-/// Longest field, in cells.
+/// The maximum width of a field, in terminal cells.
 const FIELD_CELLS: usize = 400;
 
-/// Longest line that is read back, in bytes.
+/// The number of bytes read from the end of the file to find the last line.
 const LINE_BYTES_MAX: u64 = 16 << 10;
 
-/// What is worth a line.
+/// An action to record in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditEntry {
-    /// As `name` or, unproved, `~name`; `node` where it was the node itself.
+    /// The actor: `name` if authenticated, `~name` if not, or `node` for the node itself.
     pub who: String,
     pub address: String,
-    /// What its connection may.
+    /// The access level of the actor's connection.
     pub access: String,
     pub session: u128,
-    /// What was asked, or what ended.
+    /// A description of the request or event.
     pub what: String,
-    /// What came of it.
+    /// The outcome of the request or event.
     pub result: String,
 }
 
-/// A line as it is written.
+/// The JSON representation of an audit log line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Line {
     /// The version of the line's format. Lines of release 3286fd2 have only `format`.
@@ -65,7 +66,7 @@ struct Line {
     #[serde(default)]
     format: u32,
     number: u64,
-    /// UTC.
+    /// The time of the entry, in UTC.
     at: String,
     who: String,
     address: String,
@@ -73,78 +74,78 @@ struct Line {
     session: String,
     what: String,
     result: String,
-    /// Lines before this one that found no room.
+    /// The number of entries dropped since the previous line.
     #[serde(default, skip_serializing_if = "is_zero")]
     missing: u64,
-    /// Hash of the line before, without its end.
+    /// The hash of the previous line, excluding its newline.
     before: String,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands in references")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// A hand on the log; clones write into the same.
+/// A handle to the audit log. Clones write to the same log.
 #[derive(Clone, Debug)]
 pub struct Audit {
     entries: Option<SyncSender<(SystemTime, AuditEntry)>>,
     missing: Arc<AtomicU64>,
 }
 
-/// The thread that writes; it ends when the last hand is gone.
+/// The audit log's writer thread, which exits when the last [`Audit`] handle is dropped.
 #[derive(Debug)]
 pub struct Writing {
     thread: JoinHandle<()>,
 }
 
 impl Writing {
-    /// Waits until everything is on disk. The hands must be gone first.
+    /// Waits until all entries are on disk. All [`Audit`] handles must be dropped first.
     pub fn finish(self) {
-        // A panic of that thread has been told by the panic hook.
+        // The panic hook has already reported any panic in the writer thread.
         let _ = self.thread.join();
     }
 }
 
-/// A log whose folder is not known to be ours yet: what is told waits.
+/// Buffers audit entries until the data directory is known to belong to this node.
 #[derive(Debug)]
 pub struct AuditQueue {
-    taken: Receiver<(SystemTime, AuditEntry)>,
+    receiver: Receiver<(SystemTime, AuditEntry)>,
     missing: Arc<AtomicU64>,
 }
 
 impl AuditQueue {
-    /// Goes on with the log in `folder`, or begins it, and writes what waits.
-    pub fn open(self, folder: &Path) -> io::Result<Writing> {
-        let log = Log::open(&folder.join(FILE))?;
-        let Self { taken, missing } = self;
-        let thread = std::thread::Builder::new().name("audit".into()).spawn(move || write(log, &taken, &missing))?;
+    /// Opens or creates the audit log in `dir`, and starts writing the queued entries.
+    pub fn open(self, dir: &Path) -> io::Result<Writing> {
+        let log = Log::open(&dir.join(FILE))?;
+        let Self { receiver, missing } = self;
+        let thread = std::thread::Builder::new().name("audit".into()).spawn(move || write(log, &receiver, &missing))?;
         Ok(Writing { thread })
     }
 }
 
 impl Audit {
-    /// One whose folder comes later.
+    /// Creates a handle whose entries are queued until [`AuditQueue::open`] is called.
     #[must_use]
     pub fn waiting() -> (Self, AuditQueue) {
-        let (entries, taken) = sync_channel(WAITING);
+        let (entries, receiver) = sync_channel(QUEUE_CAPACITY);
         let missing = Arc::<AtomicU64>::default();
-        (Self { entries: Some(entries), missing: Arc::clone(&missing) }, AuditQueue { taken, missing })
+        (Self { entries: Some(entries), missing: Arc::clone(&missing) }, AuditQueue { receiver, missing })
     }
 
-    /// Goes on with the log in `folder`, or begins it.
-    pub fn open(folder: &Path) -> io::Result<(Self, Writing)> {
-        let (audit, waiting) = Self::waiting();
-        Ok((audit, waiting.open(folder)?))
+    /// Opens or creates the audit log in `dir`.
+    pub fn open(dir: &Path) -> io::Result<(Self, Writing)> {
+        let (audit, queue) = Self::waiting();
+        Ok((audit, queue.open(dir)?))
     }
 
-    /// One that writes nothing.
+    /// Returns a handle that discards all entries.
     #[must_use]
     pub fn none() -> Self {
         Self { entries: None, missing: Arc::default() }
     }
 
-    /// Writes a line soon, if there is room for it.
+    /// Queues an entry for writing, or counts it as dropped if the queue is full.
     pub fn tell(&self, entry: AuditEntry) {
         let Some(entries) = &self.entries else { return };
         tracing::info!(who = %entry.who, address = %entry.address, result = %entry.result, "audit: {}", entry.what);
@@ -154,13 +155,13 @@ impl Audit {
     }
 }
 
-fn write(mut log: Log, taken: &Receiver<(SystemTime, AuditEntry)>, missing: &AtomicU64) {
-    while let Ok(first) = taken.recv() {
+fn write(mut log: Log, receiver: &Receiver<(SystemTime, AuditEntry)>, missing: &AtomicU64) {
+    while let Ok(first) = receiver.recv() {
         let mut next = Some(first);
         let written = (|| {
             while let Some((at, entry)) = next {
                 log.append(at, entry, missing.swap(0, Ordering::Relaxed))?;
-                next = taken.try_recv().ok();
+                next = receiver.try_recv().ok();
             }
             log.file.sync_data()
         })();
@@ -192,7 +193,7 @@ impl Log {
         (&file).take(LINE_BYTES_MAX).read_to_end(&mut end)?;
         let mut log = Self { path: path.to_owned(), file, bytes, number: 0, before: 0 };
         if !end.is_empty() && !end.ends_with(b"\n") {
-            // The last line was cut off by a crash: it stays, as evidence, and the next begins a line of its own.
+            // A crash truncated the last line. Keep it as evidence, and start a new line.
             log.file.write_all(b"\n")?;
             log.bytes += 1;
             end.push(b'\n');
@@ -212,7 +213,7 @@ impl Log {
 
     fn append(&mut self, at: SystemTime, entry: AuditEntry, missing: u64) -> io::Result<()> {
         self.number += 1;
-        let short = |text: String| {
+        let sanitize = |text: String| {
             let text = if is_safe(&text) { text } else { sanitize_str(&text) };
             clip(&text, FIELD_CELLS)
         };
@@ -221,12 +222,12 @@ impl Log {
             format: 1,
             number: self.number,
             at: utc(at.duration_since(UNIX_EPOCH).unwrap_or_default()),
-            who: short(entry.who),
-            address: short(entry.address),
-            access: short(entry.access),
+            who: sanitize(entry.who),
+            address: sanitize(entry.address),
+            access: sanitize(entry.access),
             session: format!("{:032x}", entry.session),
-            what: short(entry.what),
-            result: short(entry.result),
+            what: sanitize(entry.what),
+            result: sanitize(entry.result),
             missing,
             before: format!("{:032x}", self.before),
         };
@@ -234,40 +235,42 @@ impl Log {
         self.before = xxh3_128(&bytes);
         bytes.push(b'\n');
         if self.bytes > 0 && self.bytes + bytes.len() as u64 > FILE_BYTES_MAX {
-            self.turn_over()?;
+            self.rotate()?;
         }
         self.file.write_all(&bytes)?;
         self.bytes += bytes.len() as u64;
         Ok(())
     }
 
-    fn turn_over(&mut self) -> io::Result<()> {
+    fn rotate(&mut self) -> io::Result<()> {
         self.file.sync_data()?;
         (self.file, self.bytes) = (durable::rotate(&self.path, FILES_KEPT)?, 0);
         Ok(())
     }
 }
 
-/// Whether each line of a file carries the hash of the line before it: how many lines there are, or the first that is
-/// wrong. The first line of a file may follow one of the file before. A line that a crash cut off says nothing itself,
-/// and the next vouches for it.
+/// Verifies the hash chain of an audit log file. Returns the number of lines, or the number of the
+/// first invalid line as the error.
+///
+/// The first line is not checked, since it may follow a line in a rotated file. A line truncated by
+/// a crash cannot be parsed, but the next line's hash covers it.
 pub fn verify(text: &str) -> Result<usize, usize> {
     let mut before: Option<&str> = None;
     let lines: Vec<_> = text.lines().collect();
-    for (at, line) in lines.iter().enumerate() {
+    for (index, line) in lines.iter().enumerate() {
         let follows = match serde_json::from_str::<Line>(line) {
             Ok(line) => before.is_none_or(|before| line.before == format!("{:032x}", xxh3_128(before.as_bytes()))),
-            Err(_) => at + 1 < lines.len(),
+            Err(_) => index + 1 < lines.len(),
         };
         if !follows {
-            return Err(at + 1);
+            return Err(index + 1);
         }
         before = Some(line);
     }
     Ok(lines.len())
 }
 
-/// The files of the audit log in a data directory, oldest first.
+/// Returns the audit log files in a data directory, oldest first.
 #[must_use]
 pub fn files(directory: &Path) -> Vec<PathBuf> {
     let names = (1..=FILES_KEPT).rev().map(|number| format!("{FILE}.{number}")).chain([FILE.to_owned()]);

@@ -1,11 +1,10 @@
-//! One node over a wire, as a console holds it: a line that connects, follows, asks, and connects again for ever.
+//! The client side of the control protocol: a connection to one node that reconnects automatically.
 //!
-//! A request has a number, the same over all connections. When a connection breaks before the answer, the request goes
-//! out again under its number to the same incarnation of the node, which acts once on it; another incarnation knows
-//! nothing of it, so what had been sent may have acted, and the asker is told so.
-//!
-//! Kept true: a request acts at most once; what is said to be without effect was never sent.
-//! Not here: the connection itself (`connection.rs`), who the members are and what they make together (`session/hub/`), what a node may say (`validate.rs`).
+//! A request takes effect at most once. Each request keeps its number across reconnections. If the
+//! connection breaks before the reply arrives, the request is resent to the same incarnation of the
+//! node, which deduplicates by number. A restarted node has no record of the request, so the caller
+//! gets an error saying that it may have taken effect. A request is only reported as having had no
+//! effect if it was never sent.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -27,38 +26,40 @@ use crate::model::operation::Access;
 use crate::transport::net::Net;
 use crate::transport::tls::Tls;
 
-/// How long a connection may take.
+/// The timeout for establishing a connection to a node.
 pub const CONNECT_WITHIN: Duration = Duration::from_secs(2);
-/// How long the handshake may take then.
+/// The timeout for the handshake, once connected.
 pub const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
-/// A node of which nothing whole was heard for so long is given up; it is asked every second.
+/// The connection is dropped if no complete frame arrives for this long. The node is pinged every
+/// second.
 pub const SILENT_MAX: Duration = Duration::from_secs(6);
 
-/// What waits for whoever hears what happens.
-const TOLD_MAX: usize = 4_096;
-/// What waits to be asked.
-const ASKS_MAX: usize = 2_048;
+/// The capacity of the queue of received events.
+const EVENT_QUEUE_CAPACITY: usize = 4_096;
+/// The capacity of the queue of outgoing requests.
+const REQUEST_QUEUE_CAPACITY: usize = 2_048;
 
-/// Where a line goes, and as whom.
+/// The address and credentials for a connection to a node.
 #[derive(Clone)]
 pub struct ConnectionSpec {
-    /// What to dial with.
+    /// The network used to dial the node.
     pub net: Arc<dyn Net>,
-    /// Where, `host:port`.
+    /// The node's control address, as `host:port`.
     pub address: String,
-    /// What to ask for; where faults cannot be injected, a console for chaos is content with being an operator.
+    /// The access level to request. Chaos access falls back to operator access if the node has
+    /// fault injection disabled.
     pub access: Access,
-    /// Who this console is.
+    /// The name of this console.
     pub name: String,
-    /// Its session, the same on all lines.
+    /// The console's session ID, shared by all its connections.
     pub session: u128,
-    /// What proves it.
+    /// The token that authenticates the console.
     pub token: Option<Arc<Token>>,
     /// A file from which to take a new token once `token` is no longer in it.
     pub token_file: Option<PathBuf>,
-    /// Whom to trust; without it nothing is encrypted.
+    /// The TLS configuration. Without it, the connection is unencrypted.
     pub tls: Option<Arc<Tls>>,
-    /// What to follow at first.
+    /// The initial level of detail to subscribe to.
     pub detail: FollowDetail,
 }
 
@@ -71,64 +72,65 @@ impl fmt::Debug for ConnectionSpec {
     }
 }
 
-/// All that is known of a node.
+/// The client's latest knowledge of a node and of the connection to it.
 #[derive(Clone, Debug)]
 pub struct NodeSnapshot {
-    /// Whether it is there.
     pub connection: ConnectionState,
     pub welcome: Option<Arc<Welcome>>,
-    /// Its last state, of this incarnation or an earlier one.
+    /// The last state received from the node, possibly from an earlier incarnation.
     pub node_state: Option<Arc<NodeState>>,
-    /// When anything was heard from it last.
+    /// The time at which the last message was received from the node.
     pub heard_at: Option<Instant>,
-    /// `node_state` shows the node as it was at this moment or later.
+    /// A lower bound on the time at which `node_state` was accurate.
     pub current_at: Option<Instant>,
-    /// There is a connection in between; false for a node in this process.
+    /// Whether the node is reached over the network, as opposed to running in this process.
     pub over_wire: bool,
-    /// Real time from a question to its answer; `None` until one was answered.
+    /// The latest ping round-trip time, in real time. `None` until the first ping is answered.
     pub round_trip_us: Option<u64>,
-    /// Read from it, over all connections.
+    /// The total number of bytes received from the node, across reconnections.
     pub bytes_in: u64,
     pub bytes_out: u64,
 }
 
-/// A request on its way to the task that holds the connection.
+/// A request queued for the connection task.
 pub(super) struct Outgoing {
     pub(super) request: ControlRequest,
     pub(super) if_unchanged: Option<Precondition>,
     pub(super) sent: Arc<AtomicBool>,
-    pub(super) answer: oneshot::Sender<Result<ControlReply, RequestError>>,
+    pub(super) reply_tx: oneshot::Sender<Result<ControlReply, RequestError>>,
 }
 
-/// Asks over a line; clones ask over the same.
+/// A handle for sending requests to a node. Clones share the connection.
 #[derive(Clone)]
 pub struct NodeClient {
-    asks: mpsc::Sender<Outgoing>,
-    heard: watch::Receiver<NodeSnapshot>,
+    requests: mpsc::Sender<Outgoing>,
+    snapshot: watch::Receiver<NodeSnapshot>,
 }
 
-/// A request that was made. It is ready with the answer, and has no timer: whoever waits for it gives up.
+/// A future that resolves to the reply to a request. The caller must apply its own timeout.
 pub struct PendingReply {
-    answered: oneshot::Receiver<Result<ControlReply, RequestError>>,
+    reply_rx: oneshot::Receiver<Result<ControlReply, RequestError>>,
     sent: Arc<AtomicBool>,
-    heard: watch::Receiver<NodeSnapshot>,
+    snapshot: watch::Receiver<NodeSnapshot>,
 }
 
 impl PendingReply {
-    /// Whether the request is still waiting for a connection.
+    /// Returns whether the request is still waiting for a connection.
     #[must_use]
     pub fn is_unsent(&self) -> bool {
         !self.sent.load(Ordering::SeqCst)
     }
 
-    /// Ends the wait: gives the answer if it has just come, and otherwise says whether the node may have acted.
+    /// Stops waiting. Returns the reply if it has just arrived, or else an error that says whether
+    /// the request may have taken effect.
     pub fn give_up(&mut self) -> Result<ControlReply, RequestError> {
-        // First nobody can answer any more, then it is seen whether it was sent: the line looks the other way round.
-        self.answered.close();
-        if let Ok(answer) = self.answered.try_recv() {
-            return answer;
+        // Close the channel before reading `sent`. The connection task sets `sent` before it checks
+        // the channel, so a request reported as unsent can never be sent later.
+        self.reply_rx.close();
+        if let Ok(reply) = self.reply_rx.try_recv() {
+            return reply;
         }
-        let why = match &self.heard.borrow().connection {
+        let why = match &self.snapshot.borrow().connection {
             ConnectionState::Lost { why, .. } => why.clone(),
             ConnectionState::Connecting => "timed out connecting to the node".into(),
             ConnectionState::Live => "the node did not respond in time".into(),
@@ -141,48 +143,50 @@ impl Future for PendingReply {
     type Output = Result<ControlReply, RequestError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.answered).poll(context).map(|answer| answer.unwrap_or_else(|_| self.give_up()))
+        Pin::new(&mut self.reply_rx).poll(context).map(|reply| reply.unwrap_or_else(|_| self.give_up()))
     }
 }
 
 impl NodeClient {
-    /// Asks, over as many connections as it takes. Requests reach the node in the order of these calls, whichever answer is
-    /// waited for first.
+    /// Sends a request, resending it after reconnections if necessary. Requests reach the node in
+    /// the order of these calls, regardless of which reply is awaited first.
     pub fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> PendingReply {
-        let (answer, answered) = oneshot::channel();
+        let (reply_tx, reply_rx) = oneshot::channel();
         let sent = Arc::new(AtomicBool::new(false));
-        if let Err(refused) = self.asks.try_send(Outgoing { request, if_unchanged, sent: Arc::clone(&sent), answer }) {
+        if let Err(error) =
+            self.requests.try_send(Outgoing { request, if_unchanged, sent: Arc::clone(&sent), reply_tx })
+        {
             let why = "too many requests are waiting for this node".into();
-            // The receiver is here.
-            let _ = refused.into_inner().answer.send(Err(RequestError { maybe_acted: false, why }));
+            // This cannot fail, because the receiver is still in scope.
+            let _ = error.into_inner().reply_tx.send(Err(RequestError { maybe_acted: false, why }));
         }
-        PendingReply { answered, sent, heard: self.heard.clone() }
+        PendingReply { reply_rx, sent, snapshot: self.snapshot.clone() }
     }
 
-    /// [`send`](Self::send), and waits for the answer at most so long.
+    /// Like [`send`](Self::send), but gives up waiting for the reply after `time_limit`.
     pub fn ask(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
-        within: Duration,
+        time_limit: Duration,
     ) -> impl Future<Output = Result<ControlReply, RequestError>> + Send + use<> {
         let mut pending = self.send(request, if_unchanged);
-        async move { timeout(within, &mut pending).await.unwrap_or_else(|_| pending.give_up()) }
+        async move { timeout(time_limit, &mut pending).await.unwrap_or_else(|_| pending.give_up()) }
     }
 
-    /// What is known of the node.
+    /// Returns a watch on the latest snapshot of the node.
     #[must_use]
     pub const fn heard(&self) -> &watch::Receiver<NodeSnapshot> {
-        &self.heard
+        &self.snapshot
     }
 }
 
-/// A line to one address. Closed when it is dropped.
+/// A reconnecting connection to one node. Dropping it closes the connection.
 pub struct Connection {
-    asker: NodeClient,
-    told: mpsc::Receiver<NodeEvent>,
+    client: NodeClient,
+    events: mpsc::Receiver<NodeEvent>,
     detail: watch::Sender<FollowDetail>,
-    news: Arc<Notify>,
+    changed: Arc<Notify>,
     task: AbortHandle,
 }
 
@@ -193,12 +197,12 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    /// Opens it; must be called within a tokio runtime. It connects by itself.
+    /// Starts connecting in the background. Must be called within a Tokio runtime.
     #[must_use]
     pub fn open(spec: ConnectionSpec) -> Self {
-        let (asks, asked) = mpsc::channel(ASKS_MAX);
-        let (tell, told) = mpsc::channel(TOLD_MAX);
-        let (heard, hears) = watch::channel(NodeSnapshot {
+        let (requests, request_rx) = mpsc::channel(REQUEST_QUEUE_CAPACITY);
+        let (event_tx, events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
+        let (snapshot, snapshot_rx) = watch::channel(NodeSnapshot {
             connection: ConnectionState::Connecting,
             welcome: None,
             node_state: None,
@@ -209,11 +213,11 @@ impl Connection {
             bytes_in: 0,
             bytes_out: 0,
         });
-        let (detail, wanted) = watch::channel(spec.detail);
-        let talk = ConnectionTask::new(spec, wanted, heard, tell, asked);
-        let news = Arc::clone(&talk.news);
-        let task = tokio::spawn(talk.run()).abort_handle();
-        Self { asker: NodeClient { asks, heard: hears }, told, detail, news, task }
+        let (detail, detail_rx) = watch::channel(spec.detail);
+        let task = ConnectionTask::new(spec, detail_rx, snapshot, event_tx, request_rx);
+        let changed = Arc::clone(&task.changed);
+        let task = tokio::spawn(task.run()).abort_handle();
+        Self { client: NodeClient { requests, snapshot: snapshot_rx }, events, detail, changed, task }
     }
 
     /// Asks the node to send its state now.
@@ -221,9 +225,10 @@ impl Connection {
         self.detail.send_modify(|_| {});
     }
 
-    /// Ready when an event waits, or when the connection is lost after this call.
+    /// Completes when an event is queued, or when the connection is lost after this call.
     pub fn news(&self) -> impl Future<Output = ()> + use<> {
-        let (next, has_events) = (Arc::clone(&self.news).notified_owned(), !self.told.is_empty());
+        let next = Arc::clone(&self.changed).notified_owned();
+        let has_events = !self.events.is_empty();
         async move {
             if !has_events {
                 next.await;
@@ -231,35 +236,35 @@ impl Connection {
         }
     }
 
-    /// Follows this from now on, over all connections.
+    /// Changes the subscription's level of detail. The setting persists across reconnections.
     pub fn follow(&self, detail: FollowDetail) {
         self.detail.send_if_modified(|followed| std::mem::replace(followed, detail) != detail);
     }
 
-    /// What is known of the node.
+    /// Returns a watch on the latest snapshot of the node.
     #[must_use]
     pub fn heard(&self) -> watch::Receiver<NodeSnapshot> {
-        self.asker.heard.clone()
+        self.client.snapshot.clone()
     }
 
-    /// What happens on it; what nobody takes is counted and dropped.
+    /// Returns the queue of the node's events. Events that overflow it are counted and dropped.
     pub const fn events(&mut self) -> &mut mpsc::Receiver<NodeEvent> {
-        &mut self.told
+        &mut self.events
     }
 
-    /// Something to ask with, from any task.
+    /// Returns a handle that can send requests from any task.
     #[must_use]
     pub fn client(&self) -> NodeClient {
-        self.asker.clone()
+        self.client.clone()
     }
 
-    /// [`NodeClient::ask`].
+    /// Sends a request and waits for the reply. See [`NodeClient::request`].
     pub async fn ask(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
-        within: Duration,
+        time_limit: Duration,
     ) -> Result<ControlReply, RequestError> {
-        self.asker.ask(request, if_unchanged, within).await
+        self.client.ask(request, if_unchanged, time_limit).await
     }
 }

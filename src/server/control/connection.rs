@@ -1,11 +1,9 @@
-//! The task behind a console's line to one node: it connects, greets, follows and asks, and begins again when the connection is
-//! lost.
+//! The task behind a console's connection to one node. It connects, performs the handshake,
+//! subscribes to the node's state, sends requests, and reconnects when the connection is lost.
 //!
-//! Requests that many clients make at the same moment leave with one write, and of the answers that come together only the first
-//! tells that the node is there.
-//!
-//! Kept true: a request goes out again only under its number, and only to the incarnation that was asked first.
-//! Not here: who asks and how long he waits (`client.rs`), what a node may say (`validate.rs`).
+//! Concurrent requests are batched into one write, and a burst of replies updates the node's
+//! last-seen time only once. A request is only resent with its original number, and only to the
+//! incarnation of the node that it was first sent to.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -34,60 +32,63 @@ use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
 use crate::transport::tls::Distrust;
 
-/// Between two questions whether it is there.
-const ALIVE_EVERY: Duration = Duration::from_secs(1);
-/// How long a node may take to take in what is sent.
-const WRITE_WITHIN: Duration = Duration::from_secs(5);
-/// From one try to the next, at first and at last; up to half of it is random.
+/// The interval between liveness pings.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout for a write to the node.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The initial and maximum delay between connection attempts. Up to half of it is random jitter.
 const BACK_OFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
-/// Nodes look at themselves some thirty times a second, and send what changed at most twenty times.
-const REPORTED_WITHIN: Duration = Duration::from_millis(100);
-/// Requests that leave with one write.
-const ASKED_AT_ONCE: usize = 256;
-/// How often it is told at most that a node is there, as long as it only answers.
-const TOLD_EVERY: Duration = Duration::from_millis(10);
-/// Numbers of requests: a session has many lines, and may open one to the same node again.
-static REQUESTS: AtomicU64 = AtomicU64::new(1);
+/// The maximum age of a state when a node sends it. Nodes sample their state about 30 times per
+/// second, and send changes at most 20 times per second.
+const MAX_REPORT_AGE: Duration = Duration::from_millis(100);
+/// The maximum number of requests batched into one write.
+const MAX_BATCH: usize = 256;
+/// The minimum interval between snapshot updates that are caused only by replies.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(10);
+/// The next request number. The counter is global because a session has many connections, and may
+/// open a new one to the same node.
+static NEXT_REQUEST_NUMBER: AtomicU64 = AtomicU64::new(1);
 
 impl NodeSnapshot {
-    /// Something came from the node; `bytes` were read from it and written to it so far.
-    fn hear(&mut self, at: Instant, bytes: (u64, u64), round_trip: Option<Duration>) {
+    /// Records that a message was received. `bytes` holds the total bytes read and written so far.
+    fn record_message(&mut self, at: Instant, bytes: (u64, u64), round_trip: Option<Duration>) {
         self.heard_at = Some(at);
         (self.bytes_in, self.bytes_out) = bytes;
         if let Some(round_trip) = round_trip {
             self.round_trip_us = Some(round_trip.as_micros() as u64);
         }
-        let on_its_way = Duration::from_micros(self.round_trip_us.unwrap_or(0));
-        self.current_at = at.checked_sub(REPORTED_WITHIN + on_its_way);
+        let in_transit = Duration::from_micros(self.round_trip_us.unwrap_or(0));
+        self.current_at = at.checked_sub(MAX_REPORT_AGE + in_transit);
     }
 }
 
-/// Cluster, node and incarnation: requests of one mean nothing to another.
-type Addressee = (u128, NodeId, Epoch);
+/// Identifies an incarnation of a node by cluster ID, node ID and epoch. Request numbers are only
+/// meaningful within one incarnation.
+type Incarnation = (u128, NodeId, Epoch);
 
-struct Open {
-    asked: Outgoing,
-    sent_to: Option<Addressee>,
+struct PendingRequest {
+    outgoing: Outgoing,
+    sent_to: Option<Incarnation>,
 }
 
-/// The task that holds a line to one address.
+/// The task that maintains the connection to one node.
 pub(super) struct ConnectionTask {
     spec: ConnectionSpec,
-    /// What is asked for by now.
+    /// The access level to request, which is lowered if the node has fault injection disabled.
     access: Access,
-    /// What the node speaks, since the last handshake.
+    /// The protocol version negotiated in the last handshake.
     version: u16,
-    /// What is to be followed.
+    /// The level of detail to subscribe to.
     detail: watch::Receiver<FollowDetail>,
-    heard: watch::Sender<NodeSnapshot>,
-    tell: mpsc::Sender<NodeEvent>,
-    /// An event was told, or a connection lost.
-    pub(super) news: Arc<Notify>,
+    snapshot: watch::Sender<NodeSnapshot>,
+    event_tx: mpsc::Sender<NodeEvent>,
+    /// Notified when an event is queued or the connection is lost.
+    pub(super) changed: Arc<Notify>,
     missed: u64,
-    asked: mpsc::Receiver<Outgoing>,
-    /// Requests without an answer, by number.
-    open: BTreeMap<u64, Open>,
-    /// Read and written over earlier connections.
+    requests: mpsc::Receiver<Outgoing>,
+    /// The requests still awaiting a reply, by number.
+    pending: BTreeMap<u64, PendingRequest>,
+    /// The bytes read and written on earlier connections.
     bytes: (u64, u64),
 }
 
@@ -97,11 +98,11 @@ struct Established {
     welcome: Arc<Welcome>,
 }
 
-/// Why a line is lost.
+/// The reason why a connection failed or was lost.
 struct ConnectError {
-    /// A sentence that is safe to show.
+    /// A message that is safe to display.
     text: String,
-    /// The node will not let this console in however often it asks.
+    /// Whether the node rejected this console permanently, so that retrying will not help.
     refused: bool,
     failure: ConnectFailure,
 }
@@ -111,7 +112,7 @@ impl ConnectError {
         Self { text: text.into(), refused: false, failure: ConnectFailure::Other }
     }
 
-    fn because(self, failure: ConnectFailure) -> Self {
+    fn with_failure(self, failure: ConnectFailure) -> Self {
         Self { failure, ..self }
     }
 
@@ -122,7 +123,7 @@ impl ConnectError {
 
 impl From<FrameError> for ConnectError {
     fn from(error: FrameError) -> Self {
-        let mut why = match &error {
+        let mut text = match &error {
             FrameError::Wire(error) if error.kind() == std::io::ErrorKind::InvalidData => {
                 format!("this is not the control port of a node ({error})")
             }
@@ -130,9 +131,9 @@ impl From<FrameError> for ConnectError {
             FrameError::NoTls => "it does not use TLS: omit --tls-ca".to_owned(),
             error => error.to_string(),
         };
-        validate::clean(&mut why, 200);
+        validate::clean(&mut text, 200);
         let is_tls = matches!(error, FrameError::Tls | FrameError::NoTls);
-        Self::lost(why).because(if is_tls { ConnectFailure::Tls } else { ConnectFailure::Other })
+        Self::lost(text).with_failure(if is_tls { ConnectFailure::Tls } else { ConnectFailure::Other })
     }
 }
 
@@ -146,45 +147,57 @@ impl ConnectionTask {
     pub(super) fn new(
         spec: ConnectionSpec,
         detail: watch::Receiver<FollowDetail>,
-        heard: watch::Sender<NodeSnapshot>,
-        tell: mpsc::Sender<NodeEvent>,
-        asked: mpsc::Receiver<Outgoing>,
+        snapshot: watch::Sender<NodeSnapshot>,
+        event_tx: mpsc::Sender<NodeEvent>,
+        requests: mpsc::Receiver<Outgoing>,
     ) -> Self {
-        let (access, version, open, bytes) = (spec.access, VERSIONS.0, BTreeMap::new(), (0, 0));
-        Self { access, version, spec, detail, heard, tell, news: Arc::default(), missed: 0, asked, open, bytes }
-    }
-
-    /// Connects and talks, again and again, until nobody holds the line any more.
-    pub(super) async fn run(mut self) {
-        let (first, most) = BACK_OFF;
-        let mut back_off = first;
-        loop {
-            let talked = match self.connect().await {
-                Ok(connection) => {
-                    back_off = first;
-                    self.talk(connection).await
-                }
-                Err(why) => Err(why),
-            };
-            // Otherwise nobody holds the line any more.
-            let Err(ConnectError { text: why, refused, failure }) = talked else { return };
-            let failure = (why != Rejection::Starting.to_string()).then_some(failure);
-            tracing::debug!(address = ?self.spec.address, %why, "a node is not there");
-            self.heard.send_modify(|heard| {
-                let since = match heard.connection {
-                    ConnectionState::Lost { since, .. } => since,
-                    ConnectionState::Connecting | ConnectionState::Live => Instant::now(),
-                };
-                heard.connection = ConnectionState::Lost { why, failure, since, refused };
-            });
-            self.news.notify_waiters();
-            let jitter = f64::from(random_bytes::<1>()[0]) / 510.0;
-            tokio::time::sleep(back_off.mul_f64(0.5 + jitter)).await;
-            back_off = (back_off * 2).min(most);
+        Self {
+            access: spec.access,
+            version: VERSIONS.0,
+            spec,
+            detail,
+            snapshot,
+            event_tx,
+            changed: Arc::default(),
+            missed: 0,
+            requests,
+            pending: BTreeMap::new(),
+            bytes: (0, 0),
         }
     }
 
-    /// Takes a new token if the current one has left the token file. An unreadable file changes nothing.
+    /// Connects to the node and reconnects after failures, until all client handles are dropped.
+    pub(super) async fn run(mut self) {
+        let (first, max) = BACK_OFF;
+        let mut back_off = first;
+        loop {
+            let result = match self.connect().await {
+                Ok(connection) => {
+                    back_off = first;
+                    self.run_connection(connection).await
+                }
+                Err(error) => Err(error),
+            };
+            // `Ok` means that all client handles have been dropped.
+            let Err(ConnectError { text: why, refused, failure }) = result else { return };
+            let failure = (why != Rejection::Starting.to_string()).then_some(failure);
+            tracing::debug!(address = ?self.spec.address, %why, "a node is not there");
+            self.snapshot.send_modify(|snapshot| {
+                let since = match snapshot.connection {
+                    ConnectionState::Lost { since, .. } => since,
+                    ConnectionState::Connecting | ConnectionState::Live => Instant::now(),
+                };
+                snapshot.connection = ConnectionState::Lost { why, failure, since, refused };
+            });
+            self.changed.notify_waiters();
+            let jitter = f64::from(random_bytes::<1>()[0]) / 510.0;
+            tokio::time::sleep(back_off.mul_f64(0.5 + jitter)).await;
+            back_off = (back_off * 2).min(max);
+        }
+    }
+
+    /// Switches to another token if the current one was removed from the token file. An unreadable
+    /// file changes nothing.
     async fn reload_token(&mut self) {
         let Some(path) = self.spec.token_file.clone() else { return };
         // A pipe cannot be read twice.
@@ -206,22 +219,23 @@ impl ConnectionTask {
         let io = |error: std::io::Error| ConnectError::from(FrameError::from(error));
         let wire = match dialled {
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                self.give_up_sent();
-                return Err(io(error).because(ConnectFailure::Refused));
+                self.fail_sent_requests();
+                return Err(io(error).with_failure(ConnectFailure::Refused));
             }
             Ok(wire) => wire.map_err(io)?,
-            Err(_) => return Err(ConnectError::lost("no connection within 2 s").because(ConnectFailure::Timeout)),
+            Err(_) => return Err(ConnectError::lost("no connection within 2 s").with_failure(ConnectFailure::Timeout)),
         };
         let tls = tls.clone();
-        let welcomed = timeout(HANDSHAKE_WITHIN, async {
+        let handshake = timeout(HANDSHAKE_WITHIN, async {
             let Some(tls) = tls else { return self.handshake(frames(wire, HELLO_BYTES_MAX)).await };
             let (wire, certified) = match tls.connect(wire).await {
                 Ok(connected) => connected,
                 Err(error) => {
                     let Some(Distrust::OfTheirs(why)) = Distrust::of(&error) else { return Err(io(error)) };
-                    // The CA may be another since this console began. The next time will tell.
+                    // The CA may have been rotated since startup, so reload it for the next
+                    // attempt.
                     let _ = tokio::task::spawn_blocking(move || tls.trust_anew()).await;
-                    return Err(ConnectError::lost(format!("its certificate {why}")).because(ConnectFailure::Tls));
+                    return Err(ConnectError::lost(format!("its certificate {why}")).with_failure(ConnectFailure::Tls));
                 }
             };
             let connection = self.handshake(frames(wire, HELLO_BYTES_MAX)).await?;
@@ -231,24 +245,25 @@ impl ConnectionTask {
             }
             Ok(connection)
         });
-        let connection = welcomed.await.unwrap_or_else(|_| {
-            Err(ConnectError::lost("connected, but no response within 2 s").because(ConnectFailure::NoAnswer))
+        let connection = handshake.await.unwrap_or_else(|_| {
+            Err(ConnectError::lost("connected, but no response within 2 s").with_failure(ConnectFailure::NoAnswer))
         })?;
         let welcome = Arc::clone(&connection.welcome);
-        self.heard.send_modify(|heard| {
-            heard.connection = ConnectionState::Live;
-            heard.welcome = Some(welcome);
-            heard.heard_at = Some(Instant::now());
+        self.snapshot.send_modify(|snapshot| {
+            snapshot.connection = ConnectionState::Live;
+            snapshot.welcome = Some(welcome);
+            snapshot.heard_at = Some(Instant::now());
         });
         Ok(connection)
     }
 
-    /// Nobody listens there: the incarnation that was asked is over, and no other can answer for it.
-    fn give_up_sent(&mut self) {
-        for (_, open) in self.open.extract_if(.., |_, open| open.sent_to.is_some()) {
+    /// Fails all requests that were already sent. Called when the port is closed, which means that
+    /// the incarnation that received them is gone and no other can reply for it.
+    fn fail_sent_requests(&mut self) {
+        for (_, pending) in self.pending.extract_if(.., |_, pending| pending.sent_to.is_some()) {
             let why = "the connection to the node was lost before it responded".into();
-            // Who asked may have gone.
-            let _ = open.asked.answer.send(Err(RequestError { maybe_acted: true, why }));
+            // The caller may have stopped waiting.
+            let _ = pending.outgoing.reply_tx.send(Err(RequestError { maybe_acted: true, why }));
         }
     }
 
@@ -301,28 +316,29 @@ impl ConnectionTask {
         if refusal == Rejection::ChaosDisabled {
             self.access = self.access.min(Access::Operator);
         }
-        let for_good = match refusal {
+        let is_permanent = match refusal {
             Rejection::Version | Rejection::NotAllowed => true,
-            // It is asked again for less, or later.
+            // These may succeed on a later attempt, or with a lower access level.
             Rejection::NotAConsole | Rejection::ChaosDisabled | Rejection::Full | Rejection::Starting => false,
         };
         ConnectError {
-            failure: if for_good { ConnectFailure::Denied } else { ConnectFailure::Other },
+            failure: if is_permanent { ConnectFailure::Denied } else { ConnectFailure::Other },
             text: refusal.to_string(),
-            refused: for_good,
+            refused: is_permanent,
         }
     }
 
-    /// Speaks with the node until the connection is lost. `Ok`: nobody holds the line any more.
-    async fn talk(&mut self, connection: Established) -> Result<(), ConnectError> {
+    /// Exchanges messages with the node until the connection is lost. Returns `Ok` if all client
+    /// handles have been dropped.
+    async fn run_connection(&mut self, connection: Established) -> Result<(), ConnectError> {
         let Established { mut reader, mut writer, welcome } = connection;
         let (read, written) = self.bytes;
-        let talked = self.talk_over(&mut reader, &mut writer, &welcome).await;
+        let result = self.exchange_messages(&mut reader, &mut writer, &welcome).await;
         self.bytes = (read + reader.bytes(), written + writer.bytes());
-        talked
+        result
     }
 
-    async fn talk_over(
+    async fn exchange_messages(
         &mut self,
         reader: &mut FrameReader,
         writer: &mut FrameWriter,
@@ -330,44 +346,46 @@ impl ConnectionTask {
     ) -> Result<(), ConnectError> {
         let incarnation = (welcome.cluster, welcome.node, welcome.epoch);
         self.begin(writer, incarnation).await?;
-        let mut alive = tokio::time::interval(ALIVE_EVERY);
-        alive.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut echo, mut echo_sent) = (0_u64, Instant::now());
-        let mut heard_at = Instant::now();
-        let mut told_at = heard_at;
-        let mut following = Following::default();
+        let mut ping_timer = tokio::time::interval(PING_INTERVAL);
+        ping_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut echo = 0_u64;
+        let mut echo_sent = Instant::now();
+        let mut received_at = Instant::now();
+        let mut published_at = received_at;
+        let mut subscription = Subscription::default();
         loop {
             tokio::select! {
-                said = reader.next::<FromNode>() => {
-                    let Some(said) = said? else { return Err(ConnectError::lost("it closed the connection")) };
-                    heard_at = Instant::now();
-                    let round_trip = match &said {
-                        FromNode::Alive { echo: answered } if *answered == echo => Some(echo_sent.elapsed()),
+                message = reader.next::<FromNode>() => {
+                    let Some(message) = message? else { return Err(ConnectError::lost("it closed the connection")) };
+                    received_at = Instant::now();
+                    let round_trip = match &message {
+                        FromNode::Alive { echo: echoed } if *echoed == echo => Some(echo_sent.elapsed()),
                         _ => None,
                     };
-                    // Clients who get many answers need not be told of each that the node is there.
-                    let is_news = !matches!(said, FromNode::Answered { .. }) || heard_at - told_at >= TOLD_EVERY;
-                    let anew = self.on_said(said, &mut following)?;
-                    if is_news {
-                        told_at = heard_at;
+                    // Under a stream of replies, avoid waking the snapshot's watchers for each one.
+                    let is_reply = matches!(message, FromNode::Answered { .. });
+                    let should_publish = !is_reply || received_at - published_at >= SNAPSHOT_INTERVAL;
+                    let resubscribe = self.handle_message(message, &mut subscription)?;
+                    if should_publish {
+                        published_at = received_at;
                         let bytes = (self.bytes.0 + reader.bytes(), self.bytes.1 + writer.bytes());
-                        self.heard.send_modify(|heard| heard.hear(heard_at, bytes, round_trip));
+                        self.snapshot.send_modify(|snapshot| snapshot.record_message(received_at, bytes, round_trip));
                     }
-                    if anew {
-                        following.last = None;
+                    if resubscribe {
+                        subscription.last = None;
                         self.follow(writer).await?;
                     }
                 }
                 Ok(()) = self.detail.changed() => self.follow(writer).await?,
-                asked = self.asked.recv() => {
-                    let Some(asked) = asked else { return Ok(()) };
-                    self.send_asked(writer, asked, incarnation).await?;
+                outgoing = self.requests.recv() => {
+                    let Some(outgoing) = outgoing else { return Ok(()) };
+                    self.send_batch(writer, outgoing, incarnation).await?;
                 }
-                _ = alive.tick() => {
-                    if heard_at.elapsed() > SILENT_MAX {
+                _ = ping_timer.tick() => {
+                    if received_at.elapsed() > SILENT_MAX {
                         return Err(ConnectError::lost(format!("nothing received for {} s", SILENT_MAX.as_secs())));
                     }
-                    self.open.retain(|_, open| !open.asked.answer.is_closed());
+                    self.pending.retain(|_, pending| !pending.outgoing.reply_tx.is_closed());
                     echo += 1;
                     echo_sent = Instant::now();
                     send(writer, &FromConsole::Alive { echo }).await?;
@@ -376,40 +394,44 @@ impl ConnectionTask {
         }
     }
 
-    /// Follows, and sends again what this incarnation has not answered.
-    async fn begin(&mut self, writer: &mut FrameWriter, incarnation: Addressee) -> Result<(), ConnectError> {
+    /// Subscribes to the node's state, and resends the requests that this incarnation has not
+    /// answered. Requests sent to another incarnation fail.
+    async fn begin(&mut self, writer: &mut FrameWriter, incarnation: Incarnation) -> Result<(), ConnectError> {
         self.follow(writer).await?;
-        let elsewhere = |_: &u64, open: &mut Open| open.sent_to.is_some_and(|sent_to| sent_to != incarnation);
-        for (_, open) in self.open.extract_if(.., elsewhere) {
+        let sent_to_other =
+            |_: &u64, pending: &mut PendingRequest| pending.sent_to.is_some_and(|sent_to| sent_to != incarnation);
+        for (_, pending) in self.pending.extract_if(.., sent_to_other) {
             let why = "the node restarted before it responded".into();
-            // Who asked may have gone.
-            let _ = open.asked.answer.send(Err(RequestError { maybe_acted: true, why }));
+            // The caller may have stopped waiting.
+            let _ = pending.outgoing.reply_tx.send(Err(RequestError { maybe_acted: true, why }));
         }
-        let numbers: Vec<_> = self.open.keys().copied().collect();
+        let numbers: Vec<_> = self.pending.keys().copied().collect();
         for number in numbers {
-            self.send_open(writer, number, incarnation).await?;
+            self.buffer_request(writer, number, incarnation).await?;
         }
         flush(writer).await
     }
 
-    /// Sends a request, and with the same write those that others make at this moment.
-    async fn send_asked(
+    /// Sends a request, batched into one write with any other queued requests.
+    async fn send_batch(
         &mut self,
         writer: &mut FrameWriter,
         first: Outgoing,
-        incarnation: Addressee,
+        incarnation: Incarnation,
     ) -> Result<(), ConnectError> {
-        // Clients who were answered together ask again together, if they are let.
-        if !self.open.is_empty() {
+        // Clients that got their replies together tend to send their next requests together, so
+        // yield to let them join this batch.
+        if !self.pending.is_empty() {
             tokio::task::yield_now().await;
         }
-        let (mut next, mut taken) = (Some(first), 0);
-        while let Some(asked) = next {
-            let number = REQUESTS.fetch_add(1, Ordering::Relaxed);
-            self.open.insert(number, Open { asked, sent_to: None });
-            self.send_open(writer, number, incarnation).await?;
+        let mut next = Some(first);
+        let mut taken = 0;
+        while let Some(outgoing) = next {
+            let number = NEXT_REQUEST_NUMBER.fetch_add(1, Ordering::Relaxed);
+            self.pending.insert(number, PendingRequest { outgoing, sent_to: None });
+            self.buffer_request(writer, number, incarnation).await?;
             taken += 1;
-            next = if taken < ASKED_AT_ONCE { self.asked.try_recv().ok() } else { None };
+            next = if taken < MAX_BATCH { self.requests.try_recv().ok() } else { None };
         }
         flush(writer).await
     }
@@ -420,41 +442,42 @@ impl ConnectionTask {
     }
 
     /// Buffers a request for the next [`flush`].
-    async fn send_open(
+    async fn buffer_request(
         &mut self,
         writer: &mut FrameWriter,
         number: u64,
-        incarnation: Addressee,
+        incarnation: Incarnation,
     ) -> Result<(), ConnectError> {
-        let Some(open) = self.open.get_mut(&number) else { return Ok(()) };
-        let Outgoing { request, if_unchanged, sent, answer } = &open.asked;
+        let Some(pending) = self.pending.get_mut(&number) else { return Ok(()) };
+        let Outgoing { request, if_unchanged, sent, reply_tx } = &pending.outgoing;
         sent.store(true, Ordering::SeqCst);
-        // Who has given up was told that nothing was sent, unless it had been before.
-        if answer.is_closed() {
-            self.open.remove(&number);
+        // A caller that gave up may have been told that the request was never sent, so drop it.
+        if reply_tx.is_closed() {
+            self.pending.remove(&number);
             return Ok(());
         }
         if request.since() > self.version {
-            if let Some(open) = self.open.remove(&number) {
+            if let Some(pending) = self.pending.remove(&number) {
                 let why =
                     String::from("this node runs an older version of raft-tui that does not support this request");
-                let _ = open.asked.answer.send(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, why }));
+                let _ =
+                    pending.outgoing.reply_tx.send(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, why }));
             }
             return Ok(());
         }
         let ask = FromConsole::Ask { id: number, if_unchanged: *if_unchanged, request: request.clone() };
-        open.sent_to = Some(incarnation);
+        pending.sent_to = Some(incarnation);
         let mut feeding = pin!(writer.feed(&ask));
-        // Mostly the buffer has room, and no timer is needed.
+        // The buffer usually has space, so avoid creating a timer unless the write blocks.
         let fed = match feeding.as_mut().now_or_never() {
             Some(fed) => Ok(fed),
-            None => timeout(WRITE_WITHIN, feeding).await,
+            None => timeout(WRITE_TIMEOUT, feeding).await,
         };
         match fed {
             Ok(Err(FrameError::TooLong { bytes, max })) => {
-                if let Some(open) = self.open.remove(&number) {
+                if let Some(pending) = self.pending.remove(&number) {
                     let why = format!("the request is {bytes} bytes; the limit is {max}");
-                    let _ = open.asked.answer.send(Err(RequestError { maybe_acted: false, why }));
+                    let _ = pending.outgoing.reply_tx.send(Err(RequestError { maybe_acted: false, why }));
                 }
                 Ok(())
             }
@@ -463,37 +486,38 @@ impl ConnectionTask {
         }
     }
 
-    /// Takes in what the node said; true: it must be followed anew.
-    fn on_said(&mut self, said: FromNode, following: &mut Following) -> Result<bool, ConnectError> {
-        match said {
+    /// Handles a message from the node. Returns true if the client must resubscribe to get a full
+    /// state.
+    fn handle_message(&mut self, message: FromNode, subscription: &mut Subscription) -> Result<bool, ConnectError> {
+        match message {
             FromNode::State { number, state } => {
-                *following = Following { last: Some((number, state)), asked_anew: false };
-                self.publish(following)?;
+                *subscription = Subscription { last: Some((number, state)), resubscribed: false };
+                self.publish(subscription)?;
             }
             FromNode::StateWith { number, mut state, parts } => {
                 if state_parts::apply(&mut state, &parts).is_err() {
-                    return Ok(following.ask_anew());
+                    return Ok(subscription.should_resubscribe());
                 }
-                *following = Following { last: Some((number, state)), asked_anew: false };
-                self.publish(following)?;
+                *subscription = Subscription { last: Some((number, state)), resubscribed: false };
+                self.publish(subscription)?;
             }
             FromNode::Change { number, parts } => {
-                let Some((last, state)) = &mut following.last else { return Ok(following.ask_anew()) };
+                let Some((last, state)) = &mut subscription.last else { return Ok(subscription.should_resubscribe()) };
                 if number != *last + 1 || state_parts::apply(state, &parts).is_err() {
-                    return Ok(following.ask_anew());
+                    return Ok(subscription.should_resubscribe());
                 }
                 *last = number;
-                self.publish(following)?;
+                self.publish(subscription)?;
             }
-            FromNode::Event(mut happened) => {
-                validate::event(&mut happened);
-                self.tell(NodeEvent::Event(happened), 1);
+            FromNode::Event(mut event) => {
+                validate::event(&mut event);
+                self.emit(NodeEvent::Event(event), 1);
             }
-            FromNode::Missed { count } => self.tell(NodeEvent::Missed(count), count),
+            FromNode::Missed { count } => self.emit(NodeEvent::Missed(count), count),
             FromNode::Answered { id, mut reply } => {
                 validate::reply(&mut reply);
-                if let Some(open) = self.open.remove(&id) {
-                    let _ = open.asked.answer.send(Ok(reply));
+                if let Some(pending) = self.pending.remove(&id) {
+                    let _ = pending.outgoing.reply_tx.send(Ok(reply));
                 }
             }
             FromNode::Alive { .. } => {}
@@ -501,49 +525,49 @@ impl ConnectionTask {
         Ok(false)
     }
 
-    fn publish(&self, following: &Following) -> Result<(), ConnectError> {
-        let Some((_, state)) = &following.last else { return Ok(()) };
+    fn publish(&self, subscription: &Subscription) -> Result<(), ConnectError> {
+        let Some((_, state)) = &subscription.last else { return Ok(()) };
         let mut state = state.clone();
         validate::node_state(&mut state)?;
-        self.heard.send_modify(|heard| heard.node_state = Some(Arc::from(state)));
+        self.snapshot.send_modify(|snapshot| snapshot.node_state = Some(Arc::from(state)));
         Ok(())
     }
 
-    /// Hands over what happened; what finds no room is counted.
-    fn tell(&mut self, told: NodeEvent, weight: u64) {
-        if self.missed > 0 && self.tell.try_send(NodeEvent::Missed(self.missed)).is_ok() {
+    /// Queues an event for the consumer, or adds `weight` to the missed count if the queue is full.
+    fn emit(&mut self, event: NodeEvent, weight: u64) {
+        if self.missed > 0 && self.event_tx.try_send(NodeEvent::Missed(self.missed)).is_ok() {
             self.missed = 0;
         }
-        if self.missed > 0 || self.tell.try_send(told).is_err() {
+        if self.missed > 0 || self.event_tx.try_send(event).is_err() {
             self.missed = self.missed.saturating_add(weight);
         }
-        self.news.notify_waiters();
+        self.changed.notify_waiters();
     }
 }
 
-/// What is followed over one connection.
+/// The state subscription on one connection.
 #[derive(Default)]
-struct Following {
+struct Subscription {
     last: Option<(u64, Box<NodeState>)>,
-    asked_anew: bool,
+    resubscribed: bool,
 }
 
-impl Following {
-    /// Whether to ask: once is enough until the whole state has come.
-    const fn ask_anew(&mut self) -> bool {
-        !std::mem::replace(&mut self.asked_anew, true)
+impl Subscription {
+    /// Returns whether to resubscribe. Returns true only once until a full state arrives.
+    const fn should_resubscribe(&mut self) -> bool {
+        !std::mem::replace(&mut self.resubscribed, true)
     }
 }
 
-async fn send(writer: &mut FrameWriter, said: &FromConsole) -> Result<(), ConnectError> {
-    match timeout(WRITE_WITHIN, writer.send(said)).await {
+async fn send(writer: &mut FrameWriter, message: &FromConsole) -> Result<(), ConnectError> {
+    match timeout(WRITE_TIMEOUT, writer.send(message)).await {
         Ok(sent) => Ok(sent?),
         Err(_) => Err(stalled()),
     }
 }
 
 async fn flush(writer: &mut FrameWriter) -> Result<(), ConnectError> {
-    match timeout(WRITE_WITHIN, writer.flush()).await {
+    match timeout(WRITE_TIMEOUT, writer.flush()).await {
         Ok(flushed) => Ok(flushed?),
         Err(_) => Err(stalled()),
     }

@@ -1,13 +1,14 @@
-//! The journal of a node: its milestones on disk, so that a console that comes later learns what was before it.
+//! A node's journal, which stores its milestones on disk so that a console can see what happened
+//! before it connected.
 //!
-//! One JSON object a line, in two files of the node's folder: when the newer one is full, it takes the place of the older one.
-//! Lines go through a bounded queue to a thread of its own, which also reads them for consoles. What finds no room there is
-//! counted, and the next line says how many are missing. Nothing is synced: a node that is killed loses no line, a machine that
-//! loses power may lose the last ones.
+//! The journal consists of two files in the data directory, with one JSON object per line. When the
+//! newer file is full, it replaces the older one, so together they take at most [`BYTES_MAX`]
+//! bytes. Lines never contain keys or values, and a damaged line does not affect other lines.
 //!
-//! Kept true: nobody waits for the disk here; both files together take at most [`BYTES_MAX`]; a line holds no key and no value;
-//! a damaged line costs that line only; a journal that cannot be written stops nothing but itself.
-//! Not here: the sentences (`narrate.rs`), what consoles make of the journals of all nodes (`insight/history.rs`).
+//! Callers never wait for the disk: reads and writes pass through a bounded queue to a dedicated
+//! thread. If the queue is full, the event is dropped and the next line records the number of
+//! dropped events. The files are not synced, so killing the node loses no written line, but a power
+//! failure may lose the last ones. A write failure affects only the journal.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -32,91 +33,92 @@ use crate::util::codec::{self, base64};
 use crate::util::sync::lock;
 use crate::util::text::utc;
 
-/// Its names in the node's folder: of the newer half, and of the older one.
+/// The names of the newer and the older journal file in the data directory.
 pub const FILES: [&str; 2] = ["milestones.jsonl", "milestones.old.jsonl"];
 
-/// Bytes of both halves together at most.
+/// The maximum combined size of the two journal files.
 pub const BYTES_MAX: u64 = 1 << 20;
 
-/// Entries that a console is sent at most, the newest.
+/// The maximum number of journal entries sent to a console. The newest ones are sent.
 pub const ENTRIES_MAX: usize = 2_000;
 
-/// Bytes of lines that a console is sent at most: they have to fit into a frame.
+/// The maximum size of the journal lines sent to a console, chosen so that they fit in one frame.
 const SENT_BYTES_MAX: usize = 600 << 10;
 
-/// Lines and questions that wait for the disk.
-const WAITING: usize = 1_024;
+/// The capacity of the journal thread's queue of reads and writes.
+const QUEUE_CAPACITY: usize = 1_024;
 
-/// After an error, nothing is tried for so long.
-const REST: Duration = Duration::from_secs(10);
+/// The time for which writes are skipped after a write error.
+const ERROR_BACKOFF: Duration = Duration::from_secs(10);
 
-/// The format of a line.
+/// The format version of a journal line.
 const VERSION: u32 = 1;
 
-/// How each line begins; the checksum of all that follows it is between the two.
-const CHECK: (&str, &str) = ("{\"check\":\"", "\",");
-/// Digits of the checksum.
+/// The text before and after the checksum that starts each line. The checksum covers the rest of
+/// the line.
+const CHECKSUM_DELIMITERS: (&str, &str) = ("{\"check\":\"", "\",");
+/// The number of hexadecimal digits in a line's checksum.
 const DIGITS: usize = 8;
 
-/// What stands in a line behind its checksum.
+/// The fields of a journal line, apart from its checksum.
 #[derive(Debug, Serialize, Deserialize)]
 struct Line {
     version: u32,
     unix_us: u64,
     at_us: u64,
-    /// Events before this one that found no room.
+    /// The number of events dropped since the previous line.
     #[serde(default, skip_serializing_if = "is_zero")]
     missing: u64,
-    /// A run of the node ends with it.
+    /// Whether this line marks the end of a run of the node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     last: bool,
-    /// For people who read the file.
+    /// A human-readable description of the event.
     text: String,
-    /// For programs: the event as it travels to consoles, in base64.
+    /// The event in its control protocol encoding, as base64.
     event: String,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands in references")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 const fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// What the thread is asked to do.
+/// A request to the journal thread.
 enum Task {
     Write { at: SystemTime, at_us: u64, what: ClusterEventKind, last: bool },
     Read(oneshot::Sender<JournalPart>),
 }
 
-/// An open journal. The thread ends, and has written everything, when [`close`](Self::close) returns.
+/// An open journal. Call [`close`](Self::close) to wait until all queued events are written.
 #[derive(Debug)]
 pub struct Journal {
     tasks: SyncSender<Task>,
     missing: Arc<AtomicU64>,
-    /// Why it cannot be written now.
-    trouble: Arc<Mutex<Option<String>>>,
+    /// The error that currently prevents writing the journal, if any.
+    write_error: Arc<Mutex<Option<String>>>,
     thread: JoinHandle<()>,
 }
 
 impl Journal {
-    /// Goes on with the journal of a node in its folder, or begins it.
-    pub fn open(node: NodeId, folder: &Path) -> io::Result<Self> {
-        let (tasks, taken) = sync_channel(WAITING);
+    /// Opens or creates the journal in the node's data directory.
+    pub fn open(node: NodeId, dir: &Path) -> io::Result<Self> {
+        let (tasks, receiver) = sync_channel(QUEUE_CAPACITY);
         let missing = Arc::<AtomicU64>::default();
-        let trouble = Arc::<Mutex<Option<String>>>::default();
+        let write_error = Arc::<Mutex<Option<String>>>::default();
         let mut writer = Writer {
             node,
-            paths: FILES.map(|name| folder.join(name)),
-            half: None,
+            paths: FILES.map(|name| dir.join(name)),
+            active: None,
             missing: Arc::clone(&missing),
-            trouble: Arc::clone(&trouble),
-            rests_until: None,
+            write_error: Arc::clone(&write_error),
+            retry_at: None,
         };
-        let thread = std::thread::Builder::new().name("journal".into()).spawn(move || writer.run(&taken))?;
-        Ok(Self { tasks, missing, trouble, thread })
+        let thread = std::thread::Builder::new().name("journal".into()).spawn(move || writer.run(&receiver))?;
+        Ok(Self { tasks, missing, write_error, thread })
     }
 
-    /// Writes a line soon, if there is room for it. With the `last` one the run of the node ends; so it does when it halts or
-    /// crashes.
+    /// Queues an event for writing, or counts it as dropped if the queue is full. `last` marks the
+    /// end of the node's run, and is implied by halt and crash events.
     pub fn tell(&self, at_us: u64, what: ClusterEventKind, last: bool) {
         let ends = |run_state: &RunState| matches!(run_state, RunState::Halted { .. } | RunState::Crashed { .. });
         let last = last || matches!(&what, ClusterEventKind::RunState { run_state, .. } if ends(run_state));
@@ -125,33 +127,35 @@ impl Journal {
         }
     }
 
-    /// Asks for the newest entries; the answer never comes if too much waits for the disk.
+    /// Requests the newest entries. If the queue is full, the channel closes without a reply.
     #[must_use]
     pub fn read(&self) -> oneshot::Receiver<JournalPart> {
-        let (answer, answered) = oneshot::channel();
-        // Without room for the question, its channel closes.
-        let _ = self.tasks.try_send(Task::Read(answer));
-        answered
+        let (reply_tx, reply_rx) = oneshot::channel();
+        // On failure, the sender is dropped, which closes the reply channel.
+        let _ = self.tasks.try_send(Task::Read(reply_tx));
+        reply_rx
     }
 
-    /// What is wrong with it, in a sentence.
+    /// Returns an alarm message if the journal currently cannot be written.
     #[must_use]
     pub fn alarm(&self) -> Option<String> {
-        let why = lock(&self.trouble).clone()?;
-        Some(format!("cannot write the milestone journal ({why}): consoles that attach later will miss current events"))
+        let error = lock(&self.write_error).clone()?;
+        Some(format!(
+            "cannot write the milestone journal ({error}): consoles that attach later will miss current events"
+        ))
     }
 
-    /// Waits until everything is written.
+    /// Waits until all queued events are written, and stops the journal thread.
     pub fn close(self) {
         let Self { tasks, thread, .. } = self;
         drop(tasks);
-        // A panic of that thread has been told by the panic hook.
+        // The panic hook has already reported any panic in the journal thread.
         let _ = thread.join();
     }
 }
 
-/// The newer half, open.
-struct Half {
+/// The newer of the two journal files, opened for appending.
+struct ActiveFile {
     file: File,
     bytes: u64,
 }
@@ -159,28 +163,29 @@ struct Half {
 struct Writer {
     node: NodeId,
     paths: [PathBuf; 2],
-    /// `None` before the first line, and after an error.
-    half: Option<Half>,
+    /// The open journal file. `None` before the first write and after an error.
+    active: Option<ActiveFile>,
     missing: Arc<AtomicU64>,
-    trouble: Arc<Mutex<Option<String>>>,
-    rests_until: Option<Instant>,
+    write_error: Arc<Mutex<Option<String>>>,
+    retry_at: Option<Instant>,
 }
 
 impl Writer {
-    fn run(&mut self, taken: &Receiver<Task>) {
-        self.note_sudden_end();
-        while let Ok(task) = taken.recv() {
+    fn run(&mut self, receiver: &Receiver<Task>) {
+        self.record_unclean_shutdown();
+        while let Ok(task) = receiver.recv() {
             match task {
                 Task::Write { at, at_us, what, last } => self.write(at, at_us, what, last),
-                // Whoever asked may have gone.
-                Task::Read(answer) => drop(answer.send(read(&self.paths))),
+                // The caller may have stopped waiting.
+                Task::Read(reply_tx) => drop(reply_tx.send(read(&self.paths))),
             }
         }
     }
 
-    /// A run that was killed could not say so.
-    fn note_sudden_end(&mut self) {
-        // What happened while it ended may have been written after that.
+    /// Writes a note if the previous run has no end marker, meaning that it was killed or lost
+    /// power.
+    fn record_unclean_shutdown(&mut self) {
+        // Events logged during shutdown can follow the end marker, so search the entire last run.
         let starts = |entry: &JournalEntry| {
             matches!(&entry.what, ClusterEventKind::Node { event: Event { kind: EventKind::Started { .. }, .. }, .. })
         };
@@ -205,48 +210,48 @@ impl Writer {
         let text = narrate::sentence(&event).unwrap_or_default();
         tracing::info!("{text}");
         let missing = self.missing.swap(0, Ordering::Relaxed);
-        // Nothing here is too long to be encoded.
+        // Encoding only fails for oversized values, and events are small.
         let event = base64(&codec::encode(&event.what).unwrap_or_default());
         let line = Line { version: VERSION, unix_us: unix_us(at), at_us, missing, last, text, event };
-        if self.rests_until.is_some_and(|until| Instant::now() < until) {
+        if self.retry_at.is_some_and(|until| Instant::now() < until) {
             self.missing.fetch_add(missing + 1, Ordering::Relaxed);
             return;
         }
         match self.append(&line) {
             Ok(()) => {
-                self.rests_until = None;
-                *lock(&self.trouble) = None;
+                self.retry_at = None;
+                *lock(&self.write_error) = None;
             }
             Err(error) => {
-                // Half a line may be there: whoever opens the file again ends it.
-                self.half = None;
+                // A partial line may have been written. Reopening the file terminates that line.
+                self.active = None;
                 self.missing.fetch_add(missing + 1, Ordering::Relaxed);
-                self.rests_until = Some(Instant::now() + REST);
+                self.retry_at = Some(Instant::now() + ERROR_BACKOFF);
                 tracing::warn!(node = %self.node, %error, "cannot write the milestone journal");
-                *lock(&self.trouble) = Some(error.to_string());
+                *lock(&self.write_error) = Some(error.to_string());
             }
         }
     }
 
     fn append(&mut self, line: &Line) -> io::Result<()> {
-        let text = written(line)?;
-        let mut half = match self.half.take() {
-            Some(half) => half,
+        let text = encode_line(line)?;
+        let mut active = match self.active.take() {
+            Some(active) => active,
             None => open(&self.paths[0])?,
         };
-        if half.bytes > 0 && half.bytes + text.len() as u64 > BYTES_MAX / 2 {
+        if active.bytes > 0 && active.bytes + text.len() as u64 > BYTES_MAX / 2 {
             fs::rename(&self.paths[0], &self.paths[1])?;
-            half = open(&self.paths[0])?;
+            active = open(&self.paths[0])?;
         }
-        half.file.write_all(text.as_bytes())?;
-        half.bytes += text.len() as u64;
-        self.half = Some(half);
+        active.file.write_all(text.as_bytes())?;
+        active.bytes += text.len() as u64;
+        self.active = Some(active);
         Ok(())
     }
 }
 
-/// Opens a half, and ends a line that was cut off.
-fn open(path: &Path) -> io::Result<Half> {
+/// Opens a journal file for appending, and terminates its last line if that was truncated.
+fn open(path: &Path) -> io::Result<ActiveFile> {
     let mut options = OpenOptions::new();
     options.read(true).append(true).create(true).mode(0o600);
     options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
@@ -261,29 +266,30 @@ fn open(path: &Path) -> io::Result<Half> {
             bytes += 1;
         }
     }
-    Ok(Half { file, bytes })
+    Ok(ActiveFile { file, bytes })
 }
 
 fn unix_us(at: SystemTime) -> u64 {
     at.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64
 }
 
-fn check(rest: &str) -> String {
+fn checksum(rest: &str) -> String {
     format!("{:0DIGITS$x}", xxh3_64(rest.as_bytes()) as u32)
 }
 
-/// The line with its checksum and its end.
-fn written(line: &Line) -> io::Result<String> {
+/// Encodes a line, including its checksum and trailing newline.
+fn encode_line(line: &Line) -> io::Result<String> {
     let object = serde_json::to_string(line)?;
     let rest = object.strip_prefix('{').unwrap_or_default();
-    Ok([CHECK.0, &check(rest), CHECK.1, rest, "\n"].concat())
+    Ok([CHECKSUM_DELIMITERS.0, &checksum(rest), CHECKSUM_DELIMITERS.1, rest, "\n"].concat())
 }
 
-/// What a line says, and how many events before it were lost; `None` where it is damaged, or of a later version of this program.
+/// Parses a line into its entry and the number of events dropped before it. Returns `None` if the
+/// line is damaged or has a newer format version.
 fn parse(line: &str) -> Option<(JournalEntry, u64)> {
-    let (sum, rest) = line.strip_prefix(CHECK.0)?.split_at_checked(DIGITS)?;
-    let rest = rest.strip_prefix(CHECK.1)?;
-    if sum != check(rest) {
+    let (sum, rest) = line.strip_prefix(CHECKSUM_DELIMITERS.0)?.split_at_checked(DIGITS)?;
+    let rest = rest.strip_prefix(CHECKSUM_DELIMITERS.1)?;
+    if sum != checksum(rest) {
         return None;
     }
     let line: Line = serde_json::from_str(&["{", rest].concat()).ok()?;
@@ -295,27 +301,28 @@ fn parse(line: &str) -> Option<(JournalEntry, u64)> {
     Some((JournalEntry { unix_us, at_us, last, what }, missing))
 }
 
-/// The text of a half; nothing where there is none. Bytes that are no text are in damaged lines.
-fn text(path: &Path) -> String {
+/// Reads a journal file, treating a missing file as empty. Invalid UTF-8 is replaced, which
+/// invalidates only the affected lines.
+fn read_text(path: &Path) -> String {
     let mut options = OpenOptions::new();
     options.read(true).custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
     let mut bytes = Vec::new();
-    // What was read before an error counts.
+    // Keep any bytes that were read before an error.
     let _ = options.open(path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes));
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// What the lines of a half say that can be read.
+/// Returns the valid entries of a journal file, newest first.
 fn newest_first(path: &Path) -> Vec<(JournalEntry, u64)> {
-    text(path).lines().rev().filter_map(parse).collect()
+    read_text(path).lines().rev().filter_map(parse).collect()
 }
 
-/// The newest entries of both halves.
+/// Reads as many of the newest entries as may be sent to a console.
 fn read(paths: &[PathBuf; 2]) -> JournalPart {
     read_newest(paths, ENTRIES_MAX, SENT_BYTES_MAX)
 }
 
-/// The whole journal in a data directory.
+/// Reads the whole journal in a data directory.
 #[must_use]
 pub fn read_all(directory: &Path) -> JournalPart {
     read_newest(&FILES.map(|name| directory.join(name)), usize::MAX, usize::MAX)
@@ -325,7 +332,7 @@ fn read_newest(paths: &[PathBuf; 2], entries_max: usize, bytes_max: usize) -> Jo
     let mut part = JournalPart { now_unix_us: unix_us(SystemTime::now()), ..JournalPart::default() };
     let mut bytes = 0;
     'halves: for path in paths {
-        for line in text(path).lines().rev().filter(|line| !line.is_empty()) {
+        for line in read_text(path).lines().rev().filter(|line| !line.is_empty()) {
             bytes += line.len();
             if part.entries.len() == entries_max || bytes > bytes_max {
                 break 'halves;
@@ -343,8 +350,8 @@ fn read_newest(paths: &[PathBuf; 2], entries_max: usize, bytes_max: usize) -> Jo
     part
 }
 
-/// What the journal in a folder says, without the node that writes it.
+/// Reads the newest journal entries directly from a data directory, without contacting the node.
 #[must_use]
-pub fn read_folder(folder: &Path) -> JournalPart {
-    read(&FILES.map(|name| folder.join(name)))
+pub fn read_folder(dir: &Path) -> JournalPart {
+    read(&FILES.map(|name| dir.join(name)))
 }

@@ -1,10 +1,9 @@
-//! Faults as leases: each belongs to a session, ends with its time, and soon after the session falls silent. Pure.
+//! Leases on injected faults. This module performs no I/O.
 //!
-//! Nothing of this is on disk: a node that starts again is healthy, whatever was done to it before.
-//!
-//! Kept true: no fault outlives [`TTL_MS_MAX`], nor its session's last word by more than [`SILENCE_MS_MAX`]; what is in
-//! force is what all live leases say together, the later put over the earlier.
-//! Not here: who may (`policy.rs`), what rules do to messages (`transport/faults.rs`).
+//! Each fault belongs to a console session. It ends when its TTL (at most [`TTL_MS_MAX`]) expires,
+//! or when the session has been silent for [`SILENCE_MS_MAX`]. The effective faults are the
+//! combination of all live leases, with later leases overriding earlier ones. Leases are not
+//! persisted, so a restarted node has no faults.
 
 use std::collections::BTreeMap;
 
@@ -16,43 +15,43 @@ use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
 use crate::util::text::sanitize_str;
 
-/// Longest lease in milliseconds.
+/// The maximum duration of a fault lease, in milliseconds.
 pub const TTL_MS_MAX: u64 = 10 * 60 * 1_000;
 
-/// So long after a session's last word its faults are healed, in milliseconds.
+/// A session's faults are healed once it has been silent for this many milliseconds.
 pub const SILENCE_MS_MAX: u64 = 10_000;
 
-/// Most live faults of one session, and of all. Seven nodes have 42 links and seven disks, and a drill may put a fault on
-/// each; nobody takes more than half of the room of all. What states of a node cost at most is set by the second.
+/// The maximum number of live faults per session. A drill may put a fault on each of the 42 links
+/// and 7 disks of a seven-node cluster. One session can use at most half of [`ALL_FAULTS_MAX`].
 pub const FAULTS_MAX: usize = 64;
-/// See [`FAULTS_MAX`].
+/// The maximum number of live faults across all sessions, which bounds the size of a node's state.
 pub const ALL_FAULTS_MAX: usize = 128;
 
-/// Most rules in one fault.
+/// The maximum number of link rules in one fault.
 pub const RULES_MAX: usize = 1_024;
 
-/// Longest text of a fault in bytes.
+/// The maximum length of a fault's description, in bytes.
 pub const TEXT_BYTES_MAX: usize = 256;
 
-/// Longest delay of a message or a disk, in microseconds of cluster time.
+/// The maximum message or disk delay, in microseconds of cluster time.
 pub const DELAY_US_MAX: u64 = 60_000_000;
 
-/// A clock runs at most so many times as fast as usual, and at least one in so many.
+/// The maximum factor by which a fault can speed up or slow down a clock.
 pub const CLOCK_RATE_MAX: u32 = 10;
 
-/// Which lease: of which session, with which number there.
+/// Identifies a lease by its session ID and its fault number within that session.
 pub type LeaseId = (u128, u64);
 
-/// A fault in force.
+/// An active fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// Whose, as `name` or, unproved, `~name`.
+    /// The fault's owner: `name` if authenticated, or `~name` if not.
     pub by: String,
-    /// In the grammar's words, safe to show.
+    /// The fault in command syntax, sanitized for display.
     pub text: String,
-    /// Rises with each put: the later goes over the earlier.
-    placed: u64,
-    /// What it does to links, as rules of single directed links.
+    /// The order in which leases were created. Later leases override earlier ones.
+    sequence: u64,
+    /// The fault's effect on the network, as rules for individual directed links.
     rules: Rules,
     disk_delay_us: Option<u64>,
     disk_full: bool,
@@ -60,37 +59,37 @@ pub struct Lease {
     until_ms: u64,
 }
 
-/// Why a fault is not taken.
+/// The reason why a fault was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LeaseError {
-    /// No time, or too much.
+    /// The TTL is zero or too long.
     #[error("a fault must last from 1 ms to 10 minutes: use a shorter duration and renew it as needed")]
     Time,
-    /// The session has many already.
+    /// The session has reached its limit of faults.
     #[error("this session already has {FAULTS_MAX} active faults: heal one first")]
     TooMany,
-    /// All sessions together have many already.
+    /// The node has reached its limit of faults across all sessions.
     #[error("this node already has {ALL_FAULTS_MAX} active faults: heal one first")]
     TooManyInAll,
-    /// It says nothing, or too much.
+    /// The fault has no effect, too many rules, or too long a description.
     #[error(
         "a fault must have 1 to {RULES_MAX} link rules, or be a disk or clock fault; its text is limited \
          to {TEXT_BYTES_MAX} bytes"
     )]
     Size,
-    /// A number out of bounds.
+    /// A delay, probability or clock rate is out of range.
     #[error(
         "value out of range: the limits are one minute for a delay, 100% for a probability, and 10 times \
      faster or slower for a clock"
     )]
     Bounds,
-    /// A node that is none.
+    /// A link rule names a node that is not a member.
     #[error("there is no {0} in this cluster")]
     NoSuchNode(NodeId),
 }
 
 impl LeaseError {
-    /// Its kind, for programs.
+    /// Returns the machine-readable code for this error.
     #[must_use]
     pub const fn code(&self) -> RefusalCode {
         match self {
@@ -100,56 +99,57 @@ impl LeaseError {
     }
 }
 
-/// Why a lease ended by itself.
+/// The reason why a lease ended without being healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseEnd {
-    /// Its time was up.
+    /// The lease's TTL expired.
     Time,
-    /// Its session fell silent.
+    /// The session that owned the lease stopped sending messages.
     Silence,
 }
 
-/// All leases of one node.
+/// The fault leases of one node.
 #[derive(Clone, Debug)]
 pub struct Leases {
     members: Vec<NodeId>,
     live: BTreeMap<LeaseId, Lease>,
-    /// When each session with a lease was heard last.
-    heard_ms: BTreeMap<u128, u64>,
-    placed: u64,
+    /// The time of the last message from each session that holds a lease.
+    last_seen_ms: BTreeMap<u128, u64>,
+    sequence: u64,
 }
 
 impl Leases {
-    /// The members have changed: rules are about these links from now on.
+    /// Updates the members that the link rules of new faults apply to.
     pub fn set_members(&mut self, members: Vec<NodeId>) {
         self.members = members;
     }
 
-    /// None, in a cluster of these members.
+    /// Creates an empty set of leases for a cluster with the given members.
     #[must_use]
     pub fn new(members: impl IntoIterator<Item = NodeId>) -> Self {
         let members = members.into_iter().collect();
-        Self { members, live: BTreeMap::new(), heard_ms: BTreeMap::new(), placed: 0 }
+        Self { members, live: BTreeMap::new(), last_seen_ms: BTreeMap::new(), sequence: 0 }
     }
 
-    /// Puts a fault in force, or another in the place of the one with its number. True: it was there before.
+    /// Activates a fault, replacing the session's fault with the same number. Returns true if a
+    /// fault was replaced.
     pub fn put(&mut self, session: u128, by: &str, fault: &Fault, now_ms: u64) -> Result<bool, LeaseError> {
         let Fault { number, text, links, disk_delay_us, disk_full, clock_rate, ttl_ms } = fault;
         if *ttl_ms == 0 || *ttl_ms > TTL_MS_MAX {
             return Err(LeaseError::Time);
         }
-        let says_nothing = links.is_empty() && disk_delay_us.is_none() && !disk_full && clock_rate.is_none();
-        if says_nothing || links.len() > RULES_MAX || text.len() > TEXT_BYTES_MAX {
+        let has_no_effect = links.is_empty() && disk_delay_us.is_none() && !disk_full && clock_rate.is_none();
+        if has_no_effect || links.len() > RULES_MAX || text.len() > TEXT_BYTES_MAX {
             return Err(LeaseError::Size);
         }
         if disk_delay_us.is_some_and(|us| us > DELAY_US_MAX && us != STALLED_US) {
             return Err(LeaseError::Bounds);
         }
-        let is_near = |ClockRate { own, cluster }: &ClockRate| {
-            let most = |one: u32| one.saturating_mul(CLOCK_RATE_MAX);
-            *own > 0 && *cluster > 0 && *own <= most(*cluster) && *cluster <= most(*own)
+        let is_in_range = |ClockRate { own, cluster }: &ClockRate| {
+            let max_rate = |one: u32| one.saturating_mul(CLOCK_RATE_MAX);
+            *own > 0 && *cluster > 0 && *own <= max_rate(*cluster) && *cluster <= max_rate(*own)
         };
-        if !clock_rate.iter().all(is_near) {
+        if !clock_rate.iter().all(is_in_range) {
             return Err(LeaseError::Bounds);
         }
         let mut rules = Rules::new(self.members.iter().copied(), 0);
@@ -158,19 +158,19 @@ impl Leases {
             check_bounds(*rule)?;
             rules.set(*links, *rule);
         }
-        let known = self.live.contains_key(&(session, *number));
-        if !known && self.live.keys().filter(|(owner, _)| *owner == session).count() >= FAULTS_MAX {
+        let is_renewal = self.live.contains_key(&(session, *number));
+        if !is_renewal && self.live.keys().filter(|(owner, _)| *owner == session).count() >= FAULTS_MAX {
             return Err(LeaseError::TooMany);
         }
-        if !known && self.live.len() >= ALL_FAULTS_MAX {
+        if !is_renewal && self.live.len() >= ALL_FAULTS_MAX {
             return Err(LeaseError::TooManyInAll);
         }
-        self.placed += 1;
+        self.sequence += 1;
         let lease = Lease {
             by: by.to_owned(),
             text: sanitize_str(text),
-            // Renewing does not put a fault over those that came after it.
-            placed: self.live.get(&(session, *number)).map_or(self.placed, |lease| lease.placed),
+            // A renewal keeps its original order, so it does not override later faults.
+            sequence: self.live.get(&(session, *number)).map_or(self.sequence, |lease| lease.sequence),
             rules,
             disk_delay_us: *disk_delay_us,
             disk_full: *disk_full,
@@ -178,8 +178,8 @@ impl Leases {
             until_ms: now_ms.saturating_add(*ttl_ms),
         };
         self.live.insert((session, *number), lease);
-        self.heard_ms.insert(session, now_ms);
-        Ok(known)
+        self.last_seen_ms.insert(session, now_ms);
+        Ok(is_renewal)
     }
 
     fn check_nodes(&self, links: Links) -> Result<(), LeaseError> {
@@ -193,10 +193,10 @@ impl Leases {
         unknown.map_or(Ok(()), |node| Err(LeaseError::NoSuchNode(node)))
     }
 
-    /// The session was heard.
+    /// Records a message from the session, which keeps its leases alive.
     pub fn alive(&mut self, session: u128, now_ms: u64) {
-        if let Some(heard_ms) = self.heard_ms.get_mut(&session) {
-            *heard_ms = now_ms.max(*heard_ms);
+        if let Some(last_seen_ms) = self.last_seen_ms.get_mut(&session) {
+            *last_seen_ms = now_ms.max(*last_seen_ms);
         }
     }
 
@@ -206,13 +206,14 @@ impl Leases {
         healed
     }
 
-    /// Takes all away, whoever put them there.
+    /// Removes and returns the leases of all sessions.
     pub fn heal_all(&mut self) -> Vec<(LeaseId, Lease)> {
-        self.heard_ms.clear();
+        self.last_seen_ms.clear();
         std::mem::take(&mut self.live).into_iter().collect()
     }
 
-    /// Takes what is done to some links away, whoever does it; gives the leases of which nothing is left.
+    /// Removes the rules for `links` from all leases. Removes and returns the leases that have no
+    /// effect left.
     pub fn heal_links(&mut self, links: Links) -> Vec<(LeaseId, Lease)> {
         let ended = self.live.extract_if(.., |_, lease| {
             lease.rules.heal(links);
@@ -223,37 +224,38 @@ impl Leases {
         ended
     }
 
-    /// Takes away what has ended by now, and says why it did.
+    /// Removes and returns the leases that have ended by `now_ms`, each with the reason.
     pub fn expire(&mut self, now_ms: u64) -> Vec<(LeaseId, Lease, LeaseEnd)> {
-        let heard_ms = &self.heard_ms;
-        let why = |session: &u128, lease: &Lease| {
-            let heard_ms = heard_ms.get(session).copied().unwrap_or(0);
-            let silent = mutant!("fault_outlives_console", now_ms >= heard_ms.saturating_add(SILENCE_MS_MAX), false);
-            let over = now_ms >= lease.until_ms;
-            if over { Some(LeaseEnd::Time) } else { silent.then_some(LeaseEnd::Silence) }
+        let last_seen_ms = &self.last_seen_ms;
+        let end_reason = |session: &u128, lease: &Lease| {
+            let last_seen_ms = last_seen_ms.get(session).copied().unwrap_or(0);
+            let silent =
+                mutant!("fault_outlives_console", now_ms >= last_seen_ms.saturating_add(SILENCE_MS_MAX), false);
+            let expired = now_ms >= lease.until_ms;
+            if expired { Some(LeaseEnd::Time) } else { silent.then_some(LeaseEnd::Silence) }
         };
-        let ended = self.live.extract_if(.., |(session, _), lease| why(session, lease).is_some());
+        let ended = self.live.extract_if(.., |(session, _), lease| end_reason(session, lease).is_some());
         let ended: Vec<_> = ended
             .filter_map(|(id, lease)| {
-                let why = why(&id.0, &lease)?;
-                Some((id, lease, why))
+                let end_reason = end_reason(&id.0, &lease)?;
+                Some((id, lease, end_reason))
             })
             .collect();
         self.forget_sessions();
         ended
     }
 
-    /// When the next ends if nothing more is heard.
+    /// Returns the time at which the next lease ends if no session sends another message.
     #[must_use]
     pub fn next_end_ms(&self) -> Option<u64> {
         let end = |((session, _), lease): (&LeaseId, &Lease)| {
-            let heard_ms = self.heard_ms.get(session).copied().unwrap_or(0);
-            lease.until_ms.min(heard_ms.saturating_add(SILENCE_MS_MAX))
+            let last_seen_ms = self.last_seen_ms.get(session).copied().unwrap_or(0);
+            lease.until_ms.min(last_seen_ms.saturating_add(SILENCE_MS_MAX))
         };
         self.live.iter().map(end).min()
     }
 
-    /// What all live leases do to links, on top of `clean`.
+    /// Returns the link rules of all live leases, applied on top of `clean`.
     #[must_use]
     pub fn rules(&self, clean: &Rules) -> Rules {
         let mut all = clean.clone();
@@ -265,29 +267,29 @@ impl Leases {
         all
     }
 
-    /// How much longer each group of disk writes takes: the longest that any lease says.
+    /// Returns the extra delay for each batch of disk writes, which is the maximum over all leases.
     #[must_use]
     pub fn disk_delay_us(&self) -> Option<u64> {
         self.live.values().filter_map(|lease| lease.disk_delay_us).max()
     }
 
-    /// Whether any lease leaves no space on the disk.
+    /// Returns whether any lease simulates a full disk.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
         self.live.values().any(|lease| lease.disk_full)
     }
 
-    /// How fast the clock of the node runs: as the newest lease says that has it run wrong.
+    /// Returns the node's clock rate, as set by the newest lease with a clock fault.
     #[must_use]
     pub fn clock_rate(&self) -> ClockRate {
         self.in_order().into_iter().rev().find_map(|lease| lease.clock_rate).unwrap_or(ClockRate::USUAL)
     }
 
-    /// All live leases, in the order in which they were put.
+    /// Returns all live leases in the order in which they were created.
     #[must_use]
     pub fn views(&self, now_ms: u64) -> Vec<FaultView> {
         let mut views: Vec<_> = self.live.iter().collect();
-        views.sort_by_key(|(_, lease)| lease.placed);
+        views.sort_by_key(|(_, lease)| lease.sequence);
         let view = |((session, number), lease): (&LeaseId, &Lease)| FaultView {
             by: lease.by.clone(),
             session: *session,
@@ -300,7 +302,7 @@ impl Leases {
         views.into_iter().map(view).collect()
     }
 
-    /// Whether nothing is in force.
+    /// Returns whether there are no live leases.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.live.is_empty()
@@ -308,13 +310,13 @@ impl Leases {
 
     fn in_order(&self) -> Vec<&Lease> {
         let mut leases: Vec<_> = self.live.values().collect();
-        leases.sort_by_key(|lease| lease.placed);
+        leases.sort_by_key(|lease| lease.sequence);
         leases
     }
 
     fn forget_sessions(&mut self) {
         let live = &self.live;
-        self.heard_ms.retain(|session, _| live.range((*session, 0)..=(*session, u64::MAX)).next().is_some());
+        self.last_seen_ms.retain(|session, _| live.range((*session, 0)..=(*session, u64::MAX)).next().is_some());
     }
 }
 

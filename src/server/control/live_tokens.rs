@@ -1,7 +1,8 @@
-//! The tokens of a running node, which follow its token file.
+//! The tokens of a running node, which are reloaded when its token file changes.
 //!
-//! A file that has become invalid grants nothing new, and still revokes the tokens whose lines are gone. If the file cannot be read
-//! at all, the previous tokens stay valid, so that operators can still connect and see the alarm.
+//! An invalid file adds no tokens, but still revokes the tokens whose lines were removed. If the
+//! file cannot be read at all, the previous tokens stay valid, so that operators can still connect
+//! and see the alarm.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,23 +15,24 @@ use super::audit::{Audit, AuditEntry};
 use super::tokens::{Holder, TokenError, Tokens};
 use crate::util::text::sanitize_str;
 
-/// Time between two reads of the file.
-const READ_EVERY: Duration = Duration::from_secs(2);
-/// A change takes effect if the file is the same after this long, because an editor may have written only half of it.
-const SETTLED_AFTER: Duration = Duration::from_millis(200);
+/// The interval between reads of the token file.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// A change takes effect only if the file is unchanged after this delay, because an editor may have
+/// written only part of it.
+const DEBOUNCE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct InForce {
+struct TokenState {
     tokens: Tokens,
-    /// What is wrong with the file.
+    /// A description of the problem with the token file, if any.
     alarm: Option<String>,
 }
 
-/// The tokens that are valid. Clones share them.
+/// The currently valid tokens. Clones share the same set.
 #[derive(Clone, Debug)]
-pub struct LiveTokens(Arc<watch::Sender<InForce>>);
+pub struct LiveTokens(Arc<watch::Sender<TokenState>>);
 
-/// Keeps the file being followed until it is dropped.
+/// A guard that stops watching the token file when dropped.
 #[derive(Debug)]
 pub struct Following {
     _stop: mpsc::Sender<()>,
@@ -38,39 +40,39 @@ pub struct Following {
 
 impl From<Tokens> for LiveTokens {
     fn from(tokens: Tokens) -> Self {
-        Self(Arc::new(watch::Sender::new(InForce { tokens, alarm: None })))
+        Self(Arc::new(watch::Sender::new(TokenState { tokens, alarm: None })))
     }
 }
 
 impl LiveTokens {
-    /// Looks at the tokens that are valid now.
-    pub fn with<T>(&self, look: impl FnOnce(&Tokens) -> T) -> T {
-        look(&self.0.borrow().tokens)
+    /// Calls `f` with the currently valid tokens.
+    pub fn with<T>(&self, f: impl FnOnce(&Tokens) -> T) -> T {
+        f(&self.0.borrow().tokens)
     }
 
-    /// What is wrong with the token file, if anything is.
+    /// Returns an alarm message if the token file is invalid or unreadable.
     #[must_use]
     pub fn alarm(&self) -> Option<String> {
         self.0.borrow().alarm.clone()
     }
 
-    /// Completes when the line of this holder has been removed or changed.
+    /// Completes when the holder's line in the token file has been removed or changed.
     pub async fn revoked(&self, holder: &Holder) {
         // The sender lives as long as `self`.
         let _ = self.0.subscribe().wait_for(|now| !now.tokens.holders().contains(holder)).await;
     }
 
-    /// Follows the file on a separate thread, and records each change in the audit log. A pipe cannot be read twice, and is not
-    /// followed.
+    /// Watches the token file on a separate thread, and records each change in the audit log. A
+    /// pipe is not watched, because it cannot be read twice.
     pub fn follow(&self, path: PathBuf, audit: Audit) -> io::Result<Following> {
         let (stop, stopped) = mpsc::channel();
         let wait = move |time| stopped.recv_timeout(time) == Err(mpsc::RecvTimeoutError::Timeout);
         let this = self.clone();
         if path.is_file() {
             std::thread::Builder::new().name("tokens".into()).spawn(move || {
-                while wait(READ_EVERY) {
+                while wait(POLL_INTERVAL) {
                     let read = this.read(&path);
-                    if read != *this.0.borrow() && wait(SETTLED_AFTER) && read == this.read(&path) {
+                    if read != *this.0.borrow() && wait(DEBOUNCE) && read == this.read(&path) {
                         this.replace(&read, &audit);
                     }
                 }
@@ -79,22 +81,30 @@ impl LiveTokens {
         Ok(Following { _stop: stop })
     }
 
-    fn read(&self, path: &Path) -> InForce {
-        let unusable = |error: TokenError| InForce {
-            tokens: self.with(Tokens::clone).still_in(path),
+    fn read(&self, path: &Path) -> TokenState {
+        let unusable = |error: TokenError| TokenState {
+            tokens: self.with(Tokens::clone).retain_present(path),
             alarm: Some(sanitize_str(&format!("no new token is accepted until this is corrected: {error}"))),
         };
-        Tokens::read(path).map_or_else(unusable, |tokens| InForce { tokens, alarm: None })
+        Tokens::read(path).map_or_else(unusable, |tokens| TokenState { tokens, alarm: None })
     }
 
-    fn replace(&self, new: &InForce, audit: &Audit) {
+    fn replace(&self, new: &TokenState, audit: &Audit) {
         let old = self.0.send_replace(new.clone());
         let record = |what: String, result: &str| {
-            let (who, address, access) = ("node".to_owned(), String::new(), String::new());
-            audit.tell(AuditEntry { who, address, access, session: 0, what, result: result.to_owned() });
+            let result = result.to_owned();
+            audit.tell(AuditEntry {
+                who: "node".to_owned(),
+                address: String::new(),
+                access: String::new(),
+                session: 0,
+                what,
+                result,
+            });
         };
-        for (these, those, result) in [(&old.tokens, &new.tokens, "revoked"), (&new.tokens, &old.tokens, "added")] {
-            for holder in these.holders().iter().filter(|holder| !those.holders().contains(holder)) {
+        for (tokens_in, not_in, result) in [(&old.tokens, &new.tokens, "revoked"), (&new.tokens, &old.tokens, "added")]
+        {
+            for holder in tokens_in.holders().iter().filter(|holder| !not_in.holders().contains(holder)) {
                 record(format!("{} token of {}", holder.access, holder.name), result);
             }
         }

@@ -1,7 +1,8 @@
 //! The control protocol between consoles and nodes (`docs/internals/control-protocol.md`).
 //!
-//! A node serves it in `port/`, which checks tokens (`tokens.rs`) and access (`access.rs`), ends faults (`leases.rs`) and records who
-//! did what (`audit.rs`). A console connects with `client.rs`, and uses only replies that `validate.rs` has checked.
+//! A node serves the protocol in [`port`], which authenticates and authorizes consoles, expires
+//! faults, and writes the audit log. A console connects with [`client`], and passes everything it
+//! receives through [`validate`].
 
 pub mod access;
 pub mod audit;

@@ -1,28 +1,27 @@
-//! What a console and a node say to each other on a wire, versions 3 to 5.
+//! The messages of the control protocol between consoles and nodes, versions 3 to 5.
 //!
 //! ```text
 //! console                                node
 //!   Hello {versions, access, nonce}  →
 //!                                     ←  Challenge {version, nonce, proof wanted?}
 //!   Proof {hmac}                     →
-//!                                     ←  Welcome {cluster, node, members, access granted}     or Refused {why}
+//!                                     ←  Welcome {cluster, node, members, access} or Refused
 //!   Follow {detail}                  →
-//!                                     ←  State {number, whole}, then Change {number, parts that changed} …
-//!                                     ←  Happened {…} …      Missed {count} where the console was too slow
-//!   Ask {request, decided_on, request}  →
-//!                                     ←  Answered {request, answer}
+//!                                     ←  State {number, state}, then Change {number, parts} …
+//!                                     ←  Event {…} …, or Missed {count} if the console is slow
+//!   Request {id, precondition, …}    →
+//!                                     ←  Reply {id, reply}
 //!   Alive {echo}                     →
 //!                                     ←  Alive {echo}
 //! ```
 //!
-//! Nothing but `Hello` is decoded before the handshake has passed, and that from at most [`HELLO_BYTES_MAX`] bytes. Each
-//! request carries a number that the console chooses; the node acts once on each number of a console's session, however
-//! often it is sent and over whichever connection, and gives the same answer again. A request may name the standing of
-//! the node on which it was decided; where that has changed it is refused with the new facts.
+//! Until the handshake has completed, frames are limited to [`HELLO_BYTES_MAX`] bytes. All lists,
+//! names and texts are bounded, and oversized ones are rejected when they are received.
 //!
-//! Kept true: all that is here is bounded: lists, names, sentences; what is longer is refused when it is decoded.
-//! Not here: bytes (`util/codec.rs`, `transport/frame.rs`), who may what (`policy.rs`), leases (`leases.rs`), sockets
-//! (`server.rs`, `client.rs`).
+//! Each request has a number chosen by the console. The node executes each number once per session,
+//! however often and on whichever connection it is sent, and repeats the original reply. A request
+//! may carry a precondition on the node's epoch, term and role. If the precondition no longer
+//! holds, the request is refused with a description of the current state.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -43,73 +42,73 @@ use crate::raft::{Epoch, Index, MemberChange, NodeId};
 use crate::transport::alarm::AlarmKind;
 use crate::transport::sent::SentMessage;
 
-/// First bytes of a console's first frame.
+/// The first bytes of a console's first frame.
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
-/// The oldest and the newest version that this program speaks. Version 4 has the journal and [`NodeState::surroundings`],
-/// version 5 has [`NodeState::alarm_kinds`].
+/// The oldest and newest supported protocol versions. Version 4 added the journal and
+/// [`NodeState::environment`], and version 5 added [`NodeState::alarm_kinds`].
 pub const VERSIONS: (u16, u16) = (3, 5);
 
-/// Since then a node's state has [`NodeState::alarm_kinds`].
+/// The protocol version that added [`NodeState::alarm_kinds`].
 pub const ALARM_KINDS_SINCE: u16 = 5;
 
-/// Since then a node's state has [`NodeState::surroundings`].
+/// The protocol version that added [`NodeState::environment`].
 pub const SURROUNDINGS_SINCE: u16 = 4;
 
-/// Longest first frame in either direction.
+/// The maximum size of a handshake frame in either direction.
 pub const HELLO_BYTES_MAX: usize = 1024;
 
-/// Longest frame after the handshake.
+/// The maximum size of a frame after the handshake.
 pub const FRAME_BYTES_MAX: usize = 1 << 20;
 
-/// Longest name of a console: letters, digits, `.`, `_`, `-`.
+/// The maximum length of a console's name, which consists of letters, digits, `.`, `_` and `-`.
 pub const NAME_BYTES_MAX: usize = 64;
 
-/// The first that a console says.
+/// The first message that a console sends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// [`MAGIC`].
+    /// Always [`MAGIC`].
     pub magic: [u8; 8],
-    /// Oldest and newest version that the console speaks.
+    /// The oldest and newest protocol versions that the console supports.
     pub versions: (u16, u16),
-    /// What it wants to be allowed.
+    /// The access level that the console requests.
     pub access: Access,
-    /// Who it says it is; believed only where a token says so too.
+    /// The console's self-declared name, which is not trusted without a token.
     pub name: String,
-    /// Random: the console's session, the same over all its connections.
+    /// The console's random session ID, shared by all its connections.
     pub session: u128,
-    /// Random, of this connection.
+    /// A random value that is unique to this connection.
     pub nonce: [u8; 32],
 }
 
-/// The node's answer to [`Hello`].
+/// The node's reply to [`Hello`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Challenge {
     Prove {
-        /// The version that both speak from now on.
+        /// The protocol version that both sides use from now on.
         version: u16,
-        /// Random, of this connection.
+        /// A random value that is unique to this connection.
         nonce: [u8; 32],
-        /// A token must be proved; else the proof may be empty.
+        /// Whether the console must prove that it has a token. If not, the proof may be empty.
         proof_wanted: bool,
     },
-    /// No, in few words: who asks is not known yet.
+    /// The console is rejected. No details are given, because it is not authenticated yet.
     Refused(Rejection),
 }
 
-/// Why a console is turned away.
+/// The reason why a node rejected a console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
-    /// Not this protocol at all.
+    /// The client does not speak the control protocol.
     #[error("the client is not a raft-tui console: check the port")]
     NotAConsole,
-    /// No version in common.
+    /// The console and the node have no protocol version in common.
     #[error("no protocol version in common: use the same raft-tui release as the node")]
     Version,
-    /// The token does not allow it.
+    /// The token is unknown, or does not grant the requested access.
     #[error("the token is unknown, was revoked, or does not allow that access; pass another one with --token-file")]
     NotAllowed,
-    /// Faults are not allowed in this cluster, or not on this node.
+    /// Fault injection is disabled for the cluster or for this node.
     #[error(
         "fault injection is off: it requires a cluster bootstrapped with --chaos and a node started with \
          --enable-chaos"
@@ -122,15 +121,15 @@ pub enum Rejection {
     Starting,
 }
 
-/// Proof that the console knows a token: HMAC-SHA256 under the token over both nonces, the session and the access; empty
-/// where none is wanted.
+/// Proof that a console knows a token: an HMAC-SHA256 of both nonces, the session ID and the access
+/// level, keyed with the token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {
-    /// 32 bytes, or none.
+    /// The 32-byte HMAC, or empty if the console has no token.
     pub hmac: Vec<u8>,
 }
 
-/// The node's answer to a good [`Proof`].
+/// The node's reply to a valid [`Proof`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     pub node: NodeId,
@@ -139,45 +138,48 @@ pub struct Welcome {
     /// The incarnation of the node.
     pub epoch: Epoch,
     pub program: String,
-    /// Name of its machine's commands; [`machine::by_name`](crate::machine::by_name) gives them.
+    /// The name of the state machine's command set, as accepted by
+    /// [`machine::by_name`](crate::machine::by_name).
     pub machine: String,
-    /// What is allowed on this connection.
+    /// The access level granted to this connection.
     pub access: Access,
-    /// Faults can be injected here.
+    /// Whether this node allows fault injection.
     pub chaos: bool,
-    /// All members, this node too.
+    /// All members of the cluster, including this node.
     pub members: Vec<Member>,
-    /// The node listens beyond this machine without proof or encryption, because its operator wished it.
+    /// Whether the operator has allowed other machines to connect without authentication or
+    /// encryption.
     pub insecure: bool,
 }
 
-/// Answer to [`Proof`].
+/// The node's reply to [`Proof`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Admission {
     Welcome(Box<Welcome>),
     Refused(Rejection),
 }
 
-/// What a console says after the handshake.
+/// A message from a console after the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FromConsole {
-    /// Tell me from now on; replaces what was asked before.
+    /// Subscribes to the node's state and events, replacing any previous subscription.
     Follow(FollowDetail),
     Ask {
-        /// Unique in the console's session, rising.
+        /// The request number, which is unique and increasing within the console's session.
         id: u64,
-        /// The standing on which it was decided; where the node's differs it is refused.
+        /// If set, the request is refused unless the node's state still matches this precondition.
         if_unchanged: Option<Precondition>,
         request: ControlRequest,
     },
-    /// I am here; say it back. Faults of a session that falls silent are healed.
+    /// A ping, which the node echoes. The node heals the faults of a session that goes silent.
     Alive {
-        /// Any number.
+        /// An arbitrary number that the node sends back.
         echo: u64,
     },
 }
 
-/// What can be asked of one node. What it takes is in `policy.rs`.
+/// A request to one node. The [`access`](super::access) module defines the access that each
+/// requires.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ControlRequest {
     Submit {
@@ -187,58 +189,63 @@ pub enum ControlRequest {
         query: Bytes,
         level: Level,
     },
-    /// Say why this session is going to change things; kept in the audit log.
+    /// Arms the session for disruptive requests. The reason is recorded in the audit log.
     Arm {
         access: Access,
-        /// How long, in milliseconds.
+        /// How long the session stays armed, in milliseconds.
         duration_ms: u64,
         reason: String,
     },
-    /// No more changes from this session.
+    /// Disarms the session, so that its disruptive requests are refused.
     Disarm,
-    /// Put a fault in force, or renew it.
+    /// Activates or renews a fault.
     Fault(Fault),
-    /// Take a fault of this session away.
+    /// Heals one fault owned by this session.
     HealFault {
         fault: u64,
     },
-    /// Take all network and disk faults away, whoever put them there.
+    /// Heals the faults of all sessions.
     HealAll,
-    /// Take the faults of some links away, whoever put them there.
+    /// Heals the given links, regardless of which session owns their faults.
     HealLinks(Links),
-    /// Let the next write of the disk fail: the node halts.
+    /// Makes the next disk write fail, which halts the node.
     FailDisk,
-    /// End as if killed.
+    /// Terminates the node as if it had been killed.
     Crash,
-    /// Hand leadership over; answered when another node leads.
+    /// Transfers leadership. The reply is sent once another node is the leader.
     Transfer {
-        /// To whom; `None`: to whoever is best prepared.
+        /// The new leader, or `None` to choose the best-prepared follower.
         to: Option<NodeId>,
     },
-    /// Change the members; answered as a command is, when the new configuration is committed.
+    /// Changes the membership. The reply has the same form as a command's, and is sent once the new
+    /// configuration is committed.
     ChangeMembers {
-        /// The changes, which take effect together.
+        /// The membership changes, which take effect together.
         changes: Vec<MemberChange>,
-        /// Index of the configuration that they were decided on: if there is another one by now, nothing changes.
+        /// The log index of the configuration that the changes are based on. If the configuration
+        /// has changed since, the request has no effect.
         decided_on: Index,
     },
-    /// Freeze the state with all that was acknowledged before, for a backup. A new one takes the place of the session's last.
+    /// Starts a backup that includes all previously acknowledged writes. It replaces the session's
+    /// previous backup.
     BeginBackup,
-    /// Send a piece of it.
+    /// Reads one piece of the session's backup.
     ReadBackup {
-        /// Counts from 0; the piece before it has arrived.
+        /// The piece number, starting at 0. Requesting a piece acknowledges the previous one.
         piece: u64,
     },
-    /// Open a session in the log, or replicate a command that acts once in it, through whichever node it comes.
+    /// Opens a replicated client session, or submits a command that is applied at most once within
+    /// one, regardless of which node receives it.
     InSession(SessionRequest),
-    /// Translate between text and the bytes of the machine; answered as a read is.
+    /// Translates between text and the state machine's binary encoding. The reply has the same form
+    /// as a read's.
     Translate(Translation),
-    /// Send the newest milestones of the node, from before this console too.
+    /// Reads the node's newest milestones, including those from before this console connected.
     Journal,
 }
 
 impl ControlRequest {
-    /// The version since which nodes understand it.
+    /// Returns the first protocol version that supports this request.
     #[must_use]
     pub const fn since(&self) -> u16 {
         match self {
@@ -248,107 +255,112 @@ impl ControlRequest {
     }
 }
 
-/// An alarm as all versions send it.
+/// An alarm in the form that all protocol versions support.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlarmText {
     pub node: NodeId,
     pub text: String,
 }
 
+/// The state of a node, as sent to consoles.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeState {
     pub id: NodeId,
     pub run_state: RunState,
-    /// What it reports of itself; `None` until its store is open.
+    /// The node's report on its Raft state and metrics, or `None` until its store is open.
     pub own: Option<OwnReport>,
-    /// Cluster time of the node in microseconds; each node counts from its own start.
+    /// The node's cluster time in microseconds. Each node counts from its own start.
     pub now_us: u64,
-    /// Real time since its start in microseconds.
+    /// The node's uptime, in microseconds of real time.
     pub up_us: u64,
-    /// What is done to messages at its door.
+    /// The link rules that the node applies to its messages.
     pub links: Vec<LinkState>,
-    /// Faults in force on it.
+    /// The faults that are active on the node.
     pub faults: Vec<FaultView>,
-    /// What it finds wrong.
+    /// The problems that the node has detected.
     pub alarms: Vec<AlarmText>,
-    /// The encoded kind of each alarm, and the node that it is about. It travels as a part.
+    /// The encoded kind of each alarm, and the node that the alarm concerns. Sent as a separate
+    /// state part.
     #[serde(skip)]
     pub alarm_kinds: Vec<(Bytes, NodeId)>,
-    /// Members as it knows them now.
+    /// The cluster's current members, as known to the node.
     pub members: Vec<Member>,
-    /// Consoles connected to it.
+    /// The number of consoles connected to the node.
     pub consoles: u32,
-    /// Bytes sent to and received from all consoles since its start.
+    /// The bytes sent to and received from all consoles since the node started.
     pub console_bytes: u64,
-    /// Details that its observers were too slow for.
+    /// The number of events dropped because the node's observers were too slow.
     pub dropped_details: u64,
-    /// What it has measured around it. It travels as a part: in version 3 a whole state has no
-    /// room for it.
+    /// The node's measurements of its links, disk and certificate. Sent as a separate state part,
+    /// because the version 3 encoding has no such field.
     #[serde(skip)]
     pub surroundings: Surroundings,
-    /// What it has sent just now. It is told only within one process: elsewhere messages are too fast to be seen.
+    /// The messages that the node has just sent. Only available in process, since on a real network
+    /// messages are too fast to display.
     #[serde(skip)]
     pub sent: Vec<SentMessage>,
-    /// The newest entries of its log, if it reports them. It travels as a part.
+    /// The newest entries of the node's log, if it reports them. Sent as a separate state part.
     #[serde(skip)]
     pub tail: std::sync::Arc<[LogEntry]>,
-    /// The disk space that its data directory takes. It travels as a part.
+    /// The disk space used by the node's data directory. Sent as a separate state part.
     #[serde(skip)]
     pub data_bytes: Option<u64>,
 }
 
 impl NodeState {
-    /// The kind of the alarm at `place`, and the node that it is about. Kinds of newer releases read as `Other`.
+    /// Returns the kind of the alarm at `index`, and the node that the alarm concerns. Kinds added
+    /// by newer releases are decoded as `Other`.
     #[must_use]
-    pub fn alarm_kind(&self, place: usize) -> (AlarmKind, NodeId) {
+    pub fn alarm_kind(&self, index: usize) -> (AlarmKind, NodeId) {
         let decode = |(kind, about): &(Bytes, NodeId)| (crate::util::codec::decode(kind).unwrap_or_default(), *about);
-        self.alarm_kinds.get(place).map_or((AlarmKind::Other, self.id), decode)
+        self.alarm_kinds.get(index).map_or((AlarmKind::Other, self.id), decode)
     }
 
-    /// The state of its Raft core, once its store is open.
+    /// Returns the status of the node's Raft core, once its store is open.
     #[must_use]
     pub fn status(&self) -> Option<&Status> {
         self.own.as_ref().map(|own| &own.status)
     }
 
-    /// Its present start, once its store is open.
+    /// Returns the node's current incarnation, once its store is open.
     #[must_use]
     pub fn epoch(&self) -> Option<Epoch> {
         self.status().map(|status| status.epoch)
     }
 }
 
-/// What a node says after the handshake.
+/// A message from a node after the handshake.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum FromNode {
-    /// The node, whole; the first after `Follow`, and whenever changes would be larger.
+    /// The node's full state. Sent first after `Follow`, and whenever a delta would be larger.
     State {
-        /// Counts states and changes of this connection.
+        /// The sequence number of this state update on the connection.
         number: u64,
         state: Box<NodeState>,
     },
-    /// What changed since `number - 1`; a console that lacks that one asks to follow anew.
+    /// The changes since update `number - 1`. A console that lacks that update must resubscribe.
     Change {
-        /// Counts states and changes of this connection.
+        /// The sequence number of this state update on the connection.
         number: u64,
-        /// Number of a part of a state, and its bytes (`state_parts.rs`).
+        /// The number and encoding of each changed part; see [`state_parts`](super::state_parts).
         parts: Vec<(u8, Bytes)>,
     },
-    /// Something happened of which people are told: the protocol's every-day work is in the states. Numbers may leave
-    /// gaps, for what this console did not ask for; what it lost is in `Missed`.
+    /// A notable event. Routine protocol activity appears only in state updates. Event numbers have
+    /// gaps for events that the console did not subscribe to; lost events are reported by `Missed`.
     Event(ClusterEvent),
-    /// This many details were dropped because the console was too slow.
+    /// The number of events dropped because the console was too slow.
     Missed { count: u64 },
-    /// What a request came to.
+    /// The reply to the request with the given ID.
     Answered { id: u64, reply: ControlReply },
-    /// I am here too.
+    /// The reply to a ping.
     Alive { echo: u64 },
-    /// As [`Self::State`], with the parts that the bytes of a whole state have no room for. Since version 4.
+    /// Like [`Self::State`], plus the parts that are not in the encoding of a full state. Added in
+    /// version 4.
     StateWith {
-        /// Counts states and changes of this connection.
+        /// The sequence number of this state update on the connection.
         number: u64,
         state: Box<NodeState>,
-        /// As in [`Self::Change`].
+        /// The additional parts, encoded as in [`Self::Change`].
         parts: Vec<(u8, Bytes)>,
     },
 }

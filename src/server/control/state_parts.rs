@@ -1,32 +1,33 @@
-//! A node's state in parts, so that only what changed travels. Pure.
+//! Delta encoding of a node's state, so that only changes are sent to consoles.
 //!
-//! A [`NodeState`] is cut into [`PARTS`] parts, each a few fields that change together. A part's number and the order of its
-//! fields are the protocol's: a new field needs a new part, which older versions are not sent.
+//! A [`NodeState`] is split into [`PARTS`] parts, each holding a few fields that change together.
+//! Part numbers and field order belong to the protocol: a new field needs a new part, which is not
+//! sent to older consoles.
 //!
-//! Kept true: `apply(changes(a, b))` makes `b` of `a`; a part that is not known, or bytes that are none, are refused and
-//! the console asks to follow anew.
-//! Not here: who sends when (`server/`).
+//! Applying `changes(a, b)` to `a` yields `b`. An unknown or undecodable part is an error, after
+//! which the console resubscribes.
 
 use bytes::Bytes;
 
 use super::protocol::NodeState;
 use crate::util::codec::{self, CodecError};
 
-/// From this number on, parts are not in the bytes of a whole state: consoles of version 3 do not know them.
+/// Parts from this number on are not in the encoding of a full state, because version 3 consoles do
+/// not know them.
 pub const LATER_PARTS: u8 = 21;
 
 /// The first of the parts that consoles before version 5 do not know.
 pub const ALARM_KINDS_PART: u8 = 22;
 
-/// Why changes cannot be applied; the state is of no use any more.
+/// An error from applying a state delta. The state must be discarded afterwards.
 #[derive(Debug, thiserror::Error)]
 pub enum StatePartError {
     #[error("unknown state part {0}: use the same raft-tui release as the node")]
     NoSuchPart(u8),
-    /// The part is of a report that this state does not have, or the other way round.
+    /// The delta expects the state to have a node report and it has none, or vice versa.
     #[error("state part {0} belongs to a different run of the node")]
     OtherReport(u8),
-    /// The bytes of a part are none.
+    /// The bytes of a part could not be decoded.
     #[error("cannot decode state part {part}: {source}")]
     Bytes {
         part: u8,
@@ -35,17 +36,19 @@ pub enum StatePartError {
     },
 }
 
-/// One row a part: its number, and the fields in it; of the state itself, then of the node's report.
+/// Generates `changes` and `apply` from a list of part numbers and their fields. The `state`
+/// section lists fields of the state itself, and `own` lists fields of the node's report.
 macro_rules! parts {
     (
         state { $($number:literal: $($field:ident),+;)+ }
         own { $($own_number:literal: $($($own:ident).+),+;)+ }
     ) => {
-        /// How many parts a state has.
+        /// The number of parts in a node's state.
         pub const PARTS: u8 = [$($number,)+ $($own_number),+].len() as u8;
 
-        /// Numbers and bytes of the parts in which `new` differs from `old`. All [`PARTS`] of them where there is no old
-        /// state, or where only one of both has a report: then the whole state has to travel.
+        /// Returns the number and encoding of each part in which `new` differs from `old`. Returns
+        /// all [`PARTS`] parts if there is no old state, or if only one of the states has a report.
+        /// The full state must then be sent.
         pub fn changes(old: Option<&NodeState>, new: &NodeState) -> Result<Vec<(u8, Bytes)>, CodecError> {
             let old = old.filter(|old| old.own.is_some() == new.own.is_some());
             let mut parts = Vec::new();
@@ -64,7 +67,7 @@ macro_rules! parts {
             Ok(parts)
         }
 
-        /// Puts parts into a state. After an error it is neither the old nor the new one.
+        /// Applies changed parts to a state. On error, the state may be partially updated.
         pub fn apply(state: &mut NodeState, parts: &[(u8, Bytes)]) -> Result<(), StatePartError> {
             for (number, bytes) in parts {
                 let unreadable = |source| StatePartError::Bytes { part: *number, source };

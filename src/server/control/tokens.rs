@@ -1,11 +1,11 @@
-//! Tokens: how a console proves what it may, without ever sending the secret.
+//! Tokens, with which a console proves its access level without sending the secret.
 //!
-//! A token file has a line a token, `ACCESS NAME HEX64`, and `#` comments; it is its owner's alone to read. The console
-//! sends HMAC-SHA256 under the token over both nonces, its session and the access it asks for. Nonces are new with each
-//! connection, so what was overheard once opens nothing later; which token it was, the node finds by trying.
+//! A token file has one `ACCESS NAME HEX64` line per token, allows `#` comments, and must be
+//! readable only by its owner. The console sends an HMAC-SHA256 of both nonces, its session ID and
+//! the requested access level, keyed with the token. The nonces are new for each connection, which
+//! prevents replay attacks. The node identifies the token by trying each one.
 //!
-//! Kept true: a secret is in no `Debug`, no error and no log; proofs are compared in constant time.
-//! Not here: what access allows (`policy.rs`), encryption (`transport/tls.rs`).
+//! Secrets never appear in `Debug` output, errors or logs. Proofs are compared in constant time.
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
@@ -22,13 +22,13 @@ pub use crate::util::random::{bytes as random_bytes, id as random_session};
 use crate::util::secrets::{self, Unusable};
 use crate::util::text::{Untrusted, without_bom};
 
-/// What every proof is over, before the rest.
+/// The domain separation prefix of every signed claim.
 const PURPOSE: &[u8] = b"raft-tui control 1";
 
 /// The maximum number of tokens in a file.
 pub const TOKENS_MAX: usize = 256;
 
-/// A secret of 32 bytes.
+/// A 32-byte secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token([u8; 32]);
 
@@ -39,16 +39,16 @@ impl fmt::Debug for Token {
 }
 
 impl Token {
-    /// A new one.
+    /// Generates a random token.
     ///
     /// # Panics
-    /// When the system has no randomness: then nothing is secret.
+    /// Panics if the operating system cannot provide randomness.
     #[must_use]
     pub fn random() -> Self {
         Self(random_bytes())
     }
 
-    /// From 64 hexadecimal digits.
+    /// Parses a token from 64 hexadecimal digits.
     #[must_use]
     pub fn from_hex(text: &str) -> Option<Self> {
         let digits = text.as_bytes();
@@ -63,7 +63,7 @@ impl Token {
         Some(Self(bytes))
     }
 
-    /// As it stands in a token file. Whoever calls this holds a secret in his hands.
+    /// Formats the token as in a token file. The result is secret and must not be logged.
     #[must_use]
     pub fn to_hex(&self) -> String {
         let digit = |half: u8| char::from_digit(half.into(), 16).unwrap_or('0');
@@ -71,13 +71,13 @@ impl Token {
     }
 }
 
-/// All that a proof is about.
+/// The data that a console signs to prove that it has a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     pub console_nonce: [u8; 32],
     pub node_nonce: [u8; 32],
     pub session: u128,
-    /// What it asks for.
+    /// The access level that the console requests.
     pub access: Access,
 }
 
@@ -96,7 +96,7 @@ impl Claim {
     }
 }
 
-/// What a console sends to prove that it knows `token`.
+/// Computes the HMAC that a console sends to prove that it knows `token`.
 #[must_use]
 pub fn proof(token: &Token, claim: &Claim) -> Vec<u8> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, &token.0);
@@ -106,55 +106,55 @@ pub fn proof(token: &Token, claim: &Claim) -> Vec<u8> {
 /// One line of a token file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holder {
-    /// The most that it allows.
+    /// The highest access level that the token grants.
     pub access: Access,
     pub name: String,
     pub token: Token,
 }
 
 impl Holder {
-    /// As it stands in a token file. Whoever calls this holds a secret in his hands.
+    /// Formats this holder as a line of a token file. The result is secret and must not be logged.
     #[must_use]
     pub fn line(&self) -> String {
         format!("{} {} {}", self.access, self.name, self.token.to_hex())
     }
 }
 
-/// The tokens that a node knows, or the one that a console has.
+/// The contents of a token file, as used by a node or a console.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tokens {
     holders: Vec<Holder>,
 }
 
-/// Why a token file is of no use.
+/// An error from reading or updating a token file.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
-    /// It cannot be read.
+    /// The file could not be read or written.
     #[error("reading the token file {path}: {source}")]
     Io {
         path: PathBuf,
         #[source]
         source: io::Error,
     },
-    /// Others could have read or changed it.
+    /// The file is unsafe to use, for example because other users can read or modify it.
     #[error("the token file {path} {why}")]
     Open {
         path: PathBuf,
-        /// What is wrong with it, and what helps.
+        /// A description of the problem and how to fix it.
         why: &'static str,
     },
-    /// A line is no token.
+    /// A line of the file is malformed.
     #[error("{path}:{line}: {why}; each line must be `ACCESS NAME HEX64`, as printed by `raft-tui token`")]
     Line {
         path: PathBuf,
         line: usize,
-        /// What is wrong, without the line's words.
+        /// A description of the problem that does not reveal any secret in the line.
         why: String,
     },
-    /// There is no telling two holders of one name apart.
+    /// The file already has a token with this name. Names must be unique to identify their holders.
     #[error("the token file {path} already has a token for {name}: choose another name, or remove that line first")]
     Taken { path: PathBuf, name: String },
-    /// It holds none, or far too many.
+    /// The file has no tokens, or too many.
     #[error("the token file {path} holds {count} tokens; it must hold 1 to {TOKENS_MAX}")]
     Count { path: PathBuf, count: usize },
 }
@@ -165,43 +165,44 @@ impl Tokens {
         Self { holders }
     }
 
-    /// Reads a token file; refuses one that others can read or write.
+    /// Reads a token file. Fails if other users can read or write the file.
     pub fn read(path: &Path) -> Result<Self, TokenError> {
         let text = secrets::read(path).and_then(|bytes| Ok(input::into_text(bytes)?));
         Self::parse(path, &text.map_err(|error| unusable(path, error))?)
     }
 
-    /// Puts one more into a token file, which is made if it is not there; refuses what [`Self::read`] refuses, and a name
-    /// that is there already. What could not be written whole is taken back.
+    /// Appends a token to a token file, creating the file if necessary. Fails if the name is taken
+    /// or if [`Self::read`] would reject the file. A partial write is rolled back.
     pub fn append(path: &Path, holder: &Holder) -> Result<(), TokenError> {
         let io = |source| TokenError::Io { path: path.to_owned(), source };
         let file = open_to_append(path)?;
-        // Two that append at once must see each other's names.
+        // Lock the file, so that concurrent appends see each other's names.
         rustix::fs::flock(&file, rustix::fs::FlockOperation::LockExclusive).map_err(|error| io(error.into()))?;
         // The text is not converted: a UTF-8 line would corrupt a file in another encoding.
         let text = input::read_rest(&file, input::CREDENTIALS, Vec::new()).and_then(input::into_text).map_err(io)?;
-        let there = match Self::parse(path, &text) {
-            Ok(there) => there.holders,
+        let existing = match Self::parse(path, &text) {
+            Ok(existing) => existing.holders,
             Err(TokenError::Count { count: 0, .. }) => Vec::new(),
             Err(error) => return Err(error),
         };
         let line = holder.line();
-        if there.iter().any(|one| one.name == holder.name) {
+        if existing.iter().any(|other| other.name == holder.name) {
             return Err(TokenError::Taken { path: path.to_owned(), name: holder.name.clone() });
         }
-        if there.len() >= TOKENS_MAX || text.len() + line.len() + 2 > input::CREDENTIALS.bytes as usize {
-            return Err(TokenError::Count { path: path.to_owned(), count: there.len() + 1 });
+        if existing.len() >= TOKENS_MAX || text.len() + line.len() + 2 > input::CREDENTIALS.bytes as usize {
+            return Err(TokenError::Count { path: path.to_owned(), count: existing.len() + 1 });
         }
-        let before = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-        let written = (&file).write_all(format!("{before}{line}\n").as_bytes()).and_then(|()| file.sync_all());
+        let separator = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+        let written = (&file).write_all(format!("{separator}{line}\n").as_bytes()).and_then(|()| file.sync_all());
         written.map_err(|source| {
-            // Half a line would make the whole file useless; if even this fails, the error tells of the file.
+            // A partial line would invalidate the whole file. If truncating fails too, the returned
+            // error still names the file.
             let _ = file.set_len(text.len() as u64);
             io(source)
         })
     }
 
-    /// Reads what stands in a token file; `path` is for the words of an error.
+    /// Parses the contents of a token file. `path` is only used in error messages.
     pub fn parse(path: &Path, text: &str) -> Result<Self, TokenError> {
         let mut holders = Vec::new();
         for (number, line) in without_bom(text).lines().enumerate() {
@@ -210,7 +211,7 @@ impl Tokens {
                 continue;
             }
             let holder =
-                holder(line).map_err(|why| TokenError::Line { path: path.to_owned(), line: number + 1, why })?;
+                parse_holder(line).map_err(|why| TokenError::Line { path: path.to_owned(), line: number + 1, why })?;
             holders.push(holder);
         }
         if holders.is_empty() || holders.len() > TOKENS_MAX {
@@ -219,20 +220,20 @@ impl Tokens {
         Ok(Self { holders })
     }
 
-    /// Those of these tokens whose lines are still in a file that is otherwise unusable; all of them if it cannot be read.
+    /// Keeps only the tokens whose lines are still in an otherwise invalid token file. Keeps all
+    /// tokens if the file cannot be read.
     #[must_use]
-    pub(super) fn still_in(mut self, path: &Path) -> Self {
+    pub(super) fn retain_present(mut self, path: &Path) -> Self {
         if path.is_file()
             && let Ok(bytes) = input::read(path, input::CREDENTIALS)
         {
             let text = String::from_utf8_lossy(&bytes);
-            let found: Vec<_> = without_bom(&text).lines().filter_map(|line| holder(line).ok()).collect();
+            let found: Vec<_> = without_bom(&text).lines().filter_map(|line| parse_holder(line).ok()).collect();
             self.holders.retain(|holder| found.contains(holder));
         }
         self
     }
 
-    /// Whether there is none.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.holders.is_empty()
@@ -243,29 +244,30 @@ impl Tokens {
         &self.holders
     }
 
-    /// Whether this is one of them.
+    /// Returns whether `token` is one of these tokens, in constant time.
     #[must_use]
     pub fn has(&self, token: &Token) -> bool {
-        // Two hashes under a key that nobody knows are compared: how long that takes tells nothing of the secrets.
+        // Compare HMACs under a random key, so that timing reveals nothing about the secrets.
         let key = hmac::Key::new(hmac::HMAC_SHA256, &random_bytes::<32>());
-        let shown = hmac::sign(&key, &token.0);
+        let tag = hmac::sign(&key, &token.0);
         self.holders
             .iter()
-            .fold(false, |found, holder| hmac::verify(&key, &holder.token.0, shown.as_ref()).is_ok() | found)
+            .fold(false, |found, holder| hmac::verify(&key, &holder.token.0, tag.as_ref()).is_ok() | found)
     }
 
-    /// The token for a console that wants this access: the least that allows it.
+    /// Returns the least privileged token that grants `access`.
     #[must_use]
     pub fn for_access(&self, access: Access) -> Option<&Holder> {
         self.holders.iter().filter(|holder| holder.access >= access).min_by_key(|holder| holder.access)
     }
 
-    /// Whose token proves this claim, if one does that allows so much.
+    /// Returns the holder whose token produced `hmac` for the claim, provided that the token grants
+    /// the claimed access.
     #[must_use]
     pub fn check(&self, claim: &Claim, hmac: &[u8]) -> Option<&Holder> {
         let bytes = claim.bytes();
         let mut found = None;
-        // All are tried, whichever it is: how long it takes tells nothing.
+        // Always try every token, so that timing does not reveal which one matched.
         for holder in &self.holders {
             let key = hmac::Key::new(hmac::HMAC_SHA256, &holder.token.0);
             let proved = hmac::verify(&key, &bytes, hmac).is_ok();
@@ -288,22 +290,23 @@ fn open_private(path: &Path, options: &mut OpenOptions) -> Result<File, TokenErr
     secrets::open(path, options).map_err(|error| unusable(path, error))
 }
 
-/// Makes it if it is not there; a link that leads nowhere is not written through.
+/// Opens a token file for appending, creating it if necessary. Never writes through a dangling
+/// symbolic link.
 fn open_to_append(path: &Path) -> Result<File, TokenError> {
     let mut options = OpenOptions::new();
     options.read(true).append(true);
-    let is = |error: &TokenError, kind| matches!(error, TokenError::Io { source, .. } if source.kind() == kind);
+    let has_kind = |error: &TokenError, kind| matches!(error, TokenError::Io { source, .. } if source.kind() == kind);
     match open_private(path, &mut options) {
-        Err(error) if is(&error, io::ErrorKind::NotFound) => {}
+        Err(error) if has_kind(&error, io::ErrorKind::NotFound) => {}
         opened => return opened,
     }
     match open_private(path, options.clone().create_new(true).mode(0o600)) {
-        // Somebody else has just made it.
-        Err(error) if is(&error, io::ErrorKind::AlreadyExists) => {}
+        // Another process has just created the file.
+        Err(error) if has_kind(&error, io::ErrorKind::AlreadyExists) => {}
         made => return made,
     }
     open_private(path, &mut options).map_err(|error| {
-        if is(&error, io::ErrorKind::NotFound) {
+        if has_kind(&error, io::ErrorKind::NotFound) {
             TokenError::Open {
                 path: path.to_owned(),
                 why: "is a dangling symbolic link: remove it, or create its target",
@@ -314,7 +317,7 @@ fn open_to_append(path: &Path) -> Result<File, TokenError> {
     })
 }
 
-/// Whether this can be a console's name.
+/// Returns whether `name` is a valid console name.
 #[must_use]
 pub fn is_name(name: &str) -> bool {
     !name.is_empty()
@@ -322,10 +325,12 @@ pub fn is_name(name: &str) -> bool {
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
-/// The error says nothing of what stands in the line: a secret may be where the name should be.
-fn holder(line: &str) -> Result<Holder, String> {
-    let mut words = line.split_whitespace();
-    let (Some(access), Some(name), Some(token), None) = (words.next(), words.next(), words.next(), words.next()) else {
+/// Parses one line of a token file. Errors avoid quoting the line, because a misplaced secret may
+/// be in any field.
+fn parse_holder(line: &str) -> Result<Holder, String> {
+    let mut fields = line.split_whitespace();
+    let (Some(access), Some(name), Some(token), None) = (fields.next(), fields.next(), fields.next(), fields.next())
+    else {
         return Err("three words are expected".into());
     };
     let access = match access {

@@ -1,8 +1,7 @@
-//! What a node says, before it is believed: lists that are too long are refused, strings are made safe to show.
+//! Validates and sanitizes the messages that a console receives from a node.
 //!
-//! Kept true: no string of what was admitted holds anything that a terminal would obey; no list is longer than a cluster
-//! can make it.
-//! Not here: bytes and frames (`transport/frame.rs`).
+//! After validation, no string contains terminal control sequences, and no list is longer than a
+//! real cluster could make it.
 
 use super::journal::ENTRIES_MAX;
 use super::protocol::{BackupPart, ControlReply, Member, NodeState, Welcome};
@@ -14,18 +13,19 @@ use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::EventKind;
 use crate::util::text::{Untrusted, is_safe};
 
-/// Most rules of links, counted link by link.
+/// The maximum number of link rules, counting each link separately.
 const LINKS_MAX: usize = 1 << 15;
-/// Most of anything else.
+/// The maximum length of any list that has no specific limit.
 const LIST_MAX: usize = 1_024;
-/// Most terms in a log.
+/// The maximum number of terms in a log.
 const TERMS_MAX: usize = 1 << 16;
 
-/// Longest sentence and longest word, in cells.
-const SENTENCE_CELLS: usize = 400;
-const WORD_CELLS: usize = 100;
+/// The maximum width of a message, in terminal cells.
+const MESSAGE_CELLS: usize = 400;
+/// The maximum width of a name or address, in terminal cells.
+const NAME_CELLS: usize = 100;
 
-/// More than a node of this program would say.
+/// The error for a list that is longer than any genuine node would send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it reports more {what} than any cluster has: is it a compatible raft-tui?")]
 pub struct TooMuch {
@@ -36,33 +36,33 @@ fn at_most<T>(list: &[T], max: usize, what: &'static str) -> Result<(), TooMuch>
     if list.len() <= max { Ok(()) } else { Err(TooMuch { what }) }
 }
 
-/// Safe to show, and no longer than so many cells.
+/// Makes `text` safe to display, and truncates it to at most `cells` terminal cells.
 pub fn clean(text: &mut String, cells: usize) {
     if text.len() > cells || !is_safe(text) {
         *text = Untrusted::from(std::mem::take(text)).display_max(cells);
     }
 }
 
-/// Makes a sentence safe to show, and limits its length.
+/// Makes a message safe to display, and limits its length.
 pub fn sentence(text: &mut String) {
-    clean(text, SENTENCE_CELLS);
+    clean(text, MESSAGE_CELLS);
 }
 
 fn members(members: &mut [Member]) -> Result<(), TooMuch> {
     at_most(members, MEMBERS_MAX, "members")?;
     for member in members {
-        clean(&mut member.peer_address, WORD_CELLS);
+        clean(&mut member.peer_address, NAME_CELLS);
         if let Some(address) = &mut member.control_address {
-            clean(address, WORD_CELLS);
+            clean(address, NAME_CELLS);
         }
     }
     Ok(())
 }
 
 pub fn welcome(welcome: &mut Welcome) -> Result<(), TooMuch> {
-    clean(&mut welcome.name, WORD_CELLS);
-    clean(&mut welcome.program, WORD_CELLS);
-    clean(&mut welcome.machine, WORD_CELLS);
+    clean(&mut welcome.name, NAME_CELLS);
+    clean(&mut welcome.program, NAME_CELLS);
+    clean(&mut welcome.machine, NAME_CELLS);
     members(&mut welcome.members)
 }
 
@@ -76,7 +76,7 @@ pub fn node_state(state: &mut NodeState) -> Result<(), TooMuch> {
     at_most(&state.tail, LIST_MAX, "entries")?;
     LogEntry::sanitize_all(&mut state.tail);
     for fault in &mut state.faults {
-        clean(&mut fault.by, WORD_CELLS);
+        clean(&mut fault.by, NAME_CELLS);
         sentence(&mut fault.text);
     }
     for alarm in &mut state.alarms {
@@ -115,19 +115,19 @@ fn run_state(state: &mut RunState) {
     }
 }
 
-/// Something that happened on a node.
+/// Sanitizes the text in an event from a node.
 pub fn event(event: &mut ClusterEvent) {
-    happening(&mut event.what);
+    event_kind(&mut event.what);
 }
 
-fn happening(what: &mut ClusterEventKind) {
+fn event_kind(what: &mut ClusterEventKind) {
     match what {
         ClusterEventKind::Node { event, .. } => {
             if let EventKind::Violated { evidence, .. } = &mut event.kind {
                 sentence(evidence);
             }
         }
-        ClusterEventKind::RunState { run_state: it, .. } => run_state(it),
+        ClusterEventKind::RunState { run_state: state, .. } => run_state(state),
         ClusterEventKind::Note { note: text, .. }
         | ClusterEventKind::Faults { what: text }
         | ClusterEventKind::Forecast { what: text, .. }
@@ -138,7 +138,8 @@ fn happening(what: &mut ClusterEventKind) {
     }
 }
 
-/// An answer; what the machine replied stays as it is, and is made safe where it is put into words.
+/// Sanitizes the text in a reply. The state machine's output is left as it is, and is sanitized
+/// when it is formatted.
 pub fn reply(reply: &mut ControlReply) {
     match reply {
         ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => sentence(text),
@@ -157,10 +158,10 @@ pub fn reply(reply: &mut ControlReply) {
             | ClientOutcome::SessionExpired,
         )
         | ControlReply::Backup(BackupPart::Piece(_) | BackupPart::End { .. }) => {}
-        ControlReply::Backup(BackupPart::Begun { summary, .. }) => clean(summary, WORD_CELLS),
+        ControlReply::Backup(BackupPart::Begun { summary, .. }) => clean(summary, NAME_CELLS),
         ControlReply::Journal(part) => {
             part.entries.truncate(ENTRIES_MAX);
-            part.entries.iter_mut().for_each(|entry| happening(&mut entry.what));
+            part.entries.iter_mut().for_each(|entry| event_kind(&mut entry.what));
         }
     }
 }

@@ -1,10 +1,10 @@
-//! Where a node reached the other members last, so that it finds them when it is started again.
+//! Persists the last known addresses of the other members, so that a restarted node can reach them.
 //!
-//! The log has the addresses of members that were added, and `--peers` those of the first ones. A node that has joined lacks the
-//! latter: its peers tell them. Without this file, it could not ask a member for its vote that does not know it yet.
+//! The log has the addresses of members that were added later, and `--peers` has those of the
+//! founding members. A node that joined has no `--peers`, and learns those addresses from other
+//! nodes. Without this file, it could not request a vote from a member that does not know it yet.
 //!
-//! Kept true: it is a hint, and what the log or `--peers` says counts more; a file that cannot be read or written costs nothing else.
-//! Not here: who counts as a member, and which address counts (`transport/tcp/roster.rs`).
+//! The file is only a hint: the log and `--peers` take precedence, and I/O errors are not fatal.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,15 +13,15 @@ use std::path::{Path, PathBuf};
 use crate::raft::NodeId;
 use crate::util::durable;
 
-/// The file in the node's folder: a line for each member, its id and its address.
+/// The name of the address file in the data directory. Each line has a member's ID and address.
 const NAME: &str = "addresses";
-/// More than any cluster needs.
+/// The maximum size of the address file, which is more than any cluster needs.
 const BYTES_MAX: u64 = 64 << 10;
 
-/// The addresses that are in the file.
+/// The saved peer addresses.
 pub(super) struct AddressBook {
     path: PathBuf,
-    kept: BTreeMap<NodeId, String>,
+    saved: BTreeMap<NodeId, String>,
 }
 
 impl AddressBook {
@@ -33,22 +33,22 @@ impl AddressBook {
             let (id, address) = line.split_once(' ')?;
             Some((NodeId(id.parse().ok()?), address.to_owned()))
         };
-        Self { path, kept: text.lines().filter_map(entry).collect() }
+        Self { path, saved: text.lines().filter_map(entry).collect() }
     }
 
     pub(super) fn addresses(&self) -> BTreeMap<NodeId, String> {
-        self.kept.clone()
+        self.saved.clone()
     }
 
-    /// Writes these addresses down, if any is new.
-    pub(super) fn keep(&mut self, now: BTreeMap<NodeId, String>) {
-        if now.is_empty() || now == self.kept {
+    /// Saves the addresses in the background, if they have changed.
+    pub(super) fn save(&mut self, addresses: BTreeMap<NodeId, String>) {
+        if addresses.is_empty() || addresses == self.saved {
             return;
         }
-        let lines: Vec<_> = now.iter().map(|(id, address)| format!("{} {address}\n", id.0)).collect();
-        self.kept = now;
+        let lines: Vec<_> = addresses.iter().map(|(id, address)| format!("{} {address}\n", id.0)).collect();
+        self.saved = addresses;
         let path = self.path.clone();
-        // The disk may be slow.
+        // Write on a blocking thread, since the disk may be slow.
         tokio::task::spawn_blocking(move || {
             if let Err(error) = durable::replace(&path, durable::PRIVATE, lines.concat().as_bytes()) {
                 tracing::warn!(%error, "cannot save the addresses of the other members");

@@ -1,31 +1,30 @@
-//! How many applied commands a node tells its consoles of.
+//! Rate-limits the applied commands that a node reports to its consoles.
 //!
-//! Formatting and sending every command slows a busy leader, and nobody reads thousands a second.
-//!
-//! Kept true: after a burst of [`AT_ONCE`] commands, at most one each [`EVERY_US`] is told; below that rate, all are.
-//! Not here: how a console counts the others (`hub/mod.rs`).
+//! Formatting and sending every command slows a busy leader, and no user reads thousands per
+//! second. After a burst of [`BURST`] commands, at most one is reported every [`INTERVAL_US`].
+//! Below that rate, all commands are reported.
 
-/// Cluster time for which one command may be told, in microseconds.
-const EVERY_US: u64 = 1_000;
-/// Commands that may be told together after a quiet time.
-const AT_ONCE: u64 = 2_000;
+/// The time it takes to refill one token, in microseconds of cluster time.
+const INTERVAL_US: u64 = 1_000;
+/// The number of commands that can be reported at once after a quiet period.
+const BURST: u64 = 2_000;
 
-/// A token bucket.
+/// A token bucket for command events.
 #[derive(Debug, Default)]
 pub(super) struct CommandBudget {
-    /// Cluster time at which it is full again, in microseconds.
+    /// The cluster time at which the bucket will be full again, in microseconds.
     full_at_us: u64,
 }
 
 impl CommandBudget {
-    /// Whether one more command is told at this cluster time, in microseconds.
+    /// Takes a token at cluster time `now_us`. Returns whether the command may be reported.
     pub(super) fn take(&mut self, now_us: u64) -> bool {
-        let full_at_us = self.full_at_us.max(now_us) + EVERY_US;
-        let has_room = full_at_us <= now_us + AT_ONCE * EVERY_US;
-        if has_room {
+        let full_at_us = self.full_at_us.max(now_us) + INTERVAL_US;
+        let has_token = full_at_us <= now_us + BURST * INTERVAL_US;
+        if has_token {
             self.full_at_us = full_at_us;
         }
-        has_room
+        has_token
     }
 }
 
@@ -34,9 +33,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_is_told_and_then_a_thousand_a_second() {
+    fn allows_burst_then_thousand_per_second() {
         let mut budget = CommandBudget::default();
-        let mut told = |now_us| (0..10_000).filter(|_| budget.take(now_us)).count();
-        assert_eq!([told(0), told(0), told(1_000_000), told(60_000_000)], [2_000, 0, 1_000, 2_000]);
+        let mut allowed = |now_us| (0..10_000).filter(|_| budget.take(now_us)).count();
+        assert_eq!([allowed(0), allowed(0), allowed(1_000_000), allowed(60_000_000)], [2_000, 0, 1_000, 2_000]);
     }
 }

@@ -1,7 +1,8 @@
-//! A store that the embedding program supplies.
+//! Support for a store that is supplied by the embedding program.
 //!
-//! The built-in store records whose it is. For another store the data directory does, so that a
-//! node that joined knows its cluster, and a store that was wiped or swapped is refused.
+//! The built-in store records which cluster and node it belongs to. For an external store, a file
+//! in the data directory records that instead. This lets a node that joined remember its cluster,
+//! and detects a store that was wiped or swapped.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,10 +16,10 @@ use crate::util::{codec, durable};
 /// Opens or creates the store of a node.
 pub type StorageFactory = Arc<dyn Fn(&Identity) -> Result<Box<dyn Storage>, StorageError> + Send + Sync>;
 
-/// Its name includes the version of its format.
+/// The name of the file that identifies an external store. The suffix is the format version.
 pub(super) const FILE: &str = "external-store-1";
 
-/// The cluster, the node, the founding members (none if it joined), and the id of the store.
+/// The cluster ID, node ID, founding members (empty if the node joined) and store ID.
 type Record = (u128, NodeId, Vec<NodeId>, u128);
 
 fn read(data_dir: &Path) -> Option<Record> {
@@ -32,9 +33,14 @@ pub(super) fn identity(data_dir: &Path) -> Option<Identity> {
 }
 
 pub(super) fn open(factory: &StorageFactory, data_dir: &Path, identity: &Identity) -> Result<Preloaded, StorageError> {
-    let (store, path) = (Preloaded::new(factory(identity)?)?, data_dir.join(FILE));
-    let record =
-        (identity.cluster, identity.node, identity.configuration.members(), store.loaded().map_or(0, |it| it.store));
+    let store = Preloaded::new(factory(identity)?)?;
+    let path = data_dir.join(FILE);
+    let record = (
+        identity.cluster,
+        identity.node,
+        identity.configuration.members(),
+        store.loaded().map_or(0, |loaded| loaded.store),
+    );
     if !path.exists() {
         let written = codec::encode(&record)
             .map_err(std::io::Error::other)

@@ -1,7 +1,7 @@
-//! `--bootstrap-once`: before a node is created, looks for a member that remembers an earlier one.
+//! The `--bootstrap-once` check, which refuses to create a node that the cluster has seen before.
 //!
-//! The listed peers are asked. Members that joined later are not listed, but they keep dialing
-//! this node's address, so it also listens for longer than their longest back-off.
+//! The check queries the listed peers. Members that joined later are not listed, but they keep
+//! dialing this node's address, so the check also listens for longer than their maximum backoff.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -34,22 +34,25 @@ pub(super) async fn check_first_start(
         listener.map_err(|source| HostError::Listen { address: spec.listen.clone(), flag: "--listen", source })?;
     let deadline = Instant::now() + LISTEN_FOR_MEMBERS;
     let evidence = Mutex::new(FirstStart::new(&spec.cluster, cluster, spec.peers.keys().copied().collect()));
-    let asking = async {
+    let queries = async {
         let others = spec.peers.keys().filter(|id| **id != spec.id);
-        try_join_all(others.map(|id| ask_until(net, tls, spec, *id, &evidence, deadline))).await?;
+        try_join_all(others.map(|id| query_until(net, tls, spec, *id, &evidence, deadline))).await?;
         if !lock(&evidence).is_expected() {
             sleep_until(deadline).await;
         }
         lock(&evidence).decide()
     };
     tokio::select! {
-        decision = asking => decision.map_err(|by| HostError::DataLost { path: spec.data_dir.clone(), node: spec.id, by }),
-        never = note_callers(listener, tls, &evidence) => match never {},
+        decision = queries => {
+            decision.map_err(|by| HostError::DataLost { path: spec.data_dir.clone(), node: spec.id, by })
+        }
+        never = record_callers(listener, tls, &evidence) => match never {},
     }
 }
 
-/// Asks a peer until it replies or the deadline passes. The error is the peer, if it objects.
-async fn ask_until(
+/// Queries a peer until it replies or the deadline passes. Returns the peer's ID as the error if
+/// its reply shows that the cluster was founded before.
+async fn query_until(
     net: &dyn Net,
     tls: Option<&Tls>,
     spec: &HostSpec,
@@ -68,7 +71,7 @@ async fn ask_until(
 }
 
 /// Records the nodes that dial this one.
-async fn note_callers(
+async fn record_callers(
     mut listener: Box<dyn Listener>,
     tls: Option<&Tls>,
     evidence: &Mutex<FirstStart<'_>>,

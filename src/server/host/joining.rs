@@ -1,7 +1,8 @@
-//! A new node of a cluster that runs already: it learns the cluster's id from its nodes, and its members from their log.
+//! Determines which cluster a starting node belongs to.
 //!
-//! Kept true: nothing is written into the folder before the cluster's id is known.
-//! Not here: how it asks (`transport/tcp/introduction.rs`), how it is added (`raft/membership.rs`).
+//! A node that joins a running cluster gets the cluster ID from the existing nodes, and the
+//! membership from the replicated log. Nothing is written into the data directory until the cluster
+//! ID is known.
 
 use std::time::Duration;
 
@@ -14,18 +15,19 @@ use crate::transport::net::Net;
 use crate::transport::tcp::introduction::{NotTold, ask};
 use crate::transport::tls::Tls;
 
-/// How long the nodes of the cluster may take to answer: they may be starting too.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
-/// Pause before all of them are asked again.
-const AGAIN_AFTER: Duration = Duration::from_millis(200);
+/// How long to keep trying to reach the cluster's nodes, which may be starting too.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay between rounds of attempts to reach the cluster's nodes.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The cluster to which the node belongs, or is to belong, and the members with which it starts or has started.
-pub(super) async fn settle(
+/// Returns the ID of the cluster that the node belongs to or will join, and the node's initial
+/// membership.
+pub(super) async fn resolve_cluster(
     net: &dyn Net,
     tls: Option<&Tls>,
     spec: &HostSpec,
 ) -> Result<(u128, Configuration), HostError> {
-    let (cluster, first) = preflight::settle(spec)?;
+    let (cluster, initial_members) = preflight::resolve_cluster(spec)?;
     if let Some(cluster) = cluster.filter(|_| spec.bootstrap_once && crate::storage::holds_nothing(&spec.data_dir)) {
         super::founding::check_first_start(net, tls, spec, cluster).await?;
     }
@@ -33,16 +35,16 @@ pub(super) async fn settle(
         .map_err(|error| preflight::cannot_create(&spec.data_dir, &error))?;
     let cluster = match cluster {
         Some(cluster) => cluster,
-        None => ask_all(net, tls, spec).await?,
+        None => fetch_cluster_id(net, tls, spec).await?,
     };
-    Ok((cluster, first))
+    Ok((cluster, initial_members))
 }
 
-/// The id of the cluster that `spec` says to join.
-async fn ask_all(net: &dyn Net, tls: Option<&Tls>, spec: &HostSpec) -> Result<u128, HostError> {
+/// Fetches the cluster ID from the nodes listed in `spec.join`.
+async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, spec: &HostSpec) -> Result<u128, HostError> {
     let began = Instant::now();
     loop {
-        let mut unanswered = Vec::new();
+        let mut failures = Vec::new();
         for address in &spec.join {
             match ask(net, tls, spec.id, address).await {
                 Ok(cluster) if spec.chaos && !cluster_id::allows_faults(cluster) => {
@@ -54,12 +56,12 @@ async fn ask_all(net: &dyn Net, tls: Option<&Tls>, spec: &HostSpec) -> Result<u1
                     return Err(HostError::Members(format!("{why}: check --join and --cluster")));
                 }
                 Err(NotTold::Refused(why)) => return Err(HostError::Members(why)),
-                Err(NotTold::NoAnswer(why)) => unanswered.push(why),
+                Err(NotTold::NoAnswer(why)) => failures.push(why),
             }
         }
-        if began.elapsed() >= ANSWERED_WITHIN {
-            return Err(HostError::NobodyToJoin { why: unanswered.join("; ") });
+        if began.elapsed() >= JOIN_TIMEOUT {
+            return Err(HostError::NobodyToJoin { why: failures.join("; ") });
         }
-        sleep(AGAIN_AFTER).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }

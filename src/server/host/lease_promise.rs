@@ -1,7 +1,9 @@
-//! The file `lease`: for how many milliseconds this node promises a leader not to vote for anyone else.
+//! The `lease` file, which records for how many milliseconds this node promises a leader not to
+//! vote for another node.
 //!
-//! A leader answers lease reads on the strength of that promise. A node that restarts with a shorter election timeout, or without
-//! lease reads, must still wait for as long as it promised before. The file keeps the longer time until that wait is over.
+//! A leader relies on that promise to serve lease reads. A node that restarts with a shorter
+//! election timeout, or without lease reads, must still wait for as long as it promised before. The
+//! file keeps the longer duration until that wait is over.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -16,7 +18,8 @@ use crate::util::durable;
 
 const FILE: &str = "lease";
 
-/// The promise of the previous run and of this one, in milliseconds of real time; zero without lease reads.
+/// How long this node promises not to vote, in the previous run and in this one. The durations are
+/// in milliseconds of real time, and are zero without lease reads.
 #[derive(Clone, Debug)]
 pub(super) struct LeasePromise {
     path: PathBuf,
@@ -41,17 +44,18 @@ impl LeasePromise {
         Ok(Self { path, previous_ms, current_ms, tick_us })
     }
 
-    /// The promise of the previous run, in ticks of this one.
+    /// Returns the duration promised by the previous run, converted to this run's ticks.
     pub(super) fn previous_ticks(&self) -> Ticks {
         self.previous_ms.saturating_mul(1_000).div_ceil(self.tick_us)
     }
 
-    /// Stores a longer promise than before. To be called before the node answers any leader.
+    /// Persists the promised duration if it has grown. Must be called before the node replies to
+    /// any leader.
     pub(super) fn extend(&self) -> Result<(), StorageError> {
         if self.current_ms > self.previous_ms { self.store() } else { Ok(()) }
     }
 
-    /// Stores a shorter promise than before, once the previous one has expired.
+    /// Persists the promised duration if it has shrunk, once the previous promise has expired.
     pub(super) async fn shorten(self) -> Infallible {
         if self.current_ms < self.previous_ms {
             tracing::info!("lease reads were allowed with a longer timeout; not voting for {} ms", self.previous_ms);

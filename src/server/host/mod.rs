@@ -1,11 +1,11 @@
-//! One node in a process of its own: its disk, its wire to its peers, its control port.
+//! Hosts one node, together with its store, its peer connections and its control port.
 //!
-//! The node, its wire and its control port run on the caller's runtime. Nothing is written into
-//! the folder before the store has found it to be this node's.
+//! Everything runs on the caller's runtime. Nothing is written into the data directory until the
+//! store has confirmed that the directory belongs to this node.
 //!
-//! Kept true: a folder without a store is a new node only if that was said (`bootstrap`); nobody beyond this machine is
-//! let in without proof and encryption, unless that was said too.
-//! Not here: flags and files of settings (`cli/`), what consoles may (`model/`), several nodes at once (`engine/native/`).
+//! An empty directory only becomes a new node if the operator asks for that (`bootstrap` or
+//! `join`). Other machines can only connect with authentication and encryption, unless `insecure`
+//! is set.
 
 mod address_book;
 mod command_budget;
@@ -64,36 +64,36 @@ pub use monitoring::Monitoring;
 pub use preflight::{check, holds_node};
 use service::{Asker, HostedNode, HostedNodeSpec};
 
-/// How long a leader gets to hand over when it is asked to end.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(2);
+/// The time that a leader gets to transfer leadership on shutdown.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long the node gets to close its store when it is asked to end.
-const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+/// The time that the node gets to close its store on shutdown.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the control port and the audit log get then.
-const FORGET_WITHIN: Duration = Duration::from_secs(1);
+/// The time that the control port, audit log and journal get to close after the store has closed.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long consoles are told that the node has halted before the process ends.
-const LAST_WORDS: Duration = Duration::from_millis(400);
+/// How long a halted node keeps running, so that consoles can learn why it halted.
+const HALT_GRACE: Duration = Duration::from_millis(400);
 
-/// Real time between two rounds of [`keep_up`].
-const UPKEEP_EVERY: Duration = Duration::from_secs(1);
+/// The real time between two rounds of [`run_maintenance`].
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the node tells and was not taken yet.
+/// The capacity of the queue of events from the node's driver.
 const OBSERVED_MAX: usize = 8_192;
 
-/// Certificates of the cluster and of this node.
+/// The paths of a node's TLS files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// Of the cluster's CA.
+    /// The certificate of the cluster's CA.
     pub ca: PathBuf,
-    /// Of this node.
+    /// The certificate of this node.
     pub cert: PathBuf,
     pub key: PathBuf,
 }
 
 impl TlsFiles {
-    /// Reads them, and refuses those of another node.
+    /// Loads the TLS files, and checks that the certificate was issued for `node`.
     fn load(&self, node: NodeId) -> Result<Arc<Tls>, TlsError> {
         let tls = Tls::load(&self.ca, &self.cert, &self.key)?;
         tls.check(node)?;
@@ -101,63 +101,65 @@ impl TlsFiles {
     }
 }
 
-/// A node to be started.
+/// The configuration for starting a node.
 #[derive(Clone)]
 pub struct HostSpec {
     pub id: NodeId,
     pub cluster: String,
-    /// All members with their peer addresses, this node too; none for a node that has joined a cluster.
+    /// The peer addresses of all members, including this node. Empty for a node that joins an
+    /// existing cluster.
     pub peers: BTreeMap<NodeId, String>,
-    /// Peer addresses of some nodes of the cluster that a new node joins.
+    /// The peer addresses of some nodes of the cluster to join.
     pub join: Vec<String>,
-    /// Where it listens to peers, `host:port`.
+    /// The `host:port` on which the node listens for peers.
     pub listen: String,
-    /// Where it listens to consoles, `host:port`.
+    /// The `host:port` on which the node listens for consoles.
     pub control: String,
     pub data_dir: PathBuf,
-    /// How fast cluster time runs.
+    /// The speed of cluster time relative to real time.
     pub pace: Pace,
-    /// How long each message takes besides, in microseconds of cluster time.
+    /// An artificial delay added to each peer message, in microseconds of cluster time.
     pub link_delay_us: u64,
-    /// How long election timeouts are, and how often heartbeats are sent.
+    /// The election timeout and heartbeat interval.
     pub timing: Timing,
-    /// Of all randomness.
+    /// The seed for the node's random number generators.
     pub seed: u64,
-    /// Applied entries between two snapshots.
+    /// The number of applied entries between snapshots.
     pub snapshot_entries: u64,
-    /// Entries kept in the log behind a snapshot.
+    /// The number of entries that stay in the log although a snapshot covers them.
     pub keep_entries: u64,
-    /// How long a client waits at most, in ticks of 10 ms cluster time.
+    /// The timeout for client requests, in ticks of 10 ms of cluster time.
     pub client_timeout_ticks: u64,
-    /// Makes the machine that is replicated.
+    /// Creates the replicated state machine.
     pub machine: MachineFactory,
-    /// An empty folder becomes a new node.
+    /// Whether to create a new node if the data directory is empty.
     pub bootstrap: bool,
-    /// The same, unless a member remembers this node. A node that is not in `peers` joins through them.
+    /// Like `bootstrap`, but fails if a member remembers this node. A node that is not listed in
+    /// `peers` joins the cluster through them instead.
     pub bootstrap_once: bool,
     /// The control address that consoles should use, if it differs from the one that is bound.
     pub advertise_control: Option<String>,
-    /// Replaces the built-in store.
+    /// A custom store to use instead of the built-in one.
     pub storage: Option<StorageFactory>,
-    /// A new cluster allows fault injection, for good.
+    /// Whether a newly created cluster allows fault injection. This cannot be changed later.
     pub chaos: bool,
-    /// This process allows it.
+    /// Whether this process allows fault injection.
     pub enable_chaos: bool,
-    /// The cluster's number, where it is not made of its name and members.
+    /// An explicit cluster ID. By default, the ID is derived from the cluster's name and members.
     pub cluster_id: Option<u128>,
     pub token_file: Option<PathBuf>,
     pub tls: Option<TlsFiles>,
-    /// Listen beyond this machine without proof and encryption.
+    /// Whether other machines may connect without authentication and encryption.
     pub insecure: bool,
-    /// Takes the lines of the node's trace, if they are wanted.
+    /// The destination of the node's trace, if tracing is enabled.
     pub trace: Option<TraceSink>,
-    /// The newest version of the wire that it uses.
+    /// The newest peer protocol version that the node may use.
     pub wire_version: u16,
 }
 
 impl HostSpec {
-    /// Turns `bootstrap_once` into founding or joining.
-    fn decided(mut self) -> Self {
+    /// Resolves `bootstrap_once` into either bootstrapping or joining.
+    fn resolved(mut self) -> Self {
         if self.bootstrap_once && self.peers.contains_key(&self.id) {
             self.bootstrap = true;
         } else if self.bootstrap_once {
@@ -167,80 +169,83 @@ impl HostSpec {
     }
 
     fn options(&self, configuration: Configuration) -> Options {
-        let (snapshot_entries, keep_entries) = (self.snapshot_entries, self.keep_entries);
-        // The other members may run an older version of this program.
-        let (reads, log_version) = (self.wire_version.min(VERSION), 1);
-        let options = Options::new(self.id, configuration);
-        let options = Options { reads, log_version, snapshot_entries, keep_entries, ..options };
+        let options = Options {
+            // The other members may run an older release.
+            reads: self.wire_version.min(VERSION),
+            log_version: 1,
+            snapshot_entries: self.snapshot_entries,
+            keep_entries: self.keep_entries,
+            ..Options::new(self.id, configuration)
+        };
         self.timing.applied_to(options)
     }
 }
 
-/// Why a node cannot be started.
+/// An error that prevents a node from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// The members make no cluster.
+    /// The membership or address settings are invalid.
     #[error("{0}")]
     Members(String),
-    /// It would be open to everybody.
+    /// Other machines could connect without authentication or encryption.
     #[error(
         "{address} can be reached from other machines, but {missing}: pass --tls-ca, --tls-cert, \
          --tls-key and --token-file, or listen on 127.0.0.1 (--insecure-i-know allows anyone to connect)"
     )]
     Open {
-        /// Where it would listen.
+        /// The listen address that other machines can reach.
         address: String,
         missing: &'static str,
     },
-    /// The folder cannot be used.
+    /// The data directory cannot be used.
     #[error("{path} {why}")]
     Folder {
         path: PathBuf,
-        /// What is wrong, and what to try.
+        /// A description of the problem and how to fix it.
         why: String,
     },
-    /// There is no node in the folder.
+    /// The data directory is empty, and bootstrapping was not requested.
     #[error(
         "{path} contains no node data: pass --bootstrap to create a new node there. If this node was a \
          member before, its data is lost and it must not rejoin under its old id"
     )]
     NotBootstrapped { path: PathBuf },
-    /// The directory is empty, but the cluster has been running.
+    /// The data directory is empty, but the cluster has run before.
     #[error(
         "{path} is empty, but {by} shows that this cluster was founded before. If the data of {node} is lost, start this node \
              with a new id and run `member replace`; otherwise check --data-dir and --peers"
     )]
     DataLost { path: PathBuf, node: NodeId, by: NodeId },
-    /// No node of the cluster that it is to join answers.
+    /// No node of the cluster to join could be reached.
     #[error("cannot reach any node to join: {why}; check that --join, or else --peers, names a running member")]
     NobodyToJoin {
-        /// What became of each attempt.
+        /// The error from each attempt.
         why: String,
     },
-    /// The folder is that of a node of another cluster.
+    /// The data directory belongs to a different cluster.
     #[error("{path} does not belong to cluster {name}: check --cluster and --data-dir; nothing was changed")]
     OtherCluster {
         path: PathBuf,
-        /// Name of the cluster that was asked for.
+        /// The name of the requested cluster.
         name: String,
     },
-    /// What was decided at bootstrap cannot be changed.
+    /// Fault injection was requested, but the cluster was bootstrapped without it.
     #[error("the cluster in {path} was bootstrapped without --chaos, which cannot be changed: omit --chaos")]
     NoChaos { path: PathBuf },
-    /// The tokens cannot be used.
+    /// The token file is unreadable or invalid.
     #[error(transparent)]
     Tokens(#[from] TokenError),
-    /// The certificates cannot be used.
+    /// The TLS files are unreadable or invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The place for peers cannot be had.
+    /// The peer transport could not be started.
     #[error(transparent)]
     Peers(#[from] TcpError),
-    /// The place for consoles, or for monitoring, cannot be had.
+    /// A listen address could not be bound.
     #[error("listening on {address}: {source}; {} with {flag}", instead_of(.source))]
     Listen {
         address: String,
-        /// The flag that chooses another.
+        /// The command-line flag that sets the address.
         flag: &'static str,
         #[source]
         source: std::io::Error,
@@ -252,12 +257,12 @@ pub enum HostError {
         #[source]
         source: std::io::Error,
     },
-    /// The node ended while it was opened.
+    /// The node halted during startup.
     #[error("{why}")]
     Halted {
-        /// Why, and what to do.
+        /// A description of the cause and how to fix it.
         why: String,
-        /// What kind of trouble it is.
+        /// The category of the failure.
         trouble: Trouble,
     },
 }
@@ -268,18 +273,18 @@ impl From<StorageError> for HostError {
     }
 }
 
-/// A node that runs.
+/// A running node.
 pub struct Host {
     node: Arc<HostedNode>,
     peers: Peers,
     handle: driver::Handle<Asker>,
     server: ControlServer,
-    writing: Writing,
+    audit_writer: Writing,
     crashes: mpsc::Receiver<()>,
     observed: mpsc::Receiver<Observed>,
     files: SideFiles,
     #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only the port for monitoring is opened later"))]
-    guard: Guard,
+    monitoring: MonitoringConfig,
 }
 
 /// The files that are kept up to date beside the store while the node runs.
@@ -290,28 +295,29 @@ struct SideFiles {
     token_file: Option<Following>,
 }
 
-/// Who is let in.
+/// The credentials and settings that the monitoring port needs.
 #[cfg_attr(not(feature = "metrics"), allow(dead_code, reason = "only the port for monitoring is opened later"))]
-struct Guard {
+struct MonitoringConfig {
     /// The name of the cluster, which labels the metrics.
     cluster: String,
     tls: Option<Arc<Tls>>,
     tokens: Option<LiveTokens>,
 }
 
-/// Starts a node; it is there when its store is open and both of its ports listen. Must be called within a tokio runtime.
+/// Starts a node, and returns once its store is open and both ports are listening. Must be called
+/// within a Tokio runtime.
 pub async fn start(spec: HostSpec) -> Result<Host, HostError> {
     start_on(Arc::new(Tcp), spec).await
 }
 
-/// The same on another network.
+/// Like [`start`], but uses the given network instead of TCP.
 pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostError> {
-    let spec = spec.decided();
+    let spec = spec.resolved();
     preflight::check_members(&spec)?;
-    let insecure = preflight::check_doors(&spec)?;
+    let insecure = preflight::check_exposure(&spec)?;
     let tokens = spec.token_file.as_deref().map(Tokens::read).transpose()?.map(LiveTokens::from);
     let tls = spec.tls.as_ref().map(|files| files.load(spec.id)).transpose()?;
-    let (cluster, configuration) = joining::settle(&*net, tls.as_deref(), &spec).await?;
+    let (cluster, configuration) = joining::resolve_cluster(&*net, tls.as_deref(), &spec).await?;
     let keys = ChaosKeys { cluster: cluster_id::allows_faults(cluster), node: spec.enable_chaos };
     let clean = Rules::new(spec.peers.keys().copied(), spec.link_delay_us);
     let clock = ClusterClock::new(spec.pace.cluster, spec.pace.real);
@@ -320,10 +326,10 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     let options = spec.options(configuration.clone());
     let lease = LeasePromise::read(&spec.data_dir, &options, &clock)?;
     let commands = (spec.machine)().commands();
-    let (node, crashes) = hosted(&spec, commands, &clock, Timing::of(&options), insecure, renewal);
-    let (audit, waiting) = Audit::waiting();
-    let token_file = follow_token_file(&spec, tokens.as_ref(), &node, &audit)?;
-    let guard = Guard { cluster: spec.cluster.clone(), tls: tls.clone(), tokens: tokens.clone() };
+    let (node, crashes) = hosted_node(&spec, commands, &clock, Timing::of(&options), insecure, renewal);
+    let (audit, audit_queue) = Audit::waiting();
+    let token_file = watch_token_file(&spec, tokens.as_ref(), &node, &audit)?;
+    let monitoring = MonitoringConfig { cluster: spec.cluster.clone(), tls: tls.clone(), tokens: tokens.clone() };
     let server = ServerSpec {
         node: Arc::clone(&node) as _,
         id: spec.id,
@@ -333,7 +339,7 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
         clean: clean.clone(),
         keys,
         tokens,
-        secure: tls.clone().map(console_door),
+        secure: tls.clone().map(tls_acceptor),
         insecure,
         audit,
         events: node.events.clone(),
@@ -367,14 +373,14 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     node.set_network(Arc::new(peers.clone()));
     let files = NodeFiles { identity: Identity { cluster, node: spec.id, configuration }, known, lease: lease.clone() };
     let mut handle = driver::start(driver_spec(&spec, options, files, &node, &peers, observer));
-    opened(&mut handle, &node, &peers).await?;
-    let writing = waiting.open(&spec.data_dir);
-    let writing = writing.map_err(|source| HostError::Audit { path: spec.data_dir.clone(), source })?;
+    wait_until_open(&mut handle, &node, &peers).await?;
+    let audit_writer = audit_queue.open(&spec.data_dir);
+    let audit_writer = audit_writer.map_err(|source| HostError::Audit { path: spec.data_dir.clone(), source })?;
     let files = SideFiles { data_dir: spec.data_dir, addresses, lease, token_file };
-    Ok(Host { node, peers, handle, server, writing, crashes, observed, files, guard })
+    Ok(Host { node, peers, handle, server, audit_writer, crashes, observed, files, monitoring })
 }
 
-fn follow_token_file(
+fn watch_token_file(
     spec: &HostSpec,
     tokens: Option<&LiveTokens>,
     node: &HostedNode,
@@ -385,8 +391,8 @@ fn follow_token_file(
     tokens.follow(path.clone(), audit.clone()).map(Some).map_err(|source| TokenError::Io { path: path.clone(), source })
 }
 
-/// The node as its consoles see it, and what asks for its crash.
-fn hosted(
+/// Creates the node's service for consoles, and the channel that receives their crash requests.
+fn hosted_node(
     spec: &HostSpec,
     commands: &'static dyn CommandSet,
     clock: &ClusterClock,
@@ -394,7 +400,7 @@ fn hosted(
     insecure: bool,
     renewal: Option<Arc<Renewal>>,
 ) -> (Arc<HostedNode>, mpsc::Receiver<()>) {
-    let (ask_crash, crashes) = mpsc::channel(1);
+    let (crash_tx, crashes) = mpsc::channel(1);
     let node = HostedNode::new(HostedNodeSpec {
         id: spec.id,
         commands,
@@ -402,7 +408,7 @@ fn hosted(
         clock: clock.clone(),
         timing,
         disk: FaultHandle::new(spec.seed ^ spec.id.0),
-        crashes: ask_crash,
+        crashes: crash_tx,
         insecure,
         renewal,
         folder: Some(spec.data_dir.clone()),
@@ -410,14 +416,14 @@ fn hosted(
     (Arc::new(node), crashes)
 }
 
-/// What is checked or written in the data directory when the store is opened.
+/// The data that is checked or written in the data directory when the store is opened.
 struct NodeFiles {
     identity: Identity,
     known: Arc<KnownStores>,
     lease: LeasePromise,
 }
 
-/// Everything that the node's task needs.
+/// Builds the configuration of the node's driver task.
 fn driver_spec(
     spec: &HostSpec,
     options: Options,
@@ -426,12 +432,19 @@ fn driver_spec(
     peers: &Peers,
     observer: mpsc::Sender<Observed>,
 ) -> driver::NodeSpec {
-    let (network, dir, faults) = (peers.clone(), spec.data_dir.clone(), node.spec.disk.clone());
-    let named: Vec<_> = spec.peers.keys().copied().collect();
-    let (to_follow, connected, wire_version) = (peers.clone(), peers.clone(), spec.wire_version);
-    let (id, events) = (spec.id, node.events.clone());
-    let (is_followed, mut commands) = (node.events.commands_wanted(), CommandBudget::default());
-    let (has_met_peers, storage) = (!known.list().is_empty(), spec.storage.clone());
+    let network = peers.clone();
+    let dir = spec.data_dir.clone();
+    let faults = node.spec.disk.clone();
+    let listed: Vec<_> = spec.peers.keys().copied().collect();
+    let membership = peers.clone();
+    let connected = peers.clone();
+    let wire_version = spec.wire_version;
+    let id = spec.id;
+    let events = node.events.clone();
+    let commands_wanted = node.events.commands_wanted();
+    let mut commands = CommandBudget::default();
+    let has_met_peers = !known.list().is_empty();
+    let storage = spec.storage.clone();
     driver::NodeSpec {
         options,
         remembered: Remembered { committed: None, lease_ticks: lease.previous_ticks(), has_met_peers },
@@ -446,43 +459,48 @@ fn driver_spec(
             let configuration = recovered.configuration(&identity.configuration);
             // A damaged log may have lost the entries that added the other members.
             if !(has_met_peers && recovered.quarantine.is_some()) {
-                preflight::check_named(&dir, &named, &identity.configuration, configuration.clone())?;
+                preflight::check_listed_members(&dir, &listed, &identity.configuration, configuration.clone())?;
             }
-            // Before it connects: it has to tell by which entry it is a member, and to know who the others are.
-
+            // Set the membership before connecting: the transport must know the other members, and
+            // announce the log entry that made this node a member.
             preflight::check_version(&dir, wire_version, &configuration)?;
-            to_follow.follow(&configuration);
-            // Durable before any peer hears of this start.
+            membership.follow(&configuration);
+            // The new epoch must be durable before any peer learns of this start.
             known.begin(recovered.epoch)?;
             lease.extend()?;
-            // From here on the folder is known to be ours.
+            // From here on, the data directory is known to belong to this node.
             events.keep_journal(id, &dir);
             Ok(Box::new(Faulty::new(store, faults, sleep)) as Box<dyn Storage>)
         }),
         machine: Arc::clone(&spec.machine),
         clock: node.spec.clock.clone(),
-        // Enough for a demo. A cluster in real use does not pay for it.
+        // Reporting the log tail is only useful for demos, so it stops after the first entries and
+        // costs a production cluster nothing.
         reports_tail_until: crate::raft::Index(crate::node::TAIL_ENTRIES),
         idle_timer: Timer::of_system(),
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
         disk_faults: node.spec.disk.clone(),
         observer,
-        wants_commands: Box::new(move |now_us| is_followed() && commands.take(now_us)),
+        wants_commands: Box::new(move |now_us| commands_wanted() && commands.take(now_us)),
         dropped: Arc::clone(&node.dropped),
         trace: spec.trace.as_ref().map(|sink| sink.of(spec.id)),
         versions: Box::new(move || connected.versions()),
     }
 }
 
-fn console_door(tls: Arc<Tls>) -> Secure {
+fn tls_acceptor(tls: Arc<Tls>) -> Secure {
     Arc::new(move |wire| {
         let tls = Arc::clone(&tls);
         Box::pin(async move { tls.accept_console(wire).await })
     })
 }
 
-/// Waits until the store is open; then the node takes part.
-async fn opened(handle: &mut driver::Handle<Asker>, node: &HostedNode, peers: &Peers) -> Result<(), HostError> {
+/// Waits until the node has opened its store, then attaches the node to its control port and peers.
+async fn wait_until_open(
+    handle: &mut driver::Handle<Asker>,
+    node: &HostedNode,
+    peers: &Peers,
+) -> Result<(), HostError> {
     let mut report = handle.report.clone();
     let ended = tokio::select! {
         seen = report.wait_for(Option::is_some) => match seen.map(drop) {
@@ -495,13 +513,13 @@ async fn opened(handle: &mut driver::Handle<Asker>, node: &HostedNode, peers: &P
         },
         ended = &mut handle.ended => ended,
     };
-    Err(match end_of(ended) {
+    Err(match into_ended(ended) {
         Ended::Halted { why, trouble } => HostError::Halted { why, trouble },
         Ended::Stopped => HostError::Halted { why: "the node stopped".into(), trouble: Trouble::Violation },
     })
 }
 
-fn end_of(ended: Result<Ended, tokio::task::JoinError>) -> Ended {
+fn into_ended(ended: Result<Ended, tokio::task::JoinError>) -> Ended {
     ended.unwrap_or_else(|panic| Ended::Halted {
         why: format!("the node's task failed: {panic}"),
         trouble: Trouble::Violation,
@@ -514,48 +532,50 @@ impl Host {
         self.handle.report.clone()
     }
 
-    /// Where it listens to peers.
+    /// Returns the address on which the node listens for peers.
     #[must_use]
     pub fn peer_address(&self) -> SocketAddr {
         self.peers.address()
     }
 
-    /// Where it listens to consoles.
+    /// Returns the address on which the node listens for consoles.
     #[must_use]
     pub fn control_address(&self) -> SocketAddr {
         self.server.address()
     }
 
-    /// What is wrong for as long as the node runs; sentences for people.
+    /// Returns the node's alarms about its own configuration, as messages for the operator.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         self.node.own_alarms().map(|problem| problem.text).collect()
     }
 
-    /// What is to be done for a node that knows no members yet; a sentence for people.
+    /// Returns instructions for adding this node to its cluster, if it does not know any members
+    /// yet.
     #[must_use]
     pub fn to_be_added(&self) -> Option<String> {
         let is_new = self.node.report()?.status.configuration.members().is_empty();
-        let (id, address) = (self.node.spec.id, self.peers.address());
+        let id = self.node.spec.id;
+        let address = self.peers.address();
         let host = if address.ip().is_unspecified() { "HOST".to_owned() } else { address.ip().to_string() };
-        let place = format!("{host}:{}", address.port());
+        let endpoint = format!("{host}:{}", address.port());
         is_new.then(|| {
             format!(
-                "{id} is waiting to be added: run `member add {id} {place}` on a console of its cluster, or \
+                "{id} is waiting to be added: run `member add {id} {endpoint}` on a console of its cluster, or \
                  `member replace` if it replaces a member"
             )
         })
     }
 
-    /// Runs until `stop` is ready, a console crashes the node, or it ends by itself; then the store is closed. A leader that
-    /// is stopped hands over first, unless `at_once` is ready.
-    pub async fn run(self, stop: impl Future<Output = ()>, at_once: impl Future<Output = ()>) -> Ended {
-        let Self { node, peers, mut handle, server, writing, mut crashes, mut observed, files, .. } = self;
+    /// Runs until `stop` completes, a console crashes the node, or the node halts, and then closes
+    /// the store. On `stop`, a leader first transfers leadership, unless `immediate` completes.
+    pub async fn run(self, stop: impl Future<Output = ()>, immediate: impl Future<Output = ()>) -> Ended {
+        let Self { node, peers, mut handle, server, audit_writer, mut crashes, mut observed, files, .. } = self;
         let SideFiles { data_dir, addresses, lease, token_file } = files;
         let id = node.spec.id;
         node.tell(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
         node.tell_notes();
-        let mut upkeep = std::pin::pin!(keep_up(&node, &peers, addresses));
+        let mut maintenance = std::pin::pin!(run_maintenance(&node, &peers, addresses));
         let mut shortening = std::pin::pin!(lease.shorten());
         let renewal = node.spec.renewal.clone();
         let mut watching = std::pin::pin!(async move {
@@ -567,87 +587,87 @@ impl Host {
         let mut stop = std::pin::pin!(async {
             stop.await;
             tokio::select! {
-                () = at_once => {}
-                _ = tokio::time::timeout(HAND_OVER_WITHIN, node.hand_over()) => {}
+                () = immediate => {}
+                _ = tokio::time::timeout(TRANSFER_TIMEOUT, node.hand_over()) => {}
             }
         });
         let mut report = handle.report.clone();
         let mut batch = Vec::new();
-        let by_itself = loop {
+        let halted = loop {
             tokio::select! {
                 () = &mut stop => break None,
-                Some(()) = crashes.recv() => preflight::kill_ourselves(),
-                ended = &mut handle.ended => break Some(end_of(ended)),
+                Some(()) = crashes.recv() => preflight::kill_process(),
+                ended = &mut handle.ended => break Some(into_ended(ended)),
                 count = observed.recv_many(&mut batch, 256) => if count > 0 {
-                    for one in batch.drain(..) {
-                        node.observed(one);
+                    for observation in batch.drain(..) {
+                        node.observed(observation);
                     }
                 },
                 never = &mut watching => match never {},
                 Ok(()) = report.changed() => node.follow(&peers),
-                never = &mut upkeep => match never {},
+                never = &mut maintenance => match never {},
                 never = &mut shortening => match never {},
             }
         };
-        while let Ok(one) = observed.try_recv() {
-            node.observed(one);
+        while let Ok(observation) = observed.try_recv() {
+            node.observed(observation);
         }
-        let ended = if let Some(ended) = by_itself {
-            last_words(&node, &peers, &data_dir, &ended).await;
+        let ended = if let Some(ended) = halted {
+            report_halt(&node, &peers, &data_dir, &ended).await;
             ended
         } else {
             node.write_down_end();
             handle.stop(Stop::Shutdown);
-            let ended = tokio::time::timeout(CLOSE_WITHIN, &mut handle.ended).await;
+            let ended = tokio::time::timeout(CLOSE_TIMEOUT, &mut handle.ended).await;
             peers.detach();
             let late = || Ended::Halted {
                 why: "the disk did not finish its writes in time; they may be lost, as after a crash".into(),
                 trouble: Trouble::Disk,
             };
-            ended.map_or_else(|_| late(), end_of)
+            ended.map_or_else(|_| late(), into_ended)
         };
         drop(token_file);
-        put_away(server, writing, node.events.clone()).await;
+        close_services(server, audit_writer, node.events.clone()).await;
         ended
     }
 }
 
-/// Once a second: follows the members, writes their addresses down, and tells what was dropped.
-async fn keep_up(node: &HostedNode, peers: &Peers, mut addresses: AddressBook) -> Infallible {
-    let mut within = UPKEEP_EVERY;
+/// Updates the peer set, saves the peer addresses and reports dropped messages, once per second.
+async fn run_maintenance(node: &HostedNode, peers: &Peers, mut addresses: AddressBook) -> Infallible {
+    let mut interval = MAINTENANCE_INTERVAL;
     loop {
         node.follow(peers);
-        addresses.keep(peers.addresses());
-        // A command that connects only briefly must find a recent measurement.
+        addresses.save(peers.addresses());
+        // Keep the disk usage fresh, for CLI commands that connect only briefly.
         node.data_bytes();
         for (from, to, kind, count) in peers.take_drops() {
             node.tell(ClusterEventKind::Dropped { from, to, kind, count });
         }
-        within = match tokio::time::timeout(within, node.spec.clock.idle_second()).await {
+        interval = match tokio::time::timeout(interval, node.spec.clock.idle_second()).await {
             Ok(()) => Duration::from_micros(IDLE_SECOND_WITHIN_US),
-            Err(_) => UPKEEP_EVERY,
+            Err(_) => MAINTENANCE_INTERVAL,
         };
     }
 }
 
-/// Ends what writes and listens beside the node.
-async fn put_away(server: ControlServer, writing: Writing, events: EventBus) {
-    // The audit log ends when the last task of the control port has.
+/// Stops the control server, and closes the audit log and the journal.
+async fn close_services(server: ControlServer, audit_writer: Writing, events: EventBus) {
+    // The audit writer exits once the last control port task has dropped its handle.
     drop(server);
     let close = tokio::task::spawn_blocking(move || {
-        writing.finish();
+        audit_writer.finish();
         events.close_journal();
     });
-    let _ = tokio::time::timeout(FORGET_WITHIN, close).await;
+    let _ = tokio::time::timeout(CLEANUP_TIMEOUT, close).await;
 }
 
-/// Tells why a node ended by itself, for as long as it takes to be heard.
-async fn last_words(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &Ended) {
+/// Reports why the node halted to peers and consoles, and waits briefly so that they receive it.
+async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &Ended) {
     let Ended::Halted { why, trouble } = ended else { return peers.detach() };
     let id = node.spec.id;
     let is_violation = node.violation().is_some_and(|evidence| evidence == *why);
     if is_violation {
-        preflight::note_violation(data_dir, why);
+        preflight::record_violation(data_dir, why);
     }
     tracing::error!(node = %id, %why, "the node halted");
     let run_state = RunState::Halted { why: why.clone() };
@@ -657,28 +677,30 @@ async fn last_words(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &E
         peers.announce_halt(why, is_violation).await;
     }
     if *trouble == Trouble::Removed {
-        preflight::note_removal(data_dir, why);
+        preflight::record_removal(data_dir, why);
     } else {
-        // A leader that was removed has asked another node to lead: only that may still arrive.
+        // Only a removed leader stays attached, so that its leadership transfer can still be
+        // delivered.
         peers.detach();
     }
-    tokio::time::sleep(LAST_WORDS).await;
+    tokio::time::sleep(HALT_GRACE).await;
     peers.detach();
 }
 
-/// Whether there is a node in the folder that has joined its cluster: it learns its members from the log.
+/// Returns whether the data directory holds a node that joined an existing cluster, and therefore
+/// learns the membership from the log.
 #[must_use]
 pub fn has_joined(data_dir: &Path) -> bool {
     preflight::identity(data_dir).is_some_and(|record| record.configuration.members().is_empty())
 }
 
-/// Whether the node in the folder was removed from its cluster.
+/// Returns whether the node in the data directory was removed from its cluster.
 #[must_use]
 pub fn was_removed(data_dir: &Path) -> bool {
     data_dir.join(preflight::REMOVED).exists()
 }
 
-/// The log of a node, in its folder.
+/// Returns the path of the diagnostic log file in a data directory.
 #[must_use]
 pub fn log_file(data_dir: &Path) -> PathBuf {
     data_dir.join("raft-tui.log")

@@ -1,6 +1,5 @@
-//! What is checked before a node is started: its members, its doors, its folder, its cluster.
-//!
-//! Not here: what is in the folder (`storage/`).
+//! The checks that run before a node starts, covering its members, listen addresses, data directory
+//! and cluster identity.
 
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt as _;
@@ -20,42 +19,44 @@ use crate::transport::cluster_id;
 use crate::util::durable;
 use crate::util::text::sanitize_str;
 
-/// The most members that a cluster has.
+/// The maximum number of members in a cluster.
 const MEMBERS_MAX: usize = 25;
 
-/// A file in the folder of a node that was removed from its cluster; it says so in a sentence.
+/// The name of the file that marks a node as removed from its cluster. It contains the reason.
 pub(super) const REMOVED: &str = "removed";
 
-/// A file in the directory of a node that halted on a safety violation. It holds the evidence, and only an operator deletes it.
+/// The name of the file that marks a node as halted by a safety violation. It contains the
+/// evidence, and only an operator deletes it.
 const HALTED: &str = "halted";
 
-/// What the fence in a node's folder says.
+/// Reads the fence record in a data directory.
 pub(super) fn record(data_dir: &Path) -> Option<FenceRecord> {
     fence::peek(&OsFiles, &data_dir.join("fence"))
 }
 
-/// Whose directory this is, with any kind of store.
+/// Returns the identity of the node that owns a data directory, for any kind of store.
 pub(super) fn identity(data_dir: &Path) -> Option<Identity> {
-    let of_fence = |FenceRecord { cluster, node, configuration, .. }| Identity { cluster, node, configuration };
-    record(data_dir).map(of_fence).or_else(|| external_store::identity(data_dir))
+    let from_fence = |FenceRecord { cluster, node, configuration, .. }| Identity { cluster, node, configuration };
+    record(data_dir).map(from_fence).or_else(|| external_store::identity(data_dir))
 }
 
-/// Refuses a start that names other members with `--peers` than those that the node started with, or has now. Who counts is
-/// said by the log alone; but somebody has made a mistake.
-pub(super) fn check_named(
+/// Fails if `--peers` matches neither the node's initial members nor its current ones. Only the log
+/// determines the membership, but such a mismatch indicates an operator error.
+pub(super) fn check_listed_members(
     data_dir: &Path,
-    named: &[NodeId],
-    first: &Configuration,
+    listed: &[NodeId],
+    initial: &Configuration,
     found: Configuration,
 ) -> Result<(), StorageError> {
-    if named.is_empty() || found.members().is_empty() || named == first.members() || named == found.members() {
+    if listed.is_empty() || found.members().is_empty() || listed == initial.members() || listed == found.members() {
         return Ok(());
     }
-    let wanted = Configuration::new(named.iter().copied());
+    let wanted = Configuration::new(listed.iter().copied());
     Err(StorageError::OtherMembers { path: data_dir.to_owned(), found, wanted })
 }
 
-/// Refuses to use an older version of the wire than all members need by now.
+/// Fails if `wire` is older than the peer protocol version that the cluster's configuration
+/// requires.
 pub(super) fn check_version(data_dir: &Path, wire: u16, members: &Configuration) -> Result<(), StorageError> {
     if members.version() <= wire {
         return Ok(());
@@ -64,7 +65,8 @@ pub(super) fn check_version(data_dir: &Path, wire: u16, members: &Configuration)
     Err(StorageError::NewerData { path: data_dir.to_owned(), why })
 }
 
-/// What nodes must have in common to elect leaders in time, and to reach the same state.
+/// Returns the settings that all nodes must share in order to elect leaders promptly and reach the
+/// same state.
 pub(super) fn common_settings(spec: &HostSpec, options: &Options, machine: &str) -> Vec<(String, String)> {
     let ms = |ticks: Ticks| format!("{} ms", ticks * 10);
     let Pace { cluster, real } = spec.pace;
@@ -80,15 +82,15 @@ pub(super) fn common_settings(spec: &HostSpec, options: &Options, machine: &str)
 }
 
 pub(super) fn check_members(spec: &HostSpec) -> Result<(), HostError> {
-    let wrong = |why: String| Err(HostError::Members(why));
+    let invalid = |why: String| Err(HostError::Members(why));
     if !spec.peers.is_empty() && !spec.peers.contains_key(&spec.id) {
-        return wrong(format!(
+        return invalid(format!(
             "--peers does not include {}: list all members, including this node, as 1=host:port,2=…",
             spec.id
         ));
     }
     if spec.listen == spec.control && !spec.listen.ends_with(":0") {
-        return wrong(format!("peers and consoles cannot both use {}: use another port with --control", spec.listen));
+        return invalid(format!("peers and consoles cannot both use {}: use another port with --control", spec.listen));
     }
     check_member_count(spec.peers.len())
 }
@@ -100,8 +102,9 @@ pub(super) fn check_member_count(count: usize) -> Result<(), HostError> {
     Ok(())
 }
 
-/// Refuses to be open to everybody, unless that is wished; then it is true.
-pub(super) fn check_doors(spec: &HostSpec) -> Result<bool, HostError> {
+/// Fails if other machines could connect without authentication or encryption, unless
+/// `spec.insecure` allows that. Returns whether the node is exposed in this way.
+pub(super) fn check_exposure(spec: &HostSpec) -> Result<bool, HostError> {
     let missing = match (&spec.tls, &spec.token_file) {
         (None, None) => "has neither encryption nor authentication",
         (None, Some(_)) => "has no encryption",
@@ -115,16 +118,16 @@ pub(super) fn check_doors(spec: &HostSpec) -> Result<bool, HostError> {
     }
 }
 
-/// Says in the folder of a node that it was removed from its cluster, and why.
-pub(super) fn note_removal(data_dir: &Path, why: &str) {
+/// Records in the data directory that the node was removed from its cluster, and why.
+pub(super) fn record_removal(data_dir: &Path, why: &str) {
     if let Err(error) = durable::replace(&data_dir.join(REMOVED), durable::PRIVATE, why.as_bytes()) {
-        // Started again, it has to ask its peers.
+        // After a restart, the node will have to learn of its removal from its peers.
         tracing::warn!(%error, "cannot record the node's removal in its data directory");
     }
 }
 
 /// Stores the evidence of a safety violation, so that a restart by a supervisor does not erase it.
-pub(super) fn note_violation(data_dir: &Path, evidence: &str) {
+pub(super) fn record_violation(data_dir: &Path, evidence: &str) {
     if let Err(error) = durable::replace(&data_dir.join(HALTED), durable::PRIVATE, format!("{evidence}\n").as_bytes()) {
         tracing::error!(%error, "the evidence of the violation could not be stored");
     }
@@ -146,11 +149,11 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
     Err(HostError::Halted { why, trouble: Trouble::Violation })
 }
 
-/// Inspects the data directory without changing it, and says which cluster's it is to be, and with which members the node starts or has started.
-/// `None`: it joins a cluster whose id it does not know yet.
-pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), HostError> {
+/// Inspects the data directory without modifying it, and returns the node's cluster ID and initial
+/// membership. The ID is `None` if the node is joining a cluster whose ID it does not know yet.
+pub(super) fn resolve_cluster(spec: &HostSpec) -> Result<(Option<u128>, Configuration), HostError> {
     let path = &spec.data_dir;
-    check_folder(path)?;
+    check_data_dir(path)?;
     if let Ok(why) = fs::read_to_string(path.join(REMOVED)) {
         return Err(HostError::Halted { why: sanitize_str(&why), trouble: Trouble::Removed });
     }
@@ -158,7 +161,7 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
     let is_external = path.join(external_store::FILE).exists();
     let is_other_kind = if spec.storage.is_some() { holds_node(path) } else { is_external };
     if is_other_kind {
-        return Err(folder(
+        return Err(dir_error(
             path,
             "was created with another kind of storage: use the same one, or join as a new node".into(),
         ));
@@ -168,15 +171,15 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
         if spec.chaos && !chaos {
             return Err(HostError::NoChaos { path: path.clone() });
         }
-        // The id is that of the first start; of what it was made of, only the name is compared here, and the members by
-        // the store.
+        // The cluster ID was derived at bootstrap from the name and the members. Only the name is
+        // checked here; the store checks the members.
         if spec.cluster_id.is_none() && !cluster_id::has_name(record.cluster, &spec.cluster) {
             return Err(HostError::OtherCluster { path: path.clone(), name: spec.cluster.clone() });
         }
         return Ok((Some(spec.cluster_id.unwrap_or(record.cluster)), record.configuration));
     }
     check_not_nested(path)?;
-    // A fence that cannot be read is judged by the store, which knows what that means.
+    // An unreadable fence is left for the store to diagnose.
     let joins = !spec.join.is_empty();
     if !spec.bootstrap && !joins && holds_nothing(path) {
         return Err(HostError::NotBootstrapped { path: path.clone() });
@@ -191,21 +194,23 @@ pub(super) fn settle(spec: &HostSpec) -> Result<(Option<u128>, Configuration), H
 }
 
 /// Refuses to create a node directly inside the data directory of another. This happens when the
-/// settings name `DIR/data` on a host that keeps its data in `DIR`, and could start an empty cluster.
+/// settings name `DIR/data` on a host that keeps its data in `DIR`, and could start an empty
+/// cluster.
 fn check_not_nested(path: &Path) -> Result<(), HostError> {
     let parent = durable::parent(path);
     if holds_nothing(path) && identity(parent).is_some() {
         let parent = parent.display();
-        return Err(folder(path, format!("is empty, but {parent} holds a node's data: set --data-dir to {parent}")));
+        return Err(dir_error(path, format!("is empty, but {parent} holds a node's data: set --data-dir to {parent}")));
     }
     Ok(())
 }
 
 pub(super) fn cannot_create(path: &Path, error: &io::Error) -> HostError {
-    folder(path, format!("cannot be created: {error}; choose another --data-dir"))
+    dir_error(path, format!("cannot be created: {error}; choose another --data-dir"))
 }
 
-/// Refuses a monitoring port that other machines could read without TLS. Returns whether it needs TLS.
+/// Rejects a monitoring port that other machines could read without TLS. Returns whether the port
+/// needs TLS.
 pub(super) fn check_monitoring(address: &str, insecure: bool, has_tls: bool) -> Result<bool, HostError> {
     let needs_tls = !is_loopback(address) && !insecure;
     if needs_tls && !has_tls {
@@ -214,11 +219,12 @@ pub(super) fn check_monitoring(address: &str, insecure: bool, has_tls: bool) -> 
     Ok(needs_tls)
 }
 
-/// Runs the checks of a start without changing anything. The node may be running, so ports in use are accepted.
+/// Runs the startup checks without changing anything. Ports that are in use are accepted, because
+/// the node may be running.
 pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
-    let spec = &spec.clone().decided();
+    let spec = &spec.clone().resolved();
     check_members(spec)?;
-    let insecure = check_doors(spec)?;
+    let insecure = check_exposure(spec)?;
     spec.token_file.as_deref().map(Tokens::read).transpose()?;
     if let Some(files) = &spec.tls {
         files.load(spec.id)?.check_now(spec.id)?;
@@ -241,40 +247,41 @@ pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
     let path = &spec.data_dir;
     match identity(path) {
         Some(record) if record.node != spec.id => {
-            Err(folder(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, spec.id)))
+            Err(dir_error(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, spec.id)))
         }
         None if path.is_dir() && !holds_nothing(path) && !holds_node(path) => {
-            Err(folder(path, "contains other files: choose an empty directory with --data-dir".into()))
+            Err(dir_error(path, "contains other files: choose an empty directory with --data-dir".into()))
         }
-        _ => settle(spec).map(drop),
+        _ => resolve_cluster(spec).map(drop),
     }
 }
 
-/// Whether a directory holds the data of a node, even if that is damaged.
+/// Returns whether a directory contains a node's data, even if the data is damaged.
 #[must_use]
 pub fn holds_node(data_dir: &Path) -> bool {
     ["fence", "db/keyspaces"].iter().any(|name| data_dir.join(name).exists())
 }
 
-fn folder(path: &Path, why: String) -> HostError {
+fn dir_error(path: &Path, why: String) -> HostError {
     HostError::Folder { path: path.to_owned(), why }
 }
 
-/// Refuses what is no folder, or one that others can write to. A symbolic link to a folder is that folder.
-pub(super) fn check_folder(path: &Path) -> Result<(), HostError> {
+/// Fails if the path exists but is not a directory, or is world-writable. Symbolic links are
+/// followed.
+pub(super) fn check_data_dir(path: &Path) -> Result<(), HostError> {
     let meta = match fs::metadata(path) {
         Ok(meta) => meta,
         Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => return Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(folder(path, "is a dangling symbolic link: create its target directory".into()));
+            return Err(dir_error(path, "is a dangling symbolic link: create its target directory".into()));
         }
-        Err(error) => return Err(folder(path, format!("cannot be read: {error}"))),
+        Err(error) => return Err(dir_error(path, format!("cannot be read: {error}"))),
     };
     if !meta.is_dir() {
-        return Err(folder(path, "is not a directory: choose another --data-dir".into()));
+        return Err(dir_error(path, "is not a directory: choose another --data-dir".into()));
     }
     if meta.mode() & 0o002 != 0 {
-        return Err(folder(
+        return Err(dir_error(
             path,
             format!(
                 "is writable by everyone: chmod 700 it, or use a directory below it, such as {}",
@@ -285,10 +292,10 @@ pub(super) fn check_folder(path: &Path) -> Result<(), HostError> {
     Ok(())
 }
 
-/// The end of this process as if it were killed: nothing is closed, nothing is written, no core is dumped.
-pub(super) fn kill_ourselves() -> ! {
+/// Kills this process with `SIGKILL`, without closing or writing anything, and without a core dump.
+pub(super) fn kill_process() -> ! {
     tracing::warn!("crashing at the request of a console");
-    // Should the system not kill us, this ends us as abruptly.
+    // If the signal fails, fall back to exiting with the status of a killed process.
     let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
     std::process::exit(137)
 }

@@ -1,14 +1,14 @@
-//! New clusters from what is left of old ones: a backup, or the folder of one survivor.
+//! Disaster recovery: creates a new cluster from a backup, or from one surviving node's data.
 //!
-//! Each becomes the folder of a node that has never been started. Its cluster has a new id, so the nodes of the old one and
-//! those of the new one refuse each other, whatever still runs. All nodes that are restored from copies of one backup with the
-//! same members make the same id, and so find each other.
+//! Either source becomes the data directory of a node that has never been started. The new cluster
+//! has a new ID, so its nodes and any remaining old nodes reject each other. Nodes restored from
+//! the same backup with the same members derive the same ID, so they form one cluster.
 //!
-//! A survivor cannot know which entries at the end of its log were committed, so it keeps all of them: whatever it has that was
-//! acknowledged stays. Then comes an entry that makes it the only member.
+//! A survivor cannot know which entries at the end of its log were committed. It keeps all of them,
+//! so that it loses no acknowledged write that it has, and then appends a configuration entry that
+//! makes it the only member.
 //!
-//! Kept true: what there was stays where it is; a new folder is complete or is not started.
-//! Not here: the backup (`storage/backup.rs`), how a folder is made (`storage/founding.rs`).
+//! The source is never modified, and a node cannot start from an incomplete new directory.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -25,25 +25,26 @@ use crate::storage::{Identity, Storage as _, StorageError};
 use crate::transport::cluster_id;
 use crate::util::{codec, random};
 
-/// A node to be made of a backup.
+/// The settings for restoring a node from a backup.
 #[derive(Clone, Debug)]
 pub struct Restoration {
     pub data_dir: PathBuf,
     pub id: NodeId,
     /// All members of the new cluster.
     pub members: Vec<NodeId>,
-    /// Name of the new cluster; `None`: that of the old one.
+    /// The name of the new cluster, or `None` to keep the old name.
     pub cluster: Option<String>,
 }
 
-/// Reads a backup and checks all of it.
+/// Opens a backup file and verifies its entire contents.
 pub fn read_backup(file: &Path) -> Result<Backup, HostError> {
     Ok(Backup::open(file)?)
 }
 
-/// Creates a data directory from this backup, unless an earlier call has already created the same one.
-pub fn restore(backup: &Backup, wanted: &Restoration) -> Result<(), HostError> {
-    let Restoration { data_dir, id, members, cluster } = wanted;
+/// Creates a data directory from this backup, unless an earlier call has already created the same
+/// one.
+pub fn restore(backup: &Backup, options: &Restoration) -> Result<(), HostError> {
+    let Restoration { data_dir, id, members, cluster } = options;
     if !members.contains(id) {
         return Err(HostError::Members(format!(
             "--members does not include {id}: list all members, including this one"
@@ -52,9 +53,9 @@ pub fn restore(backup: &Backup, wanted: &Restoration) -> Result<(), HostError> {
     let members = Configuration::new(members.iter().copied());
     preflight::check_member_count(members.members().len())?;
     let name = cluster.as_ref().unwrap_or(&backup.label.name);
-    let like = cluster_id::of(name, &members, cluster_id::allows_faults(backup.label.cluster));
+    let base_id = cluster_id::of(name, &members, cluster_id::allows_faults(backup.label.cluster));
     let identity =
-        Identity { cluster: cluster_id::successor(like, backup.id), node: *id, configuration: members.clone() };
+        Identity { cluster: cluster_id::successor(base_id, backup.id), node: *id, configuration: members.clone() };
     let origin = format!("backup {:032x}, as {id} of cluster {:032x}\n", backup.id, identity.cluster);
     if is_founded(data_dir, &origin) {
         return Ok(());
@@ -68,7 +69,7 @@ pub fn restore(backup: &Backup, wanted: &Restoration) -> Result<(), HostError> {
 }
 
 fn check_free(path: &Path) -> Result<(), HostError> {
-    preflight::check_folder(path)?;
+    preflight::check_data_dir(path)?;
     if is_free(path) {
         return Ok(());
     }
@@ -78,18 +79,20 @@ fn check_free(path: &Path) -> Result<(), HostError> {
     })
 }
 
-/// A node whose cluster has lost its majority, for good. Its folder stays locked until this is dropped, and is not changed.
+/// A stopped node whose cluster has permanently lost its majority. The node's data directory is not
+/// modified, and stays locked until this value is dropped.
 pub struct Survivor {
     data_dir: PathBuf,
     record: FenceRecord,
     recovered: Recovered,
     store: FjallStorage,
     was_removed: bool,
-    /// What is read; after the store, which is closed first.
+    /// The copy of the directory that `store` reads. Declared last, so that the store is closed
+    /// first.
     _copy: FolderCopy,
 }
 
-/// The id of the survivor's cluster, with the name changed if another one is wanted.
+/// Returns the ID of the survivor's cluster, updated for the new name if one is given.
 fn renamed(record: &FenceRecord, name: Option<&str>) -> u128 {
     name.map_or(record.cluster, |name| cluster_id::with_name(record.cluster, name))
 }
@@ -103,22 +106,24 @@ fn origin(record: &FenceRecord, name: Option<&str>) -> String {
     )
 }
 
-/// The survivor's id, if the directory `to` has been recovered from it in its present state and has not been started.
+/// Returns the survivor's ID if `to` was already recovered from the current state of `data_dir` and
+/// has not been started since.
 #[must_use]
 pub fn recovered_before(data_dir: &Path, to: &Path, name: Option<&str>) -> Option<NodeId> {
     preflight::record(data_dir).filter(|record| is_founded(to, &origin(record, name))).map(|record| record.node)
 }
 
-/// Whether the node in this directory belongs to a cluster of this name. Directories store only a hash of the name.
+/// Returns whether the node in the data directory belongs to a cluster with this name. The
+/// directory stores only a hash of the name.
 #[must_use]
 pub fn has_cluster_name(data_dir: &Path, name: &str) -> bool {
     preflight::record(data_dir).is_some_and(|record| cluster_id::has_name(record.cluster, name))
 }
 
 impl Survivor {
-    /// Reads the folder of a node that does not run. Its new folder will be `to`.
+    /// Loads the data directory of a stopped node, to be recovered into the new directory `to`.
     pub fn open(data_dir: &Path, to: &Path) -> Result<Self, HostError> {
-        preflight::check_folder(data_dir)?;
+        preflight::check_data_dir(data_dir)?;
         let record = preflight::record(data_dir).ok_or_else(|| HostError::Folder {
             path: data_dir.to_owned(),
             why: "contains no node data: pass the surviving node's directory with --data-dir".into(),
@@ -146,13 +151,13 @@ impl Survivor {
         self.record.node
     }
 
-    /// The members of its cluster, as far as it knows.
+    /// Returns the last cluster configuration that the survivor knows.
     #[must_use]
     pub fn members(&self) -> Configuration {
         self.recovered.configuration(&self.record.configuration)
     }
 
-    /// The last entry that it has.
+    /// Returns the position of the survivor's last log entry, or of its snapshot if that is newer.
     #[must_use]
     pub fn last(&self) -> LogPosition {
         let snapshot = self.recovered.snapshot.as_ref().map(|meta| meta.last);
@@ -160,23 +165,25 @@ impl Survivor {
         entry.max(snapshot).unwrap_or_default()
     }
 
-    /// Why it may lack even what it had once, a sentence each.
+    /// Returns a warning for each reason why the survivor may be missing writes.
     #[must_use]
     pub fn doubts(&self) -> Vec<String> {
         let removed = || "it was removed from its cluster, and is missing all later writes".to_owned();
-        let damaged = |why: &String| format!("its log was damaged ({why}), and only a part of it is left");
+        let damaged = |reason: &String| format!("its log was damaged ({reason}), and only a part of it is left");
         self.recovered.quarantine.iter().map(damaged).chain(self.was_removed.then(removed)).collect()
     }
 
-    /// Makes the folder of a node that has the same state, and is the only member of a new cluster. That keeps the name of the
-    /// old one unless another is given.
+    /// Creates the data directory of a node that has the survivor's state and is the only member of
+    /// a new cluster. The cluster keeps its old name unless `name` is given.
     pub fn found(self, name: Option<&str>) -> Result<(), HostError> {
-        let (id, members, last) = (self.id(), self.members(), self.last());
+        let id = self.id();
+        let members = self.members();
+        let last = self.last();
         if members.members().is_empty() {
             let why = format!("{id} has never been a member of its cluster, so there is nothing to recover");
             return Err(HostError::Members(why));
         }
-        // The copy comes first, so that it goes last.
+        // Bind the copy first, so that it is dropped after the store.
         let Self { _copy, data_dir, record, recovered, store, was_removed: _ } = self;
         let Recovered { hard_state, snapshot, mut entries, .. } = recovered;
         let covered = snapshot.as_ref().map(|meta| (meta.last.index, meta.chain, meta.proposed_at_us));
@@ -186,11 +193,18 @@ impl Survivor {
             (None, Some((_, chain, proposed_at_us))) => (chain, proposed_at_us),
             (None, None) => Default::default(),
         };
-        let (index, term) = (last.index.next(), hard_state.current_term.max(last.term).next());
-        let alone =
+        let index = last.index.next();
+        let term = hard_state.current_term.max(last.term).next();
+        let configuration =
             codec::encode(&members.only(id).at(index)).map_err(|error| HostError::Members(error.to_string()))?;
         let position = LogPosition { index, term };
-        entries.push(Entry::chained(chain, position, EntryKind::Configuration, proposed_at_us, Bytes::from(alone)));
+        entries.push(Entry::chained(
+            chain,
+            position,
+            EntryKind::Configuration,
+            proposed_at_us,
+            Bytes::from(configuration),
+        ));
 
         let identity = Identity {
             cluster: cluster_id::successor(renamed(&record, name), random::id()),

@@ -1,7 +1,7 @@
-//! A node as its consoles see it, through all its starts.
+//! The adapter between a node and its control port, which outlives restarts of the node.
 //!
-//! Kept true: nothing here waits; what the state says was reported by the node or its network.
-//! Not here: who is told (`server/control/port/`), how a node is started (`mod.rs`, `engine/native/in_process.rs`).
+//! No request handler blocks, and the state shown to consoles comes only from the node's reports
+//! and its network.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -41,51 +41,54 @@ use crate::util::mutants::mutant;
 use crate::util::sync::lock;
 use crate::util::units::duration;
 
-/// Runs of terms in a node's state at most, the newest; a longer list would not fit into a frame.
-const RUNS_MAX: usize = 4_096;
+/// The maximum number of term ranges in a node's state, so that the state fits in a frame. The
+/// newest ranges are kept.
+const TERM_RUNS_MAX: usize = 4_096;
 
-/// Time between two attempts to hand leadership over.
-const HANDING_OVER_AGAIN: Duration = Duration::from_millis(20);
+/// The delay between attempts to transfer leadership on shutdown.
+const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long the members of a new cluster may take to connect before clients do without sessions.
-const CONNECTING_FOR: Duration = Duration::from_secs(1);
+/// How long the members of a new cluster get to connect before clients must continue without
+/// sessions.
+const SESSION_GRACE: Duration = Duration::from_secs(1);
 
-/// A node's place in the network of its cluster.
+/// A node's view of its cluster's network.
 pub(crate) trait Network: Send + Sync {
-    /// What is done to messages there.
+    /// Returns the link rules that currently apply to the node's messages.
     fn rules(&self) -> Rules;
 
-    /// What is done to messages there from now on.
+    /// Replaces the link rules that apply to the node's messages.
     fn set_rules(&self, rules: Rules);
 
-    /// What it has counted.
+    /// Returns the node's traffic counters.
     fn traffic(&self) -> Traffic;
 
-    /// What was measured of the links between the node and its peers.
+    /// Returns the measurements of the links between the node and its peers.
     fn probed(&self) -> Vec<Probed>;
 
-    /// What the node has sent just now, where cluster time can be slowed until a message is seen to travel.
+    /// Returns the messages that the node has just sent. Only implemented where cluster time can be
+    /// slowed enough to display messages in flight.
     fn sent(&self) -> Vec<SentMessage> {
         Vec::new()
     }
 
-    /// What is wrong there.
+    /// Returns the problems that the transport has detected.
     fn problems(&self) -> Vec<Problem>;
 
-    /// Where consoles reach another node, once that is known.
+    /// Returns a peer's control address, if known.
     fn control_address(&self, peer: NodeId) -> Option<String>;
 
-    /// Where another node is reached by its peers, where they have addresses.
+    /// Returns a peer's Raft address, if the network uses addresses.
     fn peer_address(&self, _peer: NodeId) -> Option<String> {
         None
     }
 
-    /// Why the node must not serve, if a peer refuses its store.
+    /// Returns the reason why the node must not serve reads, if a peer has rejected its store.
     fn exclusion(&self) -> Option<String> {
         None
     }
 
-    /// Whether the other nodes run with the settings of this one, as far as they were heard.
+    /// Returns whether all peers seen so far use the same settings as this node.
     fn settings_agree(&self) -> bool {
         true
     }
@@ -140,45 +143,45 @@ impl Network for Peers {
     }
 }
 
-/// What stays the same through all starts of a node.
+/// The parts of a hosted node that persist across its restarts.
 pub(crate) struct HostedNodeSpec {
     pub(crate) id: NodeId,
-    /// The members that were named at its start, with their peer addresses, this node too.
+    /// The members listed at startup and their peer addresses, including this node.
     pub(crate) members: Vec<(NodeId, String)>,
-    /// How the commands of its machine are shown.
+    /// The state machine's command set, used to describe commands.
     pub(crate) commands: &'static dyn CommandSet,
     pub(crate) clock: ClusterClock,
     pub(crate) timing: Timing,
     pub(crate) disk: FaultHandle,
-    /// Asked to end the node as if it were killed.
+    /// The channel for requesting that the node be terminated as if it had been killed.
     pub(crate) crashes: mpsc::Sender<()>,
-    /// It is open beyond this machine without proof and encryption.
+    /// Whether other machines can connect without authentication or encryption.
     pub(crate) insecure: bool,
     pub(crate) renewal: Option<Arc<Renewal>>,
-    /// Where its store is, if that is on a disk.
+    /// The data directory, if the node's store is on disk.
     pub(crate) folder: Option<PathBuf>,
 }
 
-/// The present start of the node, once its store is open, or the last one.
-struct Open {
+/// The channels to the most recent incarnation of the node that has opened its store.
+struct DriverChannels {
     requests: mpsc::Sender<PendingRequest<Asker>>,
     transfers: mpsc::Sender<PendingTransfer>,
     report: watch::Receiver<Option<Arc<Report>>>,
 }
 
-/// A node with its disk and its network.
+/// A node together with its disk and its network.
 pub(crate) struct HostedNode {
     pub(crate) spec: HostedNodeSpec,
     pub(crate) events: EventBus,
-    /// Details that no observer had room for.
+    /// The number of events dropped because the observer's queue was full.
     pub(crate) dropped: Arc<AtomicU64>,
     started: Instant,
     run_state: Mutex<RunState>,
-    open: Mutex<Option<Open>>,
+    driver: Mutex<Option<DriverChannels>>,
     control: OnceLock<String>,
     network: OnceLock<Arc<dyn Network>>,
     tokens: OnceLock<LiveTokens>,
-    /// Since when clients have asked for sessions in vain.
+    /// The time at which a client first tried to open a session while sessions were unavailable.
     without_sessions_since: Mutex<Option<Instant>>,
     space: Option<SpaceMeter>,
     tail: LogTail,
@@ -194,7 +197,7 @@ impl HostedNode {
             dropped: Arc::default(),
             started: Instant::now(),
             run_state: Mutex::new(RunState::Starting),
-            open: Mutex::default(),
+            driver: Mutex::default(),
             control: OnceLock::new(),
             network: OnceLock::new(),
             tokens: OnceLock::new(),
@@ -202,27 +205,27 @@ impl HostedNode {
         }
     }
 
-    /// Set once, by the one who starts the node.
+    /// Sets the advertised control address. Only the first call has an effect.
     pub(crate) fn set_control(&self, address: String) {
         let _ = self.control.set(address);
     }
 
-    /// The disk space that the data directory takes, as last measured.
+    /// Returns the disk space used by the data directory, as last measured.
     pub(super) fn data_bytes(&self) -> Option<u64> {
         self.space.as_ref()?.data_bytes()
     }
 
-    /// Set once, by the one who starts the node.
+    /// Sets the node's network. Only the first call has an effect.
     pub(crate) fn set_network(&self, network: Arc<dyn Network>) {
         let _ = self.network.set(network);
     }
 
-    /// Set once, by the one who starts the node.
+    /// Sets the tokens whose alarms the node reports. Only the first call has an effect.
     pub(crate) fn set_tokens(&self, tokens: LiveTokens) {
         let _ = self.tokens.set(tokens);
     }
 
-    /// Its store is open: it takes part from now on.
+    /// Marks the node as running, and starts forwarding requests to its driver.
     pub(crate) fn opened(&self, handle: &Handle<Asker>) {
         self.attach(handle.requests.clone(), handle.transfers.clone(), handle.report.clone());
     }
@@ -233,7 +236,7 @@ impl HostedNode {
         transfers: mpsc::Sender<PendingTransfer>,
         report: watch::Receiver<Option<Arc<Report>>>,
     ) {
-        *lock(&self.open) = Some(Open { requests, transfers, report });
+        *lock(&self.driver) = Some(DriverChannels { requests, transfers, report });
         self.set_run_state(RunState::Running);
     }
 
@@ -246,15 +249,15 @@ impl HostedNode {
     }
 
     pub(crate) fn report(&self) -> Option<Arc<Report>> {
-        lock(&self.open).as_ref()?.report.borrow().clone()
+        lock(&self.driver).as_ref()?.report.borrow().clone()
     }
 
-    /// The broken safety rule that halted the node, if there was one. A panic is not one.
+    /// Returns the safety violation that halted the node, if any. A panic does not count as one.
     pub(crate) fn violation(&self) -> Option<String> {
         self.report()?.status.halted.clone().filter(|why| !why.starts_with(FAILED_ASSERTION))
     }
 
-    /// Its peers are the members by its newest configuration.
+    /// Updates the transport's peers to match the node's latest configuration.
     pub(crate) fn follow(&self, peers: &Peers) {
         if let Some(report) = self.report() {
             peers.follow(&report.status.configuration);
@@ -265,7 +268,7 @@ impl HostedNode {
         }
     }
 
-    /// Tells what its store repaired when it was opened.
+    /// Reports the repairs that the store made when it was opened.
     pub(crate) fn tell_notes(&self) {
         let node = self.spec.id;
         for note in self.report().iter().flat_map(|report| report.notes.iter()) {
@@ -278,17 +281,17 @@ impl HostedNode {
         self.events.tell(self.spec.clock.now_us(), what);
     }
 
-    /// Tells its consoles what the node observed, as far as any of them follows it.
+    /// Forwards an event from the node's driver to the subscribed consoles and the journal.
     pub(crate) fn observed(&self, observed: Observed) {
         if matches!(&observed, Observed::Event { event, .. } if event.kind.is_about_leadership()) {
             self.events.tell_leadership();
         }
-        let stays = match &observed {
+        let is_journaled = match &observed {
             Observed::Applied { .. } => false,
             Observed::Event { event, .. } => milestones::marks(&event.kind),
             Observed::SlowWrite { .. } => true,
         };
-        if !stays && !self.events.has_subscribers() {
+        if !is_journaled && !self.events.has_subscribers() {
             return;
         }
         match observed {
@@ -308,13 +311,13 @@ impl HostedNode {
         }
     }
 
-    /// The journal says that the present run of the node ends because somebody wished it.
+    /// Records in the journal that the node is shutting down on request.
     pub(crate) fn write_down_end(&self) {
         let what = ClusterEventKind::Note { node: self.spec.id, note: "it is shutting down on request".into() };
         self.events.write_down(self.spec.clock.now_us(), what, true);
     }
 
-    /// The same where it did not end as it should.
+    /// Records in the journal that the node's run ended abnormally, in `run_state`.
     pub(crate) fn write_down_run_state(&self, run_state: RunState) {
         let what = ClusterEventKind::RunState { node: self.spec.id, run_state };
         self.events.write_down(self.spec.clock.now_us(), what, true);
@@ -329,41 +332,44 @@ impl HostedNode {
         }
     }
 
-    /// What is wrong with this node itself.
+    /// Returns the alarms about this node's own security settings, journal, certificates and
+    /// tokens.
     pub(crate) fn own_alarms(&self) -> impl Iterator<Item = Problem> {
         let text = "INSECURE: reachable from other machines without authentication or encryption; restart without \
          --insecure-i-know";
         let insecure = self.spec.insecure.then(|| text.to_owned());
-        let of_renewal = self.spec.renewal.iter().flat_map(|renewal| renewal.alarms());
+        let renewal_alarms = self.spec.renewal.iter().flat_map(|renewal| renewal.alarms());
         let of_kind = |kind: AlarmKind| move |text| Problem::own(kind.clone(), text);
         insecure
             .map(of_kind(AlarmKind::Access))
             .into_iter()
             .chain(self.events.journal_alarm().map(of_kind(AlarmKind::Disk)))
-            .chain(of_renewal.map(|(kind, text)| Problem::own(kind, text)))
+            .chain(renewal_alarms.map(|(kind, text)| Problem::own(kind, text)))
             .chain(self.tokens.get().and_then(LiveTokens::alarm).map(of_kind(AlarmKind::Access)))
     }
 
-    /// Lets another node lead, if this one does and any other can.
+    /// Transfers leadership to another node, if this node is the leader and a successor is
+    /// available.
     pub(crate) async fn hand_over(&self) {
-        let leads = || self.report().is_some_and(|report| report.status.role == Role::Leader);
+        let is_leader = || self.report().is_some_and(|report| report.status.role == Role::Leader);
         tracing::info!(node = %self.spec.id, "shutdown requested");
-        while leads() {
+        while is_leader() {
             match self.transfer(None).await {
                 Ok(leader) => return tracing::info!(node = %self.spec.id, %leader, "leadership was transferred"),
                 Err(Refused { code: RefusalCode::NotReady | RefusalCode::TimedOut, why }) => {
                     tracing::warn!(node = %self.spec.id, "{why}");
                     return;
                 }
-                // Somebody else has asked for it already.
-                Err(_) => tokio::time::sleep(HANDING_OVER_AGAIN).await,
+                // Another transfer is probably in progress, so wait and check again.
+                Err(_) => tokio::time::sleep(TRANSFER_RETRY_INTERVAL).await,
             }
         }
     }
 
-    /// Why clients cannot open sessions at this leader now, if not every member is known to read them. Members may still be
-    /// connecting, so only after a while clients are told to do without.
-    fn cannot_open_sessions(&self) -> Option<ControlReply> {
+    /// Returns a refusal if this leader cannot open client sessions, because not every member is
+    /// known to support them. Members may still be connecting, so the refusal is retryable at
+    /// first, and only later says that sessions are unsupported.
+    fn session_refusal(&self) -> Option<ControlReply> {
         let report = self.report()?;
         let mut since = lock(&self.without_sessions_since);
         let LogVersion { version, waits_for } = report.status.log_version;
@@ -372,25 +378,26 @@ impl HostedNode {
             return None;
         }
         let since = *since.get_or_insert_with(Instant::now);
-        if since.elapsed() < CONNECTING_FOR {
+        if since.elapsed() < SESSION_GRACE {
             return Some(ControlReply::Client(ClientOutcome::NotApplied { why: FailureReason::SessionsUnavailable }));
         }
-        let who = waits_for.map_or_else(|| "a member".to_owned(), |node| node.to_string());
-        let why = format!("{who} is not connected, or runs an older version without client sessions");
+        let member = waits_for.map_or_else(|| "a member".to_owned(), |node| node.to_string());
+        let why = format!("{member} is not connected, or runs an older version without client sessions");
         Some(ControlReply::Refused { code: RefusalCode::Unsupported, why })
     }
 
-    /// Asks the node; where nothing comes, it has stopped.
+    /// Sends a request to the node. The channel closes without a reply if the node stops.
     pub(crate) fn ask(&self, request: ClientRequest) -> oneshot::Receiver<ClientOutcome> {
-        let (tell, told) = oneshot::channel();
-        self.send(request, Asker::Task(tell));
-        told
+        let (reply_tx, reply_rx) = oneshot::channel();
+        self.send(request, Asker::Task(reply_tx));
+        reply_rx
     }
 
-    /// Gives a request to the node; one that does not run, or has too many, is no reason to wait.
+    /// Queues a request for the node. Replies immediately if the node is not running or its queue
+    /// is full.
     fn send(&self, request: ClientRequest, asker: Asker) {
         let not_running = || ClientOutcome::NotApplied { why: FailureReason::NotRunning };
-        let Some(requests) = lock(&self.open).as_ref().map(|open| open.requests.clone()) else {
+        let Some(requests) = lock(&self.driver).as_ref().map(|driver| driver.requests.clone()) else {
             return asker.answer(not_running());
         };
         match requests.try_send(PendingRequest { request, asker }) {
@@ -403,7 +410,7 @@ impl HostedNode {
     }
 }
 
-/// Who waits for the outcome of a request.
+/// The recipient of a request's outcome.
 pub(crate) enum Asker {
     /// A client of the control server.
     Client(ReplyTo),
@@ -415,8 +422,8 @@ impl AnswerTo for Asker {
     fn answer(self, outcome: ClientOutcome) {
         match self {
             Self::Client(to) => to.reply(ControlReply::Client(outcome)),
-            // Whoever asked may have gone.
-            Self::Task(tell) => drop(tell.send(outcome)),
+            // The caller may have stopped waiting.
+            Self::Task(reply_tx) => drop(reply_tx.send(outcome)),
         }
     }
 }
@@ -440,7 +447,7 @@ impl NodeService for HostedNode {
         let tail = self.tail.describe(report.as_ref().map_or(&[], |report| &report.tail), self.spec.commands);
         let own = report.map(|report| {
             let mut status = report.status.clone();
-            status.terms.drain(..status.terms.len().saturating_sub(RUNS_MAX));
+            status.terms.drain(..status.terms.len().saturating_sub(TERM_RUNS_MAX));
             let mut metrics = report.metrics.clone();
             if run_state != RunState::Running {
                 (metrics.in_per_second, metrics.out_per_second) = (0.0, 0.0);
@@ -457,10 +464,10 @@ impl NodeService for HostedNode {
         });
         let links =
             network.map(|network| network.rules().list().map(|(links, rule)| LinkState { links, rule }).collect());
-        let of_disk = self.report().filter(|_| run_state == RunState::Running).map(|report| report.alarms.clone());
+        let disk_alarms = self.report().filter(|_| run_state == RunState::Running).map(|report| report.alarms.clone());
         let problems = self
             .own_alarms()
-            .chain(of_disk.into_iter().flatten().map(|text| Problem::own(AlarmKind::Disk, text)))
+            .chain(disk_alarms.into_iter().flatten().map(|text| Problem::own(AlarmKind::Disk, text)))
             .chain(network.map(|network| network.problems()).unwrap_or_default());
         let node = self.spec.id;
         let (alarms, alarm_kinds) = problems
@@ -496,14 +503,14 @@ impl NodeService for HostedNode {
             let own = if id == self.spec.id { self.control.get().cloned() } else { None };
             Member { id, peer_address: address, control_address: own.or_else(of_peer) }
         };
-        let first = |wanted: NodeId| self.spec.members.iter().find(|(id, _)| *id == wanted).map(|(_, at)| at.clone());
-        let now = self.report().map(|report| report.status.configuration.clone());
-        match now.filter(|now| !now.voters().is_empty()) {
-            Some(now) => {
-                let heard = |id: NodeId| self.network.get().and_then(|network| network.peer_address(id));
-                let told = |id: &NodeId| now.addresses().get(id).cloned().or_else(|| first(*id));
-                let address = |id: &NodeId| told(id).or_else(|| heard(*id)).unwrap_or_default();
-                now.members().into_iter().map(|id| member(id, address(&id))).collect()
+        let listed = |wanted: NodeId| self.spec.members.iter().find(|(id, _)| *id == wanted).map(|(_, at)| at.clone());
+        let configuration = self.report().map(|report| report.status.configuration.clone());
+        match configuration.filter(|configuration| !configuration.voters().is_empty()) {
+            Some(configuration) => {
+                let learned = |id: NodeId| self.network.get().and_then(|network| network.peer_address(id));
+                let configured = |id: &NodeId| configuration.addresses().get(id).cloned().or_else(|| listed(*id));
+                let address = |id: &NodeId| configured(id).or_else(|| learned(*id)).unwrap_or_default();
+                configuration.members().into_iter().map(|id| member(id, address(&id))).collect()
             }
             None => self.spec.members.iter().map(|(id, address)| member(*id, address.clone())).collect(),
         }
@@ -514,16 +521,16 @@ impl NodeService for HostedNode {
     }
 
     fn in_session(&self, request: SessionRequest, to: ReplyTo) {
-        match (request == SessionRequest::Open).then(|| self.cannot_open_sessions()).flatten() {
+        match (request == SessionRequest::Open).then(|| self.session_refusal()).flatten() {
             Some(refusal) => to.reply(refusal),
             None => self.send(ClientRequest::InSession(request), Asker::Client(to)),
         }
     }
 
     fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> BoxFuture<'static, ControlReply> {
-        let told = self.ask(ClientRequest::ChangeMembers { changes, decided_on });
+        let reply_rx = self.ask(ClientRequest::ChangeMembers { changes, decided_on });
         let gone = || ClientOutcome::Unknown { why: "the node stopped before it responded".into() };
-        Box::pin(async move { ControlReply::Client(told.await.unwrap_or_else(|_| gone())) })
+        Box::pin(async move { ControlReply::Client(reply_rx.await.unwrap_or_else(|_| gone())) })
     }
 
     fn read(&self, query: Bytes, level: Level, to: ReplyTo) {
@@ -533,7 +540,8 @@ impl NodeService for HostedNode {
         let request = match level {
             Level::Linearizable => ClientRequest::Read { query, by_lease: false },
             Level::Lease => {
-                // A member with another election timeout, or without leases, would not keep what a lease relies on.
+                // A member with a different election timeout, or with leases disabled, would not
+                // keep the promise that a lease relies on.
                 let by_lease = self.network.get().is_some_and(|network| network.settings_agree());
                 ClientRequest::Read { query, by_lease }
             }
@@ -543,19 +551,20 @@ impl NodeService for HostedNode {
     }
 
     fn freeze(&self) -> BoxFuture<'static, Result<FrozenState, Refused>> {
-        let requests = lock(&self.open).as_ref().map(|open| open.requests.clone());
+        let requests = lock(&self.driver).as_ref().map(|driver| driver.requests.clone());
         Box::pin(async move {
             let gone = || Refused::new(RefusalCode::NotRunning, "the node is not running");
             let requests = requests.ok_or_else(gone)?;
             let (to, mut state) = mpsc::channel(1);
-            // A read waits until the node has applied all that was acknowledged before it; what is read does not matter.
+            // A linearizable read waits until the node has applied every acknowledged write. Its
+            // result is not used.
             let read = ClientRequest::Read { query: Bytes::new(), by_lease: false };
             for request in [read, ClientRequest::Freeze(to)] {
-                let (tell, answered) = oneshot::channel();
-                let asker = Asker::Task(tell);
+                let (reply_tx, reply_rx) = oneshot::channel();
+                let asker = Asker::Task(reply_tx);
                 let sent = requests.try_send(PendingRequest { request, asker });
                 sent.map_err(|_| Refused::new(RefusalCode::NotReady, "the node is busy or not running"))?;
-                match answered.await.map_err(|_| gone())? {
+                match reply_rx.await.map_err(|_| gone())? {
                     ClientOutcome::Value { .. } => {}
                     ClientOutcome::ReadFailed { why } => {
                         return Err(Refused::new(RefusalCode::NotReady, why.to_string()));
@@ -568,11 +577,11 @@ impl NodeService for HostedNode {
     }
 
     fn transfer(&self, to: Option<NodeId>) -> BoxFuture<'static, Result<NodeId, Refused>> {
-        let (answer, answered) = oneshot::channel();
-        let sent = lock(&self.open).as_ref().map(|open| open.transfers.try_send(PendingTransfer { to, answer }));
+        let (answer, reply_rx) = oneshot::channel();
+        let sent = lock(&self.driver).as_ref().map(|driver| driver.transfers.try_send(PendingTransfer { to, answer }));
         let is_sent = matches!(sent, Some(Ok(())));
         Box::pin(async move {
-            match answered.await {
+            match reply_rx.await {
                 Ok(outcome) => Ok(outcome?),
                 Err(_) if is_sent => Err(Refused::unknown("the node stopped before it responded")),
                 Err(_) => Err(Refused::new(RefusalCode::NotRunning, "the node is not running, or is busy")),
@@ -587,15 +596,15 @@ impl NodeService for HostedNode {
         mutant!("skip_clock_fault", self.spec.clock.set_rate(clock_rate));
         let is_stalled = disk.delay_us == Some(STALLED_US);
         let real_us = disk.delay_us.filter(|_| !is_stalled).map_or(0, |us| self.spec.clock.real_us(us));
-        let former = self.spec.disk.rules();
-        // A group is a write and a sync; each takes half.
+        let previous = self.spec.disk.rules();
+        // A batch consists of a write and a sync, so each gets half of the delay.
         let wanted = DiskRules {
             latency_us: real_us / 2,
             stall: is_stalled.then_some(Stall::UntilHealed),
             space_bytes: disk.is_full.then_some(0),
-            ..former.clone()
+            ..previous.clone()
         };
-        if wanted != former {
+        if wanted != previous {
             mutant!("skip_disk_fault", self.spec.disk.set_rules(wanted));
         }
     }
@@ -611,7 +620,7 @@ impl NodeService for HostedNode {
     }
 
     fn crash(&self) {
-        // Whoever asks second asks for nothing new.
+        // If the channel is full, a crash has already been requested.
         let _ = self.spec.crashes.try_send(());
     }
 }

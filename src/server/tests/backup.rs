@@ -1,4 +1,4 @@
-//! The file of a backup, and folders that begin with a state.
+//! Tests of the backup file format, and of creating a data directory from existing state.
 
 use std::fs;
 use std::io::Read as _;
@@ -52,25 +52,26 @@ fn write(path: &Path, replaces: bool) -> Result<Backup, StorageError> {
     writer.finish(label(), covers(), replaces)
 }
 
-/// Backups are kept for years: a change here is a new format, not a new expectation.
+/// Backups are kept for years. If this test fails, add a new format version instead of updating the
+/// expected bytes.
 #[test]
-fn the_bytes_of_a_backup_stay_as_they_are() {
+fn backup_format_is_stable() {
     let root = root_folder();
     let path = root.path().join("a.backup");
-    let written = write(&path, false).expect("written");
-    let hex = fs::read(&path).expect("read").iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"));
+    let written = write(&path, false).unwrap();
+    let hex = fs::read(&path).unwrap().iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"));
     assert_eq!(hex, GOLDEN);
-    assert_eq!(Backup::open(&path).expect("whole"), written);
+    assert_eq!(Backup::open(&path).unwrap(), written);
 }
 
 #[test]
-fn a_backup_that_is_damaged_or_cut_anywhere_is_refused() {
+fn damaged_or_truncated_backup_is_refused() {
     let root = root_folder();
     let path = root.path().join("a.backup");
-    write(&path, false).expect("written");
-    let whole = fs::read(&path).expect("read");
+    write(&path, false).unwrap();
+    let whole = fs::read(&path).unwrap();
     let is_refused = |bytes: &[u8]| {
-        fs::write(&path, bytes).expect("written");
+        fs::write(&path, bytes).unwrap();
         matches!(Backup::open(&path), Err(StorageError::Corrupt { .. }))
     };
     for at in 0..whole.len() {
@@ -79,27 +80,27 @@ fn a_backup_that_is_damaged_or_cut_anywhere_is_refused() {
         assert!(is_refused(&damaged), "byte {at} of {}", whole.len());
         assert!(is_refused(&whole[..at]), "cut at {at} of {}", whole.len());
     }
-    assert!(is_refused(&[&whole[..], b"x"].concat()), "something follows");
-    fs::write(&path, &whole).expect("written");
+    assert!(is_refused(&[&whole[..], b"x"].concat()), "trailing bytes should be refused");
+    fs::write(&path, &whole).unwrap();
     assert!(Backup::open(&path).is_ok());
 }
 
 #[test]
-fn a_file_is_replaced_only_if_that_was_said_and_half_of_one_is_never_there() {
+fn backup_replaces_files_atomically_and_only_on_request() {
     let root = root_folder();
     let path = root.path().join("a.backup");
-    fs::write(&path, "mine").expect("written");
+    fs::write(&path, "mine").unwrap();
     assert!(matches!(write(&path, false), Err(StorageError::Io { .. })));
-    assert_eq!(fs::read(&path).expect("read"), b"mine");
-    let mut abandoned = BackupWriter::new(&path).expect("begun");
-    abandoned.write(STATE).expect("written");
+    assert_eq!(fs::read(&path).unwrap(), b"mine");
+    let mut abandoned = BackupWriter::new(&path).unwrap();
+    abandoned.write(STATE).unwrap();
     drop(abandoned);
-    // The node announced more than came.
-    let mut cut = BackupWriter::new(&path).expect("begun");
-    cut.write(&STATE[1..]).expect("written");
+    // The backup is shorter than the size that the node announced.
+    let mut cut = BackupWriter::new(&path).unwrap();
+    cut.write(&STATE[1..]).unwrap();
     assert!(matches!(cut.finish(label(), covers(), true), Err(StorageError::Corrupt { .. })));
-    assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 1, "nothing else is left");
-    assert_eq!(fs::read(&path).expect("read"), b"mine");
+    assert_eq!(fs::read_dir(root.path()).unwrap().count(), 1, "no temporary file should remain");
+    assert_eq!(fs::read(&path).unwrap(), b"mine");
     assert!(write(&path, true).is_ok());
 }
 
@@ -113,56 +114,58 @@ fn initial() -> InitialState {
 }
 
 #[test]
-fn a_folder_begins_with_the_state_that_it_was_given() {
+fn new_data_dir_contains_initial_state() {
     let root = root_folder();
     let dir = root.path().join("new");
-    found(&dir, &identity(), initial(), options()).expect("founded");
+    found(&dir, &identity(), initial(), options()).unwrap();
     let loaded = load_all(&dir);
     assert_eq!(loaded.recovered.snapshot, Some(covers()));
     assert_eq!((loaded.recovered.base.position, loaded.recovered.quarantine), (covers().last, None));
-    let store = FjallStorage::open(&dir, &identity(), options()).expect("opened");
+    let store = FjallStorage::open(&dir, &identity(), options()).unwrap();
     let mut body = Vec::new();
-    store.snapshots().open(&covers()).expect("whole").read_to_end(&mut body).expect("read");
+    store.snapshots().open(&covers()).unwrap().read_to_end(&mut body).unwrap();
     assert_eq!(body, STATE);
     drop(store);
 
     let before = tree(&dir);
-    assert!(found(&dir, &identity(), initial(), options()).is_err(), "it is not empty");
+    assert!(found(&dir, &identity(), initial(), options()).is_err(), "a non-empty directory should be refused");
     assert_eq!(tree(&dir), before);
 }
 
 #[test]
-fn a_survivor_is_read_without_changing_it_and_refused_when_nothing_is_left() {
-    let root = tempfile::tempdir().expect("a folder");
+fn survivor_is_unchanged_and_refused_when_empty() {
+    let root = tempfile::tempdir().unwrap();
     let (dir, _) = lived(root.path());
-    let (before, to) = (tree(&dir), root.path().join("new"));
-    let survivor = Survivor::open(&dir, &to).expect("whole");
+    let before = tree(&dir);
+    let to = root.path().join("new");
+    let survivor = Survivor::open(&dir, &to).unwrap();
     assert_eq!((survivor.last(), survivor.doubts()), (LogPosition::new(20, 3), Vec::new()));
-    assert!(Survivor::open(&dir, &root.path().join("other")).is_err(), "it is locked");
+    assert!(Survivor::open(&dir, &root.path().join("other")).is_err(), "the directory should be locked");
     drop(survivor);
     assert!(tree(&dir) == before && !to.exists());
 
-    fs::remove_dir_all(dir.join("db")).expect("removed");
-    let why = Survivor::open(&dir, &to).err().expect("nothing is left").to_string();
-    assert!(why.contains("restore a backup"), "{why}");
+    fs::remove_dir_all(dir.join("db")).unwrap();
+    let message = Survivor::open(&dir, &to).err().unwrap().to_string();
+    assert!(message.contains("restore a backup"), "{message}");
     assert!(!to.exists());
 }
 
-/// A crash between any two steps leaves a folder that is free, or one that no node starts in.
+/// After a crash between any two steps, the directory can be created again, but no node can start
+/// in it.
 #[test]
-fn half_a_folder_is_never_started() {
+fn partial_data_dir_cannot_be_opened() {
     let root = root_folder();
     let whole = root.path().join("whole");
-    found(&whole, &identity(), initial(), options()).expect("founded");
+    found(&whole, &identity(), initial(), options()).unwrap();
     for placed in 0..4 {
         let dir = root.path().join(format!("crashed-{placed}"));
         crate::support::folders::copy(&whole, &dir.join("founding.tmp"));
         for part in ["snap", "db", "mark", "fence"].iter().take(placed) {
-            fs::rename(dir.join("founding.tmp").join(part), dir.join(part)).expect("moved");
+            fs::rename(dir.join("founding.tmp").join(part), dir.join(part)).unwrap();
         }
         assert!(is_free(&dir));
         let opened = FjallStorage::open(&dir, &identity(), options());
         assert!(opened.is_err(), "{placed} parts are in place");
-        found(&dir, &identity(), initial(), options()).expect("it starts over");
+        found(&dir, &identity(), initial(), options()).unwrap();
     }
 }

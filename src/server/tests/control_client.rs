@@ -1,4 +1,5 @@
-//! A console's line to one node: it connects again, acts once, follows without gaps, and believes nothing blindly.
+//! Tests of a console's connection to one node: reconnection, request retries, state updates and
+//! input validation.
 
 use crate::server::control::protocol::{
     Challenge, ControlReply, ControlRequest, FaultView, FromConsole, FromNode, Member, NodeState, Rejection, VERSIONS,
@@ -22,197 +23,206 @@ fn submit() -> ControlRequest {
     ControlRequest::Submit { command: Bytes::from_static(b"SET k v") }
 }
 
-fn is_live(heard: &NodeSnapshot) -> bool {
-    heard.connection == ConnectionState::Live
+fn is_live(snapshot: &NodeSnapshot) -> bool {
+    snapshot.connection == ConnectionState::Live
 }
 
-fn is_lost(heard: &NodeSnapshot) -> bool {
-    matches!(heard.connection, ConnectionState::Lost { .. })
+fn is_lost(snapshot: &NodeSnapshot) -> bool {
+    matches!(snapshot.connection, ConnectionState::Lost { .. })
 }
 
 #[tokio::test]
-async fn a_lost_line_keeps_the_last_picture_and_connects_again() {
+async fn reconnects_and_keeps_last_state() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(node.spec());
-    let mut talk = node.accept(&welcome(1)).await;
-    talk.say(FromNode::State { number: 1, state: Box::new(picture(1, 42)) }).await;
-    heard(&line, |heard| heard.node_state.is_some()).await;
-    drop(talk);
-    let lost = heard(&line, is_lost).await;
-    assert_eq!(lost.node_state.expect("it is kept").now_us, 42);
+    let connection = Connection::open(node.spec());
+    let mut console = node.accept(&welcome(1)).await;
+    console.say(FromNode::State { number: 1, state: Box::new(picture(1, 42)) }).await;
+    heard(&connection, |snapshot| snapshot.node_state.is_some()).await;
+    drop(console);
+    let lost = heard(&connection, is_lost).await;
+    assert_eq!(lost.node_state.unwrap().now_us, 42);
     let _talk = node.accept(&welcome(2)).await;
-    let back = heard(&line, is_live).await;
-    assert_eq!(back.welcome.expect("it greeted").epoch, Epoch(2));
+    let back = heard(&connection, is_live).await;
+    assert_eq!(back.welcome.unwrap().epoch, Epoch(2));
 }
 
 #[tokio::test]
-async fn a_request_goes_out_again_under_its_number_to_the_same_incarnation() {
+async fn request_is_resent_with_same_number() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(node.spec());
-    let asker = line.client();
-    let asked = tokio::spawn(async move { asker.ask(submit(), None, TIMEOUT).await });
-    let mut talk = node.accept(&welcome(1)).await;
-    let number = talk.asked().await;
-    drop(talk);
-    let mut talk = node.accept(&welcome(1)).await;
-    assert_eq!(talk.asked().await, number, "the node acts once on each number");
-    talk.say(FromNode::Answered { id: number, reply: ControlReply::Done("done".into()) }).await;
-    assert_eq!(with_timeout(asked).await.expect("it ends"), Ok(ControlReply::Done("done".into())));
+    let connection = Connection::open(node.spec());
+    let client = connection.client();
+    let reply = tokio::spawn(async move { client.ask(submit(), None, TIMEOUT).await });
+    let mut console = node.accept(&welcome(1)).await;
+    let number = console.asked().await;
+    drop(console);
+    let mut console = node.accept(&welcome(1)).await;
+    assert_eq!(console.asked().await, number, "the retry should reuse the request number");
+    console.say(FromNode::Answered { id: number, reply: ControlReply::Done("done".into()) }).await;
+    assert_eq!(with_timeout(reply).await.unwrap(), Ok(ControlReply::Done("done".into())));
 }
 
 #[tokio::test]
-async fn what_another_incarnation_was_asked_may_have_acted_and_is_not_asked_again() {
+async fn request_is_not_resent_after_node_restart() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(node.spec());
-    let asker = line.client();
-    let asked = tokio::spawn(async move { asker.ask(submit(), None, TIMEOUT).await });
-    let mut talk = node.accept(&welcome(1)).await;
-    talk.asked().await;
-    drop(talk);
-    let mut talk = node.accept(&welcome(2)).await;
-    let said = talk.until_alive().await;
-    assert!(!said.iter().any(|said| matches!(said, FromConsole::Ask { .. })), "{said:?}");
-    let lost = with_timeout(asked).await.expect("it ends").expect_err("nobody answered");
+    let connection = Connection::open(node.spec());
+    let client = connection.client();
+    let reply = tokio::spawn(async move { client.ask(submit(), None, TIMEOUT).await });
+    let mut console = node.accept(&welcome(1)).await;
+    console.asked().await;
+    drop(console);
+    let mut console = node.accept(&welcome(2)).await;
+    let messages = console.until_alive().await;
+    assert!(!messages.iter().any(|message| matches!(message, FromConsole::Ask { .. })), "{messages:?}");
+    let lost = with_timeout(reply).await.unwrap().unwrap_err();
     assert!(lost.maybe_acted, "{lost:?}");
 }
 
 #[tokio::test]
-async fn what_a_node_was_asked_that_is_gone_is_given_up_before_its_time() {
+async fn request_fails_early_when_node_is_gone() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(node.spec());
-    let asker = line.client();
-    let asked = tokio::spawn(async move { asker.ask(submit(), None, 10 * TIMEOUT).await });
-    let mut talk = node.accept(&welcome(1)).await;
-    talk.asked().await;
-    drop((talk, node));
-    let lost = with_timeout(asked).await.expect("it ends").expect_err("nobody answered");
+    let connection = Connection::open(node.spec());
+    let client = connection.client();
+    let reply = tokio::spawn(async move { client.ask(submit(), None, 10 * TIMEOUT).await });
+    let mut console = node.accept(&welcome(1)).await;
+    console.asked().await;
+    drop((console, node));
+    let lost = with_timeout(reply).await.unwrap().unwrap_err();
     assert!(lost.maybe_acted, "{lost:?}");
 }
 
 #[tokio::test]
-async fn a_request_that_was_never_sent_is_certainly_without_effect() {
+async fn unsent_request_reports_no_effect() {
     let node = Scripted::new().await;
     let address = node.address().to_string();
     drop(node);
-    let line = Connection::open(spec(address));
-    let lost = line.ask(submit(), None, Duration::from_millis(300)).await.expect_err("nobody is there");
+    let connection = Connection::open(spec(address));
+    let lost = connection.ask(submit(), None, Duration::from_millis(300)).await.unwrap_err();
     assert!(!lost.maybe_acted, "{lost:?}");
 }
 
 #[tokio::test]
-async fn a_request_that_was_sent_and_not_answered_in_time_may_have_acted() {
+async fn timed_out_request_may_have_acted() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(node.spec());
+    let connection = Connection::open(node.spec());
     let _talk = node.accept(&welcome(1)).await;
-    heard(&line, is_live).await;
-    let lost = line.ask(submit(), None, Duration::from_millis(500)).await.expect_err("it says nothing");
+    heard(&connection, is_live).await;
+    let lost = connection.ask(submit(), None, Duration::from_millis(500)).await.unwrap_err();
     assert!(lost.maybe_acted, "{lost:?}");
 }
 
 #[tokio::test]
-async fn changes_are_applied_and_a_gap_in_their_numbers_is_followed_anew() {
+async fn resubscribes_after_gap_in_deltas() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(node.spec());
-    let mut talk = node.accept(&welcome(1)).await;
-    assert!(matches!(talk.next().await, FromConsole::Follow(_)));
-    let change = |from: &NodeState, to: &NodeState| state_parts::changes(Some(from), to).expect("it is encoded");
-    let (one, two, three) = (picture(1, 1), picture(1, 2), picture(1, 3));
-    talk.say(FromNode::State { number: 1, state: Box::new(one.clone()) }).await;
-    talk.say(FromNode::Change { number: 2, parts: change(&one, &two) }).await;
-    heard(&line, |heard| heard.node_state.as_ref().is_some_and(|picture| picture.now_us == 2)).await;
-    // Number 3 is missing; nothing of 4 and 5 may be shown.
-    talk.say(FromNode::Change { number: 4, parts: change(&two, &three) }).await;
-    talk.say(FromNode::Change { number: 5, parts: change(&two, &three) }).await;
-    assert!(matches!(talk.next().await, FromConsole::Follow(_)));
-    assert_eq!(line.heard().borrow().node_state.as_ref().expect("the last good one").now_us, 2);
-    talk.say(FromNode::State { number: 6, state: Box::new(picture(1, 7)) }).await;
-    heard(&line, |heard| heard.node_state.as_ref().is_some_and(|picture| picture.now_us == 7)).await;
+    let connection = Connection::open(node.spec());
+    let mut console = node.accept(&welcome(1)).await;
+    assert!(matches!(console.next().await, FromConsole::Follow(_)));
+    let change = |from: &NodeState, to: &NodeState| state_parts::changes(Some(from), to).unwrap();
+    let [one, two, three] = [1, 2, 3].map(|now_us| picture(1, now_us));
+    console.say(FromNode::State { number: 1, state: Box::new(one.clone()) }).await;
+    console.say(FromNode::Change { number: 2, parts: change(&one, &two) }).await;
+    heard(&connection, |snapshot| snapshot.node_state.as_ref().is_some_and(|state| state.now_us == 2)).await;
+    // Delta 3 is missing, so deltas 4 and 5 must not be applied.
+    console.say(FromNode::Change { number: 4, parts: change(&two, &three) }).await;
+    console.say(FromNode::Change { number: 5, parts: change(&two, &three) }).await;
+    assert!(matches!(console.next().await, FromConsole::Follow(_)));
+    assert_eq!(connection.heard().borrow().node_state.as_ref().unwrap().now_us, 2);
+    console.say(FromNode::State { number: 6, state: Box::new(picture(1, 7)) }).await;
+    heard(&connection, |snapshot| snapshot.node_state.as_ref().is_some_and(|state| state.now_us == 7)).await;
 }
 
 #[tokio::test]
-async fn a_console_for_chaos_is_content_with_less_where_faults_are_off() {
+async fn chaos_access_falls_back_to_operator() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(ConnectionSpec { access: Access::Chaos, ..node.spec() });
-    let (mut talk, hello) = node.greeted().await;
+    let connection = Connection::open(ConnectionSpec { access: Access::Chaos, ..node.spec() });
+    let (mut console, hello) = node.greeted().await;
     assert_eq!(hello.access, Access::Chaos);
-    talk.writer.send(&Challenge::Refused(Rejection::ChaosDisabled)).await.expect("it listens");
+    console.writer.send(&Challenge::Refused(Rejection::ChaosDisabled)).await.unwrap();
     let (_, hello) = node.greeted().await;
     assert_eq!(hello.access, Access::Operator);
-    drop(line);
+    drop(connection);
 }
 
 #[tokio::test]
-async fn a_token_is_proved_and_never_sent() {
+async fn token_is_proved_but_never_sent() {
     let mut node = Scripted::new().await;
     let token = Token::random();
-    let line = Connection::open(ConnectionSpec { token: Some(Arc::new(token.clone())), ..node.spec() });
-    let (mut talk, hello) = node.greeted().await;
+    let connection = Connection::open(ConnectionSpec { token: Some(Arc::new(token.clone())), ..node.spec() });
+    let (mut console, hello) = node.greeted().await;
     let challenge = Challenge::Prove { version: VERSIONS.1, nonce: [9; 32], proof_wanted: true };
-    talk.writer.send(&challenge).await.expect("it listens");
-    let proof: crate::server::control::protocol::Proof =
-        with_timeout(talk.reader.next()).await.expect("a frame").expect("a proof");
+    console.writer.send(&challenge).await.unwrap();
+    let proof: crate::server::control::protocol::Proof = with_timeout(console.reader.next()).await.unwrap().unwrap();
     let claim = Claim { console_nonce: hello.nonce, node_nonce: [9; 32], session: hello.session, access: hello.access };
     let tokens = Tokens::new(vec![Holder { access: Access::Operator, name: "ann".into(), token: token.clone() }]);
-    assert_eq!(tokens.check(&claim, &proof.hmac).expect("it is proved").name, "ann");
+    assert_eq!(tokens.check(&claim, &proof.hmac).unwrap().name, "ann");
     assert!(!format!("{:?}", node.spec()).contains(&token.to_hex()));
-    drop(line);
+    drop(connection);
 }
 
 #[tokio::test]
-async fn whatever_a_hostile_node_sends_only_its_own_line_suffers() {
+async fn hostile_node_only_breaks_its_connection() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(node.spec());
-    // Garbage in place of a challenge.
-    let (mut wire, _) = with_timeout(node.door.accept()).await.expect("somebody comes");
-    wire.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n\x1b]0;x\x07").await.expect("it listens");
-    let safe = |heard: &NodeSnapshot| match &heard.connection {
+    let connection = Connection::open(node.spec());
+    // The node sends garbage instead of a challenge.
+    let (mut wire, _) = with_timeout(node.door.accept()).await.unwrap();
+    wire.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n\x1b]0;x\x07").await.unwrap();
+    let safe = |snapshot: &NodeSnapshot| match &snapshot.connection {
         ConnectionState::Lost { why, .. } => is_safe(why),
         _ => false,
     };
-    heard(&line, safe).await;
-    // More members than there can be.
+    heard(&connection, safe).await;
+    // The welcome lists more members than a cluster can have.
     let mut many = welcome(1);
     let member = many.members[0].clone();
     many.members = (1..=10_000).map(|id| Member { id: NodeId(id), ..member.clone() }).collect();
     let _many = node.accept(&many).await;
-    heard(&line, |heard| matches!(&heard.connection, ConnectionState::Lost { why, .. } if why.contains("members")))
-        .await;
-    assert!(line.heard().borrow().welcome.is_none());
-    // A list in a picture that is far too long.
-    let mut talk = node.accept(&welcome(1)).await;
+    heard(
+        &connection,
+        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("members")),
+    )
+    .await;
+    assert!(connection.heard().borrow().welcome.is_none());
+    // The state contains a list that is far too long.
+    let mut console = node.accept(&welcome(1)).await;
     let mut long = picture(1, 1);
-    long.own.as_mut().expect("it reports").status.votes = vec![NodeId(1); 100_000];
-    talk.say(FromNode::State { number: 1, state: Box::new(long) }).await;
-    heard(&line, |heard| matches!(&heard.connection, ConnectionState::Lost { why, .. } if why.contains("votes"))).await;
-    // Parts that are none: the whole is asked for.
-    let mut talk = node.accept(&welcome(1)).await;
-    assert!(matches!(talk.next().await, FromConsole::Follow(_)));
-    talk.say(FromNode::State { number: 1, state: Box::new(picture(1, 1)) }).await;
-    talk.say(FromNode::Change { number: 2, parts: vec![(0, Bytes::from_static(b"\xff\xff\xff\xff\xff\xff"))] }).await;
-    assert!(matches!(talk.next().await, FromConsole::Follow(_)));
-    // A frame that is longer than allowed, by its length alone; then the line is as good as ever.
-    drop(talk);
-    let (mut talk, _) = node.greeted().await;
-    talk.writer.set_max_bytes(usize::MAX / 2);
-    talk.writer.send(&vec![0_u8; 4096]).await.expect("it listens");
-    heard(&line, is_lost).await;
+    long.own.as_mut().unwrap().status.votes = vec![NodeId(1); 100_000];
+    console.say(FromNode::State { number: 1, state: Box::new(long) }).await;
+    heard(
+        &connection,
+        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("votes")),
+    )
+    .await;
+    // An undecodable part makes the client request the full state.
+    let mut console = node.accept(&welcome(1)).await;
+    assert!(matches!(console.next().await, FromConsole::Follow(_)));
+    console.say(FromNode::State { number: 1, state: Box::new(picture(1, 1)) }).await;
+    console
+        .say(FromNode::Change { number: 2, parts: vec![(0, Bytes::from_static(b"\xff\xff\xff\xff\xff\xff"))] })
+        .await;
+    assert!(matches!(console.next().await, FromConsole::Follow(_)));
+    // An oversized frame closes the connection, and the next connection works normally.
+    drop(console);
+    let (mut console, _) = node.greeted().await;
+    console.writer.set_max_bytes(usize::MAX / 2);
+    console.writer.send(&vec![0_u8; 4096]).await.unwrap();
+    heard(&connection, is_lost).await;
     let _talk = node.accept(&welcome(3)).await;
-    heard(&line, is_live).await;
+    heard(&connection, is_live).await;
 }
 
 #[tokio::test]
-async fn no_string_of_a_node_can_move_a_cursor() {
+async fn strings_from_a_node_are_sanitized() {
     const EVIL: &str = "\u{1b}]52;c;AAAA\u{7}\u{9b}2J\u{202e}\r\n";
     let evil = || EVIL.to_owned();
     let mut node = Scripted::new().await;
-    let mut line = Connection::open(node.spec());
+    let mut connection = Connection::open(node.spec());
     let mut welcome = welcome(1);
-    (welcome.name, welcome.program) = (evil(), evil());
+    welcome.name = evil();
+    welcome.program = evil();
     welcome.members[0].peer_address = evil();
     welcome.members[0].control_address = Some(evil());
-    let mut talk = node.accept(&welcome).await;
+    let mut console = node.accept(&welcome).await;
     let mut picture = picture(1, 1);
-    picture.own.as_mut().expect("it reports").notes = vec![evil()];
+    picture.own.as_mut().unwrap().notes = vec![evil()];
     picture.run_state = RunState::Halted { why: evil() };
     picture.alarms = vec![crate::server::control::protocol::AlarmText { node: NodeId(1), text: evil() }];
     picture.faults = vec![FaultView {
@@ -225,9 +235,9 @@ async fn no_string_of_a_node_can_move_a_cursor() {
         left_ms: 1,
     }];
     picture.members[0].peer_address = evil();
-    talk.say(FromNode::State { number: 1, state: Box::new(picture) }).await;
+    console.say(FromNode::State { number: 1, state: Box::new(picture) }).await;
     let violated = Event { term: Term(1), cause: Cause::Tick, kind: EventKind::Violated { evidence: evil() } };
-    let whats = [
+    let kinds = [
         ClusterEventKind::Node { node: NodeId(1), event: violated },
         ClusterEventKind::Note { node: NodeId(1), note: evil() },
         ClusterEventKind::Applied {
@@ -238,24 +248,27 @@ async fn no_string_of_a_node_can_move_a_cursor() {
         },
         ClusterEventKind::Faults { what: evil() },
     ];
-    let count = whats.len();
-    for what in whats {
-        talk.say(FromNode::Event(ClusterEvent { number: 1, at_us: 1, what })).await;
+    let count = kinds.len();
+    for what in kinds {
+        console.say(FromNode::Event(ClusterEvent { number: 1, at_us: 1, what })).await;
     }
-    let seen = heard(&line, |heard| heard.node_state.is_some()).await;
+    let seen = heard(&connection, |snapshot| snapshot.node_state.is_some()).await;
     let mut shown = vec![format!("{seen:?}")];
     for _ in 0..count {
-        let told = with_timeout(line.events().recv()).await.expect("the line lives");
-        assert!(matches!(told, NodeEvent::Event(_)));
-        shown.push(format!("{told:?}"));
+        let event = with_timeout(connection.events().recv()).await.unwrap();
+        assert!(matches!(event, NodeEvent::Event(_)));
+        shown.push(format!("{event:?}"));
     }
-    let asker = line.client();
-    let asked = tokio::spawn(async move { asker.ask(submit(), None, TIMEOUT).await });
-    let id = talk.asked().await;
-    talk.say(FromNode::Answered { id, reply: ControlReply::Refused { code: RefusalCode::Invalid, why: evil() } }).await;
-    shown.push(format!("{:?}", with_timeout(asked).await.expect("it ends")));
+    let client = connection.client();
+    let reply = tokio::spawn(async move { client.ask(submit(), None, TIMEOUT).await });
+    let id = console.asked().await;
+    console
+        .say(FromNode::Answered { id, reply: ControlReply::Refused { code: RefusalCode::Invalid, why: evil() } })
+        .await;
+    shown.push(format!("{:?}", with_timeout(reply).await.unwrap()));
     for shown in shown {
-        // Debug writes a control character as `\u{…}` with one backslash; what was made safe has two.
+        // `Debug` writes a raw control character as `\u{…}` with one backslash, and a sanitized one
+        // with two.
         let bare = shown.replace("\\\\", "");
         for wrong in ["\\u{1b}", "\\u{7}", "\\u{9b}", "\\u{202e}", "\\r", "\\n"] {
             assert!(!bare.contains(wrong), "{wrong} in {shown}");
@@ -264,16 +277,16 @@ async fn no_string_of_a_node_can_move_a_cursor() {
 }
 
 #[tokio::test]
-async fn a_node_that_falls_silent_is_given_up_and_tried_again() {
+async fn silent_node_triggers_reconnect() {
     let mut node = Scripted::new().await;
-    let line = Connection::open(node.spec());
+    let connection = Connection::open(node.spec());
     let _silent = node.accept(&welcome(1)).await;
-    heard(&line, is_live).await;
+    heard(&connection, is_live).await;
     heard(
-        &line,
-        |heard| matches!(&heard.connection, ConnectionState::Lost { why, .. } if why.contains("nothing received")),
+        &connection,
+        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("nothing received")),
     )
     .await;
     let _talk = node.accept(&welcome(1)).await;
-    heard(&line, is_live).await;
+    heard(&connection, is_live).await;
 }

@@ -1,3 +1,5 @@
+//! Tests of fault leases.
+
 use crate::model::{ClockRate, LinkRule, Links, STALLED_US};
 use crate::raft::NodeId;
 use crate::server::control::leases::{
@@ -53,11 +55,11 @@ fn disk(number: u64, us: u64, ttl_ms: u64) -> Fault {
 }
 
 #[test]
-fn a_disk_stalls_or_is_full_for_as_long_as_any_lease_says_so() {
+fn disk_faults_last_as_long_as_their_leases() {
     let mut leases = Leases::new([1, 2].map(NodeId));
     let full = Fault { disk_delay_us: None, disk_full: true, ..disk(2, 0, 2_000) };
     for fault in [disk(1, STALLED_US, 1_000), full] {
-        leases.put(7, "ann", &fault, 0).expect("it can be");
+        leases.put(7, "ann", &fault, 0).unwrap();
     }
     assert_eq!((leases.disk_delay_us(), leases.is_disk_full()), (Some(STALLED_US), true));
     leases.expire(1_000);
@@ -67,14 +69,14 @@ fn a_disk_stalls_or_is_full_for_as_long_as_any_lease_says_so() {
 }
 
 #[test]
-fn a_clock_runs_as_the_newest_lease_says_and_is_right_afterwards() {
+fn newest_lease_sets_clock_rate() {
     let mut leases = Leases::new([1, 2].map(NodeId));
     let clock = |number, own, cluster, ttl_ms| {
         let clock_rate = Some(ClockRate { own, cluster });
         Fault { disk_delay_us: None, clock_rate, ..disk(number, 0, ttl_ms) }
     };
-    leases.put(7, "ann", &clock(1, 2, 1, 3_000), 0).expect("it can be");
-    leases.put(7, "ann", &clock(2, 1, 2, 2_000), 0).expect("it can be");
+    leases.put(7, "ann", &clock(1, 2, 1, 3_000), 0).unwrap();
+    leases.put(7, "ann", &clock(2, 1, 2, 2_000), 0).unwrap();
     assert_eq!(leases.clock_rate(), ClockRate { own: 1, cluster: 2 });
     leases.expire(2_000);
     assert_eq!(leases.clock_rate(), ClockRate { own: 2, cluster: 1 });
@@ -86,23 +88,23 @@ fn a_clock_runs_as_the_newest_lease_says_and_is_right_afterwards() {
 }
 
 #[test]
-fn a_lease_ends_with_its_time_and_not_before() {
+fn lease_expires_exactly_at_ttl() {
     let mut leases = leases();
     assert_eq!(leases.put(7, "cora", &cut(1, 3_000), 1_000), Ok(false));
     assert_eq!(leases.next_end_ms(), Some(4_000));
     leases.alive(7, 3_999);
     assert!(leases.expire(3_999).is_empty() && leases.rules(&clean()).is_cut(N1, N3));
     let ended = leases.expire(4_000);
-    assert_eq!(ended.iter().map(|(id, _, why)| (*id, *why)).collect::<Vec<_>>(), [((7, 1), LeaseEnd::Time)]);
+    assert_eq!(ended.iter().map(|(id, _, reason)| (*id, *reason)).collect::<Vec<_>>(), [((7, 1), LeaseEnd::Time)]);
     assert_eq!((leases.rules(&clean()), leases.next_end_ms()), (clean(), None));
 }
 
 #[test]
-fn a_lease_ends_soon_after_its_session_fell_silent() {
+fn lease_expires_when_session_is_silent() {
     mutants::activate_from_env();
     let mut leases = leases();
-    leases.put(7, "cora", &cut(1, TTL_MS_MAX), 0).expect("taken");
-    leases.put(8, "carl", &disk(1, 9, TTL_MS_MAX), 0).expect("taken");
+    leases.put(7, "cora", &cut(1, TTL_MS_MAX), 0).unwrap();
+    leases.put(8, "carl", &disk(1, 9, TTL_MS_MAX), 0).unwrap();
     for now_ms in (0..60_000).step_by(1_000) {
         leases.alive(8, now_ms);
         let ended = leases.expire(now_ms);
@@ -113,9 +115,9 @@ fn a_lease_ends_soon_after_its_session_fell_silent() {
 }
 
 #[test]
-fn renewing_gives_more_time_and_replacing_gives_another_fault() {
+fn lease_can_be_renewed_and_replaced() {
     let mut leases = leases();
-    leases.put(7, "cora", &cut(1, 1_000), 0).expect("taken");
+    leases.put(7, "cora", &cut(1, 1_000), 0).unwrap();
     assert_eq!(leases.put(7, "cora", &cut(1, 1_000), 900), Ok(true));
     assert!(leases.expire(1_500).is_empty());
     let other = fault(1, Links::One { from: N1, to: N2 }, LinkRule::Loss { per_million: 5 }, 1_000);
@@ -125,41 +127,47 @@ fn renewing_gives_more_time_and_replacing_gives_another_fault() {
 }
 
 #[test]
-fn what_is_in_force_is_all_leases_together_and_the_later_goes_over_the_earlier() {
+fn later_leases_override_earlier_ones() {
     let mut leases = leases();
-    leases.put(7, "cora", &loss(1, 100), 0).expect("taken");
-    leases.put(8, "carl", &loss(1, 900), 0).expect("taken");
-    leases.put(7, "cora", &cut(2, 60_000), 0).expect("taken");
-    leases.put(7, "cora", &loss(1, 100), 5).expect("renewed");
+    leases.put(7, "cora", &loss(1, 100), 0).unwrap();
+    leases.put(8, "carl", &loss(1, 900), 0).unwrap();
+    leases.put(7, "cora", &cut(2, 60_000), 0).unwrap();
+    leases.put(7, "cora", &loss(1, 100), 5).unwrap();
     let rule = LinkRule::Loss { per_million: 900 };
     let rules = leases.rules(&clean());
-    assert!(rules.list().any(|one| one == (Links::One { from: N1, to: N2 }, rule)), "renewing does not put it on top");
+    assert!(
+        rules.list().any(|one| one == (Links::One { from: N1, to: N2 }, rule)),
+        "a renewed lease should not override a later one"
+    );
     assert!(rules.is_cut(N3, N1) && !rules.is_cut(N1, N2) && rules.base_delay_us() == 5);
-    leases.heal((8, 1)).expect("it was there");
+    leases.heal((8, 1)).unwrap();
     let rule = LinkRule::Loss { per_million: 100 };
-    assert!(leases.rules(&clean()).list().any(|one| one == (Links::One { from: N1, to: N2 }, rule)), "the other shows");
-    leases.put(7, "cora", &disk(3, 40, 1_000), 0).expect("taken");
-    leases.put(8, "carl", &disk(3, 70, 500), 0).expect("taken");
+    assert!(
+        leases.rules(&clean()).list().any(|one| one == (Links::One { from: N1, to: N2 }, rule)),
+        "the earlier lease should apply again"
+    );
+    leases.put(7, "cora", &disk(3, 40, 1_000), 0).unwrap();
+    leases.put(8, "carl", &disk(3, 70, 500), 0).unwrap();
     assert_eq!(leases.disk_delay_us(), Some(70));
     leases.expire(600);
     assert_eq!(leases.disk_delay_us(), Some(40));
 }
 
 #[test]
-fn healing_takes_away_what_is_meant_whoever_put_it_there() {
+fn healing_affects_all_sessions() {
     let mut leases = leases();
-    leases.put(7, "cora", &cut(1, 60_000), 0).expect("taken");
-    leases.put(8, "carl", &loss(1, 100), 0).expect("taken");
+    leases.put(7, "cora", &cut(1, 60_000), 0).unwrap();
+    leases.put(8, "carl", &loss(1, 100), 0).unwrap();
     assert!(leases.heal((8, 9)).is_none() && leases.heal((9, 1)).is_none());
     let ended = leases.heal_links(Links::Of(N3));
-    assert_eq!(ended.len(), 1, "of the cut nothing is left");
+    assert_eq!(ended.len(), 1, "the cut should be healed completely");
     assert_eq!(leases.rules(&clean()).list().count(), 2, "loss between n1 and n2 stays");
     assert_eq!(leases.heal_all().len(), 1);
     assert!(leases.is_empty() && leases.rules(&clean()).is_clean());
 }
 
 #[test]
-fn what_cannot_be_is_refused_and_leaves_things_as_they_were() {
+fn invalid_fault_is_refused_without_effect() {
     let mut leases = leases();
     let rule = LinkRule::Cut { kind: None };
     let refused = [
@@ -173,15 +181,15 @@ fn what_cannot_be_is_refused_and_leaves_things_as_they_were() {
         (fault(1, Links::All, LinkRule::Delay { delay_us: u64::MAX, jitter_us: 0 }, 1), LeaseError::Bounds),
         (disk(1, u64::MAX - 1, 1), LeaseError::Bounds),
     ];
-    for (fault, why) in refused {
-        assert_eq!(leases.put(7, "cora", &fault, 0), Err(why));
+    for (fault, reason) in refused {
+        assert_eq!(leases.put(7, "cora", &fault, 0), Err(reason));
         assert!(leases.is_empty());
     }
     for number in 0..FAULTS_MAX as u64 {
         assert_eq!(leases.put(7, "cora", &cut(number, 1_000), 0), Ok(false));
     }
     assert_eq!(leases.put(7, "cora", &cut(99, 1_000), 0), Err(LeaseError::TooMany));
-    assert_eq!(leases.put(7, "cora", &cut(0, 1_000), 0), Ok(true), "renewing is no new fault");
+    assert_eq!(leases.put(7, "cora", &cut(0, 1_000), 0), Ok(true), "a renewal should not count toward the limit");
     for number in FAULTS_MAX..ALL_FAULTS_MAX {
         assert_eq!(leases.put(100 + number as u128, "carl", &cut(1, 1_000), 0), Ok(false));
     }

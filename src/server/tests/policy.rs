@@ -1,3 +1,5 @@
+//! Tests of access control and tokens, and of the documentation that describes them.
+
 use crate::model::grammar::Grammar;
 use crate::model::operation::Access;
 use crate::model::policy::{self, ARM_MS_MAX, Armed, ChaosKeys, Forbidden};
@@ -17,18 +19,18 @@ fn armed(access: Access) -> Armed {
 }
 
 #[test]
-fn each_level_may_what_those_before_it_may() {
+fn higher_access_includes_lower_access() {
     for request in every_wish() {
         let may = |access| access::check(&request, access, BOTH, Some(&armed(Access::Chaos)), 0).is_ok();
         let allowed: Vec<_> = ALL.into_iter().filter(|access| may(*access)).collect();
         let expected: Vec<_> = ALL.into_iter().filter(|access| *access >= access::needed(&request)).collect();
         assert_eq!(allowed, expected, "{request:?}");
-        assert!(allowed.contains(&Access::Chaos), "{request:?} can be done at all");
+        assert!(allowed.contains(&Access::Chaos), "{request:?} should be allowed with chaos access");
     }
 }
 
 #[test]
-fn without_both_keys_no_fault_is_injected_or_healed_by_anybody() {
+fn faults_require_both_chaos_keys() {
     mutants::activate_from_env();
     for keys in [(false, false), (true, false), (false, true)] {
         let keys = ChaosKeys { cluster: keys.0, node: keys.1 };
@@ -42,7 +44,7 @@ fn without_both_keys_no_fault_is_injected_or_healed_by_anybody() {
 }
 
 #[test]
-fn breaking_and_ending_take_an_armed_session_until_its_time_is_up() {
+fn destructive_requests_require_unexpired_arming() {
     for request in [ControlRequest::Crash, ControlRequest::FailDisk] {
         let check = |armed: Option<&Armed>, now_ms| access::check(&request, Access::Chaos, BOTH, armed, now_ms);
         assert!(matches!(check(None, 0), Err(Forbidden::NotArmed { .. })), "{request:?}");
@@ -50,13 +52,16 @@ fn breaking_and_ending_take_an_armed_session_until_its_time_is_up() {
         assert!(matches!(check(Some(&armed(Access::Chaos)), 1_000), Err(Forbidden::NotArmed { .. })), "{request:?}");
     }
     let crash = access::check(&ControlRequest::Crash, Access::Chaos, BOTH, Some(&armed(Access::Operator)), 0);
-    assert!(matches!(crash, Err(Forbidden::NotArmed { needed: Access::Chaos })), "armed for less");
+    assert!(
+        matches!(crash, Err(Forbidden::NotArmed { needed: Access::Chaos })),
+        "arming for operator access should not allow a crash"
+    );
     let submit = ControlRequest::Submit { command: Bytes::new() };
     assert_eq!(access::check(&submit, Access::Operator, BOTH, None, 0), Ok(()));
 }
 
 #[test]
-fn a_session_is_armed_for_no_more_than_its_connection_may_and_not_for_long() {
+fn arming_is_limited_in_access_and_duration() {
     let arm = |access, ms, reason: &str, has| policy::arm(access, ms, reason, has, BOTH, 5);
     assert_eq!(
         arm(Access::Chaos, 10, " a drill ", Access::Chaos).map(|armed| (armed.until_ms, armed.reason)),
@@ -72,7 +77,7 @@ fn a_session_is_armed_for_no_more_than_its_connection_may_and_not_for_long() {
 }
 
 #[test]
-fn a_proof_is_of_one_token_one_connection_one_session_and_one_access() {
+fn proof_binds_token_nonces_session_and_access() {
     let claim = Claim { console_nonce: [1; 32], node_nonce: [2; 32], session: 3, access: Access::Operator };
     let good = proof(&token(2), &claim);
     let name = |claim: &Claim, hmac: &[u8]| tokens().check(claim, hmac).map(|holder| holder.name.clone());
@@ -94,11 +99,11 @@ fn a_proof_is_of_one_token_one_connection_one_session_and_one_access() {
     for wrong in [&[][..], &good[..31], &[&good[..], &[0]].concat()] {
         assert_eq!(name(&claim, wrong), None);
     }
-    assert_eq!(name(&claim, &proof(&token(1), &claim)), None, "vera may only watch");
+    assert_eq!(name(&claim, &proof(&token(1), &claim)), None, "a viewer token should not grant operator access");
 }
 
 #[test]
-fn the_documentation_lists_every_refusal() {
+fn docs_list_every_refusal_code() {
     let text = include_str!("../../../docs/reference/formats.md");
     let rows = RefusalCode::ALL.map(|code| format!("| `{code}` | {} |\n", code.meaning()));
     let table = format!("| `code` | meaning |\n| --- | --- |\n{}\n", rows.concat());
@@ -106,22 +111,23 @@ fn the_documentation_lists_every_refusal() {
 }
 
 #[test]
-fn the_documentation_lists_every_exit_code() {
-    let (source, text) = (include_str!("../../cli/exit.rs"), include_str!("../../../docs/reference/exit-codes.md"));
+fn docs_list_every_exit_code() {
+    let source = include_str!("../../cli/exit.rs");
+    let text = include_str!("../../../docs/reference/exit-codes.md");
     let codes =
         source.lines().filter_map(|line| line.trim().split_once(" = ")?.1.strip_suffix(',')?.parse::<u8>().ok());
-    // Those of `check` are in its own section.
+    // The exit codes of `check` are documented in a separate section.
     let missing: Vec<_> =
         codes.filter(|code| !(2..=4).contains(code) && !text.contains(&format!("| {code} | "))).collect();
     assert!(missing.is_empty(), "docs/reference/exit-codes.md lacks the exit codes {missing:?}");
 }
 
 #[test]
-fn a_token_file_is_read_line_by_line_and_its_errors_tell_no_secret() {
+fn token_file_parses_without_leaking_secrets() {
     let path = std::path::Path::new("tokens");
     let hex = token(7).to_hex();
     let good = format!("# mine\n\n viewer  vera {hex}\nchaos cora.x-1_ {}\n", hex.to_uppercase());
-    let read = Tokens::parse(path, &good).expect("two tokens");
+    let read = Tokens::parse(path, &good).unwrap();
     assert_eq!(read.holders().len(), 2);
     assert_eq!(read.for_access(Access::Viewer).map(|holder| holder.name.as_str()), Some("vera"));
     assert_eq!(read.for_access(Access::Operator).map(|holder| holder.name.as_str()), Some("cora.x-1_"));
@@ -145,7 +151,7 @@ fn a_token_file_is_read_line_by_line_and_its_errors_tell_no_secret() {
     );
 }
 
-/// One line for each operation of the grammar.
+/// An example command for each operation of the grammar.
 const EVERY_OPERATION: [&str; 43] = [
     "read key",
     "wait leader",
@@ -193,14 +199,14 @@ const EVERY_OPERATION: [&str; 43] = [
 ];
 
 #[test]
-fn the_table_of_access_is_what_the_policy_says() {
+fn documented_access_table_matches_policy() {
     let grammar = Grammar::default();
     let first = |line: &str| line.split(' ').next().unwrap_or_default().to_owned();
     let listed = |word: &String| word == "arm" || EVERY_OPERATION.iter().any(|line| first(line) == *word);
     let missing: Vec<_> = grammar.help().map(|(usage, _)| first(usage)).filter(|word| !listed(word)).collect();
     assert!(missing.is_empty(), "the list above lacks {missing:?}");
 
-    let of = |line: &str| policy::of(&grammar.parse(line).expect("it is an operation"));
+    let of = |line: &str| policy::of(&grammar.parse(line).unwrap());
     let mut table = String::from("| access | operations | must be armed |\n| --- | --- | --- |\n");
     for (access, armed) in ALL.into_iter().flat_map(|access| [(access, false), (access, true)]) {
         let allowed = |line: &&&str| (of(line).access, of(line).armed) == (access, armed);
@@ -213,12 +219,12 @@ fn the_table_of_access_is_what_the_policy_says() {
     assert!(matches!(grammar.parse("arm drill"), Ok(Operation::Arm { .. })));
 
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operating/access.md");
-    let document = std::fs::read_to_string(path).expect("it is there");
-    let (before, rest) = document.split_once("| access | operations |").expect("the table is there");
-    let (_, after) = rest.split_once("\n\n").expect("something follows the table");
+    let document = std::fs::read_to_string(path).unwrap();
+    let (before, rest) = document.split_once("| access | operations |").unwrap();
+    let (_, after) = rest.split_once("\n\n").unwrap();
     let wanted = format!("{before}{table}\n{after}");
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(path, wanted).expect("it can be written");
+        std::fs::write(path, wanted).unwrap();
     } else {
         assert!(document == wanted, "BLESS=1 writes this table to docs/operating/access.md:\n{table}");
     }

@@ -1,3 +1,5 @@
+//! Tests of the delta encoding of node states.
+
 use crate::model::{
     Dropped, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, OwnReport, PeerTraffic, Recent, RunState,
     Surroundings, Traffic,
@@ -18,7 +20,7 @@ fn text(length: u64) -> String {
     "x".repeat(length as usize)
 }
 
-/// What a core says, in which each field is one of a few.
+/// Returns a Raft status in which each field has one of a few random values.
 fn status(few: &mut impl FnMut() -> u64) -> Status {
     Status {
         id: NodeId(1 + few()),
@@ -51,7 +53,7 @@ fn status(few: &mut impl FnMut() -> u64) -> Status {
     }
 }
 
-/// What a node says of itself.
+/// Returns a node report in which each field has one of a few random values.
 fn report(few: &mut impl FnMut() -> u64) -> OwnReport {
     let status = status(few);
     let mut latency = || Latency { p50_us: Some(few()), p99_us: None };
@@ -98,8 +100,8 @@ fn report(few: &mut impl FnMut() -> u64) -> OwnReport {
     }
 }
 
-/// A picture in which each field is one of a few.
-fn picture(seed: u64) -> NodeState {
+/// Returns a node state in which each field has one of a few random values.
+fn random_state(seed: u64) -> NodeState {
     let mut rng = Rng::new(seed);
     let mut few = move || rng.below(3);
     let own = report(&mut few);
@@ -143,23 +145,24 @@ fn picture(seed: u64) -> NodeState {
 
 proptest! {
     #[test]
-    fn changes_applied_to_the_old_picture_give_the_new_one(old in any::<u64>(), new in any::<u64>()) {
-        let (old, new) = (picture(old), picture(new));
-        let parts = changes(Some(&old), &new).expect("they can be encoded");
+    fn delta_turns_old_state_into_new(old in any::<u64>(), new in any::<u64>()) {
+        let old = random_state(old);
+        let new = random_state(new);
+        let parts = changes(Some(&old), &new).unwrap();
         prop_assert!(parts.len() <= usize::from(PARTS));
-        let mut made = old.clone();
-        apply(&mut made, &parts).expect("the parts fit");
-        prop_assert_eq!(&made, &new);
-        let whole = changes(None, &new).expect("they can be encoded");
+        let mut patched = old.clone();
+        apply(&mut patched, &parts).unwrap();
+        prop_assert_eq!(&patched, &new);
+        let whole = changes(None, &new).unwrap();
         prop_assert_eq!(whole.len(), usize::from(PARTS));
-        let mut made = old;
-        apply(&mut made, &whole).expect("the parts fit");
-        prop_assert_eq!(made, new);
+        let mut patched = old;
+        apply(&mut patched, &whole).unwrap();
+        prop_assert_eq!(patched, new);
     }
 
     #[test]
-    fn bytes_that_are_no_part_are_refused_or_taken_and_never_panic(part in 0_u8..20, bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
-        let mut old = picture(1);
+    fn arbitrary_part_bytes_never_panic(part in 0_u8..20, bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        let mut old = random_state(1);
         let result = apply(&mut old, &[(part, Bytes::from(bytes))]);
         if part >= PARTS {
             prop_assert!(matches!(result, Err(StatePartError::NoSuchPart(_))));
@@ -168,21 +171,21 @@ proptest! {
 }
 
 #[test]
-fn what_did_not_change_does_not_travel() {
-    let old = picture(5);
-    assert_eq!(changes(Some(&old), &old).expect("they can be encoded"), []);
+fn delta_omits_unchanged_parts() {
+    let old = random_state(5);
+    assert_eq!(changes(Some(&old), &old).unwrap(), []);
     let new = NodeState { now_us: old.now_us + 1, ..old.clone() };
-    let parts = changes(Some(&old), &new).expect("they can be encoded");
+    let parts = changes(Some(&old), &new).unwrap();
     assert_eq!(parts.len(), 1);
     assert!(parts[0].1.len() < 8, "{parts:?}");
 }
 
 #[test]
-fn a_node_that_begins_to_report_travels_whole() {
-    let new = picture(5);
+fn first_report_requires_full_state() {
+    let new = random_state(5);
     let old = NodeState { own: None, ..new.clone() };
     for (old, new) in [(&old, &new), (&new, &old)] {
-        let parts = changes(Some(old), new).expect("they can be encoded");
+        let parts = changes(Some(old), new).unwrap();
         assert_eq!(parts.len(), usize::from(PARTS));
         assert!(matches!(apply(&mut old.clone(), &parts), Err(StatePartError::OtherReport(_))));
     }

@@ -1,4 +1,5 @@
-//! Consoles that say what they are told to, a node that only takes note, and pipes between them.
+//! Test fixtures for the control port: scripted consoles, a fake node, and in-memory connections
+//! between them.
 
 use raft_tui::machine::Frozen;
 use raft_tui::node::{ClientOutcome, FrozenState};
@@ -32,19 +33,19 @@ use tokio::sync::{Notify, mpsc};
 use super::views;
 use super::wait::TIMEOUT;
 
-/// Size of the state of which a backup can be taken: three pieces and a bit.
+/// The size of the fake node's state, which fills three backup pieces and part of a fourth.
 pub const STATE_BYTES: usize = 800 << 10;
 
-/// Three members, n3 follows n1 in term 8.
+/// A fake node that only records requests. It is n3 of three members, and follows n1 in term 8.
 pub struct Fake {
     pub standing: Mutex<(Precondition, Option<NodeId>)>,
     pub submitted: Mutex<Vec<Bytes>>,
     pub rules: Mutex<(Rules, Option<u64>)>,
     pub failed_disks: AtomicU64,
     pub crashes: AtomicU64,
-    /// Commands are answered when this says so.
+    /// If set, each command is only answered after a notification.
     pub gate: Option<Arc<Notify>>,
-    pub pictures: AtomicU64,
+    pub state_count: AtomicU64,
 }
 
 pub fn clean() -> Rules {
@@ -64,17 +65,17 @@ impl Default for Fake {
             failed_disks: AtomicU64::new(0),
             crashes: AtomicU64::new(0),
             gate: None,
-            pictures: AtomicU64::new(0),
+            state_count: AtomicU64::new(0),
         }
     }
 }
 
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("nobody panicked")
+    mutex.lock().expect("the mutex should not be poisoned")
 }
 
 impl Fake {
-    /// Nothing that a console may have asked for was done.
+    /// Returns whether the node has received no command and has no fault.
     pub fn is_untouched(&self) -> bool {
         let rules = lock(&self.rules);
         lock(&self.submitted).is_empty()
@@ -91,7 +92,7 @@ impl NodeService for Fake {
     }
 
     fn node_state(&self) -> NodeState {
-        let number = self.pictures.fetch_add(1, Ordering::Relaxed);
+        let number = self.state_count.fetch_add(1, Ordering::Relaxed);
         NodeState {
             data_bytes: None,
             alarm_kinds: Vec::new(),
@@ -186,16 +187,16 @@ impl NodeService for Fake {
     }
 }
 
-/// A door that is knocked at through pipes.
-struct Pipes {
-    knocks: mpsc::UnboundedReceiver<(Wire, SocketAddr)>,
+/// A listener that accepts in-memory connections.
+struct PipeListener {
+    connections: mpsc::UnboundedReceiver<(Wire, SocketAddr)>,
 }
 
-impl Listener for Pipes {
+impl Listener for PipeListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Wire, SocketAddr)>> {
         Box::pin(async move {
-            match self.knocks.recv().await {
-                Some(knock) => Ok(knock),
+            match self.connections.recv().await {
+                Some(connection) => Ok(connection),
                 None => std::future::pending().await,
             }
         })
@@ -206,23 +207,24 @@ impl Listener for Pipes {
     }
 }
 
-/// A server with a fake node behind, and the way in.
+/// A control server with a fake node, reachable over in-memory connections.
 pub struct Stand {
     pub node: Arc<Fake>,
     pub news: EventBus,
-    knocks: mpsc::UnboundedSender<(Wire, SocketAddr)>,
+    connections: mpsc::UnboundedSender<(Wire, SocketAddr)>,
 }
 
 pub const BOTH: ChaosKeys = ChaosKeys { cluster: true, node: true };
 pub const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
-/// Room in a pipe.
+/// The buffer size of an in-memory connection.
 pub const PIPE_BYTES: usize = 16 << 10;
 
 pub fn token(number: u8) -> Token {
-    Token::from_hex(&format!("{number:02x}").repeat(32)).expect("64 digits")
+    Token::from_hex(&format!("{number:02x}").repeat(32)).expect("the token should have 64 hex digits")
 }
 
-/// `vera` may watch (token 1), `otto` operate (2), `cora` break things (3), `carl` too (4).
+/// Returns the test tokens: 1 is the viewer `vera`, 2 is the operator `otto`, and 3 and 4 give
+/// chaos access to `cora` and `carl`.
 pub fn tokens() -> Tokens {
     let holder = |access, name: &str, number| Holder { access, name: name.into(), token: token(number) };
     Tokens::new(vec![
@@ -241,17 +243,19 @@ impl Stand {
     pub fn with(node: Fake, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit) -> Self {
         let node = Arc::new(node);
         let news = EventBus::default();
-        let (knocks, taken) = mpsc::unbounded_channel();
+        let (connections, receiver) = mpsc::unbounded_channel();
         let spec = server(Arc::clone(&node), keys, tokens, audit, news.clone());
-        tokio::spawn(serve(Box::new(Pipes { knocks: taken }), ServerState::new(spec)));
-        Self { node, news, knocks }
+        tokio::spawn(serve(Box::new(PipeListener { connections: receiver }), ServerState::new(spec)));
+        Self { node, news, connections }
     }
 
-    /// A wire to the server from this address.
+    /// Opens a connection to the server that appears to come from `ip`.
     pub fn dial_from(&self, ip: IpAddr) -> Wire {
-        let (here, there) = tokio::io::duplex(PIPE_BYTES);
-        self.knocks.send((Box::new(there), SocketAddr::new(ip, 50_000))).expect("the server runs");
-        Box::new(here)
+        let (client_end, server_end) = tokio::io::duplex(PIPE_BYTES);
+        self.connections
+            .send((Box::new(server_end), SocketAddr::new(ip, 50_000)))
+            .expect("the server should be running");
+        Box::new(client_end)
     }
 
     pub fn dial(&self) -> Wire {
@@ -262,10 +266,10 @@ impl Stand {
         Console::enter(self.dial(), greeting).await
     }
 
-    /// A console that may do everything, with a session of its own, armed.
+    /// Connects a console with chaos access, and arms its session.
     pub async fn breaker(&self, session: u128) -> Console {
         let greeting = Greeting { session, ..Greeting::new(Access::Chaos, Some(token(3))) };
-        let mut console = self.enter(greeting).await.expect("it is let in");
+        let mut console = self.enter(greeting).await.expect("the handshake should succeed");
         let arm = ControlRequest::Arm { access: Access::Chaos, duration_ms: 3_600_000, reason: "a test".into() };
         let reply = console.ask(arm).await;
         assert!(matches!(reply, ControlReply::Done(_)), "{reply:?}");
@@ -273,7 +277,7 @@ impl Stand {
     }
 }
 
-pub fn server(node: Arc<Fake>, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit, news: EventBus) -> ServerSpec {
+pub fn server(node: Arc<Fake>, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit, bus: EventBus) -> ServerSpec {
     ServerSpec {
         node,
         id: NodeId(3),
@@ -286,11 +290,11 @@ pub fn server(node: Arc<Fake>, keys: ChaosKeys, tokens: Option<Tokens>, audit: A
         secure: None,
         insecure: false,
         audit,
-        events: news,
+        events: bus,
     }
 }
 
-/// What a console says first.
+/// The parameters of a console's handshake.
 #[derive(Clone)]
 pub struct Greeting {
     pub versions: (u16, u16),
@@ -307,7 +311,7 @@ impl Greeting {
     }
 }
 
-/// How a console is turned away.
+/// The way in which a handshake failed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Refused {
     Said(Rejection),
@@ -320,12 +324,12 @@ impl From<FrameError> for Refused {
     }
 }
 
-/// A connection that has been let in.
+/// A console that has completed the handshake.
 pub struct Console {
     pub reader: FrameReader,
     pub writer: FrameWriter,
     pub welcome: Welcome,
-    /// What was sent as a proof.
+    /// The HMAC that the console sent as its proof.
     pub proof: Vec<u8>,
     pub heard: Vec<FromNode>,
     pub picture: Option<NodeState>,
@@ -341,7 +345,7 @@ impl Console {
         .await
     }
 
-    /// With this nonce, and whatever `prove` says.
+    /// Performs the handshake with a fixed nonce, and with the proof that `prove` returns.
     pub async fn enter_with(
         wire: Wire,
         greeting: Greeting,
@@ -354,7 +358,7 @@ impl Console {
         writer.send(&Hello { magic: MAGIC, versions, access, name, session, nonce }).await?;
         let node_nonce = match reader.next::<Challenge>().await?.ok_or(Refused::Closed)? {
             Challenge::Prove { nonce, .. } => nonce,
-            Challenge::Refused(why) => return Err(Refused::Said(why)),
+            Challenge::Refused(rejection) => return Err(Refused::Said(rejection)),
         };
         let hmac = prove(&Claim { console_nonce: nonce, node_nonce, session, access });
         writer.send(&Proof { hmac: hmac.clone() }).await?;
@@ -363,28 +367,30 @@ impl Console {
             Admission::Welcome(welcome) => {
                 Ok(Self { reader, writer, welcome: *welcome, proof: hmac, heard: Vec::new(), picture: None, id: 0 })
             }
-            Admission::Refused(why) => Err(Refused::Said(why)),
+            Admission::Refused(rejection) => Err(Refused::Said(rejection)),
         }
     }
 
     pub async fn say(&mut self, message: &FromConsole) {
-        self.writer.send(message).await.expect("it is taken");
+        self.writer.send(message).await.expect("the message should be sent");
     }
 
-    /// The next that is heard; `None`: the node has closed the connection.
+    /// Receives the next message, or returns `None` if the node has closed the connection.
     pub async fn hear(&mut self) -> Option<FromNode> {
-        let next = tokio::time::timeout(TIMEOUT, self.reader.next::<FromNode>()).await.expect("it says something");
+        let next = tokio::time::timeout(TIMEOUT, self.reader.next::<FromNode>())
+            .await
+            .expect("the node should send a message in time");
         let message = next.ok().flatten()?;
         match &message {
             FromNode::State { state, .. } => self.picture = Some((**state).clone()),
             FromNode::StateWith { state, parts, .. } => {
                 let mut whole = (**state).clone();
-                apply(&mut whole, parts).expect("the parts fit");
+                apply(&mut whole, parts).expect("the state parts should apply");
                 self.picture = Some(whole);
             }
             FromNode::Change { parts, .. } => {
-                let picture = self.picture.as_mut().expect("a picture came first");
-                apply(picture, parts).expect("the parts fit");
+                let picture = self.picture.as_mut().expect("a full state should precede a delta");
+                apply(picture, parts).expect("the state parts should apply");
             }
             _ => {}
         }
@@ -409,24 +415,24 @@ impl Console {
 
     pub async fn answer(&mut self, wanted: u64) -> ControlReply {
         loop {
-            match self.hear().await.expect("it is not closed") {
+            match self.hear().await.expect("the connection should stay open") {
                 FromNode::Answered { id, reply } if id == wanted => return reply,
                 _ => {}
             }
         }
     }
 
-    /// The picture after one more was heard.
+    /// Waits for the next state update, and returns the resulting node state.
     pub async fn look(&mut self) -> NodeState {
         while !matches!(
-            self.hear().await.expect("open"),
+            self.hear().await.expect("the connection should stay open"),
             FromNode::State { .. } | FromNode::StateWith { .. } | FromNode::Change { .. }
         ) {}
-        self.picture.clone().expect("a picture came")
+        self.picture.clone().expect("a state should have arrived")
     }
 }
 
-/// A fault that cuts n3 off from n1.
+/// Returns a request to cut the link between n1 and n3.
 pub fn cut(number: u64, ttl_ms: u64) -> ControlRequest {
     let rule = LinkRule::Cut { kind: None };
     let links = vec![(Links::Between(NodeId(1), NodeId(3)), rule)];
@@ -441,7 +447,7 @@ pub fn cut(number: u64, ttl_ms: u64) -> ControlRequest {
     })
 }
 
-/// One of each request.
+/// Returns sample requests that cover every access level.
 pub fn every_wish() -> Vec<ControlRequest> {
     let fault = Fault {
         number: 9,
@@ -471,14 +477,14 @@ pub fn every_wish() -> Vec<ControlRequest> {
     ]
 }
 
-/// The same wire, and a way to put bytes into it past whoever holds it.
+/// Wraps a connection, and returns a channel for injecting raw bytes into its outgoing stream.
 pub fn tapped(wire: Wire) -> (Wire, mpsc::UnboundedSender<Vec<u8>>) {
-    let (here, there) = tokio::io::duplex(PIPE_BYTES);
-    let (put, mut taken) = mpsc::unbounded_channel::<Vec<u8>>();
+    let (client_end, server_end) = tokio::io::duplex(PIPE_BYTES);
+    let (injector, mut receiver) = mpsc::unbounded_channel::<Vec<u8>>();
     let (mut from_server, mut to_server) = tokio::io::split(wire);
-    let (mut from_console, mut to_console) = tokio::io::split(there);
+    let (mut from_console, mut to_console) = tokio::io::split(server_end);
     tokio::spawn(async move {
-        // The console sees the end when the server has closed.
+        // Propagate the server's close to the console.
         let _ = tokio::io::copy(&mut from_server, &mut to_console).await;
         let _ = to_console.shutdown().await;
     });
@@ -486,7 +492,7 @@ pub fn tapped(wire: Wire) -> (Wire, mpsc::UnboundedSender<Vec<u8>>) {
         let mut buffer = [0; 4096];
         loop {
             let bytes = tokio::select! {
-                Some(bytes) = taken.recv() => bytes,
+                Some(bytes) = receiver.recv() => bytes,
                 read = from_console.read(&mut buffer) => match read {
                     Ok(count) if count > 0 => buffer[..count].to_vec(),
                     _ => return,
@@ -497,5 +503,5 @@ pub fn tapped(wire: Wire) -> (Wire, mpsc::UnboundedSender<Vec<u8>>) {
             }
         }
     });
-    (Box::new(here), put)
+    (Box::new(client_end), injector)
 }

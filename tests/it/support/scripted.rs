@@ -1,4 +1,4 @@
-//! A node that says to consoles what a test tells it to, over loopback.
+//! A scripted node that sends consoles whatever a test specifies, over loopback TCP.
 
 use raft_tui::server::control::protocol::{
     Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FollowDetail, FromConsole, FromNode,
@@ -22,7 +22,7 @@ pub struct Scripted {
 
 impl Scripted {
     pub async fn new() -> Self {
-        Self { door: Tcp.listen("127.0.0.1:0").await.expect("a port") }
+        Self { door: Tcp.listen("127.0.0.1:0").await.expect("a loopback port should be free") }
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -33,27 +33,33 @@ impl Scripted {
         spec(self.address().to_string())
     }
 
-    /// Takes the next console in as far as its first words.
+    /// Accepts the next connection and reads its `Hello`.
     pub async fn greeted(&mut self) -> (Talk, Hello) {
-        let (wire, _) = with_timeout(self.door.accept()).await.expect("somebody comes");
+        let (wire, _) = with_timeout(self.door.accept()).await.expect("a console should connect");
         let (mut reader, writer) = frames(wire, HELLO_BYTES_MAX);
-        let hello = with_timeout(reader.next()).await.expect("a frame").expect("a hello");
+        let hello = with_timeout(reader.next())
+            .await
+            .expect("the frame should be valid")
+            .expect("the console should send a hello");
         (Talk { reader, writer }, hello)
     }
 
-    /// Takes the next console in.
+    /// Accepts the next connection and completes the handshake.
     pub async fn accept(&mut self, welcome: &Welcome) -> Talk {
         self.accept_as(VERSIONS.1, welcome).await
     }
 
-    /// The same as a node of a program that speaks at most this version.
+    /// Like `accept`, but acts as a node whose newest protocol version is `version`.
     pub async fn accept_as(&mut self, version: u16, welcome: &Welcome) -> Talk {
-        let (mut talk, _) = self.greeted().await;
+        let (mut console, _) = self.greeted().await;
         let challenge = Challenge::Prove { version, nonce: [7; 32], proof_wanted: false };
-        talk.writer.send(&challenge).await.expect("it listens");
-        let _: Proof = with_timeout(talk.reader.next()).await.expect("a frame").expect("a proof");
-        talk.let_in(welcome).await;
-        talk
+        console.writer.send(&challenge).await.expect("the message should be sent");
+        let _: Proof = with_timeout(console.reader.next())
+            .await
+            .expect("the frame should be valid")
+            .expect("the console should send a proof");
+        console.let_in(welcome).await;
+        console
     }
 }
 
@@ -71,7 +77,7 @@ pub fn spec(address: String) -> ConnectionSpec {
     }
 }
 
-/// What node n1 of a cluster of one says of itself in its incarnation `epoch`.
+/// Returns the welcome message of n1, the only member of its cluster, in incarnation `epoch`.
 pub fn welcome(epoch: u64) -> Welcome {
     Welcome {
         node: NodeId(1),
@@ -111,7 +117,7 @@ pub fn picture(epoch: u64, now_us: u64) -> NodeState {
     }
 }
 
-/// A console that was let in.
+/// The node's end of a connection to a console.
 pub struct Talk {
     pub reader: FrameReader,
     pub writer: FrameWriter,
@@ -121,40 +127,50 @@ impl Talk {
     pub async fn let_in(&mut self, welcome: &Welcome) {
         self.reader.set_max_bytes(FRAME_BYTES_MAX);
         self.writer.set_max_bytes(FRAME_BYTES_MAX);
-        self.writer.send(&Admission::Welcome(Box::new(welcome.clone()))).await.expect("it listens");
+        self.writer.send(&Admission::Welcome(Box::new(welcome.clone()))).await.expect("the message should be sent");
     }
 
-    pub async fn say(&mut self, said: FromNode) {
-        self.writer.send(&said).await.expect("it listens");
+    pub async fn say(&mut self, message: FromNode) {
+        self.writer.send(&message).await.expect("the message should be sent");
     }
 
-    /// The next that the console says but that it is there, and what was before it: that is answered.
+    /// Returns the console's next message. Pings and journal requests are answered automatically
+    /// and skipped.
     pub async fn next(&mut self) -> FromConsole {
         loop {
-            match with_timeout(self.reader.next()).await.expect("a frame").expect("it goes on") {
+            match with_timeout(self.reader.next())
+                .await
+                .expect("the frame should be valid")
+                .expect("the connection should stay open")
+            {
                 FromConsole::Alive { echo } => self.say(FromNode::Alive { echo }).await,
                 FromConsole::Ask { id, request: ControlRequest::Journal, .. } => {
                     let reply = ControlReply::Refused { code: RefusalCode::Unsupported, why: "no journal".into() };
                     self.say(FromNode::Answered { id, reply }).await;
                 }
-                said => return said,
+                message => return message,
             }
         }
     }
 
-    /// All that the console says until it says that it is there for the second time.
+    /// Returns all messages other than pings that the console sends before its second ping.
     pub async fn until_alive(&mut self) -> Vec<FromConsole> {
-        let (mut said, mut alive) = (Vec::new(), 0);
+        let mut messages = Vec::new();
+        let mut alive = 0;
         while alive < 2 {
-            match with_timeout(self.reader.next()).await.expect("a frame").expect("it goes on") {
+            match with_timeout(self.reader.next())
+                .await
+                .expect("the frame should be valid")
+                .expect("the connection should stay open")
+            {
                 FromConsole::Alive { .. } => alive += 1,
-                other => said.push(other),
+                other => messages.push(other),
             }
         }
-        said
+        messages
     }
 
-    /// The number of the next request.
+    /// Waits for the console's next request, and returns its number.
     pub async fn asked(&mut self) -> u64 {
         loop {
             if let FromConsole::Ask { id, .. } = self.next().await {
@@ -164,9 +180,9 @@ impl Talk {
     }
 }
 
-/// Waits until a line has heard something.
-pub async fn heard(line: &Connection, what: impl FnMut(&NodeSnapshot) -> bool) -> NodeSnapshot {
-    let mut heard = line.heard();
-    let heard = with_timeout(heard.wait_for(what)).await.expect("the line lives");
-    heard.clone()
+/// Waits until the connection's snapshot of the node satisfies `condition`.
+pub async fn heard(connection: &Connection, condition: impl FnMut(&NodeSnapshot) -> bool) -> NodeSnapshot {
+    let mut watch = connection.heard();
+    let snapshot = with_timeout(watch.wait_for(condition)).await.expect("the connection task should be running");
+    snapshot.clone()
 }

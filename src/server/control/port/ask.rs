@@ -1,16 +1,16 @@
-//! A request of a console: whether it may, and what comes of it.
+//! Authorizes and executes console requests.
 //!
-//! Kept true: a request acts once, however often it is sent; what was decided on a state that has changed is refused.
-//! Not here: which access a request takes (`policy.rs`), faults (`enforce.rs`).
+//! A request takes effect once, no matter how often it is sent. A request whose precondition no
+//! longer holds is refused.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::handshake::Peer;
 use super::reply::{ReplyTo, Waiter};
-use super::requests::Coming;
-use super::state::{ServerState, UNDER_WAY_BYTES_MAX};
-use super::{NodeService, backup, words};
+use super::requests::Lookup;
+use super::state::{IN_FLIGHT_BYTES_MAX, ServerState};
+use super::{NodeService, backup, describe_rules};
 use crate::machine::sessions::SessionRequest;
 use crate::model::policy;
 use crate::model::policy::Forbidden;
@@ -22,11 +22,11 @@ use crate::server::control::audit::AuditEntry;
 use crate::server::control::protocol::{ControlReply, ControlRequest, FRAME_BYTES_MAX, Precondition};
 use crate::util::text::{clip, sanitize_str};
 
-/// How long the answer to "end" has to get out.
-const LAST_WORDS: Duration = Duration::from_millis(50);
+/// The delay before a requested crash, which gives the reply time to reach the console.
+const CRASH_DELAY: Duration = Duration::from_millis(50);
 
 impl ServerState {
-    /// A request comes in; `waiter` is told what it comes to. Must be called within a tokio runtime.
+    /// Handles a request and sends its reply to `waiter`. Must be called within a Tokio runtime.
     pub(super) fn ask(
         self: &Arc<Self>,
         peer: &Peer,
@@ -35,7 +35,7 @@ impl ServerState {
         request: ControlRequest,
         waiter: Waiter,
     ) {
-        // A read changes nothing: asked again it is read again.
+        // Reads have no side effects, so they are repeated instead of deduplicated.
         if matches!(
             request,
             ControlRequest::Read { .. }
@@ -44,27 +44,27 @@ impl ServerState {
                 | ControlRequest::ReadBackup { .. }
                 | ControlRequest::Journal
         ) {
-            return match self.may(peer, &request, if_unchanged) {
+            return match self.authorize(peer, &request, if_unchanged) {
                 Ok(()) => self.read(peer, request, waiter),
                 Err(Refused { code, why }) => waiter.tell(ControlReply::Refused { code, why }),
             };
         }
-        let coming = match self.lock().sessions.get_mut(&peer.session) {
-            Some(session) => session.requests.come(number, waiter),
-            None => Coming::TooOld(waiter),
+        let lookup = match self.lock().sessions.get_mut(&peer.session) {
+            Some(session) => session.requests.register(number, waiter),
+            None => Lookup::TooOld(waiter),
         };
-        match coming {
-            Coming::Joined => return,
-            Coming::Again(waiter, reply) => return waiter.tell(reply),
-            Coming::TooOld(waiter) => {
+        match lookup {
+            Lookup::InFlight => return,
+            Lookup::Completed(waiter, reply) => return waiter.tell(reply),
+            Lookup::TooOld(waiter) => {
                 let why = "this request number is too old and its response was discarded: check the cluster's state before \
                  you try again";
                 return waiter.tell(ControlReply::Client(ClientOutcome::Unknown { why: why.into() }));
             }
-            Coming::New => {}
+            Lookup::New => {}
         }
-        let may = self.may(peer, &request, if_unchanged);
-        match (may, request) {
+        let allowed = self.authorize(peer, &request, if_unchanged);
+        match (allowed, request) {
             (Ok(()), ControlRequest::Submit { command }) => {
                 self.submit(peer, number, command.len(), |node, to| node.submit(command, to));
             }
@@ -76,12 +76,12 @@ impl ServerState {
             (Ok(()), ControlRequest::ChangeMembers { changes, decided_on }) => {
                 self.change_members(peer, number, changes, decided_on);
             }
-            (may, request) => {
+            (allowed, request) => {
                 let what = describe(&request);
                 let audited = access::is_audited(&request);
-                let result = may.and_then(|()| self.carry_out(peer, request));
+                let result = allowed.and_then(|()| self.execute(peer, request));
                 if audited {
-                    let result = result.as_ref().map_or_else(|why| format!("refused: {why}"), Clone::clone);
+                    let result = result.as_ref().map_or_else(|refusal| format!("refused: {refusal}"), Clone::clone);
                     self.tell(entry(peer, what, result));
                 }
                 let reply =
@@ -91,11 +91,11 @@ impl ServerState {
         }
     }
 
-    /// Carries out what changes nothing.
+    /// Executes a read-only request.
     fn read(self: &Arc<Self>, peer: &Peer, request: ControlRequest, waiter: Waiter) {
         match request {
-            ControlRequest::Read { query, level } => match self.take_room(query.len()) {
-                Some(room) => self.spec.node.read(query, level, ReplyTo::asker(waiter, room)),
+            ControlRequest::Read { query, level } => match self.reserve_bytes(query.len()) {
+                Some(budget) => self.spec.node.read(query, level, ReplyTo::direct(waiter, budget)),
                 None => waiter.tell(busy()),
             },
             ControlRequest::Translate(translation) => waiter.tell(match translation.answer(self.spec.commands) {
@@ -104,11 +104,11 @@ impl ServerState {
             }),
             ControlRequest::Journal => self.read_journal(waiter),
             ControlRequest::ReadBackup { piece } => {
-                self.carry_aside(backup::PIECE_BYTES, Arc::clone(self).read_backup(peer.session, piece), waiter);
+                self.spawn_reply(backup::PIECE_BYTES, Arc::clone(self).read_backup(peer.session, piece), waiter);
             }
             request => {
                 let entry = entry(peer, describe(&request), String::new());
-                self.carry_aside(0, Arc::clone(self).begin_backup(entry), waiter);
+                self.spawn_reply(0, Arc::clone(self).begin_backup(entry), waiter);
             }
         }
     }
@@ -118,17 +118,17 @@ impl ServerState {
             let why = "this node has no data directory, so it has no journal".into();
             return waiter.tell(ControlReply::Refused { code: RefusalCode::Unsupported, why });
         };
-        // The journal's thread may have too much to write.
+        // The journal drops the read if its queue is full.
         let busy = || {
             let why = "the journal cannot be read right now: try again".into();
             ControlReply::Refused { code: RefusalCode::NotReady, why }
         };
         let reply = async move { part.await.map_or_else(|_| busy(), |part| ControlReply::Journal(Box::new(part))) };
-        self.carry_aside(FRAME_BYTES_MAX, reply, waiter);
+        self.spawn_reply(FRAME_BYTES_MAX, reply, waiter);
     }
 
-    /// Gives a command of so many bytes to the node, if there is room. Its answer is wanted also by who comes back over another
-    /// connection.
+    /// Submits a command of size `bytes` to the node, if the byte budget allows. The reply is
+    /// stored in the session, so that a client can get it after reconnecting.
     fn submit(
         self: &Arc<Self>,
         peer: &Peer,
@@ -136,21 +136,23 @@ impl ServerState {
         bytes: usize,
         submit: impl FnOnce(&dyn NodeService, ReplyTo),
     ) {
-        match self.take_room(bytes) {
-            Some(room) => submit(&*self.spec.node, self.reply_to(peer.session, number, room)),
-            None => self.turn_away(peer.session, number),
+        match self.reserve_bytes(bytes) {
+            Some(budget) => submit(&*self.spec.node, self.reply_to(peer.session, number, budget)),
+            None => self.reject_busy(peer.session, number),
         }
     }
 
-    /// Hands leadership over, and answers when that is done.
+    /// Transfers leadership, and replies when the transfer has finished.
     fn transfer(self: &Arc<Self>, peer: &Peer, number: u64, to: Option<NodeId>) {
         let transferred = self.spec.node.transfer(to);
         let mut entry = entry(peer, describe(&ControlRequest::Transfer { to }), String::new());
-        let (state, session) = (Arc::clone(self), peer.session);
+        let state = Arc::clone(self);
+        let session = peer.session;
         tokio::spawn(async move {
             let result = transferred.await.map(|leader| format!("{leader} leads now"));
-            let failed =
-                |why: &Refused| format!("{}: {why}", if why.may_take_effect() { "unknown" } else { "refused" });
+            let failed = |refusal: &Refused| {
+                format!("{}: {refusal}", if refusal.may_take_effect() { "unknown" } else { "refused" })
+            };
             entry.result = result.as_ref().map_or_else(failed, Clone::clone);
             state.tell(entry);
             let refused = |Refused { code, why }| ControlReply::Refused { code, why };
@@ -158,12 +160,13 @@ impl ServerState {
         });
     }
 
-    /// Changes the members, and answers when that is committed.
+    /// Changes the membership, and replies when the change is committed.
     fn change_members(self: &Arc<Self>, peer: &Peer, number: u64, changes: Vec<MemberChange>, decided_on: Index) {
         let what = describe(&ControlRequest::ChangeMembers { changes: changes.clone(), decided_on });
         let changed = self.spec.node.change_members(changes, decided_on);
         let mut entry = entry(peer, what, String::new());
-        let (state, session) = (Arc::clone(self), peer.session);
+        let state = Arc::clone(self);
+        let session = peer.session;
         tokio::spawn(async move {
             let reply = changed.await;
             entry.result = match &reply {
@@ -179,30 +182,36 @@ impl ServerState {
         });
     }
 
-    fn carry_aside(
+    fn spawn_reply(
         self: &Arc<Self>,
         bytes: usize,
         reply: impl Future<Output = ControlReply> + Send + 'static,
         waiter: Waiter,
     ) {
-        let Some(room) = self.take_room(bytes) else { return waiter.tell(busy()) };
+        let Some(budget) = self.reserve_bytes(bytes) else { return waiter.tell(busy()) };
         tokio::spawn(async move {
             let reply = reply.await;
-            drop(room);
+            drop(budget);
             waiter.tell(reply);
         });
     }
 
-    /// It was not begun and may be asked again under the same number.
-    fn turn_away(&self, session: u128, number: u64) {
+    /// Replies "busy" to a request that was never started. The client may retry with the same
+    /// number.
+    fn reject_busy(&self, session: u128, number: u64) {
         let waiting = self.lock().sessions.get_mut(&session).and_then(|session| session.requests.forget(number));
         for waiter in waiting.into_iter().flatten() {
             waiter.tell(busy());
         }
     }
 
-    /// Whether it is allowed, and was decided on what still holds.
-    fn may(&self, peer: &Peer, request: &ControlRequest, if_unchanged: Option<Precondition>) -> Result<(), Refused> {
+    /// Checks that the request is allowed and that its precondition still holds.
+    fn authorize(
+        &self,
+        peer: &Peer,
+        request: &ControlRequest,
+        if_unchanged: Option<Precondition>,
+    ) -> Result<(), Refused> {
         let now_ms = self.now_ms();
         let inner = self.lock();
         let armed = inner.sessions.get(&peer.session).and_then(|session| session.armed.as_ref());
@@ -211,7 +220,7 @@ impl ServerState {
         let Some(if_unchanged) = if_unchanged else { return Ok(()) };
         match self.spec.node.standing() {
             Some((now, leader)) if !if_unchanged.holds(now) => {
-                Err(Refused::new(RefusalCode::Changed, changed(self.spec.id, if_unchanged, now, leader)))
+                Err(Refused::new(RefusalCode::Changed, describe_change(self.spec.id, if_unchanged, now, leader)))
             }
             Some(_) => Ok(()),
             None => {
@@ -221,8 +230,8 @@ impl ServerState {
         }
     }
 
-    /// Carries out what is allowed and is done at once.
-    fn carry_out(self: &Arc<Self>, peer: &Peer, request: ControlRequest) -> Result<String, Refused> {
+    /// Executes an authorized request that completes immediately.
+    fn execute(self: &Arc<Self>, peer: &Peer, request: ControlRequest) -> Result<String, Refused> {
         let id = self.spec.id;
         let now_ms = self.now_ms();
         match request {
@@ -248,12 +257,12 @@ impl ServerState {
             ControlRequest::Crash => {
                 let node = Arc::clone(&self.spec.node);
                 tokio::spawn(async move {
-                    tokio::time::sleep(LAST_WORDS).await;
+                    tokio::time::sleep(CRASH_DELAY).await;
                     node.crash();
                 });
                 Ok(format!("{id} is crashing"))
             }
-            // They are not done at once, and do not come here.
+            // These requests complete asynchronously and never reach this function.
             ControlRequest::Submit { .. }
             | ControlRequest::InSession(_)
             | ControlRequest::Read { .. }
@@ -270,7 +279,7 @@ impl ServerState {
 }
 
 const fn busy() -> ControlReply {
-    ControlReply::Client(ClientOutcome::Busy { uncommitted_bytes: UNDER_WAY_BYTES_MAX })
+    ControlReply::Client(ClientOutcome::Busy { uncommitted_bytes: IN_FLIGHT_BYTES_MAX })
 }
 
 fn entry(peer: &Peer, what: String, result: String) -> AuditEntry {
@@ -284,21 +293,21 @@ fn entry(peer: &Peer, what: String, result: String) -> AuditEntry {
     }
 }
 
-/// A request in words, for the audit log; what a stranger wrote is cut short.
+/// Describes a request for the audit log. Text supplied by the client is sanitized and truncated.
 fn describe(request: &ControlRequest) -> String {
-    let short = |text: &str| clip(&sanitize_str(text), 200);
+    let sanitize = |text: &str| clip(&sanitize_str(text), 200);
     match request {
         ControlRequest::Submit { .. } | ControlRequest::InSession(_) => "submit".into(),
         ControlRequest::Read { .. } => "read".into(),
         ControlRequest::Translate(_) => "translate a command".into(),
         ControlRequest::Journal => "read the journal".into(),
         ControlRequest::Arm { access, duration_ms, reason } => {
-            format!("arm {access} for {} s: {}", duration_ms / 1_000, short(reason))
+            format!("arm {access} for {} s: {}", duration_ms / 1_000, sanitize(reason))
         }
         ControlRequest::Disarm => "disarm".into(),
         ControlRequest::Fault(fault) => {
-            let text = if fault.text.trim().is_empty() { words(&fault.links) } else { fault.text.clone() };
-            format!("fault {} for {} ms: {}", fault.number, fault.ttl_ms, short(&text))
+            let text = if fault.text.trim().is_empty() { describe_rules(&fault.links) } else { fault.text.clone() };
+            format!("fault {} for {} ms: {}", fault.number, fault.ttl_ms, sanitize(&text))
         }
         ControlRequest::HealFault { fault } => format!("heal fault {fault}"),
         ControlRequest::HealAll => "heal".into(),
@@ -310,7 +319,7 @@ fn describe(request: &ControlRequest) -> String {
         ControlRequest::BeginBackup => "take a backup".into(),
         ControlRequest::ReadBackup { piece } => format!("read piece {piece} of a backup"),
         ControlRequest::ChangeMembers { changes, .. } => {
-            short(&changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
+            sanitize(&changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
         }
     }
 }
@@ -319,24 +328,24 @@ fn forbidden(error: &Forbidden) -> Refused {
     Refused::new(error.code(), error.to_string())
 }
 
-/// What differs from the facts on which something was decided.
-fn changed(id: NodeId, was: Precondition, now: Precondition, leader: Option<NodeId>) -> String {
-    if was.epoch != now.epoch {
+/// Describes how the node's state differs from a request's precondition.
+fn describe_change(id: NodeId, expected: Precondition, now: Precondition, leader: Option<NodeId>) -> String {
+    if expected.epoch != now.epoch {
         return format!(
             "{id} has restarted in the meantime (now in epoch {}): check its state and try again",
             now.epoch
         );
     }
-    let is = match (now.role, leader) {
+    let current = match (now.role, leader) {
         (Role::Leader, _) => "it is now the leader".to_owned(),
         (Role::Follower, Some(leader)) => format!("it follows {leader}"),
         (Role::Follower, None) => "it has no leader".to_owned(),
         (Role::PreCandidate | Role::Candidate, _) => "it is campaigning".to_owned(),
     };
-    let since = match (was.role, now.role) {
-        (Role::Leader, Role::Leader) => format!("now leads term {}, not term {}", now.term, was.term),
-        (Role::Leader, _) => format!("no longer leads: {is} in term {}", now.term),
-        _ => format!("has changed: {is} in term {}", now.term),
+    let change = match (expected.role, now.role) {
+        (Role::Leader, Role::Leader) => format!("now leads term {}, not term {}", now.term, expected.term),
+        (Role::Leader, _) => format!("no longer leads: {current} in term {}", now.term),
+        _ => format!("has changed: {current} in term {}", now.term),
     };
-    format!("{id} {since}")
+    format!("{id} {change}")
 }

@@ -1,11 +1,11 @@
-//! A backup on its way to a console: the node's state, frozen at one entry, in pieces.
+//! Streams a backup of the node's state, frozen at one log entry, to a console in pieces.
 //!
-//! A thread writes the state into a short queue, and waits when that is full. The console asks for one piece after the other,
-//! so nothing piles up for one that is slow, and the node goes on meanwhile: it only had to freeze its state.
+//! A thread writes the state into a short queue and blocks when the queue is full. The console
+//! requests one piece at a time, so only a few pieces are in memory even if it is slow. The node
+//! keeps running meanwhile.
 //!
-//! Kept true: one backup at a time, of which a few pieces are in memory; one that nobody reads on ends by itself; a piece that is
-//! asked for again, over a new connection, is the same.
-//! Not here: how a state is frozen (`node/`), the file that a console makes of it (`storage/backup.rs`).
+//! Only one backup runs at a time, and an abandoned backup times out. A piece that is requested
+//! again after a reconnection has the same content.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -25,34 +25,35 @@ use crate::server::control::audit::AuditEntry;
 use crate::server::control::protocol::{BackupPart, ControlReply};
 use crate::util::sync::lock;
 
-/// Size of a piece: a quarter of a frame.
+/// The size of a backup piece, which is a quarter of the maximum frame size.
 pub(super) const PIECE_BYTES: usize = 256 << 10;
 
-/// Pieces that wait for the console.
-const PIECES_WAITING: usize = 8;
+/// The maximum number of backup pieces queued for the console.
+const QUEUE_CAPACITY: usize = 8;
 
-/// A backup of which nothing is read for so long is given up.
-const GIVEN_UP_AFTER: Duration = Duration::from_secs(30);
+/// A backup is abandoned if no piece is read for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Time between two looks whether there is room in the queue.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// The interval at which the backup thread checks for space in the queue.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A backup that is being read.
+/// A backup that a console is downloading.
 pub(super) struct BackupStream {
     parts: Mutex<Parts>,
-    /// When a piece was asked for last; `None`: all were read.
+    /// The time at which a piece was last read, or `None` once all pieces have been read.
     read_at: std::sync::Mutex<Option<Instant>>,
 }
 
 struct Parts {
-    coming: mpsc::Receiver<BackupPart>,
-    /// The number of the next, and the one before it.
+    receiver: mpsc::Receiver<BackupPart>,
+    /// The number of the next piece to read.
     next: u64,
+    /// The previous piece, kept in case the console requests it again.
     last: Option<BackupPart>,
 }
 
 impl ServerState {
-    /// Freezes the node's state and begins to send it.
+    /// Freezes the node's state and starts streaming it.
     pub(super) async fn begin_backup(self: Arc<Self>, mut entry: AuditEntry) -> ControlReply {
         let session = entry.session;
         let begun = match self.spec.node.freeze().await {
@@ -73,19 +74,19 @@ impl ServerState {
         let mut current = lock(&self.backup);
         if current
             .as_ref()
-            .is_some_and(|(whose, stream)| *whose != session && stream.is_read() && self.is_connected(*whose))
+            .is_some_and(|(owner, stream)| *owner != session && stream.is_active() && self.is_connected(*owner))
         {
             let why =
                 "another backup of this node is in progress: wait for it to finish, or choose another node with --via";
             return Err(Refused::new(RefusalCode::NotReady, why));
         }
-        let (to, coming) = mpsc::channel(PIECES_WAITING);
-        let parts = Mutex::new(Parts { coming, next: 0, last: None });
+        let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
+        let parts = Mutex::new(Parts { receiver, next: 0, last: None });
         *current = Some((session, Arc::new(BackupStream { parts, read_at: Some(Instant::now()).into() })));
         drop(current);
         let thread = std::thread::Builder::new().name("backup".into());
         let started = thread.spawn(move || {
-            if let Err(error) = send(body, &to) {
+            if let Err(error) = send(body, &sender) {
                 tracing::info!(%error, "a backup download was not completed");
             }
         });
@@ -103,10 +104,10 @@ impl ServerState {
         Ok(BackupPart::Begun { covers, summary })
     }
 
-    /// Waits for the piece of this number.
+    /// Waits for the backup piece with the given number.
     pub(super) async fn read_backup(self: Arc<Self>, session: u128, piece: u64) -> ControlReply {
         let current = lock(&self.backup).clone();
-        let found = match current.filter(|(whose, _)| *whose == session) {
+        let found = match current.filter(|(owner, _)| *owner == session) {
             Some((_, stream)) => stream.read(piece).await,
             None => None,
         };
@@ -121,9 +122,9 @@ impl ServerState {
 }
 
 impl BackupStream {
-    /// Whether somebody is still at it.
-    fn is_read(&self) -> bool {
-        lock(&self.read_at).is_some_and(|at| at.elapsed() < GIVEN_UP_AFTER)
+    /// Returns whether the backup is unfinished and has been read from recently.
+    fn is_active(&self) -> bool {
+        lock(&self.read_at).is_some_and(|at| at.elapsed() < IDLE_TIMEOUT)
     }
 
     async fn read(&self, piece: u64) -> Option<BackupPart> {
@@ -134,7 +135,7 @@ impl BackupStream {
         if piece != parts.next {
             return None;
         }
-        let part = parts.coming.recv().await?;
+        let part = parts.receiver.recv().await?;
         let is_end = matches!(part, BackupPart::End { .. });
         *lock(&self.read_at) = (!is_end).then(Instant::now);
         parts.next += 1;
@@ -143,37 +144,37 @@ impl BackupStream {
     }
 }
 
-/// Writes the state into the queue.
-fn send(body: Frozen, to: &mpsc::Sender<BackupPart>) -> io::Result<()> {
-    let mut pieces = Pieces { to, buffer: Vec::with_capacity(PIECE_BYTES), hash: Xxh3::new(), size_bytes: 0 };
+/// Serializes the frozen state into the queue of backup pieces.
+fn send(body: Frozen, sender: &mpsc::Sender<BackupPart>) -> io::Result<()> {
+    let mut pieces = PieceWriter { sender, buffer: Vec::with_capacity(PIECE_BYTES), hash: Xxh3::new(), size_bytes: 0 };
     body(&mut pieces)?;
     pieces.flush()?;
     let end = BackupPart::End { size_bytes: pieces.size_bytes, checksum: Digest(pieces.hash.digest128()) };
-    put(to, end)
+    enqueue(sender, end)
 }
 
-/// Waits until there is room; nobody who is gone is waited for.
-fn put(to: &mpsc::Sender<BackupPart>, mut part: BackupPart) -> io::Result<()> {
+/// Queues a backup part, waiting for space. Fails on timeout or if the receiver is gone.
+fn enqueue(sender: &mpsc::Sender<BackupPart>, mut part: BackupPart) -> io::Result<()> {
     let began = Instant::now();
     loop {
-        part = match to.try_send(part) {
+        part = match sender.try_send(part) {
             Ok(()) => return Ok(()),
-            Err(TrySendError::Full(part)) if began.elapsed() < GIVEN_UP_AFTER => part,
+            Err(TrySendError::Full(part)) if began.elapsed() < IDLE_TIMEOUT => part,
             Err(TrySendError::Full(_)) => return Err(io::ErrorKind::TimedOut.into()),
             Err(TrySendError::Closed(_)) => return Err(io::ErrorKind::BrokenPipe.into()),
         };
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-struct Pieces<'a> {
-    to: &'a mpsc::Sender<BackupPart>,
+struct PieceWriter<'a> {
+    sender: &'a mpsc::Sender<BackupPart>,
     buffer: Vec<u8>,
     hash: Xxh3,
     size_bytes: u64,
 }
 
-impl Write for Pieces<'_> {
+impl Write for PieceWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let taken = bytes.len().min(PIECE_BYTES - self.buffer.len());
         self.buffer.extend_from_slice(&bytes[..taken]);
@@ -190,6 +191,6 @@ impl Write for Pieces<'_> {
         let piece = std::mem::replace(&mut self.buffer, Vec::with_capacity(PIECE_BYTES));
         self.hash.update(&piece);
         self.size_bytes += piece.len() as u64;
-        put(self.to, BackupPart::Piece(Bytes::from(piece)))
+        enqueue(self.sender, BackupPart::Piece(Bytes::from(piece)))
     }
 }

@@ -1,11 +1,9 @@
-//! One console: what it asks, and what it is told, at its own speed.
+//! Serves one console connection, with independent read and write loops.
 //!
-//! Two halves. What comes in is read while there is room for answers; what goes out is written in few writes, answers
-//! first. A console that takes nothing for [`STALL`] is cut off; before that it loses news, and is told how many, and sees
-//! the newest state only.
-//!
-//! Kept true: one console's slowness costs nobody else anything; what waits for it is bounded.
-//! Not here: what a request does (`ask.rs`).
+//! The read loop accepts requests while the outbox has space for replies. The write loop batches
+//! messages and sends replies first. A slow console misses events, is sent the number missed, and
+//! sees only the newest state. If it reads nothing for [`STALL_TIMEOUT`], it is disconnected. The
+//! data queued for a console is bounded, so a slow console does not affect anyone else.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::handshake::Peer;
-use super::outbox::{Out, Outbox};
+use super::outbox::{Outbox, OutboxItem};
 use super::reply::Waiter;
 use super::state::ServerState;
 use super::{Listener, commands_wanted, events_wanted};
@@ -29,39 +27,41 @@ use crate::server::control::protocol::{
 use crate::server::control::state_parts::{ALARM_KINDS_PART, LATER_PARTS, PARTS, changes};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 
-/// A console that takes nothing for so long is cut off.
-const STALL: Duration = Duration::from_secs(5);
+/// A console that reads nothing for this long is disconnected.
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A frame that has begun is whole within this time.
-const FRAME: Duration = Duration::from_secs(10);
+/// The time within which a partially received frame must be complete.
+const FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A console says something at least so often.
-const IDLE: Duration = Duration::from_mins(1);
+/// A console that sends nothing for this long is disconnected.
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// How often these two are looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The interval at which the frame and idle timeouts are checked.
+const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Real time between two states, in milliseconds: at least, at most.
-const EVERY_MS: (u32, u32) = (20, 60_000);
+/// The minimum and maximum interval between state updates, in milliseconds of real time.
+const STATE_INTERVAL_MS: (u32, u32) = (20, 60_000);
 
-/// News that are written at a time.
-const NEWS_AT_ONCE: usize = 256;
+/// The maximum number of events or replies in one write.
+const MAX_BATCH: usize = 256;
 
-/// News wait so long for others, or for the next state: each write costs more than what is in it.
-const NEWS_EVERY: Duration = Duration::from_millis(60);
+/// How long events are held back to be batched with other events or the next state update. The
+/// overhead of a write exceeds the cost of its payload.
+const EVENT_BATCH_DELAY: Duration = Duration::from_millis(60);
 
-/// When its requests have taken so long, or so many bytes, the node and other consoles have their turn.
-const TURN: Duration = Duration::from_micros(200);
-const TURN_BYTES: u64 = 256 << 10;
+/// After handling requests for this long, the read loop yields to the node and to other consoles.
+const YIELD_AFTER: Duration = Duration::from_micros(200);
+/// The read loop also yields after reading this many bytes.
+const YIELD_AFTER_BYTES: u64 = 256 << 10;
 
-/// Serves a console until it goes or breaks the rules.
+/// Serves a console until it disconnects, violates the protocol, or has its token revoked.
 pub(super) async fn serve(state: Arc<ServerState>, peer: Peer, reader: FrameReader, writer: FrameWriter) {
-    let (outbox, said) = Outbox::new();
+    let (outbox, outbox_rx) = Outbox::new();
     let outbox = Arc::new(outbox);
     tokio::select! {
         () = revoked(&state, &peer) => tracing::info!(who = %peer.who, "disconnected a console whose token was revoked"),
-        () = listen(&state, &peer, reader, &outbox) => {}
-        result = speak(&state, peer.version, writer, said, &outbox) => {
+        () = read_loop(&state, &peer, reader, &outbox) => {}
+        result = write_loop(&state, peer.version, writer, outbox_rx, &outbox) => {
             if let Err(error) = result {
                 tracing::debug!(from = %peer.from, %error, "a console was given up");
             }
@@ -69,7 +69,7 @@ pub(super) async fn serve(state: Arc<ServerState>, peer: Peer, reader: FrameRead
     }
 }
 
-/// Completes when the token that the console has proved is no longer in force.
+/// Completes when the token that the console authenticated with is revoked.
 async fn revoked(state: &ServerState, peer: &Peer) {
     match (&state.spec.tokens, &peer.holder) {
         (Some(tokens), Some(holder)) => tokens.revoked(holder).await,
@@ -77,25 +77,28 @@ async fn revoked(state: &ServerState, peer: &Peer) {
     }
 }
 
-async fn listen(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReader, outbox: &Arc<Outbox>) {
-    let mut heard = Instant::now();
-    let mut begun: Option<Instant> = None;
+async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReader, outbox: &Arc<Outbox>) {
+    let mut last_seen = Instant::now();
+    let mut frame_started: Option<Instant> = None;
     let mut counted = 0;
-    let mut look = tokio::time::interval(LOOK_EVERY);
-    look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut busy, mut turn_from_bytes) = (Duration::ZERO, 0);
+    let mut timeout_check = tokio::time::interval(TIMEOUT_CHECK_INTERVAL);
+    timeout_check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut busy = Duration::ZERO;
+    let mut bytes_at_yield = 0;
     loop {
-        if busy >= TURN || reader.bytes() - turn_from_bytes >= TURN_BYTES {
-            (busy, turn_from_bytes) = (Duration::ZERO, reader.bytes());
-            // Twice: a reply that was just queued wakes this task again before sockets and timers are polled.
+        if busy >= YIELD_AFTER || reader.bytes() - bytes_at_yield >= YIELD_AFTER_BYTES {
+            busy = Duration::ZERO;
+            bytes_at_yield = reader.bytes();
+            // Yield twice, because a reply that was just queued wakes this task again before
+            // sockets and timers are polled.
             tokio::task::yield_now().await;
             tokio::task::yield_now().await;
         }
-        // Who does not take his replies asks no more.
-        let has_room = outbox.has_room();
+        // Backpressure: stop reading requests while the console is not reading its replies.
+        let has_capacity = outbox.has_capacity();
         let message = tokio::select! {
             biased;
-            message = reader.next::<FromConsole>(), if has_room => match message {
+            message = reader.next::<FromConsole>(), if has_capacity => match message {
                 Ok(Some(message)) => message,
                 Ok(None) => return,
                 Err(error) => {
@@ -103,119 +106,121 @@ async fn listen(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReader, 
                     return;
                 }
             },
-            () = outbox.emptied(), if !has_room => continue,
-            _ = look.tick() => {
+            () = outbox.drained(), if !has_capacity => continue,
+            _ = timeout_check.tick() => {
                 state.add_bytes(reader.bytes() - counted);
                 counted = reader.bytes();
                 let now = Instant::now();
-                begun = reader.is_midway().then(|| begun.unwrap_or(now));
-                if begun.is_some_and(|begun| now - begun >= FRAME) || (has_room && now - heard >= IDLE) {
+                frame_started = reader.is_midway().then(|| frame_started.unwrap_or(now));
+                let is_frame_late = frame_started.is_some_and(|started| now - started >= FRAME_TIMEOUT);
+                if is_frame_late || (has_capacity && now - last_seen >= IDLE_TIMEOUT) {
                     return;
                 }
                 continue;
             }
         };
-        (heard, begun) = (Instant::now(), None);
+        last_seen = Instant::now();
+        frame_started = None;
         state.alive(peer.session);
         match message {
             FromConsole::Follow(detail) => outbox.follow(detail),
-            FromConsole::Alive { echo } => outbox.say(FromNode::Alive { echo }),
-            // Not even remembered: it was never begun.
+            FromConsole::Alive { echo } => outbox.send(FromNode::Alive { echo }),
+            // The request is never started, so it is not recorded for deduplication.
             FromConsole::Ask { id, .. } if outbox.is_busy() => {
                 let reply = ControlReply::Client(ClientOutcome::Busy { uncommitted_bytes: 0 });
-                outbox.say(FromNode::Answered { id, reply });
+                outbox.send(FromNode::Answered { id, reply });
             }
             FromConsole::Ask { id, if_unchanged, request } => {
                 state.ask(peer, id, if_unchanged, request, Waiter::console(outbox, id));
             }
         }
-        busy += heard.elapsed();
+        busy += last_seen.elapsed();
     }
 }
 
-/// What a console wants to hear, and what it has.
-struct Following {
-    /// The version of the protocol.
+/// A console's subscription to the node's state and events, and the last state sent to it.
+struct Subscription {
+    /// The negotiated protocol version.
     version: u16,
-    every: Duration,
+    interval: Duration,
     next: Option<Instant>,
-    news: Option<Listener>,
-    /// When news are told at the earliest.
-    next_news: Instant,
+    listener: Option<Listener>,
+    /// The earliest time at which the next events may be sent.
+    next_events_at: Instant,
     number: u64,
     last: Option<Arc<NodeState>>,
 }
 
-/// What is to be written next.
+/// The next thing to write to the console.
 enum Next {
-    Outs(usize),
+    Outbox(usize),
     NodeState,
     Event(ReceivedEvent),
 }
 
 type ReceivedEvent = Result<Arc<ClusterEvent>, RecvError>;
 
-async fn speak(
+async fn write_loop(
     state: &Arc<ServerState>,
     version: u16,
     mut writer: FrameWriter,
-    mut said: mpsc::UnboundedReceiver<Out>,
+    mut outbox_rx: mpsc::UnboundedReceiver<OutboxItem>,
     outbox: &Outbox,
 ) -> Result<(), FrameError> {
-    let mut following = Following {
+    let mut subscription = Subscription {
         version,
-        every: Duration::ZERO,
+        interval: Duration::ZERO,
         next: None,
-        news: None,
-        next_news: Instant::now(),
+        listener: None,
+        next_events_at: Instant::now(),
         number: 0,
         last: None,
     };
-    let mut outs = Vec::new();
+    let mut items = Vec::new();
     let mut counted = 0;
-    // Both outlive a write: most writes are answers.
+    // Create these futures once, not per iteration, because most writes are only replies.
     let mut state_due = pin!(sleep_until(Instant::now()));
     let mut leadership = pin!(state.spec.events.next_leadership());
     loop {
-        if let Some(at) = following.next.filter(|at| *at != state_due.deadline()) {
+        if let Some(at) = subscription.next.filter(|at| *at != state_due.deadline()) {
             state_due.as_mut().reset(at);
         }
         let next = tokio::select! {
             biased;
-            count = said.recv_many(&mut outs, NEWS_AT_ONCE) => Next::Outs(count),
-            () = &mut state_due, if following.next.is_some() => Next::NodeState,
-            // Clients wait for this to find the leader.
-            () = &mut leadership, if following.next.is_some() => {
+            count = outbox_rx.recv_many(&mut items, MAX_BATCH) => Next::Outbox(count),
+            () = &mut state_due, if subscription.next.is_some() => Next::NodeState,
+            // Send leadership changes immediately, since clients rely on them to find the leader.
+            () = &mut leadership, if subscription.next.is_some() => {
                 leadership.set(state.spec.events.next_leadership());
                 Next::NodeState
             }
-            news = hear(following.news.as_mut(), following.next_news) => Next::Event(news),
+            event = next_event(subscription.listener.as_mut(), subscription.next_events_at) => Next::Event(event),
         };
         let written = async {
             match next {
-                Next::Outs(0) => return Ok::<_, FrameError>(false),
-                Next::Outs(_) => {
-                    for out in outs.drain(..) {
-                        match out {
-                            Out::Say(message) => {
+                Next::Outbox(0) => return Ok::<_, FrameError>(false),
+                Next::Outbox(_) => {
+                    for item in items.drain(..) {
+                        match item {
+                            OutboxItem::Send(message) => {
                                 outbox.taken(&message);
-                                say(&mut writer, message).await?;
+                                write_message(&mut writer, message).await?;
                             }
-                            Out::Follow(detail) => following.follow(state, detail),
+                            OutboxItem::Follow(detail) => subscription.follow(state, detail),
                         }
                     }
                 }
                 Next::NodeState => {
-                    following.send_state(state, &mut writer).await?;
-                    following.tell(None, &mut writer).await?;
+                    subscription.send_state(state, &mut writer).await?;
+                    subscription.send_events(None, &mut writer).await?;
                 }
-                Next::Event(first) => following.tell(Some(first), &mut writer).await?,
+                Next::Event(first) => subscription.send_events(Some(first), &mut writer).await?,
             }
             writer.flush().await?;
             Ok(true)
         };
         let stalled = || FrameError::Wire(std::io::ErrorKind::TimedOut.into());
-        if !timeout(STALL, written).await.map_err(|_| stalled())?? {
+        if !timeout(STALL_TIMEOUT, written).await.map_err(|_| stalled())?? {
             return Ok(());
         }
         state.add_bytes(writer.bytes() - counted);
@@ -223,19 +228,19 @@ async fn speak(
     }
 }
 
-/// What happens next, from `at` on: until then nobody is woken for it.
-async fn hear(news: Option<&mut Listener>, at: Instant) -> ReceivedEvent {
-    match news {
-        Some(news) => {
+/// Waits until `at`, then receives the next event. Earlier events do not wake the task.
+async fn next_event(listener: Option<&mut Listener>, at: Instant) -> ReceivedEvent {
+    match listener {
+        Some(listener) => {
             sleep_until(at).await;
-            news.told.recv().await
+            listener.receiver.recv().await
         }
         None => std::future::pending().await,
     }
 }
 
-/// Says it, or what can be said instead when it does not fit into a frame.
-async fn say(writer: &mut FrameWriter, message: FromNode) -> Result<(), FrameError> {
+/// Buffers a message for writing. A reply that does not fit in a frame is replaced by an error.
+async fn write_message(writer: &mut FrameWriter, message: FromNode) -> Result<(), FrameError> {
     match (writer.feed(&message).await, message) {
         (Err(FrameError::TooLong { .. }), FromNode::Answered { id, reply }) => {
             let reply = match reply {
@@ -252,24 +257,24 @@ async fn say(writer: &mut FrameWriter, message: FromNode) -> Result<(), FrameErr
     }
 }
 
-impl Following {
+impl Subscription {
     fn follow(&mut self, state: &ServerState, detail: FollowDetail) {
         let (FollowDetail::States { every_ms }
         | FollowDetail::Events { every_ms }
         | FollowDetail::Everything { every_ms }) = detail;
         let commands = commands_wanted(detail);
-        self.every = Duration::from_millis(every_ms.clamp(EVERY_MS.0, EVERY_MS.1).into());
+        self.interval = Duration::from_millis(every_ms.clamp(STATE_INTERVAL_MS.0, STATE_INTERVAL_MS.1).into());
         self.next = Some(Instant::now());
         self.last = None;
-        let news = &state.spec.events;
-        self.news = match self.news.take() {
+        let bus = &state.spec.events;
+        self.listener = match self.listener.take() {
             _ if !events_wanted(detail) => None,
-            Some(Listener { told, .. }) => Some(Listener { told, commands: news.commands(commands) }),
-            None => Some(news.listen(commands)),
+            Some(Listener { receiver, .. }) => Some(Listener { receiver, commands: bus.commands(commands) }),
+            None => Some(bus.listen(commands)),
         };
     }
 
-    /// The newest state: whole at first, then what changed.
+    /// Sends the newest state: in full the first time, and as a delta afterwards.
     async fn send_state(&mut self, state: &ServerState, writer: &mut FrameWriter) -> Result<(), FrameError> {
         let mut state = state.node_state();
         if self.version < SURROUNDINGS_SINCE {
@@ -278,8 +283,8 @@ impl Following {
         let mut parts = changes(self.last.as_deref(), &state)?;
         let is_whole = self.last.is_none() || parts.len() == usize::from(PARTS);
         parts.retain(|(part, _)| *part < ALARM_KINDS_PART || self.version >= ALARM_KINDS_SINCE);
-        // Time is counted from now on: a console that was slow gets one state, not those that it missed.
-        self.next = Some(Instant::now() + self.every);
+        // Schedule from now, so that a slow console gets one update instead of a backlog.
+        self.next = Some(Instant::now() + self.interval);
         if parts.is_empty() {
             return Ok(());
         }
@@ -300,36 +305,36 @@ impl Following {
         writer.feed(&message).await
     }
 
-    /// What happened, from `first` on, as much as is written at a time.
-    async fn tell(&mut self, first: Option<ReceivedEvent>, writer: &mut FrameWriter) -> Result<(), FrameError> {
+    /// Sends one batch of events, starting with `first` if given.
+    async fn send_events(&mut self, first: Option<ReceivedEvent>, writer: &mut FrameWriter) -> Result<(), FrameError> {
         let mut first = first;
-        for _ in 0..NEWS_AT_ONCE {
-            let Some(heard) = first.take().or_else(|| self.next_heard()) else {
-                self.next_news = Instant::now() + NEWS_EVERY;
+        for _ in 0..MAX_BATCH {
+            let Some(received) = first.take().or_else(|| self.try_next_event()) else {
+                self.next_events_at = Instant::now() + EVENT_BATCH_DELAY;
                 return Ok(());
             };
-            match heard {
-                Ok(happened) if !self.wants(&happened) => {}
-                Ok(happened) => writer.feed(&FromNode::Event((*happened).clone())).await?,
+            match received {
+                Ok(event) if !self.wants(&event) => {}
+                Ok(event) => writer.feed(&FromNode::Event((*event).clone())).await?,
                 Err(RecvError::Lagged(count)) => writer.feed(&FromNode::Missed { count }).await?,
-                Err(RecvError::Closed) => self.news = None,
+                Err(RecvError::Closed) => self.listener = None,
             }
         }
-        // There may be more.
-        self.next_news = Instant::now();
+        // The batch was full, so more events may be waiting.
+        self.next_events_at = Instant::now();
         Ok(())
     }
 
-    fn next_heard(&mut self) -> Option<ReceivedEvent> {
-        match self.news.as_mut()?.told.try_recv() {
-            Ok(happened) => Some(Ok(happened)),
+    fn try_next_event(&mut self) -> Option<ReceivedEvent> {
+        match self.listener.as_mut()?.receiver.try_recv() {
+            Ok(event) => Some(Ok(event)),
             Err(TryRecvError::Lagged(count)) => Some(Err(RecvError::Lagged(count))),
             Err(TryRecvError::Empty | TryRecvError::Closed) => None,
         }
     }
 
-    fn wants(&self, happened: &ClusterEvent) -> bool {
-        let commands = self.news.as_ref().is_some_and(|news| news.commands.is_some());
-        commands || !matches!(happened.what, ClusterEventKind::Applied { .. })
+    fn wants(&self, event: &ClusterEvent) -> bool {
+        let commands = self.listener.as_ref().is_some_and(|listener| listener.commands.is_some());
+        commands || !matches!(event.what, ClusterEventKind::Applied { .. })
     }
 }

@@ -1,8 +1,7 @@
-//! Letting one console in: what it is, what it may, and who says so.
+//! The server side of the handshake, which authenticates a console and grants its access level.
 //!
-//! Kept true: nothing but a greeting of [`HELLO_BYTES_MAX`] bytes is decoded before the proof was checked; what is said
-//! before that tells nothing but this protocol's name.
-//! Not here: how long it may take, how many may knock (`transport/admission.rs`).
+//! Until the proof has been checked, the server decodes only frames of at most [`HELLO_BYTES_MAX`]
+//! bytes, and reveals nothing except which protocol it speaks.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,21 +16,21 @@ use crate::server::control::tokens::{Claim, Holder, is_name, random_bytes};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
 use crate::transport::net::Wire;
 
-/// Who has come in.
+/// A console that has completed the handshake.
 pub(super) struct Peer {
-    /// As `name`, or `~name` where nothing proves it.
+    /// The console's name: `name` if authenticated, or `~name` if not.
     pub(super) who: String,
     pub(super) from: SocketAddr,
     pub(super) session: u128,
     pub(super) access: Access,
-    /// The token that it has proved to have.
+    /// The token that the console authenticated with, if any.
     pub(super) holder: Option<Holder>,
-    /// The version of the protocol that both speak.
+    /// The negotiated protocol version.
     pub(super) version: u16,
     pub(super) _guard: SessionGuard,
 }
 
-/// Lets a console in, or not.
+/// Performs the handshake with a console. Returns `None` if it fails or the console is rejected.
 pub(super) async fn enter(
     state: &Arc<ServerState>,
     wire: Wire,
@@ -52,7 +51,7 @@ pub(super) async fn enter(
         Ok(Some(hello)) if hello.magic == MAGIC && is_name(&hello.name) => hello,
         Ok(None) => return None,
         Ok(Some(_)) | Err(_) => {
-            // Whoever it is may not even listen.
+            // Ignore write errors, since an unknown client may not be reading.
             let _ = writer.send(&Challenge::Refused(Rejection::NotAConsole)).await;
             return None;
         }
@@ -64,33 +63,33 @@ pub(super) async fn enter(
     }
     let claim =
         Claim { console_nonce: hello.nonce, node_nonce: random_bytes(), session: hello.session, access: hello.access };
-    // Faults always take a token.
+    // Fault injection always requires a token.
     let proof_wanted = state.spec.tokens.is_some() || hello.access == Access::Chaos;
     writer.send(&Challenge::Prove { version, nonce: claim.node_nonce, proof_wanted }).await.ok()?;
     let proof = reader.next::<Proof>().await.ok()??;
-    match judge(state, &hello, version, &claim, &proof, proof_wanted, from) {
+    match authenticate(state, &hello, version, &claim, &proof, proof_wanted, from) {
         Ok((peer, welcome)) => {
             writer.set_max_bytes(FRAME_BYTES_MAX);
             writer.send(&Admission::Welcome(Box::new(welcome))).await.ok()?;
             reader.set_max_bytes(FRAME_BYTES_MAX);
             Some((peer, reader, writer))
         }
-        Err(why) => {
+        Err(rejection) => {
             state.tell(AuditEntry {
                 who: format!("~{}", hello.name),
                 address: from.to_string(),
                 access: hello.access.to_string(),
                 session: hello.session,
                 what: "connect".into(),
-                result: format!("refused: {why}"),
+                result: format!("refused: {rejection}"),
             });
-            let _ = writer.send(&Admission::Refused(why)).await;
+            let _ = writer.send(&Admission::Refused(rejection)).await;
             None
         }
     }
 }
 
-fn judge(
+fn authenticate(
     state: &Arc<ServerState>,
     hello: &Hello,
     version: u16,
@@ -105,16 +104,16 @@ fn judge(
         }
         None => None,
     };
-    let proved = holder.as_ref().map(|holder| holder.name.clone());
+    let verified_name = holder.as_ref().map(|holder| holder.name.clone());
     if hello.access == Access::Chaos && !state.spec.keys.both() {
         return Err(Rejection::ChaosDisabled);
     }
-    if proof_wanted && proved.is_none() {
+    if proof_wanted && verified_name.is_none() {
         return Err(Rejection::NotAllowed);
     }
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
-    let who = proved.clone().unwrap_or_else(|| format!("~{}", hello.name));
-    let stay = state.enter(hello.session, proved.as_deref(), hello.access)?;
-    let peer = Peer { who, from, session: hello.session, access: hello.access, holder, version, _guard: stay };
+    let who = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
+    let guard = state.enter(hello.session, verified_name.as_deref(), hello.access)?;
+    let peer = Peer { who, from, session: hello.session, access: hello.access, holder, version, _guard: guard };
     Ok((peer, welcome))
 }

@@ -1,7 +1,7 @@
-//! A console in the node's own process: it asks and follows as one on a wire does, without bytes in between.
+//! A console that runs in the node's own process, and so needs no connection or serialization.
 //!
-//! Kept true: requests, rights, leases and events are those of every other console (`state.rs`).
-//! Not here: who holds the node (`session/`).
+//! Its requests, access checks, leases and events go through the same [`ServerState`] as those of
+//! remote consoles.
 
 use crate::node::ClientOutcome;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::handshake::Peer;
 use super::reply::Waiter;
-use super::state::{STATE_AGE, ServerState};
+use super::state::{STATE_CACHE_TTL, ServerState};
 use super::{Listener, commands_wanted, events_wanted};
 use crate::model::event::ClusterEventKind;
 use crate::model::operation::Access;
@@ -25,10 +25,10 @@ use crate::server::control::protocol::{
 };
 use crate::util::sync::lock;
 
-/// Events that are taken at a time.
-const EVENTS_AT_ONCE: usize = 1_024;
+/// The maximum number of events returned by one call to `take_events`.
+const MAX_EVENT_BATCH: usize = 1_024;
 
-/// The console; it may do everything.
+/// An in-process console with full access.
 pub struct LocalConsole {
     server: Arc<ServerState>,
     peer: Peer,
@@ -37,7 +37,7 @@ pub struct LocalConsole {
 }
 
 impl LocalConsole {
-    /// A console of this session.
+    /// Creates a console for the given session.
     pub fn new(server: Arc<ServerState>, session: u128, name: &str) -> Result<Self, Rejection> {
         let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let guard = server.enter(session, None, Access::Chaos)?;
@@ -53,33 +53,34 @@ impl LocalConsole {
         Ok(Self { server, peer, requests: AtomicU64::new(0), events: Mutex::default() })
     }
 
-    /// Who the node is; `None` while it opens its store.
+    /// Returns the node's identity, or `None` while the node is opening its store.
     #[must_use]
     pub fn welcome(&self) -> Option<Welcome> {
         self.server.welcome(self.peer.access)
     }
 
-    /// What [`node_state`](Self::node_state) says is not older than this; `None`: nothing is known.
+    /// Returns a lower bound on the time at which [`node_state`](Self::node_state) was accurate, or
+    /// `None` if unknown.
     #[must_use]
     pub fn current_at(&self) -> Option<Instant> {
-        self.server.spec.node.reported_at()?.checked_sub(STATE_AGE)
+        self.server.spec.node.reported_at()?.checked_sub(STATE_CACHE_TTL)
     }
 
-    /// The term in which the node calls itself leader, if it does.
+    /// Returns the node's term if the node considers itself the leader.
     #[must_use]
     pub fn leads(&self) -> Option<Term> {
         let (now, _) = self.server.spec.node.standing()?;
         (now.role == Role::Leader).then_some(now.term)
     }
 
-    /// The node as it is now.
+    /// Returns the node's current state, and keeps the session alive.
     #[must_use]
     pub fn node_state(&self) -> Arc<NodeState> {
         self.server.alive(self.peer.session);
         self.server.node_state()
     }
 
-    /// Asks; must be called within a tokio runtime.
+    /// Sends a request to the node. Must be called within a Tokio runtime.
     pub fn ask(
         &self,
         request: ControlRequest,
@@ -88,29 +89,31 @@ impl LocalConsole {
         let number = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
         let (waiter, reply) = Waiter::local();
         self.server.ask(&self.peer, number, if_unchanged, request, waiter);
-        // Whoever waits is told in any case.
+        // A waiter replies even when it is dropped, so this fallback should not be needed.
         reply.unwrap_or_else(|_| ControlReply::Client(ClientOutcome::Unknown { why: "the server has stopped".into() }))
     }
 
-    /// Follows what happens from now on, in this detail.
+    /// Subscribes to future events at the given level of detail.
     pub fn follow(&self, detail: FollowDetail) {
         let bus = &self.server.spec.events;
         let mut events = lock(&self.events);
         *events = match events.take() {
             _ if !events_wanted(detail) => None,
-            Some(Listener { told, .. }) => Some(Listener { told, commands: bus.commands(commands_wanted(detail)) }),
+            Some(Listener { receiver, .. }) => {
+                Some(Listener { receiver, commands: bus.commands(commands_wanted(detail)) })
+            }
             None => Some(bus.listen(commands_wanted(detail))),
         };
     }
 
-    /// What happened since this was asked last.
+    /// Returns the events received since the previous call.
     #[must_use]
     pub fn take_events(&self) -> Vec<NodeEvent> {
         let mut events = lock(&self.events);
         let Some(listener) = events.as_mut() else { return Vec::new() };
         let mut taken = Vec::new();
-        while taken.len() < EVENTS_AT_ONCE {
-            match listener.told.try_recv() {
+        while taken.len() < MAX_EVENT_BATCH {
+            match listener.receiver.try_recv() {
                 Ok(event) if listener.commands.is_none() && matches!(event.what, ClusterEventKind::Applied { .. }) => {}
                 Ok(event) => taken.push(NodeEvent::Event((*event).clone())),
                 Err(TryRecvError::Lagged(count)) => taken.push(NodeEvent::Missed(count)),

@@ -1,23 +1,10 @@
-//! A node's control port: it lets consoles in, tells them what the node is and does, and carries their requests out.
+//! A node's control port, which accepts consoles, streams the node's state and events to them, and
+//! executes their requests.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `mod.rs` | the door: who may knock, how many at a time |
-//! | `handshake.rs` | who it is, and what he may |
-//! | `console.rs` | one console: what comes in, what goes out, at its own speed |
-//! | `state.rs` | what all consoles share: connections, sessions, the newest state |
-//! | `ask.rs` | a request: whether it may, and what comes of it |
-//! | `enforce.rs` | faults in force on the node |
-//! | `backup.rs` | the node's state, sent in pieces |
-//! | `reply.rs`, `outbox.rs` | replies on their way to those who asked |
-//! | `requests.rs` | each request acts once |
-//! | `local.rs` | a console in the same process, without a wire |
-//!
-//! It runs on the node's runtime, so a request wakes no other thread; a busy console takes turns with the node. Whoever is too slow for
-//! what it asked for loses details, and is told how many; the newest state takes the place of older ones.
-//!
-//! Kept true: consensus waits for no console; everything a console can make grow has a bound.
-//! Not here: the node (`node/`), how its state is made (`server/host/service.rs`).
+//! The port runs on the node's runtime, so a request wakes no other thread, and a busy console
+//! takes turns with the node. Consensus never waits for a console, and every resource that a
+//! console can consume is bounded. A slow console misses events and is sent the number missed;
+//! newer states replace the ones it has not read.
 
 mod ask;
 mod backup;
@@ -65,97 +52,105 @@ pub use local::LocalConsole;
 pub use reply::ReplyTo;
 pub use state::ServerState;
 
-/// Consoles at a time; of one address that is not this machine; and those whose handshake is not done yet.
+/// The maximum number of connected consoles.
 pub const CONSOLES_MAX: usize = 64;
-/// See [`CONSOLES_MAX`].
+/// The maximum number of connections from one non-loopback address.
 pub const CONSOLES_OF_ONE_ADDRESS_MAX: usize = 8;
-/// See [`CONSOLES_MAX`].
+/// The maximum number of concurrent handshakes.
 pub const HANDSHAKES_MAX: usize = 64;
 
-/// How long a handshake may take.
+/// The timeout for a console's handshake.
 pub const HANDSHAKE: Duration = Duration::from_secs(2);
 
-/// What happened and was not sent yet, for each console; the oldest gives way.
+/// The number of events buffered for each console. On overflow, the oldest events are dropped.
 pub const NEWS_WAITING: usize = 4_096;
 
-/// How long the door rests when the system has no more room for connections.
-const REST: Duration = Duration::from_millis(50);
+/// The delay after a failed accept, such as when the process is out of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The node that is served. Nothing here may wait.
+/// The interface through which the control port accesses its node. No method may block.
 pub trait NodeService: Send + Sync + 'static {
-    /// The facts on which people decide, and whom it believes to lead; `None` while it opens its store.
+    /// Returns the node's epoch, term and role, and the leader it knows of. Returns `None` while
+    /// the node is opening its store.
     fn standing(&self) -> Option<(Precondition, Option<NodeId>)>;
 
-    /// When it reported itself last; what it is told to be now is not older. `None`: that is not known.
+    /// Returns the time of the node's latest report, if known. The state returned by `node_state`
+    /// is at least that recent.
     fn reported_at(&self) -> Option<Instant> {
         None
     }
 
-    /// What it is now. What the server knows better is filled in by it: faults, consoles, what they cost.
+    /// Returns the node's current state. The control server fills in the faults and the console
+    /// statistics afterwards.
     fn node_state(&self) -> NodeState;
 
-    /// All members as it knows them.
+    /// Returns the cluster's members, as known to the node.
     fn members(&self) -> Vec<Member>;
 
     fn submit(&self, command: Bytes, to: ReplyTo);
 
-    /// Opens a session, or replicates a command in one. Refused as unsupported where a member knows no sessions.
+    /// Opens a client session, or replicates a command within one. The request is refused as
+    /// unsupported if any member does not support sessions.
     fn in_session(&self, request: SessionRequest, to: ReplyTo);
 
-    /// Changes the members, if the configuration is still the one at `decided_on`.
+    /// Changes the membership, provided that the current configuration is still the one at log
+    /// index `decided_on`.
     fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> BoxFuture<'static, ControlReply>;
 
     fn read(&self, query: Bytes, level: Level, to: ReplyTo);
 
-    /// Its state, with all that any client was told before.
+    /// Freezes the state machine. The result includes every write acknowledged before this call.
     fn freeze(&self) -> BoxFuture<'static, Result<FrozenState, Refused>>;
 
-    /// Hands leadership over, to `to` or to whoever is best prepared. Ready when another node leads, with who that is.
+    /// Transfers leadership to `to`, or to the best-prepared follower. Resolves to the new leader
+    /// once another node has taken over.
     fn transfer(&self, to: Option<NodeId>) -> BoxFuture<'static, Result<NodeId, Refused>>;
 
-    /// What links, the disk and the clock do from now on.
+    /// Replaces the active link, disk and clock faults.
     fn set_faults(&self, rules: Rules, disk: LeasedDisk, clock_rate: ClockRate);
 
-    /// The next write of the disk fails.
+    /// Makes the next disk write fail.
     fn fail_disk(&self);
 
-    /// What [`fail_disk`](Self::fail_disk) asked for and has not come yet will not come.
+    /// Cancels a pending failure requested by [`fail_disk`](Self::fail_disk).
     fn spare_disk(&self);
 
-    /// It ends as if killed.
+    /// Terminates the node as if it had been killed.
     fn crash(&self);
 }
 
-/// What all leases do to a disk.
+/// The combined effect of all fault leases on a node's disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeasedDisk {
-    /// Each group of writes takes so much longer, in microseconds of cluster time; the greatest number: it does not end.
+    /// The extra delay for each batch of writes, in microseconds of cluster time. The maximum value
+    /// stalls the disk indefinitely.
     pub delay_us: Option<u64>,
-    /// There is no space left.
+    /// Whether the disk has no space left.
     pub is_full: bool,
 }
 
-/// What happens on a node, for all who listen.
+/// Broadcasts a node's events to subscribers, and writes milestones to the journal.
 #[derive(Clone, Debug)]
 pub struct EventBus(Arc<Subscribers>);
 
 #[derive(Debug)]
 struct Subscribers {
-    told: broadcast::Sender<Arc<ClusterEvent>>,
+    sender: broadcast::Sender<Arc<ClusterEvent>>,
     number: AtomicU64,
-    /// Each who listens to commands has a clone of it.
+    /// Each subscriber to command events holds a clone, so the reference count shows if there are
+    /// any.
     commands: Arc<()>,
-    /// What stays for those who come later, where the node has a folder.
+    /// The journal of milestones, if the node has a data directory.
     journal: Mutex<Option<Journal>>,
-    /// The node has begun or ceased to lead, or follows another leader.
+    /// Notified when the node gains or loses leadership, or follows a different leader.
     leadership: Notify,
 }
 
 impl Default for EventBus {
     fn default() -> Self {
-        let told = broadcast::channel(NEWS_WAITING).0;
+        let sender = broadcast::channel(NEWS_WAITING).0;
         Self(Arc::new(Subscribers {
-            told,
+            sender,
             number: AtomicU64::new(0),
             commands: Arc::default(),
             journal: Mutex::default(),
@@ -165,45 +160,48 @@ impl Default for EventBus {
 }
 
 impl EventBus {
-    /// Tells whoever listens; nobody is waited for.
+    /// Broadcasts an event to all subscribers without blocking.
     pub fn tell(&self, at_us: u64, what: ClusterEventKind) {
         if milestones::is_milestone(&what) {
             self.write_down(at_us, what.clone(), false);
         }
         let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;
-        // Nobody may be listening.
-        let _ = self.0.told.send(Arc::new(ClusterEvent { number, at_us, what }));
+        // Sending fails if there are no subscribers, which is fine.
+        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at_us, what }));
     }
 
-    /// The node's role or leader has changed, and it has reported that: consoles are sent its state at once.
+    /// Sends the node's state to consoles immediately. Call this after the node has published a
+    /// report with a new role or leader.
     pub fn tell_leadership(&self) {
         self.0.leadership.notify_waiters();
     }
 
-    /// Ready at the next [`tell_leadership`](Self::tell_leadership) after this call.
+    /// Completes at the next [`notify_leadership_change`](Self::notify_leadership_change) after
+    /// this call.
     fn next_leadership(&self) -> Notified<'_> {
         self.0.leadership.notified()
     }
 
-    /// Keeps a journal in the node's folder from now on, and goes on with the one that is there.
-    pub fn keep_journal(&self, node: NodeId, folder: &Path) {
+    /// Opens or creates the journal in the node's data directory, unless it is already open.
+    pub fn keep_journal(&self, node: NodeId, dir: &Path) {
         let mut journal = lock(&self.0.journal);
         if journal.is_none() {
-            match Journal::open(node, folder) {
+            match Journal::open(node, dir) {
                 Ok(opened) => *journal = Some(opened),
                 Err(error) => tracing::warn!(%node, %error, "the milestone journal is disabled"),
             }
         }
     }
 
-    /// Writes into the journal, if there is one, and tells nobody. With the `last` line a run of the node ends.
+    /// Writes an event to the journal, if there is one, without broadcasting it. `last` marks the
+    /// end of the node's run.
     pub fn write_down(&self, at_us: u64, what: ClusterEventKind, last: bool) {
         if let Some(journal) = &*lock(&self.0.journal) {
             journal.tell(at_us, what, last);
         }
     }
 
-    /// Waits until all of the journal is written; nothing is added to it any more.
+    /// Waits until all queued journal entries are written, and closes the journal.
     pub fn close_journal(&self) {
         let journal = lock(&self.0.journal).take();
         if let Some(journal) = journal {
@@ -211,29 +209,29 @@ impl EventBus {
         }
     }
 
-    /// What is wrong with the journal, in a sentence.
+    /// Returns an alarm message if the journal currently cannot be written.
     #[must_use]
     pub fn journal_alarm(&self) -> Option<String> {
         lock(&self.0.journal).as_ref()?.alarm()
     }
 
-    /// The newest entries of the journal, as soon as they are read; `None` where there is none.
+    /// Requests the newest journal entries. Returns `None` if there is no journal.
     fn journal(&self) -> Option<oneshot::Receiver<JournalPart>> {
         lock(&self.0.journal).as_ref().map(Journal::read)
     }
 
     #[must_use]
     pub fn has_subscribers(&self) -> bool {
-        self.0.told.receiver_count() > 0
+        self.0.sender.receiver_count() > 0
     }
 
-    /// Whether anybody listens to clients' commands.
+    /// Returns whether any subscriber wants an event for each applied command.
     #[must_use]
     pub fn wants_commands(&self) -> bool {
         Arc::strong_count(&self.0.commands) > 1
     }
 
-    /// The same question, for whoever asks often.
+    /// Returns a closure that calls [`wants_commands`](Self::wants_commands).
     #[must_use]
     pub fn commands_wanted(&self) -> Box<dyn Fn() -> bool + Send> {
         let bus = self.clone();
@@ -241,7 +239,7 @@ impl EventBus {
     }
 
     fn listen(&self, commands: bool) -> Listener {
-        Listener { told: self.0.told.subscribe(), commands: self.commands(commands) }
+        Listener { receiver: self.0.sender.subscribe(), commands: self.commands(commands) }
     }
 
     fn commands(&self, wanted: bool) -> Option<Arc<()>> {
@@ -249,48 +247,48 @@ impl EventBus {
     }
 }
 
-/// Somebody who listens to what happens.
+/// A subscription to an [`EventBus`].
 struct Listener {
-    told: broadcast::Receiver<Arc<ClusterEvent>>,
-    /// He wants to hear of clients' commands.
+    receiver: broadcast::Receiver<Arc<ClusterEvent>>,
+    /// Set if the subscriber wants an event for each applied command.
     commands: Option<Arc<()>>,
 }
 
-/// Whether a console that follows in this detail is told what happens.
+/// Returns whether the level of detail includes events.
 const fn events_wanted(detail: FollowDetail) -> bool {
     matches!(detail, FollowDetail::Events { .. } | FollowDetail::Everything { .. })
 }
 
-/// Whether it is told of each command too.
+/// Returns whether the level of detail includes an event for each applied command.
 const fn commands_wanted(detail: FollowDetail) -> bool {
     matches!(detail, FollowDetail::Everything { .. })
 }
 
-/// Puts encryption on a wire that came in.
+/// A function that performs the TLS handshake on an accepted connection.
 pub type Secure = Arc<dyn Fn(Wire) -> BoxFuture<'static, io::Result<Wire>> + Send + Sync>;
 
-/// All that a server is.
+/// The configuration of a control server.
 pub struct ServerSpec {
     pub node: Arc<dyn NodeService>,
     pub id: NodeId,
     pub cluster: u128,
     pub name: String,
-    /// How the commands of its machine are written.
+    /// The command syntax of the node's state machine.
     pub commands: &'static dyn CommandSet,
-    /// Links as they are without any fault.
+    /// The link rules that apply when no fault is active.
     pub clean: Rules,
-    /// Whether faults can be injected.
+    /// Whether the cluster and this node allow fault injection.
     pub keys: ChaosKeys,
-    /// Who may what; `None`: whoever comes may watch and submit.
+    /// The accepted tokens. If `None`, anyone may connect with viewer or operator access.
     pub tokens: Option<LiveTokens>,
     pub secure: Option<Secure>,
-    /// It is open beyond this machine without proof or encryption.
+    /// Whether other machines can connect without authentication or encryption.
     pub insecure: bool,
     pub audit: Audit,
     pub events: EventBus,
 }
 
-/// A server on the caller's runtime. It ends when this is dropped.
+/// A control server running on the caller's runtime. Dropping it stops the server.
 #[derive(Debug)]
 pub struct ControlServer {
     address: SocketAddr,
@@ -298,7 +296,7 @@ pub struct ControlServer {
 }
 
 impl ControlServer {
-    /// Takes the place `address` and serves there.
+    /// Binds to `address` and starts serving.
     pub async fn start(net: Arc<dyn Net>, address: String, spec: ServerSpec) -> io::Result<Self> {
         let listener = net.listen(&address).await?;
         let address = listener.address();
@@ -317,11 +315,11 @@ impl Drop for ControlServer {
     }
 }
 
-/// Serves everyone who connects to `listener`, forever.
+/// Serves every console that connects to `listener`. Never returns.
 pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>) {
     let mut consoles = JoinSet::new();
     let leases = Arc::clone(&state);
-    consoles.spawn(async move { leases.end_leases().await });
+    consoles.spawn(async move { leases.run_expiry().await });
     let limits = HandshakeLimits { total: HANDSHAKES_MAX, per_address: HANDSHAKES_MAX, duration: HANDSHAKE };
     let pending = Arc::new(PendingHandshakes::new(limits));
     loop {
@@ -330,11 +328,11 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
                 Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::debug!(%error, "a console could not be let in");
-                    tokio::time::sleep(REST).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }
             },
-            // Who has left is forgotten at once, not when the next comes.
+            // Reap closed connections now, not on the next accept.
             Some(_) = consoles.join_next() => continue,
         };
         let Some(permit) = state.admit(from) else { continue };
@@ -349,13 +347,13 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
     }
 }
 
-/// Whether an address is of this machine.
-fn is_here(ip: IpAddr) -> bool {
+/// Returns whether the IP address is a loopback address, including IPv4-mapped ones.
+fn is_local(ip: IpAddr) -> bool {
     ip.to_canonical().is_loopback()
 }
 
-/// The words for a fault's rules, for the log, when the console gave none.
-fn words(links: &[(Links, LinkRule)]) -> String {
+/// Describes a fault's link rules for the log. Used when the console supplied no description.
+fn describe_rules(links: &[(Links, LinkRule)]) -> String {
     use crate::model::grammar;
     use crate::model::operation::Operation;
     let rule = |(links, rule): &(Links, LinkRule)| grammar::print(&Operation::Link { links: *links, rule: *rule });

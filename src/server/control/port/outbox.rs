@@ -1,7 +1,7 @@
-//! What waits to be written to a console, and how much of what it asked is under way.
+//! The queue of messages for one console, and the count of its in-flight requests.
 //!
-//! Kept true: both are bounded by [`Outbox::has_room`]: a console that does not take its replies asks no more.
-//! Not here: writing (`console.rs`).
+//! Both are bounded. The server stops reading requests from a console that does not read its
+//! replies; see [`Outbox::has_capacity`].
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -10,79 +10,79 @@ use tokio::sync::{Notify, mpsc};
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{BackupPart, ControlReply, FollowDetail, FromNode};
 
-/// Requests of one connection that are under way at most.
-const UNDER_WAY_MAX: usize = 1_024;
+/// The maximum number of in-flight requests per connection.
+const IN_FLIGHT_MAX: usize = 1_024;
 
-/// Bytes of replies that wait for a console; then nothing more is read from it.
-const WAITING_BYTES_MAX: usize = 4 << 20;
+/// The size of queued replies at which the server stops reading from a console.
+const QUEUED_BYTES_MAX: usize = 4 << 20;
 
-/// What is to be done by whoever writes to the console.
-pub(super) enum Out {
-    Say(FromNode),
+/// An instruction for a connection's write loop.
+pub(super) enum OutboxItem {
+    Send(FromNode),
     Follow(FollowDetail),
 }
 
-/// Everybody who has something to tell the console has it.
+/// The sending side of a console's message queue, shared by everything that replies to it.
 pub(super) struct Outbox {
-    queue: mpsc::UnboundedSender<Out>,
-    waiting_bytes: AtomicUsize,
-    under_way: AtomicUsize,
-    emptied: Notify,
+    queue: mpsc::UnboundedSender<OutboxItem>,
+    queued_bytes: AtomicUsize,
+    in_flight: AtomicUsize,
+    drained: Notify,
 }
 
 impl Outbox {
-    pub(super) fn new() -> (Self, mpsc::UnboundedReceiver<Out>) {
-        let (queue, said) = mpsc::unbounded_channel();
+    pub(super) fn new() -> (Self, mpsc::UnboundedReceiver<OutboxItem>) {
+        let (queue, receiver) = mpsc::unbounded_channel();
         let outbox =
-            Self { queue, waiting_bytes: AtomicUsize::new(0), under_way: AtomicUsize::new(0), emptied: Notify::new() };
-        (outbox, said)
+            Self { queue, queued_bytes: AtomicUsize::new(0), in_flight: AtomicUsize::new(0), drained: Notify::new() };
+        (outbox, receiver)
     }
 
-    pub(super) fn say(&self, message: FromNode) {
-        self.waiting_bytes.fetch_add(size(&message), Ordering::Relaxed);
-        // A connection that has ended takes nothing.
-        let _ = self.queue.send(Out::Say(message));
+    pub(super) fn send(&self, message: FromNode) {
+        self.queued_bytes.fetch_add(size(&message), Ordering::Relaxed);
+        // Sending fails if the connection has closed, in which case the message is not needed.
+        let _ = self.queue.send(OutboxItem::Send(message));
     }
 
     pub(super) fn follow(&self, detail: FollowDetail) {
-        let _ = self.queue.send(Out::Follow(detail));
+        let _ = self.queue.send(OutboxItem::Follow(detail));
     }
 
-    /// This message is about to be written.
+    /// Releases the queue capacity of a message that is about to be written.
     pub(super) fn taken(&self, message: &FromNode) {
         let size = size(message);
-        let before = self.waiting_bytes.fetch_sub(size, Ordering::Relaxed);
-        if before >= WAITING_BYTES_MAX && before - size < WAITING_BYTES_MAX {
-            self.emptied.notify_one();
+        let before = self.queued_bytes.fetch_sub(size, Ordering::Relaxed);
+        if before >= QUEUED_BYTES_MAX && before - size < QUEUED_BYTES_MAX {
+            self.drained.notify_one();
         }
     }
 
-    /// Whether the console takes its replies.
-    pub(super) fn has_room(&self) -> bool {
-        self.waiting_bytes.load(Ordering::Relaxed) < WAITING_BYTES_MAX
+    /// Returns whether the queued messages are below the size limit.
+    pub(super) fn has_capacity(&self) -> bool {
+        self.queued_bytes.load(Ordering::Relaxed) < QUEUED_BYTES_MAX
     }
 
-    /// Ready when it takes them again.
-    pub(super) async fn emptied(&self) {
-        self.emptied.notified().await;
+    /// Completes when the queued messages drop below the size limit again.
+    pub(super) async fn drained(&self) {
+        self.drained.notified().await;
     }
 
-    /// A request begins.
+    /// Counts a request as in flight.
     pub(super) fn begin(&self) {
-        self.under_way.fetch_add(1, Ordering::Relaxed);
+        self.in_flight.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A request has its reply.
+    /// Counts an in-flight request as completed.
     pub(super) fn end(&self) {
-        self.under_way.fetch_sub(1, Ordering::Relaxed);
+        self.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 
     pub(super) fn is_busy(&self) -> bool {
-        self.under_way.load(Ordering::Relaxed) >= UNDER_WAY_MAX
+        self.in_flight.load(Ordering::Relaxed) >= IN_FLIGHT_MAX
     }
 }
 
-/// About how much a message takes while it waits.
+/// Estimates the memory used by a queued message, in bytes.
 fn size(message: &FromNode) -> usize {
     match message {
         FromNode::Answered {

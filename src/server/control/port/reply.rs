@@ -1,12 +1,12 @@
-//! Replies on their way to those who asked.
+//! Delivers replies to the clients that are waiting for them.
 //!
-//! A node answers many requests in one turn. The outcomes of commands go through a queue to a task that remembers them with their
-//! sessions, many at a time; from there, and from reads directly, they go to whoever waits. So a turn of the node wakes each
-//! reader of its outcomes once, not once for each request.
+//! A node answers many requests in one iteration of its event loop. Command outcomes pass through a
+//! queue to a task that stores them in their sessions in batches and then forwards them. Read
+//! results are forwarded directly. One iteration therefore wakes each consumer once, rather than
+//! once per request.
 //!
-//! Kept true: whoever waits gets one reply; where the node gives none it has stopped, and the reply says so. Nothing here waits
-//! for a console.
-//! Not here: which requests are known (`requests.rs`), the way to a console (`outbox.rs`).
+//! Every waiter gets exactly one reply. If the node stops without replying, the reply says so.
+//! Nothing in this module waits for a console.
 
 use std::sync::{Arc, Weak};
 
@@ -17,45 +17,45 @@ use super::state::{ByteBudget, ServerState};
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{ControlReply, FromNode};
 
-/// Replies that are remembered at a time.
-const AT_ONCE: usize = 256;
+/// The maximum number of replies stored in one batch.
+const MAX_BATCH: usize = 256;
 
-const GONE: &str = "the node stopped before it responded";
+const NODE_STOPPED: &str = "the node stopped before it responded";
 
-/// Somebody who waits for one reply.
-pub(super) struct Waiter(Option<Place>);
+/// A client waiting for one reply. Dropping it sends a reply saying that the node has stopped.
+pub(super) struct Waiter(Option<Recipient>);
 
-enum Place {
-    /// In this process.
+enum Recipient {
+    /// A console in this process.
     Local(oneshot::Sender<ControlReply>),
-    /// Behind a connection, on which the request has this number.
+    /// A remote console, and the ID of its request.
     Console { outbox: Arc<Outbox>, id: u64 },
 }
 
 impl Waiter {
     pub(super) fn local() -> (Self, oneshot::Receiver<ControlReply>) {
-        let (tell, told) = oneshot::channel();
-        (Self(Some(Place::Local(tell))), told)
+        let (sender, receiver) = oneshot::channel();
+        (Self(Some(Recipient::Local(sender))), receiver)
     }
 
     pub(super) fn console(outbox: &Arc<Outbox>, id: u64) -> Self {
         outbox.begin();
-        Self(Some(Place::Console { outbox: Arc::clone(outbox), id }))
+        Self(Some(Recipient::Console { outbox: Arc::clone(outbox), id }))
     }
 
     pub(super) fn tell(mut self, reply: ControlReply) {
-        self.give(|| reply);
+        self.deliver(|| reply);
     }
 
-    fn give(&mut self, reply: impl FnOnce() -> ControlReply) {
+    fn deliver(&mut self, reply: impl FnOnce() -> ControlReply) {
         match self.0.take() {
-            Some(Place::Local(tell)) => {
-                // Whoever has gone needs no reply.
-                let _ = tell.send(reply());
+            Some(Recipient::Local(sender)) => {
+                // The caller may have stopped waiting.
+                let _ = sender.send(reply());
             }
-            Some(Place::Console { outbox, id }) => {
+            Some(Recipient::Console { outbox, id }) => {
                 outbox.end();
-                outbox.say(FromNode::Answered { id, reply: reply() });
+                outbox.send(FromNode::Answered { id, reply: reply() });
             }
             None => {}
         }
@@ -64,11 +64,11 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        self.give(|| ControlReply::Client(ClientOutcome::Unknown { why: GONE.into() }));
+        self.deliver(|| ControlReply::Client(ClientOutcome::Unknown { why: NODE_STOPPED.into() }));
     }
 }
 
-/// The reply to a request of a session.
+/// A reply, with the session and number of the request that it answers.
 pub(super) struct Settled {
     session: u128,
     number: u64,
@@ -76,34 +76,35 @@ pub(super) struct Settled {
 }
 
 enum Destination {
-    /// A read: nobody asks for the same reply again.
-    Asker(Waiter),
-    /// A command: the reply is remembered.
-    Session { session: u128, number: u64, answers: mpsc::UnboundedSender<Settled> },
+    /// The reply to a read, which is sent directly and not stored.
+    Direct(Waiter),
+    /// The reply to a command, which is stored in the session for deduplication.
+    Session { session: u128, number: u64, reply_tx: mpsc::UnboundedSender<Settled> },
 }
 
-/// Where the reply to a client's request goes. Dropped without one, it says that the node has stopped.
+/// The destination of the reply to a client request. If dropped without a reply, it reports that
+/// the node has stopped.
 pub struct ReplyTo {
     destination: Option<Destination>,
-    _room: ByteBudget,
+    _budget: ByteBudget,
 }
 
 impl ReplyTo {
-    pub(super) const fn asker(waiter: Waiter, room: ByteBudget) -> Self {
-        Self { destination: Some(Destination::Asker(waiter)), _room: room }
+    pub(super) const fn direct(waiter: Waiter, budget: ByteBudget) -> Self {
+        Self { destination: Some(Destination::Direct(waiter)), _budget: budget }
     }
 
-    /// Never waits.
+    /// Sends the reply without blocking.
     pub fn reply(mut self, reply: ControlReply) {
-        self.give(reply);
+        self.deliver(reply);
     }
 
-    fn give(&mut self, reply: ControlReply) {
+    fn deliver(&mut self, reply: ControlReply) {
         match self.destination.take() {
-            Some(Destination::Asker(waiter)) => waiter.tell(reply),
-            Some(Destination::Session { session, number, answers }) => {
-                // The server ends when nobody is served any more.
-                let _ = answers.send(Settled { session, number, reply });
+            Some(Destination::Direct(waiter)) => waiter.tell(reply),
+            Some(Destination::Session { session, number, reply_tx }) => {
+                // Sending only fails once the server has stopped, when no client is left.
+                let _ = reply_tx.send(Settled { session, number, reply });
             }
             None => {}
         }
@@ -113,37 +114,40 @@ impl ReplyTo {
 impl Drop for ReplyTo {
     fn drop(&mut self) {
         let outcome = match self.destination {
-            Some(Destination::Asker(_)) => ClientOutcome::ReadFailed { why: GONE.into() },
-            Some(Destination::Session { .. }) => ClientOutcome::Unknown { why: GONE.into() },
+            Some(Destination::Direct(_)) => ClientOutcome::ReadFailed { why: NODE_STOPPED.into() },
+            Some(Destination::Session { .. }) => ClientOutcome::Unknown { why: NODE_STOPPED.into() },
             None => return,
         };
-        self.give(ControlReply::Client(outcome));
+        self.deliver(ControlReply::Client(outcome));
     }
 }
 
 impl ServerState {
-    /// Where the reply to a command goes. Must be called within a tokio runtime.
-    pub(super) fn reply_to(self: &Arc<Self>, session: u128, number: u64, room: ByteBudget) -> ReplyTo {
-        let answers = self.answers.get_or_init(|| {
-            let (answers, settled) = mpsc::unbounded_channel();
+    /// Creates the reply destination for a command. Must be called within a Tokio runtime.
+    pub(super) fn reply_to(self: &Arc<Self>, session: u128, number: u64, budget: ByteBudget) -> ReplyTo {
+        let reply_tx = self.reply_tx.get_or_init(|| {
+            let (reply_tx, settled) = mpsc::unbounded_channel();
             tokio::spawn(settle(Arc::downgrade(self), settled));
-            answers
+            reply_tx
         });
-        ReplyTo { destination: Some(Destination::Session { session, number, answers: answers.clone() }), _room: room }
+        ReplyTo {
+            destination: Some(Destination::Session { session, number, reply_tx: reply_tx.clone() }),
+            _budget: budget,
+        }
     }
 
-    /// Remembers replies, and tells them to those who wait.
+    /// Stores replies in their sessions, and sends them to the waiting clients.
     fn settle_all(&self, settled: impl Iterator<Item = Settled>) {
-        let mut told = Vec::new();
+        let mut deliveries = Vec::new();
         let mut inner = self.lock();
         for Settled { session, number, reply } in settled {
             if let Some(session) = inner.sessions.get_mut(&session) {
-                let waiting = session.requests.answer(number, reply.clone());
-                told.extend(waiting.into_iter().flatten().map(|waiter| (waiter, reply.clone())));
+                let waiting = session.requests.complete(number, reply.clone());
+                deliveries.extend(waiting.into_iter().flatten().map(|waiter| (waiter, reply.clone())));
             }
         }
         drop(inner);
-        for (waiter, reply) in told {
+        for (waiter, reply) in deliveries {
             waiter.tell(reply);
         }
     }
@@ -155,7 +159,7 @@ impl ServerState {
 
 async fn settle(state: Weak<ServerState>, mut settled: mpsc::UnboundedReceiver<Settled>) {
     let mut batch = Vec::new();
-    while settled.recv_many(&mut batch, AT_ONCE).await > 0 {
+    while settled.recv_many(&mut batch, MAX_BATCH).await > 0 {
         let Some(state) = state.upgrade() else { return };
         state.settle_all(batch.drain(..));
     }

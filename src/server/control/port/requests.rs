@@ -1,7 +1,8 @@
-//! Each request of a session acts once, however often and over whichever connection it comes. Pure.
+//! Deduplicates a session's requests, so that each takes effect once even if it is resent on
+//! another connection.
 //!
-//! Kept true: of the newest [`ANSWERS_MAX`] requests the answers are known; an older one that comes again is not acted on.
-//! Not here: what a request does (`ask.rs`).
+//! The newest [`REPLIES_MAX`] replies are cached. A repeated request whose reply has been evicted
+//! is not executed again.
 
 use crate::node::ClientOutcome;
 use crate::util::mutants::mutant;
@@ -9,18 +10,18 @@ use crate::util::queue_map::QueueMap;
 
 use crate::server::control::protocol::ControlReply;
 
-/// Answers that a session can ask for again, and their bytes.
-pub(super) const ANSWERS_MAX: usize = 4_096;
-/// See [`ANSWERS_MAX`].
+/// The maximum number of cached replies per session.
+pub(super) const REPLIES_MAX: usize = 4_096;
+/// The maximum total size of the cached replies per session.
 const BYTES_MAX: usize = 1 << 20;
 
-/// What is known of a request; `W` is who waits for its answer.
-enum Known<W> {
-    UnderWay(Waiting<W>),
-    Answered(ControlReply),
+/// The state of a request. `W` is the type of a client waiting for the reply.
+enum RequestState<W> {
+    InFlight(Waiting<W>),
+    Completed(ControlReply),
 }
 
-/// Who waits for one answer: seldom more than one.
+/// The clients waiting for one reply. There is rarely more than one.
 pub(super) struct Waiting<W> {
     first: W,
     others: Vec<W>,
@@ -35,110 +36,118 @@ impl<W> IntoIterator for Waiting<W> {
     }
 }
 
-/// What is to be done about a request that comes in; who asked is given back where nothing is under way for him.
-pub(super) enum Coming<W> {
-    /// It is new: act.
+/// The result of looking up an incoming request. The waiter is handed back if the request is not in
+/// flight.
+pub(super) enum Lookup<W> {
+    /// The request is new, and the caller must execute it.
     New,
-    /// It is under way: whoever asks now waits with the others.
-    Joined,
-    /// It has been answered.
-    Again(W, ControlReply),
-    /// It is so old that its answer is not known any more.
+    /// The request is already in flight, and the waiter has been added to it.
+    InFlight,
+    /// The request has already completed with this reply.
+    Completed(W, ControlReply),
+    /// The request is so old that its reply may have been evicted.
     TooOld(W),
 }
 
-/// The requests of one session.
+/// The in-flight requests and cached replies of one session.
 pub(super) struct Requests<W> {
-    known: QueueMap<u64, Known<W>>,
-    answered: usize,
+    known: QueueMap<u64, RequestState<W>>,
+    completed: usize,
     bytes: usize,
-    /// Up to here, what is not known any more may have been.
-    forgotten: u64,
+    /// The highest request number whose reply was evicted. An unknown request up to this number may
+    /// already have been executed.
+    evicted_up_to: u64,
 }
 
 impl<W> Default for Requests<W> {
     fn default() -> Self {
-        Self { known: QueueMap::default(), answered: 0, bytes: 0, forgotten: 0 }
+        Self { known: QueueMap::default(), completed: 0, bytes: 0, evicted_up_to: 0 }
     }
 }
 
 impl<W> Requests<W> {
-    /// Whether a request is under way, or its answer is kept.
+    /// Returns whether any request is in flight or has a cached reply.
     pub(super) fn has_any(&self) -> bool {
         !self.known.is_empty()
     }
 
-    /// Whether nothing was ever asked.
+    /// Returns whether the session has never made a request.
     pub(super) fn is_empty(&self) -> bool {
-        self.known.is_empty() && self.forgotten == 0
+        self.known.is_empty() && self.evicted_up_to == 0
     }
 
-    /// Number of answers that are known.
-    pub(super) const fn answers(&self) -> usize {
-        self.answered
+    /// Returns the number of cached replies.
+    pub(super) const fn reply_count(&self) -> usize {
+        self.completed
     }
 
-    /// A request comes in.
-    pub(super) fn come(&mut self, number: u64, waiter: W) -> Coming<W> {
+    /// Looks up an incoming request, and marks it as in flight if it is new.
+    pub(super) fn register(&mut self, number: u64, waiter: W) -> Lookup<W> {
         match self.known.get_mut(number) {
-            Some(Known::Answered(reply)) => {
+            Some(RequestState::Completed(reply)) => {
                 let reply = reply.clone();
-                mutant!("execute_request_twice", Coming::Again(waiter, reply), Coming::New)
+                mutant!("execute_request_twice", Lookup::Completed(waiter, reply), Lookup::New)
             }
-            Some(Known::UnderWay(waiting)) => {
+            Some(RequestState::InFlight(waiting)) => {
                 waiting.others.push(waiter);
-                Coming::Joined
+                Lookup::InFlight
             }
-            None if number <= self.forgotten => Coming::TooOld(waiter),
+            None if number <= self.evicted_up_to => Lookup::TooOld(waiter),
             None => {
-                self.known.insert(number, Known::UnderWay(Waiting { first: waiter, others: Vec::new() }));
-                Coming::New
+                self.known.insert(number, RequestState::InFlight(Waiting { first: waiter, others: Vec::new() }));
+                Lookup::New
             }
         }
     }
 
-    /// It was never begun, and is new when it comes again; gives who waits for it.
+    /// Removes a request that was never started, so that a retry counts as new. Returns its
+    /// waiters.
     pub(super) fn forget(&mut self, number: u64) -> Option<Waiting<W>> {
         match self.known.remove(number) {
-            Some(Known::UnderWay(waiting)) => Some(waiting),
-            Some(answered @ Known::Answered(_)) => {
-                self.known.insert(number, answered);
+            Some(RequestState::InFlight(waiting)) => Some(waiting),
+            Some(completed @ RequestState::Completed(_)) => {
+                self.known.insert(number, completed);
                 None
             }
             None => None,
         }
     }
 
-    /// Nobody will ask again: all answers are forgotten.
-    pub(super) fn forget_answers(&mut self) {
-        let newest =
-            self.known.iter().filter(|(_, known)| matches!(known, Known::Answered(_))).map(|(number, _)| number).max();
-        self.known.retain(|known| matches!(known, Known::UnderWay(_)));
+    /// Evicts all cached replies. Called when the session is not expected to retry.
+    pub(super) fn evict_replies(&mut self) {
+        let newest = self
+            .known
+            .iter()
+            .filter(|(_, known)| matches!(known, RequestState::Completed(_)))
+            .map(|(number, _)| number)
+            .max();
+        self.known.retain(|known| matches!(known, RequestState::InFlight(_)));
         self.known.shrink();
-        (self.answered, self.bytes) = (0, 0);
-        self.forgotten = self.forgotten.max(newest.unwrap_or(0));
+        self.completed = 0;
+        self.bytes = 0;
+        self.evicted_up_to = self.evicted_up_to.max(newest.unwrap_or(0));
     }
 
-    /// It was answered; gives who waits for it.
-    pub(super) fn answer(&mut self, number: u64, reply: ControlReply) -> Option<Waiting<W>> {
+    /// Caches the reply to a request, and returns the request's waiters.
+    pub(super) fn complete(&mut self, number: u64, reply: ControlReply) -> Option<Waiting<W>> {
         let size = size(&reply);
-        let former = self.known.insert(number, Known::Answered(reply));
-        self.answered += 1;
+        let previous = self.known.insert(number, RequestState::Completed(reply));
+        self.completed += 1;
         self.bytes += size;
-        while self.answered > ANSWERS_MAX || self.bytes > BYTES_MAX {
+        while self.completed > REPLIES_MAX || self.bytes > BYTES_MAX {
             let oldest = self.known.iter().find_map(|(number, known)| match known {
-                Known::Answered(reply) => Some((number, self::size(reply))),
-                Known::UnderWay(_) => None,
+                RequestState::Completed(reply) => Some((number, self::size(reply))),
+                RequestState::InFlight(_) => None,
             });
             let Some((oldest, size)) = oldest else { break };
             self.known.remove(oldest);
-            self.answered -= 1;
+            self.completed -= 1;
             self.bytes -= size;
-            self.forgotten = self.forgotten.max(oldest);
+            self.evicted_up_to = self.evicted_up_to.max(oldest);
         }
-        match former {
-            Some(Known::UnderWay(waiting)) => Some(waiting),
-            Some(Known::Answered(_)) | None => None,
+        match previous {
+            Some(RequestState::InFlight(waiting)) => Some(waiting),
+            Some(RequestState::Completed(_)) | None => None,
         }
     }
 }
@@ -153,7 +162,7 @@ fn size(reply: &ControlReply) -> usize {
             }
             ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::SessionExpired => 0,
         },
-        // What was only read is not remembered here.
+        // Replies to read-only requests are never cached.
         ControlReply::Backup(_) | ControlReply::Journal(_) => 0,
     }
 }

@@ -1,7 +1,7 @@
-//! What all consoles of a node share: connections, sessions, leases, and the newest state of the node.
+//! The state shared by all consoles of a node: connections, sessions, leases and the cached node
+//! state.
 //!
-//! Kept true: everything that consoles can make grow has a bound; a lock here is never held across an `await`.
-//! Not here: what a request does (`ask.rs`), how leases take effect (`enforce.rs`), frames (`console.rs`).
+//! Every collection that consoles can grow is bounded. No lock is held across an `await`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,86 +15,91 @@ use tokio::time::Instant;
 
 use super::backup::BackupStream;
 use super::reply::{Settled, Waiter};
-use super::requests::{ANSWERS_MAX, Requests};
-use super::{CONSOLES_MAX, CONSOLES_OF_ONE_ADDRESS_MAX, HANDSHAKES_MAX, ServerSpec, is_here};
+use super::requests::{REPLIES_MAX, Requests};
+use super::{CONSOLES_MAX, CONSOLES_OF_ONE_ADDRESS_MAX, HANDSHAKES_MAX, ServerSpec, is_local};
 use crate::model::operation::Access;
 use crate::model::policy::Armed;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::leases::Leases;
 use crate::server::control::protocol::{NodeState, Rejection, Welcome};
 
-/// Sessions that are remembered.
+/// The maximum number of console sessions that a node remembers.
 const SESSIONS_MAX: usize = 256;
 
-/// How long a session that has no connection may ask for former answers, in milliseconds.
-const ANSWERS_KEPT_MS: u64 = 120_000;
+/// How long the replies of a disconnected session stay cached, in milliseconds.
+const REPLY_RETENTION_MS: u64 = 120_000;
 
-/// Answers that are kept for all such sessions together. Those that were heard last keep theirs.
-const ANSWERS_KEPT_MAX: usize = 4 * ANSWERS_MAX;
+/// The maximum number of cached replies across all disconnected sessions. The most recently seen
+/// sessions keep theirs.
+const RETAINED_REPLIES_MAX: usize = 4 * REPLIES_MAX;
 
-/// Commands and queries under way, over all consoles, in bytes.
-pub(super) const UNDER_WAY_BYTES_MAX: u64 = 64 << 20;
+/// The maximum total size of in-flight commands and queries across all consoles.
+pub(super) const IN_FLIGHT_BYTES_MAX: u64 = 64 << 20;
 
-/// The state of a node that is not older than this serves for another console too.
-pub(super) const STATE_AGE: Duration = Duration::from_millis(15);
+/// How long a computed node state is reused for other consoles.
+pub(super) const STATE_CACHE_TTL: Duration = Duration::from_millis(15);
 
 #[derive(Default)]
 pub(super) struct Session {
-    /// The name that a token proved; whoever comes with this session must prove the same.
-    proved: Option<String>,
+    /// The name of the token that opened the session. Later connections must authenticate with the
+    /// same name.
+    verified_name: Option<String>,
     connections: usize,
-    heard_ms: u64,
+    last_seen_ms: u64,
     pub(super) armed: Option<Armed>,
     pub(super) requests: Requests<Waiter>,
 }
 
 pub(super) struct Inner {
     pub(super) sessions: BTreeMap<u128, Session>,
-    /// Connections by address, with those that still knock.
+    /// The number of connections per IP address, including those still in the handshake.
     addresses: BTreeMap<IpAddr, usize>,
     pub(super) leases: Leases,
-    /// When it was made, of which report of the node, and the state.
-    newest: Option<(Instant, Option<Instant>, Arc<NodeState>)>,
+    /// The cached node state, preceded by its creation time and the time of the report it is based
+    /// on.
+    cached_state: Option<(Instant, Option<Instant>, Arc<NodeState>)>,
 }
 
 impl Inner {
-    /// When the answers of a session that is gone are too old next, in milliseconds. That may be past, if it still waits for one.
-    pub(super) fn next_forgetting_ms(&self) -> Option<u64> {
-        let gone = self.sessions.values().filter(|session| session.connections == 0 && session.requests.has_any());
-        gone.map(|session| session.heard_ms + ANSWERS_KEPT_MS).min()
+    /// Returns the next time at which a disconnected session's replies expire, in milliseconds. The
+    /// time may be in the past if the session still has a request in flight.
+    pub(super) fn next_eviction_ms(&self) -> Option<u64> {
+        let disconnected =
+            self.sessions.values().filter(|session| session.connections == 0 && session.requests.has_any());
+        disconnected.map(|session| session.last_seen_ms + REPLY_RETENTION_MS).min()
     }
 
-    /// Frees the answers of sessions that are gone.
-    pub(super) fn forget_answers(&mut self, now_ms: u64) {
-        let is_gone = |session: &&mut Session| session.connections == 0 && session.requests.answers() > 0;
-        let mut gone: Vec<_> = self.sessions.values_mut().filter(is_gone).collect();
-        gone.sort_unstable_by_key(|session| Reverse(session.heard_ms));
-        let mut answers = 0;
-        for session in gone {
-            answers += session.requests.answers();
-            if answers > ANSWERS_KEPT_MAX || now_ms.saturating_sub(session.heard_ms) >= ANSWERS_KEPT_MS {
-                session.requests.forget_answers();
+    /// Evicts the replies of disconnected sessions that are too old or exceed the total limit.
+    pub(super) fn evict_replies(&mut self, now_ms: u64) {
+        let is_disconnected = |session: &&mut Session| session.connections == 0 && session.requests.reply_count() > 0;
+        let mut disconnected: Vec<_> = self.sessions.values_mut().filter(is_disconnected).collect();
+        disconnected.sort_unstable_by_key(|session| Reverse(session.last_seen_ms));
+        let mut reply_count = 0;
+        for session in disconnected {
+            reply_count += session.requests.reply_count();
+            if reply_count > RETAINED_REPLIES_MAX || now_ms.saturating_sub(session.last_seen_ms) >= REPLY_RETENTION_MS {
+                session.requests.evict_replies();
             }
         }
     }
 }
 
-/// The shared half of a server.
+/// The part of a control server that all its connections share.
 pub struct ServerState {
     pub(super) spec: ServerSpec,
     started: Instant,
     inner: Mutex<Inner>,
-    /// Leases have changed, or a connection has ended.
+    /// Notified when the leases change or a connection closes.
     pub(super) changed: Notify,
-    under_way_bytes: AtomicU64,
+    in_flight_bytes: AtomicU64,
     console_bytes: AtomicU64,
-    /// Replies to commands, on their way to be remembered.
-    pub(super) answers: OnceLock<mpsc::UnboundedSender<Settled>>,
-    /// The backup that is being read, and by which session.
+    /// The queue of command replies waiting to be stored in their sessions.
+    pub(super) reply_tx: OnceLock<mpsc::UnboundedSender<Settled>>,
+    /// The backup being downloaded, and the ID of the session that owns it.
     pub(super) backup: Mutex<Option<(u128, Arc<BackupStream>)>>,
 }
 
-/// A connection's place; given back when it is dropped.
+/// A slot in the per-address connection limit, released on drop.
 pub(super) struct ConnectionPermit {
     state: Arc<ServerState>,
     ip: IpAddr,
@@ -112,7 +117,7 @@ impl Drop for ConnectionPermit {
     }
 }
 
-/// A connection that has come in counts with its session until this is dropped.
+/// Counts an authenticated connection toward its session until dropped.
 pub(super) struct SessionGuard {
     state: Arc<ServerState>,
     session: u128,
@@ -128,23 +133,23 @@ impl Drop for SessionGuard {
 }
 
 impl ServerState {
-    /// Nobody is there yet.
+    /// Creates the state of a server with no connections.
     #[must_use]
     pub fn new(spec: ServerSpec) -> Arc<Self> {
         let inner = Inner {
             sessions: BTreeMap::new(),
             addresses: BTreeMap::new(),
             leases: Leases::new(spec.clean.members().collect::<Vec<_>>()),
-            newest: None,
+            cached_state: None,
         };
         Arc::new(Self {
             spec,
             started: Instant::now(),
             inner: Mutex::new(inner),
             changed: Notify::new(),
-            under_way_bytes: AtomicU64::new(0),
+            in_flight_bytes: AtomicU64::new(0),
             console_bytes: AtomicU64::new(0),
-            answers: OnceLock::new(),
+            reply_tx: OnceLock::new(),
             backup: Mutex::default(),
         })
     }
@@ -157,10 +162,10 @@ impl ServerState {
         self.started.elapsed().as_millis() as u64
     }
 
-    /// A place for a connection from there, if there is one.
+    /// Reserves a connection slot for the address, or returns `None` if it has reached its limit.
     pub(super) fn admit(self: &Arc<Self>, from: SocketAddr) -> Option<ConnectionPermit> {
         let ip = from.ip().to_canonical();
-        let max = if is_here(ip) { CONSOLES_MAX + HANDSHAKES_MAX } else { CONSOLES_OF_ONE_ADDRESS_MAX };
+        let max = if is_local(ip) { CONSOLES_MAX + HANDSHAKES_MAX } else { CONSOLES_OF_ONE_ADDRESS_MAX };
         let mut inner = self.lock();
         let count = inner.addresses.entry(ip).or_default();
         if *count >= max {
@@ -171,52 +176,54 @@ impl ServerState {
         Some(ConnectionPermit { state: Arc::clone(self), ip })
     }
 
-    /// Whether the token file no longer has a token of this name.
+    /// Returns whether the token file no longer has a token with this name.
     fn is_revoked(&self, name: &str) -> bool {
         self.spec
             .tokens
             .as_ref()
-            .is_some_and(|live| live.with(|tokens| tokens.holders().iter().all(|it| it.name != name)))
+            .is_some_and(|live| live.with(|tokens| tokens.holders().iter().all(|holder| holder.name != name)))
     }
 
-    /// One more connection of a session.
+    /// Adds a connection to a session, creating the session if necessary.
     pub(super) fn enter(
         self: &Arc<Self>,
         session: u128,
-        proved: Option<&str>,
+        verified_name: Option<&str>,
         access: Access,
     ) -> Result<SessionGuard, Rejection> {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
         let connections: usize = inner.sessions.values().map(|session| session.connections).sum();
-        inner.forget_answers(now_ms);
+        inner.evict_replies(now_ms);
         if connections >= CONSOLES_MAX {
             return Err(Rejection::Full);
         }
         if !inner.sessions.contains_key(&session) && inner.sessions.len() >= SESSIONS_MAX {
-            let gone = inner.sessions.iter().filter(|(_, session)| session.connections == 0);
-            let oldest = gone.min_by_key(|(_, session)| (!session.requests.is_empty(), session.heard_ms));
+            let disconnected = inner.sessions.iter().filter(|(_, session)| session.connections == 0);
+            let oldest = disconnected.min_by_key(|(_, session)| (!session.requests.is_empty(), session.last_seen_ms));
             let Some(oldest) = oldest.map(|(id, _)| *id) else { return Err(Rejection::Full) };
             inner.sessions.remove(&oldest);
         }
         let known = inner
             .sessions
             .entry(session)
-            .or_insert_with(|| Session { proved: proved.map(str::to_owned), ..Session::default() });
-        if known.proved.as_deref() != proved {
-            // A client whose token was rotated keeps its session, so that a repeated request still acts only once.
-            if access < Access::Operator || !known.proved.as_deref().is_some_and(|name| self.is_revoked(name)) {
+            .or_insert_with(|| Session { verified_name: verified_name.map(str::to_owned), ..Session::default() });
+        if known.verified_name.as_deref() != verified_name {
+            // A client whose token was rotated keeps its session, so that a repeated request still
+            // takes effect only once.
+            if access < Access::Operator || !known.verified_name.as_deref().is_some_and(|name| self.is_revoked(name)) {
                 return Err(Rejection::NotAllowed);
             }
-            known.proved = proved.map(str::to_owned);
+            known.verified_name = verified_name.map(str::to_owned);
         }
         known.connections += 1;
-        known.heard_ms = now_ms;
+        known.last_seen_ms = now_ms;
         inner.leases.alive(session, now_ms);
         Ok(SessionGuard { state: Arc::clone(self), session })
     }
 
-    /// How the node greets a console with this access; `None` while it opens its store.
+    /// Builds the welcome message for a console, or returns `None` while the node is opening its
+    /// store.
     pub(super) fn welcome(&self, access: Access) -> Option<Welcome> {
         let (now, _) = self.spec.node.standing()?;
         Some(Welcome {
@@ -237,13 +244,13 @@ impl ServerState {
         self.lock().sessions.get(&session).is_some_and(|session| session.connections > 0)
     }
 
-    /// The session was heard.
+    /// Records a message from the session, which keeps the session and its leases alive.
     pub(super) fn alive(&self, session: u128) {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
         inner.leases.alive(session, now_ms);
         if let Some(session) = inner.sessions.get_mut(&session) {
-            session.heard_ms = now_ms;
+            session.last_seen_ms = now_ms;
         }
     }
 
@@ -255,21 +262,22 @@ impl ServerState {
         self.spec.audit.tell(entry);
     }
 
-    /// Room for a request of so many bytes, if there is any; given back when it is dropped.
-    pub(super) fn take_room(self: &Arc<Self>, bytes: usize) -> Option<ByteBudget> {
+    /// Reserves `bytes` of the in-flight budget for a request. Returns `None` if the budget is
+    /// exhausted.
+    pub(super) fn reserve_bytes(self: &Arc<Self>, bytes: usize) -> Option<ByteBudget> {
         let bytes = bytes as u64 + 64;
-        let room = ByteBudget { state: Arc::clone(self), bytes };
-        let before = self.under_way_bytes.fetch_add(bytes, Ordering::Relaxed);
-        (before + bytes <= UNDER_WAY_BYTES_MAX).then_some(room)
+        let budget = ByteBudget { state: Arc::clone(self), bytes };
+        let before = self.in_flight_bytes.fetch_add(bytes, Ordering::Relaxed);
+        (before + bytes <= IN_FLIGHT_BYTES_MAX).then_some(budget)
     }
 
-    /// The node as it is now, or was a moment ago.
+    /// Returns the node's state, which may have been cached for up to [`STATE_CACHE_TTL`].
     pub(super) fn node_state(&self) -> Arc<NodeState> {
         let reported_at = self.spec.node.reported_at();
-        // Who waits for a report must not get the one before it.
-        if let Some((at, of, state)) = &self.lock().newest
-            && at.elapsed() < STATE_AGE
-            && *of == reported_at
+        // A new report invalidates the cache, so a caller waiting for it never sees the old one.
+        if let Some((at, based_on, state)) = &self.lock().cached_state
+            && at.elapsed() < STATE_CACHE_TTL
+            && *based_on == reported_at
         {
             return Arc::clone(state);
         }
@@ -280,12 +288,12 @@ impl ServerState {
         state.consoles = inner.sessions.values().map(|session| session.connections as u32).sum();
         state.console_bytes = self.console_bytes.load(Ordering::Relaxed);
         let state = Arc::new(state);
-        inner.newest = Some((Instant::now(), reported_at, Arc::clone(&state)));
+        inner.cached_state = Some((Instant::now(), reported_at, Arc::clone(&state)));
         state
     }
 }
 
-/// Room that a request takes while it is under way.
+/// A request's share of the in-flight byte budget, released on drop.
 pub(super) struct ByteBudget {
     state: Arc<ServerState>,
     bytes: u64,
@@ -293,7 +301,7 @@ pub(super) struct ByteBudget {
 
 impl Drop for ByteBudget {
     fn drop(&mut self) {
-        self.state.under_way_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.state.in_flight_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -303,19 +311,20 @@ mod tests {
     use crate::server::control::protocol::ControlReply;
 
     #[test]
-    fn answers_are_gone_at_the_time_that_was_named_and_only_without_a_connection() {
-        let session = |connections, heard_ms| {
-            let mut session = Session { connections, heard_ms, ..Session::default() };
-            session.requests.answer(1, ControlReply::Done(String::new()));
+    fn only_disconnected_sessions_lose_replies_on_expiry() {
+        let session = |connections, last_seen_ms| {
+            let mut session = Session { connections, last_seen_ms, ..Session::default() };
+            session.requests.complete(1, ControlReply::Done(String::new()));
             session
         };
         let sessions = [(1, session(1, 0)), (2, session(0, 9)), (3, session(0, 5)), (4, Session::default())].into();
-        let mut inner = Inner { sessions, addresses: BTreeMap::new(), leases: Leases::new(Vec::new()), newest: None };
-        for heard_ms in [5, 9] {
-            inner.forget_answers(heard_ms + ANSWERS_KEPT_MS - 1);
-            assert_eq!(inner.next_forgetting_ms(), Some(heard_ms + ANSWERS_KEPT_MS));
-            inner.forget_answers(heard_ms + ANSWERS_KEPT_MS);
+        let mut inner =
+            Inner { sessions, addresses: BTreeMap::new(), leases: Leases::new(Vec::new()), cached_state: None };
+        for last_seen_ms in [5, 9] {
+            inner.evict_replies(last_seen_ms + REPLY_RETENTION_MS - 1);
+            assert_eq!(inner.next_eviction_ms(), Some(last_seen_ms + REPLY_RETENTION_MS));
+            inner.evict_replies(last_seen_ms + REPLY_RETENTION_MS);
         }
-        assert_eq!(inner.next_forgetting_ms(), None);
+        assert_eq!(inner.next_eviction_ms(), None);
     }
 }

@@ -1,10 +1,8 @@
-//! A node's state and measurements in the text format of `OpenMetrics`, which Prometheus reads.
+//! Renders a node's metrics in the `OpenMetrics` and Prometheus text formats.
 //!
-//! Names and units follow the conventions of Prometheus: seconds, bytes, `_total`. Labels are the cluster, the node, a peer and the kind of
-//! a message, and nothing that comes from keys or clients, so their number is bounded.
-//!
-//! Kept true: what a node cannot know is left out, not zero.
-//! Not here: who may ask (`mod.rs`), alert rules and a dashboard (`docs/monitoring/`).
+//! Names and units follow the Prometheus conventions: seconds, bytes and `_total`. The only labels
+//! are the cluster, node, peer and message kind. No label derives from keys or clients, so
+//! cardinality is bounded. A value that the node does not know is omitted, not reported as zero.
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,10 +21,10 @@ use crate::server::control::protocol::NodeState;
 use crate::server::host::service::HostedNode;
 use crate::transport::expiry::Ends;
 
-/// Prefix of all names.
+/// The prefix of all metric names.
 const PREFIX: &str = "raft_tui";
 
-/// What one answer is made of.
+/// The data collected for one scrape.
 #[derive(Debug)]
 struct Scrape {
     state: NodeState,
@@ -43,7 +41,8 @@ pub(super) enum Format {
 }
 
 impl Format {
-    /// The format for an `Accept` header. A client that sends none gets what it always got.
+    /// Chooses the format for an `Accept` header. Without the header, the format is `OpenMetrics`,
+    /// for backward compatibility.
     pub(super) fn accepted(header: Option<&str>) -> Self {
         let is_named = header.is_none_or(|types| types.to_ascii_lowercase().contains("application/openmetrics-text"));
         if is_named { Self::OpenMetrics } else { Self::Prometheus }
@@ -57,7 +56,7 @@ impl Format {
     }
 }
 
-/// The answer to one scrape.
+/// Renders the response body for one scrape.
 pub(super) fn text(node: &HostedNode, cluster: &str, format: Format) -> Result<String, fmt::Error> {
     let cluster = cluster.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
     let labels = [("node".into(), node.spec.id.to_string().into()), ("cluster".into(), cluster.into())];
@@ -69,7 +68,8 @@ pub(super) fn text(node: &HostedNode, cluster: &str, format: Format) -> Result<S
     if format == Format::OpenMetrics {
         return Ok(text);
     }
-    // The older format describes a counter by its full name, and reads `# UNIT` and `# EOF` as comments.
+    // The Prometheus format describes a counter by its full name, and treats `# UNIT` and `# EOF`
+    // as comments.
     let counters = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
     Ok(counters.fold(text.clone(), |text, name| text.replace(&format!(" {name} "), &format!(" {name}_total "))))
 }
@@ -78,7 +78,7 @@ const fn seconds(us: u64) -> f64 {
     us as f64 / 1e6
 }
 
-/// Writes metrics one after the other.
+/// A helper that encodes metric families one after another.
 struct Metrics<'a>(DescriptorEncoder<'a>);
 
 impl Metrics<'_> {
@@ -103,28 +103,28 @@ impl Metrics<'_> {
         self.family((name, help, None), MetricType::Counter, |mut metric| count(&mut metric, value))
     }
 
-    /// A counter for each value of a label.
+    /// Encodes one counter for each value of a label.
     fn counters<T: ToString>(
         &mut self,
-        described: (&str, &str, Option<&Unit>),
+        descriptor: (&str, &str, Option<&Unit>),
         label: &str,
         values: impl Iterator<Item = (T, u64)>,
     ) -> fmt::Result {
-        self.family(described, MetricType::Counter, |mut metric| {
-            for (of, value) in values {
-                count(&mut metric.encode_family(&[(label, of.to_string())])?, value)?;
+        self.family(descriptor, MetricType::Counter, |mut metric| {
+            for (label_value, value) in values {
+                count(&mut metric.encode_family(&[(label, label_value.to_string())])?, value)?;
             }
             Ok(())
         })
     }
 
-    /// A gauge for each peer.
+    /// Encodes one gauge for each peer.
     fn gauges<V: EncodeGaugeValue>(
         &mut self,
-        described: (&str, &str, Option<&Unit>),
+        descriptor: (&str, &str, Option<&Unit>),
         values: impl Iterator<Item = (NodeId, V)>,
     ) -> fmt::Result {
-        self.family(described, MetricType::Gauge, |mut metric| {
+        self.family(descriptor, MetricType::Gauge, |mut metric| {
             for (peer, value) in values {
                 metric.encode_family(&[("peer", peer.to_string())])?.encode_gauge(&value)?;
             }
@@ -153,15 +153,15 @@ fn buckets(metric: &mut MetricEncoder<'_>, histogram: &Histogram) -> fmt::Result
 impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut metrics = Metrics(encoder);
-        let runs = self.state.run_state == RunState::Running;
+        let is_running = self.state.run_state == RunState::Running;
         metrics.gauge(
             "running",
             "1 while the node is running, 0 while it is starting or after it has halted",
-            u64::from(runs),
+            u64::from(is_running),
         )?;
         metrics.gauge("alarms", "Number of active alarms on the node", self.state.alarms.len() as u64)?;
-        if let Some(own) = self.state.own.as_ref().filter(|_| runs) {
-            standing(&mut metrics, own)?;
+        if let Some(own) = self.state.own.as_ref().filter(|_| is_running) {
+            role_and_membership(&mut metrics, own)?;
             log(&mut metrics, own)?;
             followers(&mut metrics, own)?;
             traffic(&mut metrics, own)?;
@@ -193,12 +193,12 @@ impl Collector for Scrape {
     }
 }
 
-/// Role, term, members.
-fn standing(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
+/// Encodes the metrics for the node's role, term and membership.
+fn role_and_membership(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     let status = &own.status;
     let members = &status.configuration;
-    let leads = status.role == Role::Leader;
-    metrics.gauge("is_leader", "1 if the node is the leader", u64::from(leads))?;
+    let is_leader = status.role == Role::Leader;
+    metrics.gauge("is_leader", "1 if the node is the leader", u64::from(is_leader))?;
     metrics.gauge(
         "has_leader",
         "1 if the node knows the leader of its current term",
@@ -224,35 +224,32 @@ fn standing(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
 }
 
 fn log(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
-    let (status, measured) = (&own.status, &own.metrics);
+    let status = &own.status;
+    let measured = &own.metrics;
     metrics.gauge("last_log_index", "Index of the last entry in the log", status.last.index.0)?;
     metrics.gauge("durable_index", "Index of the last entry that is on the disk", status.durable.0)?;
     metrics.gauge("commit_index", "Index of the last entry that the node knows to be committed", status.commit.0)?;
     metrics.gauge("applied_index", "Index of the last entry that the state machine has applied", status.applied.0)?;
     metrics.gauge("snapshot_index", "Index of the last entry that the snapshot covers", status.snapshot.0)?;
     metrics.gauge_of(&Unit::Bytes, "log_memory", "Size of the log in memory", status.log_bytes)?;
-    let waits = seconds(measured.uncommitted_us.unwrap_or(0));
-    metrics.gauge_of(
-        &Unit::Seconds,
-        "uncommitted_age",
-        "How long the oldest entry has waited to be committed",
-        waits,
-    )?;
-    let waits = seconds(measured.unsynced_us.unwrap_or(0));
-    metrics.gauge_of(&Unit::Seconds, "unsynced_age", "How long the oldest write has waited for the disk", waits)
+    let age = seconds(measured.uncommitted_us.unwrap_or(0));
+    metrics.gauge_of(&Unit::Seconds, "uncommitted_age", "How long the oldest entry has waited to be committed", age)?;
+    let age = seconds(measured.unsynced_us.unwrap_or(0));
+    metrics.gauge_of(&Unit::Seconds, "unsynced_age", "How long the oldest write has waited for the disk", age)
 }
 
-/// The voters that answer this leader and count toward a majority, beyond those that a majority needs.
+/// Returns how many more voters could fail before this leader loses its majority. Only responsive
+/// voters that count toward a majority are considered.
 fn tolerated_failures(own: &OwnReport) -> u64 {
     let status = &own.status;
-    let answering =
+    let responsive =
         || status.peers.iter().filter(|peer| peer.counted && peer.silent_ticks <= 2 * own.election_timeout_ticks);
-    let is_up = |node: NodeId| node == status.id || answering().any(|peer| peer.id == node);
+    let is_up = |node: NodeId| node == status.id || responsive().any(|peer| peer.id == node);
     let voters = status.configuration.weakest(is_up);
     voters.iter().filter(|node| is_up(**node)).count().saturating_sub(voters.len() / 2 + 1) as u64
 }
 
-/// What a leader knows of its followers.
+/// Encodes a leader's metrics about its followers.
 fn followers(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     if own.status.role != Role::Leader {
         return Ok(());
