@@ -34,8 +34,9 @@
 //! | Use the protocol without I/O | [`raft`], [`cores`], `examples/core_by_hand.rs` |
 //! | Learn about the architecture | `docs/internals/architecture.md` |
 
-// What has no documentation here is `pub` for the program and its tests. It is no interface and may change at any time.
-// Each module imports only those above it in this list.
+// The hidden modules are `pub` only for the binary and its tests. They are not part of the API and
+// may change at any time.
+// Each module imports only from the modules listed before it.
 #[doc(hidden)]
 pub mod util;
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::client::why;
+use super::client::failure_reason;
 use super::{Client, OperationError};
 use crate::model::{Answer, MemberOperation, Operation};
 use crate::raft::NodeId;
@@ -11,7 +11,7 @@ use crate::session::handle::AskResult;
 use crate::session::{BackupError, BackupSpec};
 use crate::transport::address::{self, Purpose};
 
-/// How long an operation waits for a leader, and a backup for each response.
+/// How long an operation waits for a leader, and how long a backup waits for each response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Administers a cluster. Get one from [`ServerHandle::admin`](crate::ServerHandle::admin),
@@ -25,17 +25,17 @@ pub struct ClusterAdmin {
     pub(super) client: Client,
 }
 
-fn checked(peer_address: impl Into<String>) -> Result<String, OperationError> {
+fn validate_address(peer_address: impl Into<String>) -> Result<String, OperationError> {
     let address = peer_address.into();
     address::check(&address, Purpose::Advertise).map_err(|error| OperationError::Refused(error.to_string()))?;
     Ok(address)
 }
 
-pub(super) fn result_of(asked: AskResult) -> Result<(), OperationError> {
-    match asked {
+pub(super) fn into_result(result: AskResult) -> Result<(), OperationError> {
+    match result {
         AskResult::Answered(Answer::Done(_)) => Ok(()),
         AskResult::Answered(Answer::TimedOut { why }) => Err(OperationError::TimedOut(why)),
-        AskResult::Answered(answer) => Err(OperationError::Refused(why(&answer))),
+        AskResult::Answered(answer) => Err(OperationError::Refused(failure_reason(&answer))),
         AskResult::NoAnswer | AskResult::NotTaken => Err(OperationError::Ended),
     }
 }
@@ -44,23 +44,32 @@ impl ClusterAdmin {
     async fn operate(&self, operation: Operation) -> Result<(), OperationError> {
         self.client.session.settled_with_leader(TIMEOUT).await;
         self.client.arm().await.map_err(OperationError::Refused)?;
-        result_of(self.client.session.ask(operation, None).await)
+        into_result(self.client.session.ask(operation, None).await)
     }
 
     pub(super) async fn change(&self, change: MemberOperation) -> Result<(), OperationError> {
         self.operate(Operation::Members(change)).await
     }
 
-    /// Adds a server that was started with [`join`](crate::ServerBuilder::join). It votes once it has caught up.
+    /// Adds a server that was started with [`join`](crate::ServerBuilder::join). It votes once it
+    /// has caught up.
     pub async fn add_voter(&self, id: u64, peer_address: impl Into<String>) -> Result<(), OperationError> {
-        self.change(MemberOperation::Add { node: NodeId(id), address: Some(checked(peer_address)?), learner: false })
-            .await
+        self.change(MemberOperation::Add {
+            node: NodeId(id),
+            address: Some(validate_address(peer_address)?),
+            learner: false,
+        })
+        .await
     }
 
     /// Adds a server that receives the log but does not vote.
     pub async fn add_learner(&self, id: u64, peer_address: impl Into<String>) -> Result<(), OperationError> {
-        self.change(MemberOperation::Add { node: NodeId(id), address: Some(checked(peer_address)?), learner: true })
-            .await
+        self.change(MemberOperation::Add {
+            node: NodeId(id),
+            address: Some(validate_address(peer_address)?),
+            learner: true,
+        })
+        .await
     }
 
     /// Makes a learner a voter.
@@ -73,7 +82,8 @@ impl ClusterAdmin {
         self.change(MemberOperation::Demote(NodeId(id))).await
     }
 
-    /// Removes a member permanently. If it is running, it stops with [`NodeError::Halted`](crate::NodeError::Halted).
+    /// Removes a member permanently. If it is running, it stops with
+    /// [`NodeError::Halted`](crate::NodeError::Halted).
     pub async fn remove(&self, id: u64) -> Result<(), OperationError> {
         self.change(MemberOperation::Remove(NodeId(id))).await
     }
@@ -83,7 +93,7 @@ impl ClusterAdmin {
         self.change(MemberOperation::Replace {
             old: NodeId(old),
             new: NodeId(new),
-            address: Some(checked(peer_address)?),
+            address: Some(validate_address(peer_address)?),
         })
         .await
     }
@@ -96,7 +106,8 @@ impl ClusterAdmin {
     /// Writes all acknowledged state to a new file, as `raft-tui snapshot save` does.
     /// [`ServerBuilder::restore`](crate::ServerBuilder::restore) starts a new cluster from it.
     pub async fn backup(&self, file: impl AsRef<Path>) -> Result<(), OperationError> {
-        let (file, backups) = (file.as_ref(), &self.client.session.backups);
+        let file = file.as_ref();
+        let backups = &self.client.session.backups;
         let taken_at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let saved = backups.save(BackupSpec { file, replaces: false, via: None, within: TIMEOUT, taken_at_s }).await;
         saved.map(drop).map_err(|error| {

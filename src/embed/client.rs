@@ -1,7 +1,7 @@
 //! A client for submitting commands and queries.
 //!
-//! Invariants: each submission is applied at most once. Errors distinguish a definite failure from
-//! an unknown outcome.
+//! Each submission is applied at most once. Errors distinguish a definite failure from an unknown
+//! outcome.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,14 +21,14 @@ use crate::session::handle::AskResult;
 use crate::transport::net::{Net, Tcp};
 use crate::transport::tls::Tls;
 
-/// How long a client waits for an answer, unless it is set.
+/// The default timeout for client requests.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a cluster of servers lets this program submit before it is asked again.
-const ARM_FOR: Duration = Duration::from_hours(1);
+/// How long the client arms its session for. It arms the session again when that time has passed.
+const ARM_DURATION: Duration = Duration::from_hours(1);
 
-/// How long that may take.
-const ARM_WITHIN: Duration = Duration::from_secs(5);
+/// The timeout for arming the session.
+const ARM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A cluster client. Clones are cheap, share connections, and can be used concurrently.
 ///
@@ -57,9 +57,9 @@ pub struct Client {
 pub struct Applied {
     /// The state machine's reply.
     pub reply: Bytes,
-    /// Index of the command's log entry.
+    /// The index of the command's log entry.
     pub index: u64,
-    /// Term of that entry.
+    /// The term of the command's log entry.
     pub term: u64,
 }
 
@@ -106,12 +106,12 @@ impl Client {
     /// at most once.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Applied, SubmitError> {
         let operation = Operation::Submit { command: command.into(), via: None };
-        let mut asked = self.session.ask(operation.clone(), None).await;
-        if matches!(asked, AskResult::Answered(Answer::Refused { code: RefusalCode::NotArmed, .. })) {
+        let mut result = self.session.ask(operation.clone(), None).await;
+        if matches!(result, AskResult::Answered(Answer::Refused { code: RefusalCode::NotArmed, .. })) {
             Box::pin(self.arm()).await.map_err(SubmitError::NotApplied)?;
-            asked = self.session.ask(operation, None).await;
+            result = self.session.ask(operation, None).await;
         }
-        match asked {
+        match result {
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Applied { position, reply }, .. }) => {
                 Ok(Applied { reply, index: position.index.0, term: position.term.0 })
             }
@@ -120,7 +120,7 @@ impl Client {
             }
             AskResult::NoAnswer => Err(SubmitError::Unknown("the cluster stopped before it responded".to_owned())),
             AskResult::NotTaken => Err(SubmitError::NotApplied("the cluster has stopped".to_owned())),
-            AskResult::Answered(answer) => Err(SubmitError::NotApplied(why(&answer))),
+            AskResult::Answered(answer) => Err(SubmitError::NotApplied(failure_reason(&answer))),
         }
     }
 
@@ -155,30 +155,30 @@ impl Client {
     async fn read_at(&self, query: Bytes, level: Level) -> Result<Bytes, ReadError> {
         match self.session.ask(Operation::Read { query, via: None, level }, None).await {
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. }) => Ok(reply),
-            AskResult::Answered(answer) => Err(ReadError(why(&answer))),
+            AskResult::Answered(answer) => Err(ReadError(failure_reason(&answer))),
             AskResult::NoAnswer | AskResult::NotTaken => Err(ReadError("the cluster has stopped".to_owned())),
         }
     }
 
-    /// Servers take commands of a session only after it has said why it comes.
+    /// Arms the session, which is required before a cluster of servers accepts its commands.
     pub(super) async fn arm(&self) -> Result<(), String> {
-        let duration_us = ARM_FOR.as_micros() as u64;
+        let duration_us = ARM_DURATION.as_micros() as u64;
         let operation = Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };
-        match self.session.ask(operation, Some(ARM_WITHIN)).await {
+        match self.session.ask(operation, Some(ARM_TIMEOUT)).await {
             AskResult::Answered(Answer::Done(_)) => Ok(()),
-            AskResult::Answered(answer) => Err(why(&answer)),
+            AskResult::Answered(answer) => Err(failure_reason(&answer)),
             AskResult::NoAnswer | AskResult::NotTaken => Err("the cluster did not respond in time".to_owned()),
         }
     }
 }
 
-/// A time-out in the ticks of a cluster, rounded up.
-pub(super) const fn ticks(at_most: Duration) -> Ticks {
-    (at_most.as_micros() as u64).div_ceil(TICK_US)
+/// Converts a timeout to Raft ticks, rounding up.
+pub(super) const fn ticks(timeout: Duration) -> Ticks {
+    (timeout.as_micros() as u64).div_ceil(TICK_US)
 }
 
-/// Why this is not the answer that was hoped for.
-pub(super) fn why(answer: &Answer) -> String {
+/// Returns the reason why a request failed, given its reply.
+pub(super) fn failure_reason(answer: &Answer) -> String {
     match answer {
         Answer::Client { outcome: ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why }, .. } => {
             why.to_string()
@@ -216,8 +216,8 @@ impl ClientBuilder {
     /// Sets the request timeout, rounded up to a multiple of 10 ms. The default is 5 s.
     ///
     /// The timeout includes any time spent waiting for a leader.
-    pub fn client_timeout(mut self, at_most: Duration) -> Self {
-        self.client_timeout = at_most;
+    pub fn client_timeout(mut self, timeout: Duration) -> Self {
+        self.client_timeout = timeout;
         self
     }
 
@@ -227,18 +227,19 @@ impl ClientBuilder {
     }
 
     pub(super) async fn connect_on(self, net: Arc<dyn Net>) -> Result<Client, ConnectError> {
-        let wrong = |error: &dyn std::error::Error| ConnectError(for_builders(&error.to_string()));
+        let connect_error = |error: &dyn std::error::Error| ConnectError(for_builders(&error.to_string()));
         let mut spec = AttachSpec {
             requires_one_cluster: true,
             follow_events: false,
-            // Programs submit the bytes that their machine takes.
+            // Library users submit raw bytes for their own state machine, so no translation is
+            // needed.
             commands: Some(&PlainText),
             client_timeout_ticks: ticks(self.client_timeout),
             ..AttachSpec::new(net, self.addresses)
         };
         "client".clone_into(&mut spec.name);
         if let Some(file) = &self.token_file {
-            let tokens = Tokens::read(file).map_err(|error| wrong(&error))?;
+            let tokens = Tokens::read(file).map_err(|error| connect_error(&error))?;
             let holder = tokens.for_access(Access::Operator).ok_or_else(|| {
                 ConnectError(format!("no token in {} allows operator access; use another token file", file.display()))
             })?;
@@ -247,9 +248,9 @@ impl ClientBuilder {
             spec.token_file = Some(file.clone());
         }
         if let Some(ca) = &self.tls_ca {
-            spec.tls = Some(Arc::new(Tls::trusting(ca).map_err(|error| wrong(&error))?));
+            spec.tls = Some(Arc::new(Tls::trusting(ca).map_err(|error| connect_error(&error))?));
         }
-        let (session, _) = attach(spec).await.map_err(|error| wrong(&error))?;
+        let (session, _) = attach(spec).await.map_err(|error| connect_error(&error))?;
         Ok(Client { session: SessionHandle::take(session) })
     }
 }

@@ -1,6 +1,6 @@
 //! A cluster whose nodes all run in this process.
 //!
-//! Invariants: an operation has taken effect when its method returns `Ok`.
+//! An operation has taken effect by the time its method returns `Ok`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::model::{Condition, MemberOperation, Operation, Target};
 use crate::raft::NodeId;
 use crate::session::{Guard, SessionHandle};
 
-/// How long the first election may take.
-const FIRST_LEADER_WITHIN: Duration = Duration::from_secs(30);
+/// The timeout for the cluster's first election.
+const FIRST_ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Notifications that wait for a slow program at most.
+/// The maximum number of notifications buffered for a slow subscriber.
 const NOTIFICATIONS_MAX: usize = 4_096;
 
 /// An in-process cluster, for testing a state machine or running on a single host.
@@ -53,7 +53,8 @@ const NOTIFICATIONS_MAX: usize = 4_096;
 pub struct Cluster {
     client: Client,
     events: broadcast::Receiver<Notification>,
-    /// Each [`Notifications`] has a clone.
+    /// Each [`Notifications`] holds a clone, so the reference count shows whether there are
+    /// subscribers.
     listeners: Arc<()>,
     guard: Guard,
 }
@@ -101,19 +102,19 @@ impl Cluster {
         self.client.session.now().leader().map(|node| node.id.0)
     }
 
-    /// Waits up to `at_most` for a leader that can reach a majority, and returns its ID.
-    pub async fn wait_for_leader(&self, at_most: Duration) -> Result<u64, OperationError> {
-        self.wait(Condition::Leader, at_most).await?;
+    /// Waits up to `timeout` for a leader that can reach a majority, and returns its ID.
+    pub async fn wait_for_leader(&self, timeout: Duration) -> Result<u64, OperationError> {
+        self.wait(Condition::Leader, timeout).await?;
         self.leader().ok_or_else(|| OperationError::TimedOut("the leader was lost again".to_owned()))
     }
 
-    /// Waits up to `at_most` until all running nodes have applied the same commands.
-    pub async fn wait_for_equal_nodes(&self, at_most: Duration) -> Result<(), OperationError> {
-        self.wait(Condition::Converged, at_most).await
+    /// Waits up to `timeout` until all running nodes have applied the same commands.
+    pub async fn wait_for_equal_nodes(&self, timeout: Duration) -> Result<(), OperationError> {
+        self.wait(Condition::Converged, timeout).await
     }
 
-    async fn wait(&self, condition: Condition, at_most: Duration) -> Result<(), OperationError> {
-        self.operate(Operation::Wait { condition, timeout_us: at_most.as_micros() as u64 }).await
+    async fn wait(&self, condition: Condition, timeout: Duration) -> Result<(), OperationError> {
+        self.operate(Operation::Wait { condition, timeout_us: timeout.as_micros() as u64 }).await
     }
 
     /// Crashes a node as in a power failure, discarding its unsynced writes.
@@ -153,15 +154,15 @@ impl Cluster {
     }
 
     async fn operate(&self, operation: Operation) -> Result<(), OperationError> {
-        super::admin::result_of(self.client.session.ask(operation, None).await)
+        super::admin::into_result(self.client.session.ask(operation, None).await)
     }
 
     /// Stops all nodes and closes their logs. Later requests from remaining clients fail.
     pub async fn shut_down(self) -> Result<(), OperationError> {
-        let asked = self.operate(Operation::Quit).await;
+        let result = self.operate(Operation::Quit).await;
         match self.guard.ended().await {
-            Some(trouble) => Err(OperationError::Halted(format!("{trouble:?}"))),
-            None => asked,
+            Some(reason) => Err(OperationError::Halted(format!("{reason:?}"))),
+            None => result,
         }
     }
 }
@@ -187,8 +188,8 @@ impl ClusterBuilder {
     }
 
     /// Stores the logs in a directory that persists across runs. It is created if necessary.
-    pub fn data_dir(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.spec.disks = Disks::Folder(folder.into());
+    pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.spec.disks = Disks::Folder(dir.into());
         self
     }
 
@@ -201,8 +202,8 @@ impl ClusterBuilder {
     }
 
     /// Sets the client request timeout, rounded up to a multiple of 10 ms. The default is 5 s.
-    pub fn client_timeout(mut self, at_most: Duration) -> Self {
-        self.spec.client_timeout_ticks = ticks(at_most);
+    pub fn client_timeout(mut self, timeout: Duration) -> Self {
+        self.spec.client_timeout_ticks = ticks(timeout);
         self
     }
 
@@ -229,18 +230,18 @@ impl ClusterBuilder {
     pub async fn start(self) -> Result<Cluster, NodeError> {
         let (publish, events) = broadcast::channel(NOTIFICATIONS_MAX);
         let listeners = Arc::new(());
-        let counted = Arc::downgrade(&listeners);
-        let wants_commands = Arc::new(move || counted.strong_count() > 1);
+        let weak_listeners = Arc::downgrade(&listeners);
+        let wants_commands = Arc::new(move || weak_listeners.strong_count() > 1);
         let (session, guard) = native::start(Spec { wants_commands: Some(wants_commands), ..self.spec })?;
-        let (session, mut happened) = SessionHandle::listening(session);
+        let (session, mut cluster_events) = SessionHandle::listening(session);
         tokio::spawn(async move {
-            while let Some(event) = happened.recv().await {
-                // Nobody may be listening now.
+            while let Some(event) = cluster_events.recv().await {
+                // Sending fails if there are no subscribers, which is fine.
                 let _ = Notification::of(&event).map(|notification| publish.send(notification));
             }
         });
         let cluster = Cluster { client: Client { session }, events, listeners, guard };
-        match cluster.wait_for_leader(FIRST_LEADER_WITHIN).await {
+        match cluster.wait_for_leader(FIRST_ELECTION_TIMEOUT).await {
             Ok(_) => Ok(cluster),
             Err(error) => Err(NodeError::NoLeader(error.to_string())),
         }

@@ -69,10 +69,11 @@ impl From<HostError> for NodeError {
     }
 }
 
-/// The text with the builders' methods in place of the flags: `--data-dir` becomes `data_dir()`.
+/// Replaces each command-line flag in `text` with its builder method, so that `--data-dir` becomes
+/// `data_dir()`.
 pub(super) fn for_builders(text: &str) -> String {
     let mut parts = text.split("--");
-    let mut all = parts.next().unwrap_or_default().to_owned();
+    let mut output = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let end = part.find(|c: char| !c.is_ascii_lowercase() && c != '-').unwrap_or(part.len());
         let (flag, rest) = part.split_at(end);
@@ -83,15 +84,15 @@ pub(super) fn for_builders(text: &str) -> String {
             flag => flag.replace('-', "_"),
         };
         let call = format!("{method}()");
-        // Three flags are one method.
-        if all.ends_with(&format!("{call}, ")) {
-            all.truncate(all.len() - 2);
+        // The three TLS flags map to one method, which should be named only once.
+        if output.ends_with(&format!("{call}, ")) {
+            output.truncate(output.len() - 2);
         } else {
-            all.push_str(&call);
+            output.push_str(&call);
         }
-        all.push_str(rest);
+        output.push_str(rest);
     }
-    all
+    output
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What a program can ask of the server that it embeds.
+//! A handle through which a program queries and controls the server that it embeds.
 
 use std::sync::Arc;
 
@@ -13,25 +13,25 @@ use crate::transport::net::Net;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServerStatus {
-    /// The id of this node.
+    /// The ID of this node.
     pub id: u64,
-    /// Its Raft role.
+    /// The node's Raft role.
     pub role: Role,
-    /// The latest term that it has seen.
+    /// The latest term that the node has seen.
     pub term: u64,
-    /// The leader of that term, if the node knows one.
+    /// The leader of the current term, if the node knows one.
     pub leader: Option<u64>,
-    /// The index of the last entry in its log.
+    /// The index of the last entry in the node's log.
     pub last_index: u64,
-    /// The index of the last entry that it knows to be committed.
+    /// The index of the last entry that the node knows to be committed.
     pub commit_index: u64,
-    /// The index of the last entry that its state machine has applied.
+    /// The index of the last entry that the node's state machine has applied.
     pub applied_index: u64,
     /// Messages sent to peers since the node started.
     pub messages_sent: u64,
     /// Messages received from peers since the node started.
     pub messages_received: u64,
-    /// The voters in its latest configuration. Empty while the node waits to be added.
+    /// The voters in the node's latest configuration. Empty while the node waits to be added.
     pub voters: Vec<u64>,
     /// The members that receive the log but do not vote.
     pub learners: Vec<u64>,
@@ -103,7 +103,8 @@ impl ServerHandle {
         self.status().is_some_and(|status| status.is_leader())
     }
 
-    /// Waits until the state meets a condition, and returns it. Returns `None` if the server stops first.
+    /// Waits until the state meets a condition, and returns that state. Returns `None` if the
+    /// server stops first.
     pub async fn wait_for(&self, mut condition: impl FnMut(&ServerStatus) -> bool) -> Option<ServerStatus> {
         let mut reports = self.reports.clone();
         loop {
@@ -115,7 +116,8 @@ impl ServerHandle {
         }
     }
 
-    /// Waits until the leader or the term differs from those in `since`. Returns `None` if the server stops first.
+    /// Waits until the leader or the term differs from those in `since`. Returns `None` if the
+    /// server stops first.
     pub async fn leadership_changed(&self, since: &ServerStatus) -> Option<ServerStatus> {
         self.wait_for(|now| (now.term, now.leader, now.is_leader()) != (since.term, since.leader, since.is_leader()))
             .await
@@ -123,9 +125,9 @@ impl ServerHandle {
 
     /// Returns a client that reaches this node in memory, without TCP. All calls share one client.
     ///
-    /// While another node leads, requests go to that node's [control port](crate::ServerBuilder::control).
-    /// If the server has a token file, the client uses its first token with `operator` access,
-    /// and switches to the next when that one is removed.
+    /// While another node leads, requests go to that node's [control
+    /// port](crate::ServerBuilder::control). If the server has a token file, the client uses its
+    /// first token with `operator` access, and switches to the next when that one is removed.
     pub async fn client(&self) -> Result<Client, ConnectError> {
         self.client.get_or_try_init(|| self.builder.clone().connect_on(Arc::clone(&self.net))).await.cloned()
     }

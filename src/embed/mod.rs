@@ -1,19 +1,8 @@
-//! The library's interface: a cluster in this process, one server in a process of its own, and clients of both.
+//! The library's high-level API: an in-process [`Cluster`], a standalone [`Server`], and a
+//! [`Client`] for both.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `cluster.rs` | [`Cluster`]: all nodes in this process, with faults for tests |
-//! | `server.rs` | [`Server`]: one node, over TCP |
-//! | `handle.rs` | [`ServerHandle`]: the state of a server, and its local client |
-//! | `admin.rs` | [`ClusterAdmin`]: membership, leadership and backups |
-//! | `client.rs` | [`Client`]: submits commands and reads |
-//! | `notification.rs` | what happens in a cluster |
-//! | `error.rs` | why a node does not start, or stopped by itself |
-//!
-//! Everything here is exported at the crate's root.
-//!
-//! Kept true: no type of the rooms below is in a signature, so that they can change; lengths of time are [`Duration`]s.
-//! Not here: how a cluster is held (`session/`), flags (`cli/`).
+//! Everything here is re-exported at the crate root. Signatures contain no internal types, so that
+//! the internals can change freely. All time spans are [`Duration`]s.
 //!
 //! [`Duration`]: std::time::Duration
 

@@ -1,6 +1,6 @@
 //! Cluster event notifications.
 //!
-//! Invariants: a slow subscriber misses the oldest notifications and never blocks the cluster.
+//! A slow subscriber misses the oldest notifications, and never blocks the cluster.
 
 use std::fmt;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub enum NotificationKind {
     },
     /// A command was applied. This is reported by one node only.
     Applied {
-        /// Index of its log entry.
+        /// The index of the command's log entry.
         index: u64,
     },
     /// A node crashed or halted.
@@ -46,7 +46,8 @@ pub enum NotificationKind {
 }
 
 impl Notification {
-    /// `None` for events that people are not shown either.
+    /// Converts a cluster event to a notification. Returns `None` for events that are never shown
+    /// to users.
     pub(super) fn of(event: &ClusterEvent) -> Option<Self> {
         let kind = match &event.what {
             ClusterEventKind::Node { node, event } if event.kind == EventKind::BecameLeader => {

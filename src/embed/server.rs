@@ -1,7 +1,7 @@
 //! A standalone node that replicates any state machine.
 //!
-//! Invariants: creating a node requires an explicit setting such as [`ServerBuilder::bootstrap`].
-//! Non-loopback addresses require TLS and tokens by default.
+//! Creating a node requires an explicit setting such as [`ServerBuilder::bootstrap`]. Non-loopback
+//! addresses require TLS and tokens by default.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,11 +23,12 @@ use crate::transport::address::{self, Purpose};
 use crate::transport::in_process::ShortcutNet;
 use crate::transport::tcp::handshake::VERSIONS;
 
-/// Applied entries between two snapshots, unless it is set.
+/// The default number of applied entries between snapshots.
 const SNAPSHOT_ENTRIES: u64 = 50_000;
 
-/// Of so many entries in a log, one is kept behind a snapshot, for followers that lag a little.
-const KEEP_ONE_IN: u64 = 10;
+/// The snapshot interval is divided by this to get the number of entries retained behind a
+/// snapshot, for followers that lag slightly.
+const KEEP_ENTRIES_DIVISOR: u64 = 10;
 
 /// A single cluster node that communicates over TCP and stores its log on disk.
 ///
@@ -191,8 +192,8 @@ impl ServerBuilder {
     }
 
     /// Sets the data directory, which is required. It is created if it does not exist.
-    pub fn data_dir(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.data_dir = Some(folder.into());
+    pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.data_dir = Some(dir.into());
         self
     }
 
@@ -280,8 +281,8 @@ impl ServerBuilder {
     }
 
     /// Sets the client request timeout, rounded up to a multiple of 10 ms. The default is 5 s.
-    pub fn client_timeout(mut self, at_most: Duration) -> Self {
-        self.client_timeout = at_most;
+    pub fn client_timeout(mut self, timeout: Duration) -> Self {
+        self.client_timeout = timeout;
         self
     }
 
@@ -357,8 +358,8 @@ impl ServerBuilder {
         if storage.is_some() || peers.is_empty() {
             return Err(NodeError::Settings("restore() needs peers() and the built-in store".to_owned()));
         }
-        let wanted = Restoration { data_dir, id, members: peers.into_keys().collect(), cluster: Some(cluster) };
-        rescue::restore(&rescue::read_backup(backup.as_ref())?, &wanted)?;
+        let options = Restoration { data_dir, id, members: peers.into_keys().collect(), cluster: Some(cluster) };
+        rescue::restore(&rescue::read_backup(backup.as_ref())?, &options)?;
         Ok(())
     }
 
@@ -376,7 +377,7 @@ impl ServerBuilder {
             .map(|time| Some(u64::try_from(time?.as_micros()).unwrap_or(u64::MAX)));
         let timing = Timing::PROCESS
             .with(timeout_us, heartbeat_us)
-            .map_err(|why| NodeError::Settings(super::error::for_builders(&why)))?;
+            .map_err(|message| NodeError::Settings(super::error::for_builders(&message)))?;
         if self.peers.is_empty() && self.listen.is_none() && (has_joined || !self.join.is_empty()) {
             return Err(missing("listen"));
         }
@@ -411,7 +412,7 @@ impl ServerBuilder {
             timing: Timing { lease_reads: self.lease_reads, ..timing },
             seed: u64::from_le_bytes(crate::util::random::bytes()),
             snapshot_entries: self.snapshot_entries,
-            keep_entries: self.snapshot_entries / KEEP_ONE_IN,
+            keep_entries: self.snapshot_entries / KEEP_ENTRIES_DIVISOR,
             client_timeout_ticks: ticks(self.client_timeout),
             machine: self.machine,
             bootstrap: self.bootstrap,
