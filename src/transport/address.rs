@@ -16,7 +16,7 @@ pub enum Purpose {
     Advertise,
 }
 
-/// Why a text is not an address.
+/// The error for a string that is not a valid `HOST:PORT` address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{}` is not an address: {problem}write HOST:PORT, as in 10.0.0.1:7001", sanitize_str(.text))]
 pub struct AddressError {
@@ -24,20 +24,21 @@ pub struct AddressError {
     problem: &'static str,
 }
 
-/// Checks that `text` is a host name, an IPv4 address or an IPv6 address, followed by a colon and a port.
+/// Checks that `text` is a host name, an IPv4 address or an IPv6 address, followed by a colon and a
+/// port.
 pub fn check(text: &str, purpose: Purpose) -> Result<(), AddressError> {
-    let wrong = |problem| Err(AddressError { text: text.to_owned(), problem });
+    let invalid = |problem| Err(AddressError { text: text.to_owned(), problem });
     if text.contains("://") {
-        return wrong("URLs are not accepted; ");
+        return invalid("URLs are not accepted; ");
     }
     let Some((host, port)) = split(text).filter(|(host, _)| is_host(host) && text.len() <= ADDRESS_BYTES_MAX) else {
-        return wrong("");
+        return invalid("");
     };
     if port == 0 && purpose != Purpose::Listen {
-        return wrong("nothing listens on port 0; ");
+        return invalid("nothing listens on port 0; ");
     }
     if purpose == Purpose::Advertise && ip(host).is_some_and(|ip| ip.is_unspecified()) {
-        return wrong("other nodes cannot connect to a wildcard; ");
+        return invalid("other nodes cannot connect to a wildcard; ");
     }
     Ok(())
 }
@@ -85,7 +86,7 @@ fn is_host(host: &str) -> bool {
     };
     let inner = without_brackets(host);
     let (ipv6, zone) = inner.split_once('%').unwrap_or((inner, "0"));
-    is_name(host) || ipv6.parse::<Ipv6Addr>().is_ok() && is_name(zone)
+    is_name(host) || (ipv6.parse::<Ipv6Addr>().is_ok() && is_name(zone))
 }
 
 #[cfg(test)]
@@ -93,7 +94,7 @@ mod tests {
     use super::{Purpose, check, is_loopback, is_same};
 
     #[test]
-    fn each_purpose_accepts_only_the_addresses_that_can_serve_it() {
+    fn address_validity_depends_on_purpose() {
         let accepted = |text| [Purpose::Listen, Purpose::Connect, Purpose::Advertise].map(|to| check(text, to).is_ok());
         for text in ["10.0.0.1:7001", "node-1.example_a.org.:1", "[::1]:7001", "[fe80::1%2]:65535"] {
             assert_eq!(accepted(text), [true; 3], "{text}");
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_loopback_only_if_no_other_machine_can_mean_it() {
+    fn detects_loopback_addresses() {
         for near in ["127.0.0.1:7102", "[::1]:7101", "localhost:7101", "127.7.7.7:1", "[::ffff:127.0.0.1]:7101"] {
             assert!(is_loopback(near), "{near}");
         }
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn spellings_of_one_address_are_the_same() {
+    fn equivalent_addresses_compare_equal() {
         assert!(is_same("localhost:1", "127.0.0.1:01") && is_same("A:1", "a:1") && is_same("[::1]:1", "[0::1]:1"));
         assert!(!is_same("a:1", "a:2") && !is_same("", ""));
     }

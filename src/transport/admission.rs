@@ -1,16 +1,14 @@
-//! How many incoming connections may be in a handshake at once.
+//! Limits the number and duration of concurrent handshakes on a listener.
 //!
-//! Anybody can connect and say nothing. So handshakes are bounded in time and number, in all and for each address. When
-//! one more comes, the oldest gives way, first of all one that has sent nothing valid yet. A node or console that speaks
-//! at once gets through, however many others are silent.
+//! Any client can connect and then send nothing, so handshakes have a timeout, a total limit and a
+//! per-address limit. At a limit, the oldest handshake is evicted, preferring those that have sent
+//! nothing valid yet. A node or console that sends its hello immediately therefore gets through,
+//! however many other connections are silent.
 //!
 //! ```text
-//! let handshake = pending.admit(from.ip());                     // at once, when a connection was accepted
-//! let entered = handshake.run(async { … }).await;               // in the task that serves the connection
+//! let handshake = pending.admit(from.ip());       // right after accepting the connection
+//! let entered = handshake.run(async { … }).await; // in the task that serves the connection
 //! ```
-//!
-//! Kept true: the bounds; a handshake that ends, in whatever way, no longer counts.
-//! Not here: what is said in a handshake (`tcp/handshake.rs`, `server/control/port/handshake.rs`).
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -22,21 +20,21 @@ use tokio_util::sync::CancellationToken;
 
 use crate::util::sync::lock;
 
-/// Bounds of the handshakes on one listener.
+/// Limits on the concurrent handshakes of one listener.
 #[derive(Clone, Copy, Debug)]
 pub struct HandshakeLimits {
     pub total: usize,
-    /// Of them, from one address.
+    /// The maximum number of concurrent handshakes from one IP address.
     pub per_address: usize,
-    /// How long one may take.
+    /// The timeout of a single handshake.
     pub duration: Duration,
 }
 
-/// The handshakes under way on one listener.
+/// The handshakes in progress on one listener.
 #[derive(Debug)]
 pub struct PendingHandshakes {
     limits: HandshakeLimits,
-    /// Oldest first.
+    /// The handshakes in progress, oldest first.
     pending: Mutex<Vec<Pending>>,
     admitted: AtomicU64,
     evicted: AtomicU64,
@@ -46,7 +44,7 @@ pub struct PendingHandshakes {
 struct Pending {
     number: u64,
     from: IpAddr,
-    /// Something valid has come.
+    /// Whether the client has sent a valid message.
     is_valid: bool,
     evict: CancellationToken,
 }
@@ -54,49 +52,48 @@ struct Pending {
 impl PendingHandshakes {
     #[must_use]
     pub const fn new(limits: HandshakeLimits) -> Self {
-        let (admitted, evicted) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { limits, pending: Mutex::new(Vec::new()), admitted, evicted }
+        Self { limits, pending: Mutex::new(Vec::new()), admitted: AtomicU64::new(0), evicted: AtomicU64::new(0) }
     }
 
-    /// Admits a connection from `from`; another gives way when there are too many.
+    /// Admits a connection from `from`, evicting an older handshake if a limit is reached.
     #[must_use]
     pub fn admit(self: &Arc<Self>, from: IpAddr) -> Handshake {
         let number = self.admitted.fetch_add(1, Relaxed);
         let evict = CancellationToken::new();
         let mut pending = lock(&self.pending);
-        self.make_room(&mut pending, from);
+        self.evict_if_full(&mut pending, from);
         pending.push(Pending { number, from, is_valid: false, evict: evict.clone() });
         Handshake { all: Arc::clone(self), number, evicted: evict }
     }
 
-    fn make_room(&self, pending: &mut Vec<Pending>, from: IpAddr) {
-        let of_address = pending.iter().filter(|one| one.from == from).count();
-        let crowded = of_address >= self.limits.per_address;
-        if !crowded && pending.len() < self.limits.total {
+    fn evict_if_full(&self, pending: &mut Vec<Pending>, from: IpAddr) {
+        let from_same_address = pending.iter().filter(|entry| entry.from == from).count();
+        let address_is_full = from_same_address >= self.limits.per_address;
+        if !address_is_full && pending.len() < self.limits.total {
             return;
         }
-        let may_go = |one: &Pending| !crowded || one.from == from;
-        let silent = pending.iter().position(|one| may_go(one) && !one.is_valid);
-        if let Some(oldest) = silent.or_else(|| pending.iter().position(may_go)) {
+        let is_evictable = |entry: &Pending| !address_is_full || entry.from == from;
+        let silent = pending.iter().position(|entry| is_evictable(entry) && !entry.is_valid);
+        if let Some(oldest) = silent.or_else(|| pending.iter().position(is_evictable)) {
             pending.remove(oldest).evict.cancel();
             self.evicted.fetch_add(1, Relaxed);
         }
     }
 
-    /// How many are under way.
+    /// Returns the number of handshakes in progress.
     #[must_use]
     pub fn count(&self) -> usize {
         lock(&self.pending).len()
     }
 
-    /// How many had to give way since the start.
+    /// Returns the total number of handshakes that were evicted.
     #[must_use]
     pub fn evicted(&self) -> u64 {
         self.evicted.load(Relaxed)
     }
 }
 
-/// One handshake under way; it counts until it has run or is dropped.
+/// A handshake in progress. It counts against the limits until it finishes or is dropped.
 #[derive(Debug)]
 pub struct Handshake {
     all: Arc<PendingHandshakes>,
@@ -104,24 +101,24 @@ pub struct Handshake {
     evicted: CancellationToken,
 }
 
-/// Why a handshake was given up.
+/// The reason that a handshake was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GivenUp {
-    /// It took longer than [`HandshakeLimits::duration`].
+    /// The handshake took longer than [`HandshakeLimits::duration`].
     TimedOut,
-    /// It gave way to a newer one.
+    /// The handshake was evicted by a newer connection.
     Evicted,
 }
 
 impl Handshake {
-    /// Something valid has come: silent ones give way first.
+    /// Records that the client sent a valid message, so that silent clients are evicted first.
     pub fn mark_valid(&self) {
-        if let Some(own) = lock(&self.all.pending).iter_mut().find(|one| one.number == self.number) {
-            own.is_valid = true;
+        if let Some(entry) = lock(&self.all.pending).iter_mut().find(|entry| entry.number == self.number) {
+            entry.is_valid = true;
         }
     }
 
-    /// Runs `steps`, unless they take too long or have to give way.
+    /// Runs the handshake's `steps` until they finish, time out or are evicted.
     pub async fn run<T>(&self, steps: impl Future<Output = T>) -> Result<T, GivenUp> {
         let done = self.evicted.run_until_cancelled(timeout(self.all.limits.duration, steps)).await;
         self.leave();
@@ -129,7 +126,7 @@ impl Handshake {
     }
 
     fn leave(&self) {
-        lock(&self.all.pending).retain(|one| one.number != self.number);
+        lock(&self.all.pending).retain(|entry| entry.number != self.number);
     }
 }
 

@@ -1,13 +1,15 @@
-//! Problems that a node reports while it keeps running. Code decides by their kind; their text is only for people.
+//! Problems that a node reports while it keeps running. Code must branch on an alarm's kind, never
+//! on its text.
 
 use serde::{Deserialize, Serialize};
 
 use crate::raft::NodeId;
 
-/// What an alarm is about. The variants are part of the control protocol and of recordings: only append to them.
+/// The category of an alarm. The variants are part of the control protocol and of recordings, so
+/// only append to them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AlarmKind {
-    /// The node runs a release that reports no kinds, or one with a kind that this release does not know.
+    /// The node runs a release that reports no alarm kinds, or reports a kind that is unknown here.
     #[default]
     Other,
     /// A data directory was wiped, restored from an old copy, or duplicated.
@@ -38,42 +40,46 @@ pub enum AlarmKind {
     LateMessages,
     /// A certificate is near the end of its lifetime, or past it.
     CertificateExpiry,
-    /// Members hold different data. If `is_outlier`, the one that the alarm is about differs from a majority that agrees.
+    /// Members hold different data. If `is_outlier`, the alarm's member differs from a majority
+    /// that agrees.
     Diverged { is_outlier: bool },
-    /// An address serves another cluster. If `is_member`, it is the address of the member that the alarm is about.
+    /// An address serves another cluster. If `is_member`, the address belongs to the alarm's
+    /// member.
     OtherCluster { is_member: bool },
-    /// The replies of another engine show this problem on the member.
+    /// A third-party engine's replies show this problem on the member.
     Reported(Cause),
-    /// A listed address has this problem, and belongs to no known member. The alarm's node is arbitrary.
+    /// A listed address has this problem, and belongs to no known member. The alarm's node is
+    /// arbitrary.
     Endpoint { address: String, cause: Cause },
 }
 
-/// A problem that the replies of another engine show. The variants are part of recordings: only append to them.
+/// A member's problem, as shown by the replies of a third-party engine. The variants are part of
+/// recordings, so only append to them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cause {
-    /// The certificate on its peer port has expired, or does not list its address.
+    /// The certificate on the member's peer port has expired, or does not list its address.
     PeerCertificate,
-    /// It runs at another address than the one in the member list.
+    /// The member runs at a different address from the one in the member list.
     PeerAddress,
-    /// It has turned replicated storage off.
+    /// The member has turned replicated storage off.
     StorageOff,
-    /// It responds, but does not run its replica of the group.
+    /// The member responds, but does not run its replica of the Raft group.
     ReplicaStopped,
-    /// It is near its configured storage limit.
+    /// The member is near its configured storage limit.
     StorageLimit,
-    /// It cannot write its Raft log.
+    /// The member cannot write its Raft log.
     LogError,
     Sealed,
-    /// It has no data, and has not joined a cluster.
+    /// The server has no data, and has not joined a cluster.
     Uninitialized,
-    /// It responds, but the cluster does not list it.
+    /// The server responds, but the cluster does not list it as a member.
     NotMember,
-    /// It neither responds nor is listed by the cluster.
+    /// The server neither responds nor is listed as a member.
     Dropped,
-    /// Its process runs, but it does not serve clients.
+    /// The member's process runs, but does not serve clients.
     NotReady,
     Defragmenting,
-    /// It aborts TLS handshakes with an internal error.
+    /// The member aborts TLS handshakes with an internal error.
     HandshakeError,
     FileDescriptors,
     SlowCommits,
@@ -82,22 +88,22 @@ pub enum Cause {
     SendFailures,
     FailedProposals,
     CatchingUp,
-    /// It is behind the leader and does not advance.
+    /// The member is behind the leader and is not catching up.
     Stuck,
-    /// Its own health check fails.
+    /// The member fails the engine's health check.
     Unhealthy,
     /// The address is a proxy that hides the members.
     Proxy,
-    /// It responds, but is not configured to run Raft, or has shut it down.
+    /// The server responds, but is not configured to run Raft, or has shut Raft down.
     NoRaft,
-    /// It runs, and has no connection to the other members.
+    /// The member runs, but has no connection to the other members.
     Disconnected,
-    /// Its health check works, but ordinary requests hang or fail.
+    /// The member passes its health check, but ordinary requests hang or fail.
     RequestsFail,
 }
 
 impl Cause {
-    /// Its name in JSON output.
+    /// Returns the name used in JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -130,7 +136,8 @@ impl Cause {
         }
     }
 
-    /// Whether it can keep a member out of Raft, and so explains silent links or a missing leader.
+    /// Whether this problem can keep a member out of Raft, and so explains silent links or a
+    /// missing leader.
     #[must_use]
     pub const fn can_disable(self) -> bool {
         matches!(
@@ -148,7 +155,7 @@ impl Cause {
         )
     }
 
-    /// Whether it is usually the consequence of another problem, which is then more useful to name.
+    /// Whether this is usually a symptom of another problem, which is then more useful to report.
     #[must_use]
     pub const fn is_secondary(self) -> bool {
         matches!(self, Self::SlowRequests | Self::SendFailures | Self::FailedProposals | Self::Stuck | Self::Unhealthy)
@@ -156,7 +163,7 @@ impl Cause {
 }
 
 impl AlarmKind {
-    /// Its name in JSON output.
+    /// Returns the name used in JSON output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -185,31 +192,31 @@ impl AlarmKind {
         matches!(self, Self::NoSpace | Self::Corrupt)
     }
 
-    /// Whether it keeps the node that it is about from talking to its peers.
+    /// Whether this kind of problem keeps the affected node from communicating with its peers.
     #[must_use]
     pub const fn excludes_node(&self) -> bool {
         matches!(self, Self::DataDirectory | Self::Tls | Self::Identity | Self::Address)
     }
 }
 
-/// An alarm, as the node that raises it sees it.
+/// An alarm raised by a node, about either itself or one of its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     pub kind: AlarmKind,
     /// The peer that has the problem; `None` if the reporting node has it.
     pub about: Option<NodeId>,
-    /// What is wrong, and what to do.
+    /// A message that describes the problem and its remedy.
     pub text: String,
 }
 
 impl Problem {
-    /// A problem of the reporting node.
+    /// Creates an alarm about the reporting node itself.
     #[must_use]
     pub const fn own(kind: AlarmKind, text: String) -> Self {
         Self { kind, about: None, text }
     }
 
-    /// A problem of one of its peers.
+    /// Creates an alarm about a peer of the reporting node.
     #[must_use]
     pub const fn of_peer(kind: AlarmKind, peer: NodeId, text: String) -> Self {
         Self { kind, about: Some(peer), text }

@@ -8,7 +8,8 @@ use x509_parser::public_key::PublicKey;
 
 use crate::util::text::sanitize_str;
 
-/// Why no node can use this certificate, as the predicate of a sentence about its file.
+/// Returns the reason that no node can use this certificate, if any. The text is worded to follow
+/// the certificate's file name.
 pub(super) fn defect(der: &[u8]) -> Option<&'static str> {
     let (_, certificate) = parse_x509_certificate(der).ok()?;
     let key = certificate.public_key();

@@ -1,11 +1,10 @@
-//! The clock of a cluster: it can be stopped, and run slower or faster than real time.
+//! The cluster clock, which can be stopped, or run slower or faster than real time.
 //!
-//! Cluster time counts microseconds from 0. Ticks, link delays and client timeouts are all measured in it, so a cluster
-//! behaves the same at every pace and stops as a whole. The clock of one node may run faster or slower than the others': that is
-//! a fault.
+//! Cluster time counts microseconds from 0. Ticks, link delays and client timeouts are all measured
+//! in cluster time, so a cluster behaves the same at every pace and stops as a whole. As an
+//! injected fault, one node's clock can run faster or slower than the others.
 //!
-//! Kept true: cluster time never falls; while the clock is stopped, it does not move and no sleeper wakes.
-//! Not here: the length of a tick (`node/`), the operator's word for a pace (`model/operation.rs`).
+//! Cluster time never decreases. While the clock is stopped, no sleeping task wakes up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,21 +16,21 @@ use tokio::time::Instant;
 
 use super::timer::Timer;
 
-/// Who has just worked for [`ClusterClock::idle_second`] waits so long for the next one before it works anyway. An idle node
-/// sleeps for less than the difference to a second.
+/// How long a periodic task waits for the next [`ClusterClock::idle_second`] before it runs anyway.
+/// An idle node sleeps for less than the 250 ms by which this exceeds a second.
 pub(crate) const IDLE_SECOND_WITHIN_US: u64 = 1_250_000;
 
-/// A moment on one of two clocks of real time.
+/// A point in real time, on either tokio's clock or the system's.
 #[derive(Clone, Copy, Debug)]
 enum Moment {
-    /// tokio's, which tests can pause. It stands still while the machine is suspended.
+    /// A reading of tokio's clock, which tests can pause. That clock stops during system suspend.
     Tokio(Instant),
-    /// The system's, as time since it was booted. It goes on while the machine is suspended.
+    /// The time since the system booted, including time spent suspended.
     SinceBoot(Duration),
 }
 
 impl Moment {
-    /// Now, on the same clock.
+    /// Returns the current time on the same clock as `self`.
     fn now(self) -> Self {
         match self {
             Self::Tokio(_) => Self::Tokio(Instant::now()),
@@ -48,7 +47,7 @@ impl Moment {
 }
 
 fn since_boot() -> Duration {
-    // On others than Linux this clock counts suspended time itself, or no clock does.
+    // On other systems, either the monotonic clock includes suspended time or no clock does.
     #[cfg(target_os = "linux")]
     let clock = ClockId::Boottime;
     #[cfg(not(target_os = "linux"))]
@@ -59,12 +58,11 @@ fn since_boot() -> Duration {
 
 #[derive(Clone, Copy, Debug)]
 struct Setting {
-    /// Cluster time at `since`.
+    /// The cluster time at the real time `since`.
     at_us: u64,
     since: Moment,
-    /// So many units of cluster time pass …
+    /// The pace is the ratio `cluster / real` of cluster time to real time.
     cluster: u32,
-    /// … in so many units of real time.
     real: u32,
     stopped: bool,
 }
@@ -78,23 +76,23 @@ impl Setting {
         self.at_us.saturating_add(u64::try_from(elapsed_us).unwrap_or(u64::MAX))
     }
 
-    /// Rounded up, so that nobody who sleeps that long wakes too early.
+    /// Converts cluster time to real time, rounding up so that a sleep never ends too early.
     fn real_us(&self, cluster_us: u64) -> u64 {
         let real_us = (u128::from(cluster_us) * u128::from(self.real)).div_ceil(u128::from(self.cluster));
         u64::try_from(real_us).unwrap_or(u64::MAX)
     }
 }
 
-/// How fast the clock of one node runs: so many units of its time pass …
+/// The speed of one node's clock: `own` units pass on it for every `cluster` units of cluster
+/// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockRate {
     pub own: u32,
-    /// … in so many units of cluster time.
     pub cluster: u32,
 }
 
 impl ClockRate {
-    /// As fast as all others.
+    /// The rate of a clock that follows cluster time exactly.
     pub const USUAL: Self = Self { own: 1, cluster: 1 };
 
     #[must_use]
@@ -103,26 +101,26 @@ impl ClockRate {
     }
 }
 
-/// What the clock of one node shows.
+/// Maps cluster time to the time on one node's clock.
 #[derive(Clone, Copy, Debug)]
 struct Drift {
-    /// Its time at `since_us` of cluster time.
+    /// The node's time when cluster time was `since_us`.
     at_us: u64,
     since_us: u64,
     rate: ClockRate,
 }
 
 impl Drift {
-    fn own_us(&self, cluster_us: u64) -> u64 {
-        let passed = u128::from(cluster_us.saturating_sub(self.since_us)) * u128::from(self.rate.own);
-        // What was before the rate changed is about as long ago as it was then.
+    fn local_us(&self, cluster_us: u64) -> u64 {
+        let elapsed = u128::from(cluster_us.saturating_sub(self.since_us)) * u128::from(self.rate.own);
+        // Times before the last rate change are approximated with a rate of 1.
         let before_us = self.since_us.saturating_sub(cluster_us);
-        let own_us = u64::try_from(passed / u128::from(self.rate.cluster)).unwrap_or(u64::MAX);
-        self.at_us.saturating_add(own_us).saturating_sub(before_us)
+        let local_us = u64::try_from(elapsed / u128::from(self.rate.cluster)).unwrap_or(u64::MAX);
+        self.at_us.saturating_add(local_us).saturating_sub(before_us)
     }
 }
 
-/// A handle to the clock; clones are handles to the same.
+/// A handle to the cluster clock. Clones refer to the same clock.
 #[derive(Clone, Debug)]
 pub struct ClusterClock {
     setting: Arc<watch::Sender<Setting>>,
@@ -131,20 +129,20 @@ pub struct ClusterClock {
 }
 
 impl ClusterClock {
-    /// A running clock at 0, on which `cluster` units of cluster time pass in `real` units of real time. It goes on while
-    /// the machine is suspended.
+    /// Creates a running clock at time 0, on which `cluster` units of cluster time pass in `real`
+    /// units of real time. The clock keeps running while the machine is suspended.
     ///
     /// # Panics
-    /// When either is zero: stop the clock instead.
+    /// If either argument is zero. Stop the clock instead.
     #[must_use]
     pub fn new(cluster: u32, real: u32) -> Self {
         Self::since(Moment::SinceBoot(since_boot()), cluster, real)
     }
 
-    /// The same on tokio's clock, which tests can pause.
+    /// Like [`Self::new`], but based on tokio's clock, which tests can pause.
     ///
     /// # Panics
-    /// When either is zero.
+    /// If either argument is zero.
     #[must_use]
     pub fn on_tokio_time(cluster: u32, real: u32) -> Self {
         Self::since(Moment::Tokio(Instant::now()), cluster, real)
@@ -154,27 +152,29 @@ impl ClusterClock {
         assert!(cluster > 0 && real > 0, "a pace of {cluster}/{real} is not possible; stop the clock instead");
         let setting = Setting { at_us: 0, since, cluster, real, stopped: false };
         let drift = Drift { at_us: 0, since_us: 0, rate: ClockRate::USUAL };
-        let (setting, drift) = (Arc::new(watch::Sender::new(setting)), Arc::new(watch::Sender::new(drift)));
+        let setting = Arc::new(watch::Sender::new(setting));
+        let drift = Arc::new(watch::Sender::new(drift));
         Self { setting, drift, idle_second: Arc::default() }
     }
 
-    /// The clock of one node: it shows cluster time, stops and is paced with all others, and can run wrong by itself.
+    /// Returns a clock for one node. It shares this clock's pace and stops with it, but has its own
+    /// rate.
     #[must_use]
     pub fn of_node(&self) -> Self {
         let drift = Arc::new(watch::Sender::new(*self.drift.borrow()));
         Self { setting: Arc::clone(&self.setting), drift, idle_second: Arc::default() }
     }
 
-    /// How fast it runs against cluster time.
+    /// Returns this clock's speed relative to cluster time.
     #[must_use]
     pub fn rate(&self) -> ClockRate {
         self.drift.borrow().rate
     }
 
-    /// Lets it run so fast from now on. What it is ahead or behind by then, it stays.
+    /// Sets the clock's rate from now on. Any offset accumulated so far remains.
     ///
     /// # Panics
-    /// When either number is zero.
+    /// If either part of the rate is zero.
     pub fn set_rate(&self, rate: ClockRate) {
         assert!(rate.own > 0 && rate.cluster > 0, "a clock cannot run at {rate:?}");
         self.drift.send_if_modified(|drift| {
@@ -182,77 +182,80 @@ impl ClusterClock {
                 return false;
             }
             let since_us = self.setting.borrow().now_us();
-            *drift = Drift { at_us: drift.own_us(since_us), since_us, rate };
+            *drift = Drift { at_us: drift.local_us(since_us), since_us, rate };
             true
         });
     }
 
-    /// What it showed, or will show, at this moment of cluster time.
+    /// Converts a cluster time, past or future, to the time on this clock.
     #[must_use]
     pub fn at(&self, cluster_us: u64) -> u64 {
-        self.drift.borrow().own_us(cluster_us)
+        self.drift.borrow().local_us(cluster_us)
     }
 
-    /// What it shows now, in microseconds: cluster time, unless it runs wrong.
+    /// Returns the current time in microseconds. This is cluster time unless the rate was changed.
     #[must_use]
     pub fn now_us(&self) -> u64 {
         self.read().0
     }
 
-    /// The same, and whether it is stopped, both read at one moment.
+    /// Returns the current time and whether the clock is stopped, both read atomically.
     #[must_use]
     pub fn read(&self) -> (u64, bool) {
         let setting = *self.setting.borrow();
-        // Read second: a rate that changes meanwhile begins later, so time does not fall.
+        // Read the drift last. A concurrent rate change then starts later than this reading, so
+        // time never goes backwards.
         (self.at(setting.now_us()), setting.stopped)
     }
 
-    /// Whether it is stopped.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.setting.borrow().stopped
     }
 
-    /// Stops it; does nothing when it is stopped.
+    /// Stops the clock, if it is running.
     pub fn stop(&self) {
         self.change(|setting| setting.stopped = true);
     }
 
-    /// Lets it run again from where it stopped.
+    /// Restarts the clock from the time at which it stopped.
     pub fn resume(&self) {
         self.change(|setting| setting.stopped = false);
     }
 
-    /// `cluster` units of cluster time pass in `real` units of real time from now on.
+    /// Sets the pace, so that `cluster` units of cluster time pass in `real` units of real time.
     ///
     /// # Panics
-    /// When either is zero.
+    /// If either argument is zero.
     pub fn set_pace(&self, cluster: u32, real: u32) {
         assert!(cluster > 0 && real > 0, "a pace of {cluster}/{real} is not possible; stop the clock instead");
         self.change(|setting| (setting.cluster, setting.real) = (cluster, real));
     }
 
-    /// The pace: so many units of cluster time pass in so many of real time.
+    /// Returns the pace as a ratio of cluster time to real time.
     #[must_use]
     pub fn pace(&self) -> (u32, u32) {
         let setting = self.setting.borrow();
         (setting.cluster, setting.real)
     }
 
-    /// How much real time `cluster_us` microseconds take at the present pace, as if the clock were running.
+    /// Converts a duration from cluster time to real time at the current pace, as if the clock were
+    /// running.
     #[must_use]
     pub fn real_us(&self, cluster_us: u64) -> u64 {
         self.setting.borrow().real_us(cluster_us)
     }
 
-    /// Returns when the clock runs and has reached `at_us`, however often its pace changes meanwhile.
+    /// Waits until the clock is running and has reached `at_us`, even if its pace changes
+    /// meanwhile.
     pub async fn sleep_until(&self, at_us: u64) {
         self.sleep_on(&Timer::default(), at_us).await;
     }
 
-    /// The same with this timer.
+    /// Like [`Self::sleep_until`], but sleeps on the given timer.
     pub async fn sleep_on(&self, timer: &Timer, at_us: u64) {
-        let (mut changes, mut drifts) = (self.setting.subscribe(), self.drift.subscribe());
+        let mut changes = self.setting.subscribe();
+        let mut drifts = self.drift.subscribe();
         loop {
             let setting = *changes.borrow_and_update();
             if setting.stopped {
@@ -261,7 +264,7 @@ impl ClusterClock {
                 continue;
             }
             let drift = *drifts.borrow_and_update();
-            let now_us = drift.own_us(setting.now_us());
+            let now_us = drift.local_us(setting.now_us());
             if now_us >= at_us {
                 return;
             }
@@ -277,18 +280,18 @@ impl ClusterClock {
         }
     }
 
-    /// Returns when the node of this clock is idle and wakes for the first time in a second. Work that is due once a second and is
-    /// done then needs no wake-up of its own.
+    /// Waits until this clock's node is idle and wakes for the first time in a new second. Work
+    /// that is due once a second can use this to avoid a wake-up of its own.
     pub async fn idle_second(&self) {
         self.idle_second.notified().await;
     }
 
-    /// Ends all waits for [`Self::idle_second`].
+    /// Wakes all tasks that are waiting in [`Self::idle_second`].
     pub fn tell_idle_second(&self) {
         self.idle_second.notify_waiters();
     }
 
-    /// Returns when the clock runs: at once, unless it is stopped.
+    /// Waits until the clock is running.
     pub async fn running(&self) {
         // The sender lives as long as `self`, so the channel is never closed.
         let _ = self.setting.subscribe().wait_for(|setting| !setting.stopped).await;

@@ -1,18 +1,16 @@
-//! The id of a cluster: what it is made of, and how two differ.
+//! Derives cluster ids, and explains how two ids differ.
 //!
-//! A cluster that is bootstrapped by hand has nobody who hands out an id, so all members make it of what they were told
-//! at their first start: the upper half of the cluster's name, the lower half of the ids of its members, its lowest bit of
-//! whether faults may be injected. Addresses are not in it: one member may know another as `localhost` and a third as
-//! `127.0.0.1`. A program that starts all members draws a random id instead.
-//!
-//! Kept true: the same name, members and `--chaos` make the same id on all nodes.
-//! Not here: where it is kept (`storage/fence.rs`), who compares it (`tcp/handshake.rs`).
+//! When a cluster is bootstrapped by hand, there is no coordinator to assign an id, so every member
+//! derives the same id from its bootstrap flags. The upper half is a hash of the cluster name, the
+//! lower half is a hash of the member ids, and the lowest bit is set if `--chaos` allows fault
+//! injection. Addresses are left out, because one node may list a member as `localhost` and another
+//! as `127.0.0.1`. A program that starts all members itself uses a random id instead.
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::raft::Configuration;
 
-/// The id that members make of what all of them were told.
+/// Derives a cluster id from the bootstrap settings that all members share.
 #[must_use]
 pub fn of(name: &str, members: &Configuration, chaos: bool) -> u128 {
     let ids: Vec<_> = members.voters().iter().flat_map(|node| node.0.to_le_bytes()).collect();
@@ -20,21 +18,22 @@ pub fn of(name: &str, members: &Configuration, chaos: bool) -> u128 {
     u128::from(xxh3_64(name.as_bytes())) << 64 | u128::from(members)
 }
 
-/// The id of a new cluster that goes on with the state of another, so that the nodes of the two refuse each other. Name and
-/// the right to inject faults are those of `id`; the same `origin` makes the same id on all nodes.
+/// Derives the id of a new cluster that continues from the state of cluster `id`. The ids differ,
+/// so the two clusters' nodes refuse each other. The name and the fault injection bit are kept, and
+/// the same `origin` gives the same id on all nodes.
 #[must_use]
 pub fn successor(id: u128, origin: u128) -> u128 {
     let rest = xxh3_64(&[id.to_le_bytes(), origin.to_le_bytes()].concat());
     id >> 64 << 64 | u128::from(rest & !1) | id & 1
 }
 
-/// The same id, as if it had been made of this name.
+/// Returns `id` with its name hash replaced by the hash of `name`.
 #[must_use]
 pub fn with_name(id: u128, name: &str) -> u128 {
     u128::from(xxh3_64(name.as_bytes())) << 64 | id & u128::from(u64::MAX)
 }
 
-/// Whether an id was made of this name.
+/// Whether `id` was derived from this cluster name.
 #[must_use]
 pub fn has_name(id: u128, name: &str) -> bool {
     id >> 64 == u128::from(xxh3_64(name.as_bytes()))
@@ -46,7 +45,7 @@ pub const fn allows_faults(id: u128) -> bool {
     id & 1 == 1
 }
 
-/// What was different at the first start of two nodes whose clusters have these ids.
+/// Describes which bootstrap setting differed between the clusters with these two ids.
 #[must_use]
 pub const fn difference(one: u128, other: u128) -> &'static str {
     let different = one ^ other;
@@ -66,7 +65,7 @@ mod tests {
     use crate::raft::Configuration;
 
     #[test]
-    fn what_differs_between_two_ids_is_named() {
+    fn difference_names_the_differing_flag() {
         let three = Configuration::first(3);
         let id = of("demo", &three, false);
         assert_eq!(id, of("demo", &Configuration::first(3), false));
@@ -77,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_keeps_the_name_and_the_right_to_faults_and_nothing_else() {
+    fn successor_keeps_name_and_chaos_bit() {
         for chaos in [false, true] {
             let id = of("demo", &Configuration::first(3), chaos);
             let next = successor(id, 7);

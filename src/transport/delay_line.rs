@@ -1,13 +1,12 @@
-//! Messages on their way from node to node: judged by the fault rules, delayed, delivered, counted.
+//! Applies fault rules to messages in flight, then delays, delivers and counts them.
 //!
-//! The network of one process (`mesh.rs`) and the one between processes (`tcp/`) both send through a [`DelayLine`]. It
-//! asks [`Faults`] what becomes of each message and hands it to its receiver: at once when it is due and the clock runs,
-//! else when cluster time reaches the due time. While the clock is stopped, everything under way stands still.
+//! Both the in-process network and the TCP transport send through a [`DelayLine`]. It asks
+//! [`Faults`] for the fate of each message, and delivers the message immediately if it is due, or
+//! else when cluster time reaches its due time. Nothing is delivered while the clock is stopped.
 //!
-//! Kept true: a receiver that is slow or gone delays nobody, its messages are dropped and counted; how much may be under
-//! way on one link is bounded.
-//! Probes go the same way, through queues of their own: they are not counted as messages.
-//! Not here: what faults mean (`faults.rs`), who receives (`mesh.rs`, `tcp/`), what probes show (`probes.rs`).
+//! A slow or missing receiver never delays a sender: its messages are dropped and counted. The
+//! number of messages in flight on a link is bounded. Probes take the same path through a separate
+//! queue, and are not counted as messages.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -22,21 +21,22 @@ use super::sent::SentMessage;
 use crate::raft::{Envelope, MessageKind, NodeId};
 use crate::util::sync::lock;
 
-/// Who takes messages that are due.
+/// The destination of the messages and probes that leave a delay line.
 pub(super) trait Receivers {
-    /// Hands a message to its receiver. Must not wait.
+    /// Delivers a message to its receiver. Must not block.
     fn deliver(&mut self, envelope: Envelope) -> Result<(), Undelivered>;
 
-    /// The same with a message that was damaged on its way. Its receiver notices that, discards it, and counts it.
+    /// Delivers a message that was corrupted in transit. The receiver discards and counts it.
     fn deliver_damaged(&mut self, envelope: Envelope);
 
-    /// The clock of the nodes that send from here, where peers have others: microseconds since 1970.
+    /// Returns the wall-clock time in microseconds since 1970, or `None` if all nodes share a
+    /// clock.
     fn clock_us(&self) -> Option<u64>;
 
-    /// The probes that are to be sent now: to every peer, or only where a fault is (`probes::due`).
+    /// Returns the probes to send now: to every peer if `all`, or else only on faulty links.
     fn probes(&mut self, now: ClockReading, rules: &Rules, all: bool) -> Vec<ProbeOnLink>;
 
-    /// Hands a probe to its receiver.
+    /// Delivers a probe to its receiver.
     fn deliver_probe(&mut self, probe: ProbeOnLink, now: ClockReading);
 }
 
@@ -55,38 +55,38 @@ pub(super) enum Undelivered {
     NoReceiver,
 }
 
-/// What became of the messages of one kind on one directed link since the start. What is counted as sent and in none of
-/// the last four is under way; a duplicate counts as delivered once more.
+/// Message counters for one message kind on one directed link. A message that is counted only as
+/// `sent` is still in flight. A duplicated message counts as delivered twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Taken from the sender.
+    /// Messages accepted from the sender.
     pub sent: u64,
-    /// Put into the receiver's queue.
+    /// Messages put into the receiver's queue.
     pub delivered: u64,
-    /// Cut or lost by a rule.
+    /// Messages dropped by a fault rule.
     pub dropped_by_rule: u64,
-    /// The receiver's queue was full, or too many messages were under way on the link.
+    /// Messages dropped because the receiver's queue or the link was full.
     pub dropped_by_queue: u64,
-    /// The receiver was not attached, or was detached while the message was under way.
+    /// Messages dropped because the receiver was detached, before or during their transit.
     pub dropped_by_death: u64,
 }
 
-/// One directed link; arrays are by kind, in the order of [`MessageKind::ALL`].
+/// Statistics of one directed link. The arrays are indexed like [`MessageKind::ALL`].
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
     counts: [Counts; MessageKind::ALL.len()],
-    /// Dropped by a rule since [`Traffic::take_drops`] was called last.
+    /// Messages dropped by a fault rule since the last call to [`Traffic::take_drops`].
     new_drops: [u64; MessageKind::ALL.len()],
     newest: [Option<SentMessage>; MessageKind::ALL.len()],
-    under_way: usize,
+    in_flight: usize,
 }
 
-/// All that changes when a message is sent or delivered.
+/// The mutable state of a delay line.
 #[derive(Debug)]
 pub(super) struct Traffic<R> {
     pub(super) receivers: R,
     faults: Faults,
-    under_way: DelayQueue<Envelope>,
+    in_flight: DelayQueue<Envelope>,
     probes: DelayQueue<ProbeOnLink>,
     links: BTreeMap<(NodeId, NodeId), Link>,
 }
@@ -103,19 +103,20 @@ impl<R: Receivers> Traffic<R> {
     fn send(&mut self, envelope: Envelope, now_us: u64, stopped: bool, link_capacity: usize) {
         self.counts(&envelope).sent += 1;
         if self.faults.damages(envelope.from, envelope.to) {
-            self.remember(&envelope, now_us, None);
+            self.record_sent(&envelope, now_us, None);
             self.count_drop(&envelope);
             return self.receivers.deliver_damaged(envelope);
         }
-        let (from, to) = (envelope.from, envelope.to);
+        let from = envelope.from;
+        let to = envelope.to;
         let fate = self.faults.decide_whole(from, to, envelope.message.kind(), now_us);
         match self.faults.queue(from, to, envelope.message.cost_bytes(), now_us, fate) {
             Fate::Drop { .. } => {
-                self.remember(&envelope, now_us, None);
+                self.record_sent(&envelope, now_us, None);
                 self.count_drop(&envelope);
             }
             Fate::Deliver { due_us, again_us } => {
-                self.remember(&envelope, now_us, Some(due_us));
+                self.record_sent(&envelope, now_us, Some(due_us));
                 let again = again_us.map(|due_us| (due_us, envelope.clone()));
                 for (due_us, envelope) in [(due_us, envelope)].into_iter().chain(again) {
                     if due_us <= now_us && !stopped {
@@ -128,7 +129,7 @@ impl<R: Receivers> Traffic<R> {
         }
     }
 
-    fn remember(&mut self, envelope: &Envelope, now_us: u64, due_us: Option<u64>) {
+    fn record_sent(&mut self, envelope: &Envelope, now_us: u64, due_us: Option<u64>) {
         let sent = SentMessage::new(envelope, now_us, due_us);
         self.link(envelope).newest[sent.kind as usize] = Some(sent);
     }
@@ -140,16 +141,17 @@ impl<R: Receivers> Traffic<R> {
 
     fn delay(&mut self, due_us: u64, envelope: Envelope, link_capacity: usize) {
         let link = self.link(&envelope);
-        if link.under_way >= link_capacity {
+        if link.in_flight >= link_capacity {
             self.counts(&envelope).dropped_by_queue += 1;
             return;
         }
-        link.under_way += 1;
-        self.under_way.push(due_us, envelope);
+        link.in_flight += 1;
+        self.in_flight.push(due_us, envelope);
     }
 
     fn deliver(&mut self, envelope: Envelope) {
-        let (from, to, kind) = (envelope.from, envelope.to, envelope.message.kind());
+        let Envelope { from, to, .. } = envelope;
+        let kind = envelope.message.kind();
         let delivered = self.receivers.deliver(envelope);
         let counts = &mut self.links.entry((from, to)).or_default().counts[kind as usize];
         match delivered {
@@ -160,8 +162,8 @@ impl<R: Receivers> Traffic<R> {
     }
 
     fn deliver_due(&mut self, now_us: u64) {
-        while let Some(envelope) = self.under_way.pop_due(now_us) {
-            self.link(&envelope).under_way -= 1;
+        while let Some(envelope) = self.in_flight.pop_due(now_us) {
+            self.link(&envelope).in_flight -= 1;
             self.deliver(envelope);
         }
         let clock_us = self.receivers.clock_us();
@@ -183,18 +185,19 @@ impl<R: Receivers> Traffic<R> {
     }
 
     fn next_due_us(&self) -> Option<u64> {
-        [self.under_way.next_due_us(), self.probes.next_due_us()].into_iter().flatten().min()
+        [self.in_flight.next_due_us(), self.probes.next_due_us()].into_iter().flatten().min()
     }
 
-    /// Drops the messages under way that `is_lost` says yes to: their receiver is gone.
+    /// Drops the in-flight messages that match `is_lost`, because their receiver is gone.
     pub(super) fn discard(&mut self, is_lost: impl Fn(&Envelope) -> bool) {
-        for envelope in self.under_way.extract(is_lost) {
-            self.link(&envelope).under_way -= 1;
+        for envelope in self.in_flight.extract(is_lost) {
+            self.link(&envelope).in_flight -= 1;
             self.counts(&envelope).dropped_by_death += 1;
         }
     }
 
-    /// Whether the rules let a message pass that another process has sent; one that they do not is counted as dropped.
+    /// Whether the fault rules let a message from another process pass. If not, counts it as
+    /// dropped.
     pub(super) fn admits(&mut self, envelope: &Envelope) -> bool {
         let passes = self.faults.rules().passes(envelope.from, envelope.to, envelope.message.kind());
         if !passes {
@@ -211,17 +214,17 @@ impl<R: Receivers> Traffic<R> {
         self.faults.set_rules(rules);
     }
 
-    /// How many messages are under way.
-    pub(super) fn under_way(&self) -> usize {
-        self.under_way.len()
+    /// Returns the number of messages in flight.
+    pub(super) fn in_flight(&self) -> usize {
+        self.in_flight.len()
     }
 
-    /// What became of the messages of `kind` from `from` to `to`.
+    /// Returns the counters for messages of `kind` on the link from `from` to `to`.
     pub(super) fn counts_of(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
         self.links.get(&(from, to)).map(|link| link.counts[kind as usize]).unwrap_or_default()
     }
 
-    /// What became of all messages on each link that has carried any, by sender and receiver.
+    /// Returns the sender, receiver and total counters of each link that has carried a message.
     pub(super) fn totals(&self) -> impl Iterator<Item = (NodeId, NodeId, Counts)> + '_ {
         let total = |link: &Link| {
             link.counts.iter().fold(Counts::default(), |sum, kind| Counts {
@@ -235,14 +238,15 @@ impl<R: Receivers> Traffic<R> {
         self.links.iter().map(move |((from, to), link)| (*from, *to, total(link)))
     }
 
-    /// What a node has sent from `since_us` on: of each kind the newest message on each link.
+    /// Returns the newest message of each kind that `node` has sent on each link since `since_us`.
     pub(super) fn sent_by(&self, node: NodeId, since_us: u64) -> impl Iterator<Item = SentMessage> + '_ {
         let links = self.links.range((node, NodeId(0))..=(node, NodeId(u64::MAX)));
         let newest = links.flat_map(|(_, link)| link.newest.iter().flatten().copied());
         newest.filter(move |sent| sent.sent_us >= since_us)
     }
 
-    /// Messages dropped by a rule since this was called last, by sender, receiver and kind.
+    /// Returns and resets the counts of messages dropped by fault rules, by sender, receiver and
+    /// kind.
     pub(super) fn take_drops(&mut self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
         let mut drops = Vec::new();
         for ((from, to), link) in &mut self.links {
@@ -257,22 +261,23 @@ impl<R: Receivers> Traffic<R> {
     }
 }
 
-/// Carries messages to `R` in cluster time.
+/// Delivers messages to the receivers `R`, with delays measured in cluster time.
 #[derive(Debug)]
 pub(super) struct DelayLine<R> {
     clock: ClusterClock,
-    /// Messages that may be under way on one link.
+    /// The maximum number of messages in flight on one link.
     link_capacity: usize,
     traffic: Mutex<Traffic<R>>,
-    /// Something is due sooner than [`Self::run`] knows.
-    sooner: Notify,
+    /// Wakes [`Self::run`] when the next due time may have moved earlier.
+    reschedule: Notify,
 }
 
 impl<R: Receivers> DelayLine<R> {
     pub(super) fn new(clock: ClusterClock, link_capacity: usize, faults: Faults, receivers: R) -> Self {
-        let (under_way, probes) = (DelayQueue::default(), DelayQueue::default());
-        let traffic = Traffic { receivers, faults, under_way, probes, links: BTreeMap::new() };
-        Self { clock, link_capacity, traffic: Mutex::new(traffic), sooner: Notify::new() }
+        let in_flight = DelayQueue::default();
+        let probes = DelayQueue::default();
+        let traffic = Traffic { receivers, faults, in_flight, probes, links: BTreeMap::new() };
+        Self { clock, link_capacity, traffic: Mutex::new(traffic), reschedule: Notify::new() }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Traffic<R>> {
@@ -285,17 +290,17 @@ impl<R: Receivers> DelayLine<R> {
         let (now_us, stopped) = self.clock.read();
         let due_before = traffic.next_due_us();
         if !stopped && due_before.is_some() {
-            // What is due goes before what is sent now, or a link would lose its order when `run` is late.
+            // Deliver overdue messages first, or the link would reorder them when `run` is late.
             traffic.deliver_due(now_us);
         }
         traffic.send(envelope, now_us, stopped, self.link_capacity);
         let due = traffic.next_due_us();
         if due.is_some() && due != due_before {
-            self.sooner.notify_one();
+            self.reschedule.notify_one();
         }
     }
 
-    /// Sends probes and delivers what is due, for ever.
+    /// Sends probes and delivers due messages. Never returns.
     pub(super) async fn run(&self) {
         tokio::join!(self.deliver_due(), self.probe());
     }
@@ -304,7 +309,7 @@ impl<R: Receivers> DelayLine<R> {
         let mut next_us = self.clock.now_us();
         let mut all_at_us = next_us;
         loop {
-            // With a heartbeat or its answer, probes cost no write and no wake-up.
+            // Sending probes along with a heartbeat or its reply saves a write and a wake-up.
             let is_idle = tokio::select! {
                 biased;
                 () = self.clock.idle_second() => true,
@@ -325,7 +330,7 @@ impl<R: Receivers> DelayLine<R> {
             }
             let is_clean = traffic.rules().is_clean();
             drop(traffic);
-            self.sooner.notify_one();
+            self.reschedule.notify_one();
             next_us = if is_clean { all_at_us } else { all_at_us.min(now_us + DISTURBED_EVERY_US) };
         }
     }
@@ -334,7 +339,7 @@ impl<R: Receivers> DelayLine<R> {
         loop {
             let due_us = self.lock().next_due_us();
             let Some(due_us) = due_us else {
-                self.sooner.notified().await;
+                self.reschedule.notified().await;
                 continue;
             };
             tokio::select! {
@@ -344,7 +349,7 @@ impl<R: Receivers> DelayLine<R> {
                         self.lock().deliver_due(now_us);
                     }
                 }
-                () = self.sooner.notified() => {}
+                () = self.reschedule.notified() => {}
             }
         }
     }

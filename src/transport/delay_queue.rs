@@ -1,14 +1,11 @@
-//! A queue whose items come out when cluster time reaches their due time.
-//!
-//! Kept true: items come out in the order of their due times, equal ones in the order in which they were pushed.
-//! Not here: when something is due (`faults.rs`), waiting until then (`delay_line.rs`).
+//! A queue ordered by due time. Items with equal due times leave in insertion order.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::OccupiedEntry;
 
 #[derive(Debug)]
 pub(super) struct DelayQueue<T> {
-    /// By due time in microseconds, then by the order in which they were pushed.
+    /// The queued items, keyed by due time in microseconds and then by insertion order.
     items: BTreeMap<(u64, u64), T>,
     pushed: u64,
 }
@@ -25,19 +22,19 @@ impl<T> DelayQueue<T> {
         self.items.insert((due_us, self.pushed), item);
     }
 
-    /// The next item, if it is due by `now_us`.
+    /// Removes and returns the next item, if it is due by `now_us`.
     pub(super) fn pop_due(&mut self, now_us: u64) -> Option<T> {
         self.items.first_entry().filter(|first| first.key().0 <= now_us).map(OccupiedEntry::remove)
     }
 
-    /// When the next item is due, in microseconds of cluster time.
+    /// Returns the due time of the next item, in microseconds of cluster time.
     pub(super) fn next_due_us(&self) -> Option<u64> {
         self.items.first_key_value().map(|((due_us, _), _)| *due_us)
     }
 
-    /// Takes out every item that `is_wanted` says yes to.
-    pub(super) fn extract(&mut self, is_wanted: impl Fn(&T) -> bool) -> Vec<T> {
-        self.items.extract_if(.., |_, item| is_wanted(item)).map(|(_, item)| item).collect()
+    /// Removes and returns all items that match the predicate.
+    pub(super) fn extract(&mut self, predicate: impl Fn(&T) -> bool) -> Vec<T> {
+        self.items.extract_if(.., |_, item| predicate(item)).map(|(_, item)| item).collect()
     }
 
     pub(super) fn len(&self) -> usize {

@@ -1,7 +1,4 @@
-//! When a certificate expires (RFC 5280 §4.1.2.5), and the warning before that.
-//!
-//! Kept true: bytes that are not a certificate give no date.
-//! Not here: which certificates are trusted (`tls.rs`), who is warned (`renewal.rs`).
+//! Reads a certificate's expiry time (RFC 5280 §4.1.2.5) and builds the warning that precedes it.
 
 use std::fmt;
 use std::path::Path;
@@ -9,12 +6,13 @@ use std::time::Duration;
 
 use crate::util::text::utc;
 
-/// Warnings start in the last quarter of a lifetime, but at most this many days before its end.
+/// Expiry warnings start in the last quarter of a certificate's lifetime, but at most this many
+/// days before it expires.
 pub const WARNED_DAYS: u64 = 30;
 
 const DAY_SECONDS: u64 = 86_400;
 
-/// The last second in which a certificate is valid, counted from 1970. Displayed as a date, in UTC.
+/// The last second in which a certificate is valid, counted from 1970. Displayed as a UTC date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ends {
     last_second: u64,
@@ -29,34 +27,35 @@ impl fmt::Display for Ends {
 }
 
 impl Ends {
-    /// Reads it from a certificate in DER format.
+    /// Reads the expiry time of a DER certificate. Returns `None` if the bytes cannot be parsed.
     #[must_use]
     pub fn of(certificate: &[u8]) -> Option<Self> {
         let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
-        let (start, end) =
-            (certificate.validity().not_before.timestamp(), certificate.validity().not_after.timestamp());
+        let start = certificate.validity().not_before.timestamp();
+        let end = certificate.validity().not_after.timestamp();
         Some(Self { last_second: end.try_into().ok()?, lifetime_seconds: end.abs_diff(start) })
     }
 
-    /// Seconds since 1970.
+    /// Returns the expiry time in seconds since 1970.
     #[must_use]
     pub const fn seconds(self) -> u64 {
         self.last_second
     }
 
-    /// When warnings start, in seconds since 1970.
+    /// Returns the time at which expiry warnings start, in seconds since 1970.
     #[must_use]
     pub fn renew_at(self) -> u64 {
         self.last_second.saturating_sub((self.lifetime_seconds / 4).min(WARNED_DAYS * DAY_SECONDS))
     }
 
-    /// Whole days from then until it ends; negative once it has.
+    /// Returns the number of whole days until expiry, which is negative after expiry.
     #[must_use]
     pub const fn days_left(self, now_seconds: u64) -> i64 {
         self.last_second.cast_signed().saturating_sub(now_seconds.cast_signed()).div_euclid(DAY_SECONDS.cast_signed())
     }
 
-    /// The warning about the certificate in `file`, after [`Self::renew_at`]; `remedy` is what to do.
+    /// Returns a warning about the certificate in `file`, ending in `remedy`, if [`Self::renew_at`]
+    /// has passed.
     #[must_use]
     pub fn warning(self, file: &Path, now_seconds: u64, remedy: &str) -> Option<String> {
         let file = file.display();

@@ -1,14 +1,14 @@
-//! What a bad network does to messages (paper §2: they may be lost, delayed, reordered and duplicated, never altered).
-//! PURE.
+//! Network fault injection (paper §2: messages may be lost, delayed, reordered and duplicated, but
+//! never altered). This module does no I/O.
 //!
-//! [`Rules`] say what each directed link does; [`Faults`] adds random numbers from a seed and decides the [`Fate`] of one
-//! message after another. The network of one process, TCP and the simulator all ask here, so a partition means the same
-//! everywhere.
+//! [`Rules`] describe the faults on each directed link. [`Faults`] combines them with a seeded
+//! random generator to decide the [`Fate`] of each message. The in-process network, TCP and the
+//! simulator all use this module, so a partition means the same everywhere.
 //!
-//! Kept true: equal seeds, rules and messages give equal fates; each link has a random stream of its own and draws equally
-//! often whatever its rules, so a changed rule never changes the fates on other links; a link keeps its order unless a
-//! reorder rule fires or its rules change.
-//! Not here: waiting until a message is due (`delay_line.rs`), the operator's words (`model/grammar/`).
+//! The same seed, rules and messages always give the same fates. Each link has its own random
+//! stream and draws the same number of values whatever its rules are, so changing a rule never
+//! affects other links. A link preserves message order unless a reorder rule fires or its rules
+//! change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,7 +21,7 @@ use crate::raft::{MessageKind, NodeId};
 /// A set of directed links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Links {
-    /// From one node to another, in this direction only.
+    /// The link from one node to another, in that direction only.
     One {
         from: NodeId,
         to: NodeId,
@@ -34,7 +34,7 @@ pub enum Links {
 }
 
 impl Links {
-    /// Whether the link from `from` to `to` is one of them.
+    /// Whether this set contains the link from `from` to `to`.
     #[must_use]
     pub fn covers(self, from: NodeId, to: NodeId) -> bool {
         match self {
@@ -57,23 +57,23 @@ impl fmt::Display for Links {
     }
 }
 
-/// Messages on these links, of one kind or of any.
+/// Matches messages by link and, optionally, by kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessagePattern {
     pub links: Links,
-    /// `None`: all kinds.
+    /// The message kind to match, or `None` for all kinds.
     pub kind: Option<MessageKind>,
 }
 
 impl MessagePattern {
-    /// Whether a message is one of them.
+    /// Whether a message matches this pattern.
     #[must_use]
     pub fn covers(self, from: NodeId, to: NodeId, kind: MessageKind) -> bool {
         self.links.covers(from, to) && self.kind.is_none_or(|wanted| wanted == kind)
     }
 }
 
-/// As the grammar has it.
+/// Formats the pattern in the syntax of console commands.
 impl fmt::Display for MessagePattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {
@@ -83,53 +83,54 @@ impl fmt::Display for MessagePattern {
     }
 }
 
-/// What a link does to the messages that it carries.
+/// A fault that a link applies to its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LinkRule {
-    /// Nothing passes; or nothing of one kind.
+    /// Drops all messages, or all messages of one kind.
     Cut {
-        /// The kind that does not pass; `None`: all kinds.
+        /// The message kind to drop, or `None` for all kinds.
         kind: Option<MessageKind>,
     },
-    /// Each message takes longer.
+    /// Delays every message.
     Delay {
-        /// By this much, in microseconds of cluster time.
+        /// The fixed delay, in microseconds of cluster time.
         delay_us: u64,
-        /// And by up to this much more, at random.
+        /// The maximum random delay that is added to the fixed delay.
         jitter_us: u64,
     },
     /// Messages are lost at random.
     Loss {
-        /// How many of a million, on average.
+        /// The probability of losing a message, in parts per million.
         per_million: u32,
     },
     /// Messages arrive twice at random.
     Duplicate {
-        /// How many of a million, on average.
+        /// The probability of duplicating a message, in parts per million.
         per_million: u32,
     },
     /// Messages are held back at random, so that later ones overtake them.
     Reorder {
-        /// How many of a million, on average.
+        /// The probability of holding a message back, in parts per million.
         per_million: u32,
     },
-    /// Messages are damaged at random: their receivers notice it and discard them.
+    /// Messages are corrupted at random. The receiver detects this and discards them.
     Corrupt {
-        /// How many of a million, on average.
+        /// The probability of corrupting a message, in parts per million.
         per_million: u32,
     },
-    /// Messages wait until those before them are through.
+    /// Limits the link's throughput, so that messages queue behind earlier ones.
     Bandwidth {
-        /// A second of cluster time, about: what carries a message is not counted.
+        /// The approximate limit per second of cluster time. Framing overhead is not counted.
         bytes_per_second: u64,
     },
 }
 
-/// Every message, in a million.
+/// A probability of 100%, in parts per million.
 const ALL_LOST: u32 = 1_000_000;
 
 impl LinkRule {
-    /// Whether it does nothing, so that it takes away what was there of its sort.
+    /// Whether the rule has no effect. Setting such a rule removes an earlier rule of the same
+    /// type.
     #[must_use]
     pub const fn is_nothing(self) -> bool {
         match self {
@@ -143,7 +144,7 @@ impl LinkRule {
         }
     }
 
-    /// Whether nothing at all passes.
+    /// Whether the rule drops every message.
     #[must_use]
     pub const fn stops_all(self) -> bool {
         matches!(
@@ -155,7 +156,7 @@ impl LinkRule {
     }
 }
 
-/// All that is done on one directed link.
+/// The combined faults on one directed link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Link {
     cut: bool,
@@ -166,7 +167,7 @@ struct Link {
     duplicate: u32,
     reorder: u32,
     corrupt: u32,
-    /// 0: any number.
+    /// The bandwidth limit, or 0 for unlimited.
     bytes_per_second: u64,
 }
 
@@ -214,7 +215,7 @@ impl Link {
     }
 }
 
-/// What every directed link between the members does; at first nothing but the base delay.
+/// The fault rules of all directed links between the members of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rules {
     base_delay_us: u64,
@@ -223,7 +224,8 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// Links without faults between these members. Each message takes `base_delay_us` microseconds of cluster time.
+    /// Creates fault-free links between the members, with a latency of `base_delay_us` microseconds
+    /// of cluster time.
     #[must_use]
     pub fn new(members: impl IntoIterator<Item = NodeId>, base_delay_us: u64) -> Self {
         Self { base_delay_us, members: members.into_iter().collect(), links: BTreeMap::new() }
@@ -234,19 +236,14 @@ impl Rules {
         self.members.iter().copied()
     }
 
-    /// How long each message takes without any fault, in microseconds of cluster time.
+    /// Returns the latency of a fault-free link, in microseconds of cluster time.
     #[must_use]
     pub const fn base_delay_us(&self) -> u64 {
         self.base_delay_us
     }
 
-    /// Changes how long each message takes without any fault.
-    pub fn set_base_delay_us(&mut self, base_delay_us: u64) {
-        self.base_delay_us = base_delay_us;
-    }
-
-    /// Sets a rule on links. It replaces an earlier rule of the same sort on each of them (cuts of different kinds add up);
-    /// a chance or a delay of zero removes it.
+    /// Sets a rule on the given links, replacing any earlier rule of the same type. Cuts of
+    /// different message kinds accumulate. A probability or delay of zero removes the rule.
     pub fn set(&mut self, links: Links, rule: LinkRule) {
         for pair in self.covered(links) {
             let link = self.links.entry(pair).or_default();
@@ -257,7 +254,8 @@ impl Rules {
         }
     }
 
-    /// Cuts every link between nodes of different groups; a member in no group is alone. Earlier cuts stay.
+    /// Cuts every link between nodes in different groups, and isolates members that are in no
+    /// group. Earlier cuts remain.
     pub fn partition(&mut self, groups: &[Vec<NodeId>]) {
         let group_of = |node: NodeId| groups.iter().position(|group| group.contains(&node));
         for (from, to) in self.covered(Links::All) {
@@ -278,29 +276,30 @@ impl Rules {
         self.links.is_empty()
     }
 
-    /// Whether nothing at all passes from `from` to `to`.
+    /// Whether the link from `from` to `to` drops every message.
     #[must_use]
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.links.get(&(from, to)).is_some_and(|link| link.cut || link.loss.max(link.corrupt) >= ALL_LOST)
     }
 
-    /// Whether something is done to messages from `from` to `to` that some of them survive.
+    /// Whether the link from `from` to `to` has a delay, bandwidth, loss, duplicate or reorder
+    /// rule, but is not cut.
     #[must_use]
     pub fn disturbs(&self, from: NodeId, to: NodeId) -> bool {
-        let does = |link: &Link| {
+        let is_faulty = |link: &Link| {
             link.delay_us.max(link.jitter_us).max(link.bytes_per_second) > 0
                 || link.loss.max(link.duplicate).max(link.reorder) > 0
         };
-        self.links.get(&(from, to)).is_some_and(does) && !self.is_cut(from, to)
+        self.links.get(&(from, to)).is_some_and(is_faulty) && !self.is_cut(from, to)
     }
 
-    /// Whether messages of `kind` pass from `from` to `to` at all: neither the link nor the kind is cut.
+    /// Whether neither the whole link nor this message kind is cut from `from` to `to`.
     #[must_use]
     pub fn passes(&self, from: NodeId, to: NodeId, kind: MessageKind) -> bool {
         self.links.get(&(from, to)).is_none_or(|link| !link.cut && !link.cut_kinds.contains(&kind))
     }
 
-    /// Every rule in force, as rules of single directed links, in the order of sender and receiver.
+    /// Lists all active rules per directed link, ordered by sender and receiver.
     pub fn list(&self) -> impl Iterator<Item = (Links, LinkRule)> + '_ {
         self.links.iter().flat_map(|((from, to), link)| {
             let links = Links::One { from: *from, to: *to };
@@ -319,26 +318,26 @@ impl Rules {
 pub enum DropWhy {
     /// The link is cut.
     Cut,
-    /// The link is cut for messages of its kind.
+    /// The link is cut for this kind of message.
     CutKind,
     /// The link loses messages at random.
     Loss,
-    /// It arrives damaged, and its receiver discards it.
+    /// The message arrives corrupted, and the receiver discards it.
     Damage,
 }
 
-/// What happens to a message.
+/// Whether and when a message is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     Deliver {
-        /// When, in microseconds of cluster time.
+        /// The delivery time, in microseconds of cluster time.
         due_us: u64,
-        /// When it arrives a second time, if it does; not before `due_us`.
+        /// The delivery time of a duplicate, if any. It is never before `due_us`.
         again_us: Option<u64>,
     },
-    /// It does not arrive.
+    /// The message is dropped.
     Drop {
-        /// The rule that dropped it.
+        /// The rule that dropped the message.
         why: DropWhy,
     },
 }
@@ -354,15 +353,15 @@ impl Fate {
     }
 }
 
-/// A message that is to be overtaken is held back for up to this many times its usual delay …
-const HELD_TIMES: u64 = 4;
-/// … or of this one, where that is longer: in microseconds of cluster time.
-const HELD_AT_LEAST_US: u64 = 5_000;
+/// A reordered message is held back for up to this multiple of the link's usual delay.
+const REORDER_DELAY_FACTOR: u64 = 4;
+/// The minimum link delay assumed when holding a message back, in microseconds of cluster time.
+const REORDER_BASE_MIN_US: u64 = 5_000;
 
 #[derive(Clone, Debug)]
 struct Stream {
     rng: Rng,
-    /// When the last message that was sent in order is due; later ones are not due before it.
+    /// The due time of the last in-order message. Later messages are never due before it.
     last_due_us: u64,
 }
 
@@ -372,18 +371,18 @@ impl Stream {
     }
 }
 
-/// Rules, and the random numbers by which they are applied.
+/// Applies fault rules to messages, using seeded random numbers.
 #[derive(Clone, Debug)]
 pub struct Faults {
     rng: Rng,
     rules: Rules,
     streams: BTreeMap<(NodeId, NodeId), Stream>,
-    /// Those of probes: however many there are, messages meet the same fates.
-    of_probes: BTreeMap<(NodeId, NodeId), Stream>,
-    /// Those by which messages are damaged: only links with such a rule draw them.
-    of_damage: BTreeMap<(NodeId, NodeId), Rng>,
-    /// When all messages are through a link with little bandwidth.
-    through_us: BTreeMap<(NodeId, NodeId), u64>,
+    /// Probes use separate random streams, so that their number does not affect messages.
+    probe_streams: BTreeMap<(NodeId, NodeId), Stream>,
+    /// The random generators for corruption. Only links with a corruption rule draw from them.
+    corruption_rngs: BTreeMap<(NodeId, NodeId), Rng>,
+    /// The time at which each bandwidth-limited link finishes sending its queued messages.
+    busy_until_us: BTreeMap<(NodeId, NodeId), u64>,
 }
 
 impl Faults {
@@ -394,41 +393,40 @@ impl Faults {
             rng: Rng::new(seed),
             rules,
             streams: BTreeMap::new(),
-            of_probes: BTreeMap::new(),
-            of_damage: BTreeMap::new(),
-            through_us: BTreeMap::new(),
+            probe_streams: BTreeMap::new(),
+            corruption_rngs: BTreeMap::new(),
+            busy_until_us: BTreeMap::new(),
         }
     }
 
-    /// The rules in force.
     #[must_use]
     pub const fn rules(&self) -> &Rules {
         &self.rules
     }
 
-    /// Replaces the rules. On links that change, later messages do not queue behind those under way: a healed link is
-    /// fast at once, and what was delayed before arrives when it arrives.
+    /// Replaces the rules. On a changed link, new messages do not queue behind those in flight. A
+    /// healed link is therefore fast immediately, while delayed messages keep their due times.
     pub fn set_rules(&mut self, rules: Rules) {
-        for (pair, stream) in self.streams.iter_mut().chain(&mut self.of_probes) {
+        for (pair, stream) in self.streams.iter_mut().chain(&mut self.probe_streams) {
             if self.rules.base_delay_us != rules.base_delay_us || self.rules.links.get(pair) != rules.links.get(pair) {
                 stream.last_due_us = 0;
             }
         }
-        self.through_us.retain(|pair, _| self.rules.links.get(pair) == rules.links.get(pair));
+        self.busy_until_us.retain(|pair, _| self.rules.links.get(pair) == rules.links.get(pair));
         self.rules = rules;
     }
 
-    /// Lets a message of so many bytes wait until those before it are through its link.
+    /// Applies the link's bandwidth limit, delaying a message of `bytes` bytes behind earlier ones.
     pub(crate) fn queue(&mut self, from: NodeId, to: NodeId, bytes: u64, now_us: u64, fate: Fate) -> Fate {
         let per_second = self.rules.links.get(&(from, to)).map_or(0, |link| link.bytes_per_second);
-        let Some(takes_us) = bytes.saturating_mul(1_000_000).checked_div(per_second) else { return fate };
-        let through_us = self.through_us.entry((from, to)).or_default();
-        *through_us = now_us.max(*through_us).saturating_add(takes_us);
-        fate.not_before(*through_us)
+        let Some(duration_us) = bytes.saturating_mul(1_000_000).checked_div(per_second) else { return fate };
+        let busy_until_us = self.busy_until_us.entry((from, to)).or_default();
+        *busy_until_us = now_us.max(*busy_until_us).saturating_add(duration_us);
+        fate.not_before(*busy_until_us)
     }
 
-    /// Decides what happens to the next message of `kind` from `from` to `to`, sent at `now_us` of cluster time. One that
-    /// arrives damaged is lost.
+    /// Decides the fate of a message sent at cluster time `now_us`. A corrupted message counts as
+    /// dropped.
     pub fn decide(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
         if self.damages(from, to) {
             Fate::Drop { why: DropWhy::Damage }
@@ -437,15 +435,16 @@ impl Faults {
         }
     }
 
-    /// Whether the next message on a link arrives damaged.
+    /// Decides whether the next message on a link is corrupted.
     pub(super) fn damages(&mut self, from: NodeId, to: NodeId) -> bool {
         let corrupt = self.rules.links.get(&(from, to)).map_or(0, |link| link.corrupt);
         let root = &self.rng;
         let label = from.0.rotate_left(16) ^ to.0.rotate_left(48);
-        corrupt > 0 && self.of_damage.entry((from, to)).or_insert_with(|| root.fork(label)).chance_per_million(corrupt)
+        corrupt > 0
+            && self.corruption_rngs.entry((from, to)).or_insert_with(|| root.fork(label)).chance_per_million(corrupt)
     }
 
-    /// The same as [`Self::decide`], for a message that is whole.
+    /// Like [`Self::decide`], for a message that is known not to be corrupted.
     pub(super) fn decide_whole(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
         let root = &self.rng;
         let label = from.0.rotate_left(32) ^ to.0;
@@ -453,13 +452,13 @@ impl Faults {
         self.rules.decide((from, to), Some(kind), stream, now_us)
     }
 
-    /// The same for a probe, which is of no kind: only what is done to all messages is done to it.
+    /// Decides the fate of a probe. Rules for a single message kind do not apply to probes.
     pub fn decide_probe(&mut self, from: NodeId, to: NodeId, now_us: u64) -> Fate {
         let root = &self.rng;
         let label = !(from.0.rotate_left(32) ^ to.0);
-        let stream = self.of_probes.entry((from, to)).or_insert_with(|| Stream::new(root.fork(label)));
+        let stream = self.probe_streams.entry((from, to)).or_insert_with(|| Stream::new(root.fork(label)));
         let fate = self.rules.decide((from, to), None, stream, now_us);
-        fate.not_before(self.through_us.get(&(from, to)).copied().unwrap_or(0))
+        fate.not_before(self.busy_until_us.get(&(from, to)).copied().unwrap_or(0))
     }
 }
 
@@ -468,14 +467,15 @@ impl Rules {
         let clean = Link::default();
         let link = self.links.get(&pair).unwrap_or(&clean);
 
-        // All draws are made for every message, in one order, used or not: see "Kept true".
+        // Always draw every value, in the same order, so that rules do not shift the random stream.
         let is_lost = stream.rng.chance_per_million(link.loss);
         let jitter_us = stream.rng.below(link.jitter_us.saturating_add(1));
         let is_duplicated = stream.rng.chance_per_million(link.duplicate);
         let again_jitter_us = stream.rng.below(link.jitter_us.saturating_add(1));
         let is_overtaken = stream.rng.chance_per_million(link.reorder);
         let usual_us = self.base_delay_us.saturating_add(link.delay_us).saturating_add(link.jitter_us);
-        let held_us = stream.rng.below(usual_us.max(HELD_AT_LEAST_US).saturating_mul(HELD_TIMES)).saturating_add(1);
+        let held_us =
+            stream.rng.below(usual_us.max(REORDER_BASE_MIN_US).saturating_mul(REORDER_DELAY_FACTOR)).saturating_add(1);
 
         if link.cut {
             return Fate::Drop { why: DropWhy::Cut };
@@ -494,7 +494,7 @@ impl Rules {
             stream.last_due_us = in_order_us;
             in_order_us
         };
-        // The copy is not kept in order: it stands for a message that was sent again.
+        // The duplicate ignores link order, because it models a retransmission.
         let again_us = is_duplicated.then(|| earliest_us.saturating_add(again_jitter_us).max(due_us));
         Fate::Deliver { due_us, again_us }
     }

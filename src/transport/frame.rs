@@ -1,15 +1,13 @@
-//! Frames on a wire: a length, a checksum, a value.
+//! Length-prefixed, checksummed frames, used by both the peer and the control protocol.
 //!
 //! ```text
-//! | length, 4 bytes, big endian | xxh3-64 of the value, 8 bytes, little endian | value (codec.rs) |
+//! | length: u32, big endian | xxh3-64 of the value: u64, little endian | encoded value |
 //! ```
 //!
-//! The length covers checksum and value. It is checked before anything is allocated, the checksum before anything is
-//! decoded. The checksum starts from a seed: 0 in a handshake; after it nodes use another for each connection, so that
-//! frames recorded on one are invalid on every other. Nodes and consoles use the same frames.
-//!
-//! Kept true: a frame longer than the limit is refused by its length alone; bytes that were altered are never decoded.
-//! Not here: what values mean, when a connection is given up (`tcp/`, `model/`).
+//! The length covers the checksum and the value. It is checked before anything is allocated, and
+//! the checksum is verified before anything is decoded. The checksum seed is 0 during a handshake.
+//! Afterwards, nodes use a different seed for each connection, so that frames recorded on one
+//! connection are invalid on every other.
 
 use std::io;
 use std::pin::Pin;
@@ -30,38 +28,38 @@ use crate::util::mutants::mutant;
 
 const CHECKSUM_BYTES: usize = 8;
 
-/// Bytes that are buffered before they are written without a flush.
-const GATHERED_BYTES: usize = 256 << 10;
+/// The number of buffered bytes at which a writer writes without waiting for a flush.
+const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-/// Room for one read, once long frames are allowed: a batch of entries should not take many.
-const READ_BYTES: usize = 64 << 10;
+/// The read buffer size once large frames are allowed, so that a batch of entries needs few reads.
+const READ_BUFFER_BYTES: usize = 64 << 10;
 
-/// Why a frame cannot be read or written. The connection cannot be used any more.
+/// A failure to read or write a frame. The connection cannot be used afterwards.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
     /// The connection failed, or the frame is longer than allowed.
     #[error("{0}")]
     Wire(#[source] io::Error),
-    /// The other side speaks TLS, this one does not.
+    /// The other side uses TLS, but this side does not.
     #[error("the other side uses TLS")]
     Tls,
-    /// This side speaks TLS, the other one does not.
+    /// This side uses TLS, but the other side does not.
     #[error("the other side does not use TLS")]
     NoTls,
-    /// The checksum is wrong: the bytes were altered on their way, or are not a frame of this program.
+    /// The checksum is wrong: the bytes were corrupted in transit, or come from another protocol.
     #[error("a frame of {bytes} bytes has a wrong checksum")]
     Altered {
-        /// Its length without the length field.
+        /// The frame's length, excluding the length field.
         bytes: usize,
     },
-    /// The bytes are not the expected value.
+    /// The frame does not decode as the expected type.
     #[error("cannot decode a frame: {0}")]
     Value(#[from] CodecError),
     /// The value does not fit into a frame.
     #[error("a value of {bytes} bytes does not fit into a frame of {max}")]
     TooLong {
         bytes: usize,
-        /// The longest that is allowed.
+        /// The maximum frame length.
         max: usize,
     },
 }
@@ -72,17 +70,17 @@ impl From<io::Error> for FrameError {
     }
 }
 
-/// Whether these are the first bytes of a record of TLS. As the length of a frame they would be more than 300 MB.
+/// Whether the bytes start a TLS record. Read as a frame length, they would exceed 300 MB.
 const fn is_tls(bytes: &[u8]) -> bool {
     matches!(bytes, [0x14..=0x17, 0x03, 0x00..=0x04, ..])
 }
 
 /// Encodes a value with its checksum in front.
-struct Checked {
+struct ChecksumCodec {
     seed: u64,
 }
 
-impl<T: Serialize> Serializer<T> for Checked {
+impl<T: Serialize> Serializer<T> for ChecksumCodec {
     type Error = FrameError;
 
     fn serialize(self: Pin<&mut Self>, value: &T) -> Result<Bytes, FrameError> {
@@ -94,7 +92,7 @@ impl<T: Serialize> Serializer<T> for Checked {
     }
 }
 
-impl<T: DeserializeOwned> Deserializer<T> for Checked {
+impl<T: DeserializeOwned> Deserializer<T> for ChecksumCodec {
     type Error = FrameError;
 
     fn deserialize(self: Pin<&mut Self>, frame: &BytesMut) -> Result<T, FrameError> {
@@ -107,7 +105,7 @@ impl<T: DeserializeOwned> Deserializer<T> for Checked {
     }
 }
 
-fn lengths(max_bytes: usize) -> LengthDelimitedCodec {
+fn length_codec(max_bytes: usize) -> LengthDelimitedCodec {
     LengthDelimitedCodec::builder()
         .length_field_length(4)
         .big_endian()
@@ -115,14 +113,14 @@ fn lengths(max_bytes: usize) -> LengthDelimitedCodec {
         .new_codec()
 }
 
-/// Both halves of a wire, for frames of at most `max_bytes`.
+/// Splits a connection into a reader and a writer for frames of at most `max_bytes`.
 #[must_use]
 pub fn frames(wire: Wire, max_bytes: usize) -> (FrameReader, FrameWriter) {
     let (read, write) = tokio::io::split(wire);
-    let mut written = FramedWrite::new(write, lengths(max_bytes));
-    written.set_backpressure_boundary(GATHERED_BYTES);
+    let mut written = FramedWrite::new(write, length_codec(max_bytes));
+    written.set_backpressure_boundary(WRITE_BUFFER_BYTES);
     (
-        FrameReader { frames: FramedRead::new(read, lengths(max_bytes)), seed: 0, bytes: 0 },
+        FrameReader { frames: FramedRead::new(read, length_codec(max_bytes)), seed: 0, bytes: 0 },
         FrameWriter { frames: written, max_bytes, seed: 0, bytes: 0 },
     )
 }
@@ -134,7 +132,8 @@ pub struct FrameReader {
 }
 
 impl FrameReader {
-    /// The next value; `None` when the other side has closed the connection between two frames. Cancel safe.
+    /// Reads the next value. Returns `None` if the connection was closed between frames. Cancel
+    /// safe.
     pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, FrameError> {
         let frame = match self.frames.next().await {
             Some(Err(_)) if self.bytes == 0 && is_tls(self.frames.read_buffer()) => return Err(FrameError::Tls),
@@ -142,22 +141,22 @@ impl FrameReader {
             None => return Ok(None),
         };
         self.bytes += frame.len() as u64 + 4;
-        Pin::new(&mut Checked { seed: self.seed }).deserialize(&frame).map(Some)
+        Pin::new(&mut ChecksumCodec { seed: self.seed }).deserialize(&frame).map(Some)
     }
 
-    /// Whether a part of a frame has been received.
+    /// Whether an incomplete frame is buffered.
     #[must_use]
     pub fn is_midway(&self) -> bool {
         !self.frames.read_buffer().is_empty()
     }
 
-    /// Changes the longest frame that is allowed.
+    /// Sets the maximum frame length.
     pub fn set_max_bytes(&mut self, max_bytes: usize) {
         self.frames.decoder_mut().set_max_frame_length(max_bytes);
-        self.frames.read_buffer_mut().reserve(max_bytes.min(READ_BYTES));
+        self.frames.read_buffer_mut().reserve(max_bytes.min(READ_BUFFER_BYTES));
     }
 
-    /// Changes the seed of the checksums.
+    /// Sets the checksum seed.
     pub fn set_seed(&mut self, seed: u64) {
         self.seed = seed;
     }
@@ -179,13 +178,13 @@ pub struct FrameWriter {
 impl FrameWriter {
     /// Buffers a value for the next [`flush`](Self::flush); waits only when the buffer is full.
     pub async fn feed<T: Serialize>(&mut self, value: &T) -> Result<(), FrameError> {
-        let frame = Pin::new(&mut Checked { seed: self.seed }).serialize(value)?;
+        let frame = Pin::new(&mut ChecksumCodec { seed: self.seed }).serialize(value)?;
         self.feed_frame(frame).await
     }
 
-    /// The same with one bit of the value turned, as a bad network does it.
+    /// Like [`feed`](Self::feed), but flips one bit of the value to simulate network corruption.
     pub(super) async fn feed_damaged<T: Serialize>(&mut self, value: &T) -> Result<(), FrameError> {
-        let frame = Pin::new(&mut Checked { seed: self.seed }).serialize(value)?;
+        let frame = Pin::new(&mut ChecksumCodec { seed: self.seed }).serialize(value)?;
         let mut frame = BytesMut::from(frame);
         if let Some(last) = frame.last_mut() {
             *last ^= 1;
@@ -202,25 +201,25 @@ impl FrameWriter {
         Ok(())
     }
 
-    /// Writes all that is buffered, in as few writes as possible.
+    /// Writes all buffered frames, in as few writes as possible.
     pub async fn flush(&mut self) -> Result<(), FrameError> {
         SinkExt::<Bytes>::flush(&mut self.frames).await?;
         Ok(())
     }
 
-    /// [`feed`](Self::feed), then [`flush`](Self::flush).
+    /// Writes one value and flushes the buffer.
     pub async fn send<T: Serialize>(&mut self, value: &T) -> Result<(), FrameError> {
         self.feed(value).await?;
         self.flush().await
     }
 
-    /// Changes the longest frame that is allowed.
+    /// Sets the maximum frame length.
     pub fn set_max_bytes(&mut self, max_bytes: usize) {
         self.max_bytes = max_bytes;
         self.frames.encoder_mut().set_max_frame_length(max_bytes);
     }
 
-    /// Changes the seed of the checksums.
+    /// Sets the checksum seed.
     pub fn set_seed(&mut self, seed: u64) {
         self.seed = seed;
     }

@@ -21,7 +21,7 @@ pub struct ShortcutNet {
 }
 
 impl ShortcutNet {
-    /// Makes another name lead to the listener at `address`.
+    /// Registers `name` as an alias of the local listener at `address`.
     pub fn alias(&self, name: String, address: SocketAddr) {
         let mut listeners = lock(&self.listeners);
         if let Some(listener) = listeners.get(&address.to_string()).cloned() {
@@ -46,19 +46,20 @@ impl Net for ShortcutNet {
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let (tcp, (sender, local)) = (Tcp.listen(address).await?, mpsc::channel(BACKLOG));
+            let tcp = Tcp.listen(address).await?;
+            let (sender, local) = mpsc::channel(BACKLOG);
             lock(&self.listeners).insert(tcp.address().to_string(), sender);
-            Ok(Box::new(Both { tcp, local }) as Box<dyn Listener>)
+            Ok(Box::new(ShortcutListener { tcp, local }) as Box<dyn Listener>)
         })
     }
 }
 
-struct Both {
+struct ShortcutListener {
     tcp: Box<dyn Listener>,
     local: mpsc::Receiver<Wire>,
 }
 
-impl Listener for Both {
+impl Listener for ShortcutListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Wire, SocketAddr)>> {
         Box::pin(async move {
             tokio::select! {

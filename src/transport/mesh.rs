@@ -1,9 +1,7 @@
-//! The network of a cluster that lives in one process.
+//! The in-memory network of a cluster that runs in a single process.
 //!
-//! Each attached node has a queue; a `DelayLine` carries messages into it.
-//!
-//! Kept true: what was under way to a node that was detached is lost, also when the node is attached again.
-//! Not here: delays and drops (`delay_line.rs`), what faults mean (`faults.rs`).
+//! Each attached node has an inbox, which a `DelayLine` delivers to. Messages in flight to a node
+//! are lost when it is detached, even if it is attached again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,17 +18,17 @@ use super::probes::{ClockReading, Probed, Prober, due};
 use super::sent::{REMEMBERED_US, SentMessage};
 use crate::raft::{Envelope, Epoch, MessageKind, NodeId};
 
-/// How many messages fit into the queue of a node, and how many may be under way on one link.
+/// The default capacity of a node's inbox and of each link, in messages.
 pub const QUEUE_CAPACITY: usize = 4_096;
 
 #[derive(Debug)]
 struct Port {
     epoch: Epoch,
     inbox: mpsc::Sender<Envelope>,
-    /// The node can send as long as this is here.
+    /// The node's link holds a weak reference to this, and stops sending when it is dropped.
     _attached: Arc<()>,
     probers: BTreeMap<NodeId, Prober>,
-    /// Messages that arrived damaged.
+    /// The number of messages that arrived corrupted.
     damaged: u64,
 }
 
@@ -46,7 +44,7 @@ impl Receivers for Ports {
         })
     }
 
-    /// There are no bytes that could be damaged: it is as if they had been.
+    /// Messages are not serialized in memory, so corruption is only counted.
     fn deliver_damaged(&mut self, envelope: Envelope) {
         if let Some(port) = self.get_mut(&envelope.to) {
             port.damaged += 1;
@@ -84,39 +82,42 @@ struct Shared {
     line: Arc<DelayLine<Ports>>,
     clock: ClusterClock,
     capacity: usize,
-    carrier: AbortHandle,
+    delivery_task: AbortHandle,
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        self.carrier.abort();
+        self.delivery_task.abort();
     }
 }
 
-/// A handle to the network; clones are handles to the same. It ends with the last of them.
+/// A handle to the in-memory network. Clones share the network, which stops when the last one is
+/// dropped.
 #[derive(Clone, Debug)]
 pub struct Mesh {
     shared: Arc<Shared>,
 }
 
 impl Mesh {
-    /// A network without nodes, under these rules; `seed` decides what they do to each message. Queues hold `capacity`
-    /// messages (usually [`QUEUE_CAPACITY`]). Must be called within a tokio runtime.
+    /// Creates a network without nodes. `seed` determines how the fault rules affect each message.
+    /// Queues hold `capacity` messages (usually [`QUEUE_CAPACITY`]). Must be called within a tokio
+    /// runtime.
     #[must_use]
     pub fn new(clock: ClusterClock, seed: u64, rules: Rules, capacity: usize) -> Self {
         let line = Arc::new(DelayLine::new(clock.clone(), capacity, Faults::new(seed, rules), Ports::new()));
-        let carrier = tokio::spawn({
+        let delivery_task = tokio::spawn({
             let line = Arc::clone(&line);
             async move { line.run().await }
         });
-        Self { shared: Arc::new(Shared { line, clock, capacity, carrier: carrier.abort_handle() }) }
+        Self { shared: Arc::new(Shared { line, clock, capacity, delivery_task: delivery_task.abort_handle() }) }
     }
 
-    /// Connects `node`, which runs in `epoch`, to the network. If it was attached before, it is detached first.
+    /// Connects `node`, which runs in `epoch`, to the network, replacing any earlier attachment.
     pub fn attach(&self, node: NodeId, epoch: Epoch) -> Link {
         let (inbox, incoming) = mpsc::channel(self.shared.capacity);
         let attached = Arc::new(());
-        let (mesh, is_attached) = (Arc::downgrade(&self.shared), Arc::downgrade(&attached));
+        let mesh = Arc::downgrade(&self.shared);
+        let is_attached = Arc::downgrade(&attached);
         self.replace(node, Some(Port { epoch, inbox, _attached: attached, probers: BTreeMap::new(), damaged: 0 }));
         let outgoing = Box::new(move |envelope| {
             if let Some(mesh) = mesh.upgrade().filter(|_| is_attached.strong_count() > 0) {
@@ -126,7 +127,7 @@ impl Mesh {
         Link { outgoing, incoming, is_excluded: Arc::default() }
     }
 
-    /// Disconnects `node`: what it sends from now on is lost, and so is what is under way to it.
+    /// Disconnects `node`. Messages in flight to it are lost, as are any that it sends later.
     pub fn detach(&self, node: NodeId) {
         self.replace(node, None);
     }
@@ -146,7 +147,7 @@ impl Mesh {
         self.shared.line.lock().receivers.iter().map(|(node, port)| (*node, port.epoch)).collect()
     }
 
-    /// The rules in force.
+    /// Returns the current fault rules.
     #[must_use]
     pub fn rules(&self) -> Rules {
         self.shared.line.lock().rules().clone()
@@ -157,31 +158,31 @@ impl Mesh {
         self.shared.line.lock().set_rules(rules);
     }
 
-    /// How many messages are under way.
+    /// Returns the number of messages in flight.
     #[must_use]
     pub fn under_way(&self) -> usize {
-        self.shared.line.lock().under_way()
+        self.shared.line.lock().in_flight()
     }
 
-    /// What became of the messages of `kind` from `from` to `to`.
+    /// Returns the counters for messages of `kind` on the link from `from` to `to`.
     #[must_use]
     pub fn counts(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
         self.shared.line.lock().counts_of(from, to, kind)
     }
 
-    /// What became of all messages on each link that has carried any, by sender and receiver.
+    /// Returns the sender, receiver and total counters of each link that has carried a message.
     #[must_use]
     pub fn totals(&self) -> Vec<(NodeId, NodeId, Counts)> {
         self.shared.line.lock().totals().collect()
     }
 
-    /// Messages that reached a node damaged since it was attached.
+    /// Returns the number of corrupted messages that a node has received since it was attached.
     #[must_use]
     pub fn damaged(&self, node: NodeId) -> u64 {
         self.shared.line.lock().receivers.get(&node).map_or(0, |port| port.damaged)
     }
 
-    /// What a node has measured of the links between it and each other node; nothing while it is not attached.
+    /// Returns a node's probe measurements for each of its peers, or none if it is detached.
     #[must_use]
     pub fn probed(&self, node: NodeId) -> Vec<Probed> {
         let now_us = self.shared.clock.now_us();
@@ -190,14 +191,15 @@ impl Mesh {
         probers.into_iter().flatten().filter_map(|(peer, prober)| prober.view(*peer, now_us)).collect()
     }
 
-    /// What a node has sent just now: of each kind the newest message on each link.
+    /// Returns the newest message of each kind that a node has recently sent on each link.
     #[must_use]
     pub fn sent(&self, node: NodeId) -> Vec<SentMessage> {
         let since_us = self.shared.clock.now_us().saturating_sub(REMEMBERED_US);
         self.shared.line.lock().sent_by(node, since_us).collect()
     }
 
-    /// Messages dropped by a rule since this was called last, by sender, receiver and kind.
+    /// Returns and resets the counts of messages dropped by fault rules, by sender, receiver and
+    /// kind.
     pub fn take_drops(&self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
         self.shared.line.lock().take_drops()
     }

@@ -1,20 +1,13 @@
-//! Messages between nodes (paper §2: a network that may lose, delay, reorder and duplicate).
+//! Carries Raft messages between nodes (paper §2: the network may lose, delay, reorder and
+//! duplicate messages).
 //!
-//! A node holds a [`Link`]: two bounded queues. It tries to put a message into one of them; what does not fit is lost, and
-//! Raft sends again. So a slow or dead peer never blocks a node.
+//! A node sends and receives through a [`Link`], which is backed by either the in-memory [`mesh`]
+//! or the [`tcp`] transport. Queues are bounded and sending never blocks: a message that does not
+//! fit is dropped, and Raft retries. A slow or dead peer therefore never stalls a node. A message
+//! is delivered intact or not at all.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `mesh.rs`, `tcp/` | the network within one process, and the one between processes |
-//! | `faults.rs`, `delay_line.rs` | what a bad network does to each message; doing it |
-//! | `probes.rs`, `sent.rs` | what nodes measure of the links between them; what they sent just now |
-//! | `clock.rs`, `timer.rs` | the clock of a cluster, which can be stopped, slowed and sped up; sleeping by it |
-//! | `net.rs`, `frame.rs`, `tls.rs`, `admission.rs` | what nodes and consoles share: streams, frames, encryption, bounds |
-//! | `address.rs` | the syntax of `HOST:PORT` |
-//! | `renewal.rs`, `expiry.rs` | certificates that change or end while a node runs |
-//!
-//! Kept true: sending never waits; a message is delivered whole, unaltered, or not at all.
-//! Not here: what messages mean (`raft/`), when one may leave (`node/`).
+//! This module also contains fault injection, the cluster clock, and the framing and TLS code that
+//! the control protocol shares.
 
 pub mod address;
 pub mod admission;
@@ -52,7 +45,7 @@ use crate::raft::Envelope;
 /// One node's end of the network.
 pub struct Link {
     outgoing: Box<dyn Fn(Envelope) + Send + Sync>,
-    /// Messages from all others. It ends when the node is detached.
+    /// Messages from all peers. The channel closes when the node is detached.
     pub incoming: mpsc::Receiver<Envelope>,
     is_excluded: Arc<AtomicBool>,
 }
@@ -63,8 +56,8 @@ impl Link {
         self.is_excluded.load(Ordering::Relaxed)
     }
 
-    /// Puts a message into its receiver's queue, unless a fault rule delays or drops it. Never waits: when that queue is full, or
-    /// this node is detached, the message is lost.
+    /// Queues a message for its receiver, unless a fault rule delays or drops it. Never blocks: the
+    /// message is lost if the queue is full or this node is detached.
     pub fn send(&self, envelope: Envelope) {
         (self.outgoing)(envelope);
     }
@@ -79,18 +72,18 @@ impl fmt::Debug for Link {
 /// Messages between a node and one of its peers that did not arrive, by reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
-    /// Cut or lost by a fault rule, at either end.
+    /// Messages dropped by a fault rule at either end of the link.
     pub by_rule: u64,
-    /// The queue to the peer was full.
+    /// Messages dropped because the queue to the peer was full.
     pub by_queue: u64,
-    /// They waited too long for a connection.
+    /// Messages dropped because they waited too long for a connection.
     pub by_age: u64,
-    /// The queue from the peer was full: the node was too slow.
+    /// Messages dropped because this node was too slow to drain its inbox.
     pub by_inbox: u64,
-    /// The peer was not there.
+    /// Messages dropped because the peer was not attached to the network.
     pub by_death: u64,
-    /// Too long for a frame, or not in the node's own name.
+    /// Outgoing messages that were too long for a frame, or had the wrong sender id or epoch.
     pub unfit: u64,
-    /// The peer sent them in the name of another node or epoch.
+    /// Incoming messages whose node ids or epoch did not match the connection's handshake.
     pub forged: u64,
 }

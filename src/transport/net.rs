@@ -1,9 +1,7 @@
-//! Byte streams between machines, so that TCP, TLS and a simulated network can replace each other.
+//! An abstraction of byte streams, so that TCP, TLS and a simulated network are interchangeable.
 //!
-//! Both protocols (node to node, console to node) ask a [`Net`] to dial or to listen and get a [`Wire`].
-//!
-//! Kept true: nothing here depends on what is sent.
-//! Not here: frames (`frame.rs`), certificates (`tls.rs`).
+//! Both the peer protocol and the control protocol dial and listen through a [`Net`], which returns
+//! each connection as a [`Wire`].
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,13 +26,13 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// A connection of any [`Net`], encrypted or not.
 pub type Wire = Box<dyn Stream>;
 
-/// A network on which one can dial and listen.
+/// A network that supports outgoing and incoming connections.
 pub trait Net: Send + Sync + 'static {
     /// Connects to `host:port`.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>>;
 
-    /// Looks up the host of `host:port`, so that a slow resolver does not count against the timeout of
-    /// a following [`Self::dial`]. That call reports a failed lookup.
+    /// Looks up the host of `host:port`, so that a slow resolver does not count against the timeout
+    /// of a following [`Self::dial`]. That call reports a failed lookup.
     fn look_up<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
@@ -43,16 +41,16 @@ pub trait Net: Send + Sync + 'static {
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
 }
 
-/// A port that others can dial.
+/// A bound port that accepts connections.
 pub trait Listener: Send {
-    /// The next connection, and the address that it comes from.
+    /// Waits for the next connection, and returns it with its remote address.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Wire, SocketAddr)>>;
 
-    /// The address it listens on.
+    /// Returns the local address of the listener.
     fn address(&self) -> SocketAddr;
 }
 
-/// TCP of the operating system.
+/// The operating system's TCP stack.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tcp;
 
@@ -62,21 +60,23 @@ impl Net for Tcp {
     }
 
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>> {
-        Box::pin(async move { Ok(Box::new(without_delay(connect_any(resolve(address).await?).await?)?) as Wire) })
+        Box::pin(async move { Ok(Box::new(with_nodelay(connect_any(resolve(address).await?).await?)?) as Wire) })
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let listener = TcpListener::bind(address).await?;
             let address = listener.local_addr()?;
-            Ok(Box::new(Bound { listener, address }) as Box<dyn Listener>)
+            Ok(Box::new(BoundListener { listener, address }) as Box<dyn Listener>)
         })
     }
 }
 
-/// Connects to the first address that accepts. One that drops packets only delays the next.
+/// Connects to the first address that accepts. An address that drops packets only delays the
+/// attempt on the next one.
 pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
-    let (mut waiting, mut attempts) = (addresses.into_iter(), FuturesUnordered::new());
+    let mut waiting = addresses.into_iter();
+    let mut attempts = FuturesUnordered::new();
     let mut last_error = io::ErrorKind::AddrNotAvailable.into();
     loop {
         attempts.extend(waiting.next().map(TcpStream::connect));
@@ -91,22 +91,22 @@ pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     }
 }
 
-/// Small messages leave at once: what is queued is written together anyway.
-fn without_delay(stream: TcpStream) -> io::Result<TcpStream> {
+/// Disables Nagle's algorithm, because callers already batch their writes.
+fn with_nodelay(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     Ok(stream)
 }
 
-struct Bound {
+struct BoundListener {
     listener: TcpListener,
     address: SocketAddr,
 }
 
-impl Listener for Bound {
+impl Listener for BoundListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Wire, SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = self.listener.accept().await?;
-            Ok((Box::new(without_delay(stream)?) as Wire, from))
+            Ok((Box::new(with_nodelay(stream)?) as Wire, from))
         })
     }
 
@@ -115,7 +115,7 @@ impl Listener for Bound {
     }
 }
 
-/// What to choose instead of an address that cannot be listened on.
+/// Returns advice on which address to choose after binding a listener failed with `error`.
 #[must_use]
 pub fn instead_of(error: &io::Error) -> &'static str {
     match error.kind() {

@@ -1,10 +1,8 @@
-//! The certificates of a running node: read again when their files change, with warnings before they expire.
+//! Reloads a running node's certificates when their files change, and warns before they expire.
 //!
-//! All files are read together, every two seconds. Files that do not fit together (one is half written, or the key is still
-//! the old one) are not used: the previous ones stay in force, and an alarm says what is wrong until it is corrected.
-//!
-//! Kept true: a certificate is only used with its own key; no alarm contains any part of a key.
-//! Not here: whether files fit together (`tls.rs`), when a certificate expires (`expiry.rs`).
+//! All files are read together, every two seconds. If they do not match (for example, one is half
+//! written, or the key is still the old one), the previous certificates stay in use and an alarm
+//! reports the problem until it is fixed. No alarm ever contains key material.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
@@ -30,7 +28,7 @@ struct Alarms {
     expiring: Vec<String>,
 }
 
-/// Watches over the certificates of one node.
+/// Monitors the certificate files of one node.
 #[derive(Debug)]
 pub struct Renewal {
     tls: Arc<Tls>,
@@ -39,7 +37,7 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    /// Watches files that were just read.
+    /// Creates a monitor for certificates that were just loaded.
     #[must_use]
     pub fn new(tls: Arc<Tls>, node: NodeId) -> Self {
         let alarms = Alarms { unusable: None, expiring: tls.endings(SystemTime::now()) };
@@ -53,22 +51,22 @@ impl Renewal {
             tracing::info!("certificates were renewed: new connections use them");
         }
         let unusable =
-            |why| format!("cannot use the changed certificate files, so the previous ones remain in use: {why}");
-        let unusable = renewed.err().map(|why| sanitize_str(&unusable(why)));
+            |reason| format!("cannot use the changed certificate files, so the previous ones remain in use: {reason}");
+        let unusable = renewed.err().map(|reason| sanitize_str(&unusable(reason)));
         let expiring = self.tls.endings(now);
         let mut alarms = lock(&self.alarms);
         for alarm in expiring.iter().filter(|alarm| !alarms.expiring.contains(alarm)) {
             tracing::warn!("{alarm}");
         }
         match (&alarms.unusable, &unusable) {
-            (former, Some(why)) if former.as_ref() != Some(why) => tracing::warn!("{why}"),
+            (previous, Some(reason)) if previous.as_ref() != Some(reason) => tracing::warn!("{reason}"),
             (Some(_), None) => tracing::info!("the certificate files can be used again"),
             _ => {}
         }
         *alarms = Alarms { unusable, expiring };
     }
 
-    /// What is wrong now or will be soon: a sentence each, with what to do.
+    /// Returns the current certificate alarms. Each message includes a remedy.
     #[must_use]
     pub fn alarms(&self) -> Vec<(AlarmKind, String)> {
         let alarms = lock(&self.alarms);
@@ -76,27 +74,27 @@ impl Renewal {
         unusable.chain(alarms.expiring.iter().map(|text| (AlarmKind::CertificateExpiry, text.clone()))).collect()
     }
 
-    /// When the first of the certificates in use expires.
+    /// Returns the earliest expiry time of the certificates in use.
     #[must_use]
     pub fn first_end(&self) -> Option<Ends> {
         self.tls.first_end()
     }
 
-    /// Days until the first of the certificates in use ends, negative afterwards.
+    /// Returns the days until the first certificate in use expires, which is negative after expiry.
     #[must_use]
     pub fn days_left(&self) -> Option<i64> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         self.tls.first_end().map(|end| end.days_left(now))
     }
 
-    /// Checks the files every [`LOOK_EVERY`], for ever. Must be called within a tokio runtime.
+    /// Checks the files every [`POLL_INTERVAL`], forever. Must be called within a tokio runtime.
     pub async fn watch(self: Arc<Self>) -> Infallible {
         let mut ticks = interval(LOOK_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             ticks.tick().await;
             let this = Arc::clone(&self);
-            // A check that panicked has ended the process, or the next one makes up for it.
+            // If a check panics without ending the process, the next check takes its place.
             let _ = tokio::task::spawn_blocking(move || this.look(SystemTime::now())).await;
         }
     }

@@ -39,7 +39,8 @@ fn refresh(address: &str) -> io::Result<watch::Receiver<Name>> {
     }
     let name = names.entry(address.to_owned()).or_default();
     if name.send_if_modified(|name| !std::mem::replace(&mut name.is_pending, true)) {
-        let (address, result) = (address.to_owned(), name.clone());
+        let address = address.to_owned();
+        let result = name.clone();
         let look_up = move || {
             let found = address.to_socket_addrs();
             result.send_modify(|name| {

@@ -1,33 +1,31 @@
-//! Messages as a picture of the cluster shows them: who sent what, and whether it arrives.
-//!
-//! Kept true: of each kind, only the newest message on a link is remembered, so this never grows.
-//! Not here: who remembers it (`delay_line.rs`), how it is drawn (`tui/flights.rs`).
+//! Summaries of recently sent messages, which the cluster diagram animates. Only the newest message
+//! of each kind is kept per link, so memory use is bounded.
 
 use serde::{Deserialize, Serialize};
 
 use crate::raft::message::AppendOutcome;
 use crate::raft::{Envelope, Index, Message, MessageKind, NodeId};
 
-/// How long a message is remembered for those who watch, in microseconds of cluster time.
+/// How long a sent message is reported to observers, in microseconds of cluster time.
 pub const REMEMBERED_US: u64 = 200_000;
 
-/// The newest message of a kind on a link.
+/// A summary of the newest message of one kind on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentMessage {
     pub to: NodeId,
     pub kind: MessageKind,
-    /// What a reply says to the request; `None` for what is no reply, or neither.
+    /// Whether a reply grants or accepts its request. `None` for messages that do neither.
     pub says_yes: Option<bool>,
-    /// The last entry that it brings, or that its sender has; `None` for what is about no entry.
+    /// The last entry that the message carries or acknowledges, if any.
     pub index: Option<Index>,
-    /// When it was sent, in microseconds of cluster time.
+    /// The send time, in microseconds of cluster time.
     pub sent_us: u64,
-    /// When it arrives; `None`: a fault keeps it from arriving.
+    /// The delivery time, or `None` if a fault drops the message.
     pub due_us: Option<u64>,
 }
 
 impl SentMessage {
-    /// A message that was sent now.
+    /// Summarizes a message that was sent at `sent_us`.
     #[must_use]
     pub fn new(envelope: &Envelope, sent_us: u64, due_us: Option<u64>) -> Self {
         let (says_yes, index) = match &envelope.message {

@@ -1,22 +1,23 @@
-//! A timer that wakes its thread once.
+//! A timer that wakes its thread only once per sleep.
 //!
-//! tokio keeps timers in slots of 64 ms, and wakes at the beginning of a slot to sort it. So a leader that sleeps from heartbeat to
-//! heartbeat wakes nearly twice for each. A timer of the operating system does not.
+//! tokio keeps timers in 64 ms slots, and wakes at the start of a slot to sort it. A leader that
+//! sleeps from heartbeat to heartbeat therefore wakes nearly twice per heartbeat. An operating
+//! system timer avoids the extra wake-up.
 //!
-//! Kept true: it never ends late because of its kind, but may end early: callers look at their clock.
-//! Not here: cluster time (`clock.rs`), for how long a node sleeps (`node/ticker.rs`).
+//! A sleep may end early, so callers must check their clock afterwards.
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use tokio::io::unix::AsyncFd;
 
-/// For one sleeper at a time. The default is tokio's, which tests can pause.
+/// A timer for one sleeping task at a time. The default uses tokio's clock, which tests can pause.
 #[derive(Debug, Default)]
 pub struct Timer(Option<AsyncFd<OwnedFd>>);
 
 impl Timer {
-    /// One of the operating system if there is one, else tokio's. Must be called within a tokio runtime that has I/O.
+    /// Creates an operating system timer, falling back to tokio's. Must be called within a tokio
+    /// runtime that has I/O enabled.
     #[must_use]
     #[allow(
         deprecated,
@@ -26,13 +27,13 @@ impl Timer {
         Self(system::create().and_then(|fd| AsyncFd::with_interest(fd, tokio::io::Interest::READABLE).ok()))
     }
 
-    /// Returns after this real time, or earlier.
+    /// Sleeps for `duration` of real time. May return early.
     pub(super) async fn sleep(&self, duration: Duration) {
         if let Some(fd) = &self.0
             && system::set(fd.get_ref(), duration)
             && let Ok(mut expired) = fd.readable().await
         {
-            // Setting it again resets it, so it need not be read.
+            // Rearming the timerfd resets it, so there is no need to read from it.
             return expired.clear_ready();
         }
         tokio::time::sleep(duration).await;
@@ -51,7 +52,7 @@ mod system {
         timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC).ok()
     }
 
-    /// False if it will not expire: zero would switch it off.
+    /// Arms the timer. Returns false on failure, or for a zero duration, which would disarm it.
     pub(super) fn set(fd: &OwnedFd, duration: Duration) -> bool {
         let Ok(it_value) = Timespec::try_from(duration) else { return false };
         let once = Itimerspec { it_interval: Timespec::default(), it_value };
@@ -80,13 +81,14 @@ mod tests {
     use crate::transport::clock::ClusterClock;
 
     #[tokio::test]
-    async fn a_clock_sleeps_on_it_again_and_again_whatever_was_given_up_before() {
-        let (clock, timer) = (ClusterClock::new(1, 1), Timer::of_system());
+    async fn timer_is_reusable_after_cancelled_sleep() {
+        let clock = ClusterClock::new(1, 1);
+        let timer = Timer::of_system();
         assert_eq!(timer.0.is_some(), cfg!(target_os = "linux"));
-        for given_up in [Duration::ZERO, Duration::from_nanos(1), Duration::from_hours(1)] {
-            let _ = timer.sleep(given_up).now_or_never();
+        for cancelled in [Duration::ZERO, Duration::from_nanos(1), Duration::from_hours(1)] {
+            let _ = timer.sleep(cancelled).now_or_never();
             let at_us = clock.now_us() + 3_000;
-            tokio::time::timeout(Duration::from_mins(1), clock.sleep_on(&timer, at_us)).await.expect("it expires");
+            tokio::time::timeout(Duration::from_mins(1), clock.sleep_on(&timer, at_us)).await.unwrap();
             assert!(clock.now_us() >= at_us);
         }
     }

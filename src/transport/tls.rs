@@ -1,13 +1,11 @@
-//! TLS 1.3 over a wire, with one CA for a cluster. Nodes authenticate each other; consoles need no certificate.
+//! TLS 1.3 with one CA per cluster. Nodes authenticate each other, while consoles need no
+//! certificate.
 //!
-//! A certificate is trusted when the CA of the cluster signed it. Its DNS name says to which node it belongs: `n3.raft-tui`
-//! to node 3. Host names are not checked: a node may move, and its id is what counts.
+//! A certificate is trusted if the cluster's CA signed it. Its DNS name identifies the node:
+//! `n3.raft-tui` is node 3. Host names are not checked, because a node may move to another host.
 //!
-//! Certificates can be renewed while they are in use: new connections use the new ones, open connections stay.
-//!
-//! Kept true: nothing older than TLS 1.3; no key is ever shown; a certificate is only used with its own key.
-//! Not here: making certificates (`cli/certs.rs`), when files are read again (`renewal.rs`), comparing a certificate's node
-//! with that of a handshake (`tcp/`).
+//! Certificates can be renewed while in use. New connections use the new certificates, and open
+//! connections are kept. Keys never appear in errors or debug output.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -35,7 +33,7 @@ use crate::util::input;
 use crate::util::secrets::{self, Unusable};
 use crate::util::sync::lock;
 
-/// The DNS name in the certificate of node 3 is `n3` followed by a dot and this.
+/// The domain of the DNS names in node certificates, as in `n3.raft-tui` for node 3.
 pub const DOMAIN: &str = "raft-tui";
 
 /// The name that all certificates of `raft-tui certs` share, so that one Prometheus job can scrape
@@ -53,7 +51,7 @@ pub enum TlsError {
         #[source]
         source: io::Error,
     },
-    /// A file holds something else than a certificate or key.
+    /// A file does not contain a PEM certificate or key.
     #[error("{path} has no {wanted} in PEM format: {why}; `raft-tui certs` creates them for development")]
     Pem {
         path: PathBuf,
@@ -61,32 +59,28 @@ pub enum TlsError {
         wanted: &'static str,
         why: String,
     },
-    /// Others than its owner may have read or changed the key.
+    /// The key file's permissions let other users read or change it.
     #[error("the key {path} {why}")]
     Open {
-        /// The file of the key.
         path: PathBuf,
-        /// What is wrong with it, and what helps.
+        /// A description of the problem and its remedy.
         why: &'static str,
     },
     /// Certificate and key cannot be used together.
     #[error("{cert} with {key}: {why}; pass a certificate and its matching key")]
     Unfit {
-        /// The file of the certificate.
         cert: PathBuf,
-        /// The file of the key.
         key: PathBuf,
-        /// The error of rustls.
+        /// The error message from rustls.
         why: String,
     },
     /// Other nodes would not trust the certificate.
     #[error("{cert} is not valid with {ca}: {why}")]
     Unsigned {
-        /// The file of the certificate.
         cert: PathBuf,
         /// The file of the trusted CAs.
         ca: PathBuf,
-        /// The error of rustls.
+        /// The verification error and its remedy.
         why: String,
     },
     /// No node can use the certificate.
@@ -99,7 +93,6 @@ pub enum TlsError {
     )]
     Another {
         names: String,
-        /// The file of the certificate.
         cert: PathBuf,
         /// The node that uses the file.
         node: NodeId,
@@ -107,21 +100,21 @@ pub enum TlsError {
 }
 
 impl TlsError {
-    /// Whether others may have read a key.
+    /// Whether the error is about a key file with unsafe permissions.
     #[must_use]
     pub const fn is_open_key(&self) -> bool {
         matches!(self, Self::Open { .. })
     }
 }
 
-/// The certificate that the other side of a connection has shown.
+/// The certificate that the other side of a connection presented.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PeerName {
     certificate: CertificateDer<'static>,
 }
 
 impl PeerName {
-    /// Whether it belongs to `node`.
+    /// Whether the certificate belongs to `node`.
     #[must_use]
     pub fn is(&self, node: NodeId) -> bool {
         let Ok(name) = ServerName::try_from(format!("{node}.{DOMAIN}")) else { return false };
@@ -136,7 +129,7 @@ impl fmt::Debug for PeerName {
     }
 }
 
-/// Whether a connection failed because the other side has answered TLS with something else.
+/// Whether a connection failed because the other side did not respond with TLS.
 #[must_use]
 pub fn speaks_no_tls(error: &io::Error) -> bool {
     let error = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
@@ -146,9 +139,9 @@ pub fn speaks_no_tls(error: &io::Error) -> bool {
 /// Why a certificate was not trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Distrust {
-    /// This side does not trust the other's certificate: what is wrong with it, and what to do.
+    /// This side rejected the peer's certificate. The text gives the problem and its remedy.
     OfTheirs(&'static str),
-    /// The other side does not trust this one's: what is wrong with it, and what to do.
+    /// The peer rejected this side's certificate. The text gives the problem and its remedy.
     OfOurs(&'static str),
 }
 
@@ -188,15 +181,15 @@ impl Distrust {
     }
 }
 
-/// The CA of a cluster and, for nodes, a certificate of their own.
+/// A TLS configuration: the cluster's CA and, on a node, the node's certificate and key.
 pub struct Tls {
     files: Files,
-    in_force: Mutex<Arc<Material>>,
+    current: Mutex<Arc<Material>>,
 }
 
 enum Files {
     Node(NodeFiles),
-    /// Only the file of the trusted CAs.
+    /// A console only has the file of trusted CAs.
     Console(PathBuf),
 }
 
@@ -206,11 +199,11 @@ struct NodeFiles {
     key: PathBuf,
 }
 
-/// What was made of the files; all of it is replaced together.
+/// The TLS state built from the files. A renewal replaces all of it atomically.
 struct Material {
     connector: TlsConnector,
     acceptors: Option<Acceptors>,
-    own: Option<Own>,
+    identity: Option<NodeIdentity>,
 }
 
 struct Acceptors {
@@ -218,12 +211,12 @@ struct Acceptors {
     consoles: TlsAcceptor,
 }
 
-struct Own {
+struct NodeIdentity {
     roots: Arc<RootCertStore>,
     chain: Vec<CertificateDer<'static>>,
-    ca_ends: Option<Ends>,
-    cert_ends: Option<Ends>,
-    /// Checksums of the three files.
+    ca_expiry: Option<Ends>,
+    cert_expiry: Option<Ends>,
+    /// Hashes of the CA, certificate and key files, used to detect changes.
     digests: [u128; 3],
 }
 
@@ -237,58 +230,58 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Reads the files of a node: trusted CAs, own certificate (with intermediate ones, if any) and key.
+    /// Loads a node's trusted CAs, certificate chain and key.
     pub fn load(ca: &Path, cert: &Path, key: &Path) -> Result<Self, TlsError> {
         let files = NodeFiles { ca: ca.to_owned(), cert: cert.to_owned(), key: key.to_owned() };
         let material = files.read()?.parse(&files)?;
-        Ok(Self { files: Files::Node(files), in_force: Mutex::new(Arc::new(material)) })
+        Ok(Self { files: Files::Node(files), current: Mutex::new(Arc::new(material)) })
     }
 
-    /// Reads the trusted CAs only, for a console: it can connect, and accept nobody.
+    /// Loads only the trusted CAs, for a console. The result can dial but not accept connections.
     pub fn trusting(ca: &Path) -> Result<Self, TlsError> {
         let material = Material::trusting(ca)?;
-        Ok(Self { files: Files::Console(ca.to_owned()), in_force: Mutex::new(Arc::new(material)) })
+        Ok(Self { files: Files::Console(ca.to_owned()), current: Mutex::new(Arc::new(material)) })
     }
 
-    /// Reads the file of a console's trusted CAs again. One that is not valid changes nothing.
+    /// Reloads a console's trusted CAs. If the file is invalid, the previous CAs stay in use.
     pub fn trust_anew(&self) {
         if let Files::Console(ca) = &self.files
             && let Ok(material) = Material::trusting(ca)
         {
-            self.put_in_force(material);
+            self.install(material);
         }
     }
 
-    /// Checks that the certificate in force is that of `node`, and signed by a CA that is trusted. One that has expired, or is
-    /// not valid yet, may be renewed while the node runs.
+    /// Checks that the current certificate belongs to `node` and is signed by a trusted CA. An
+    /// expired or not yet valid certificate passes, because it can be renewed while the node runs.
     pub fn check(&self, node: NodeId) -> Result<(), TlsError> {
-        match (&self.files, &self.material().own) {
-            (Files::Node(files), Some(own)) => own.check(files, node, true),
+        match (&self.files, &self.material().identity) {
+            (Files::Node(files), Some(identity)) => identity.check(files, node, true),
             _ => Ok(()),
         }
     }
 
     /// Like [`Self::check`], but the certificate must be valid now.
     pub fn check_now(&self, node: NodeId) -> Result<(), TlsError> {
-        match (&self.files, &self.material().own) {
-            (Files::Node(files), Some(own)) => own.check(files, node, false),
+        match (&self.files, &self.material().identity) {
+            (Files::Node(files), Some(identity)) => identity.check(files, node, false),
             _ => Ok(()),
         }
     }
 
-    /// Reads the files of a node again and uses them from now on, if they have changed and other nodes would trust them.
-    /// Returns whether they are used; an error changes nothing.
+    /// Reloads a node's files if they have changed and peers would trust them. Returns whether new
+    /// certificates were installed. On error, the previous ones stay in use.
     pub fn renew(&self, node: NodeId) -> Result<bool, TlsError> {
         let Files::Node(files) = &self.files else { return Ok(false) };
         let found = files.read()?;
-        if self.material().own.as_ref().is_some_and(|own| own.digests == found.digests()) {
+        if self.material().identity.as_ref().is_some_and(|identity| identity.digests == found.digests()) {
             return Ok(false);
         }
         let material = found.parse(files)?;
-        if let Some(own) = &material.own {
-            own.check(files, node, false)?;
+        if let Some(identity) = &material.identity {
+            identity.check(files, node, false)?;
         }
-        self.put_in_force(material);
+        self.install(material);
         Ok(true)
     }
 
@@ -296,43 +289,46 @@ impl Tls {
     #[must_use]
     pub fn endings(&self, now: SystemTime) -> Vec<String> {
         let material = self.material();
-        let (Files::Node(files), Some(own)) = (&self.files, &material.own) else { return Vec::new() };
+        let (Files::Node(files), Some(identity)) = (&self.files, &material.identity) else { return Vec::new() };
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let cert = "replace it and its key with renewed ones: they are reloaded without a restart";
         let ca =
             "add the certificate of a new CA to that file on all nodes, then renew the nodes' certificates with it";
-        let warn = |ends: Option<Ends>, file, remedy| ends?.warning(file, now, remedy);
-        warn(own.cert_ends, &files.cert, cert).into_iter().chain(warn(own.ca_ends, &files.ca, ca)).collect()
+        let warn = |expiry: Option<Ends>, file, remedy| expiry?.warning(file, now, remedy);
+        warn(identity.cert_expiry, &files.cert, cert)
+            .into_iter()
+            .chain(warn(identity.ca_expiry, &files.ca, ca))
+            .collect()
     }
 
-    /// When the first of the node's certificates ends, that of its CA too.
+    /// Returns the earliest expiry time of the node's certificate chain and its CA.
     #[must_use]
     pub fn first_end(&self) -> Option<Ends> {
         let material = self.material();
-        let own = material.own.as_ref()?;
-        own.cert_ends.into_iter().chain(own.ca_ends).min()
+        let identity = material.identity.as_ref()?;
+        identity.cert_expiry.into_iter().chain(identity.ca_expiry).min()
     }
 
-    /// Accepts another node, which must show a valid certificate.
+    /// Accepts another node, which must present a valid certificate.
     pub async fn accept_peer(&self, wire: Wire) -> io::Result<(Wire, PeerName)> {
         let stream = self.material().acceptors()?.peers.accept(wire).await?;
         let name = name(stream.get_ref().1.peer_certificates())?;
         Ok((Box::new(stream), name))
     }
 
-    /// Accepts a console. It needs no certificate, but one that it shows must be valid.
+    /// Accepts a console. A client certificate is optional, but must be valid if presented.
     pub async fn accept_console(&self, wire: Wire) -> io::Result<Wire> {
         Ok(self.accept_client(wire).await?.0)
     }
 
-    /// Accepts a client, and says whether it has shown a certificate. One that it shows must be valid.
+    /// Accepts a client, and returns whether it presented a certificate, which must then be valid.
     pub async fn accept_client(&self, wire: Wire) -> io::Result<(Wire, bool)> {
         let stream = self.material().acceptors()?.consoles.accept(wire).await?;
         let has_certificate = stream.get_ref().1.peer_certificates().is_some();
         Ok((Box::new(stream), has_certificate))
     }
 
-    /// Connects to a node, which must show a valid certificate.
+    /// Connects to a node, which must present a valid certificate.
     pub async fn connect(&self, wire: Wire) -> io::Result<(Wire, PeerName)> {
         let server_name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
         let stream = self.material().connector.connect(server_name, wire).await?;
@@ -340,12 +336,12 @@ impl Tls {
         Ok((Box::new(stream), name))
     }
 
-    fn put_in_force(&self, material: Material) {
-        *lock(&self.in_force) = Arc::new(material);
+    fn install(&self, material: Material) {
+        *lock(&self.current) = Arc::new(material);
     }
 
     fn material(&self) -> Arc<Material> {
-        Arc::clone(&lock(&self.in_force))
+        Arc::clone(&lock(&self.current))
     }
 }
 
@@ -354,7 +350,7 @@ impl Material {
         let provider = Arc::new(crypto::ring::default_provider());
         let client = client(&provider, Arc::new(read_roots(ca)?));
         let client = client.map_err(|error| no_certificate(ca, &error))?.with_no_client_auth();
-        Ok(Self { connector: connector(client), acceptors: None, own: None })
+        Ok(Self { connector: connector(client), acceptors: None, identity: None })
     }
 
     fn acceptors(&self) -> io::Result<&Acceptors> {
@@ -362,9 +358,9 @@ impl Material {
     }
 }
 
-impl Own {
-    /// Checks that other nodes would accept it as the certificate of `node`, at some time or now.
-    fn check(&self, files: &NodeFiles, node: NodeId, at_some_time: bool) -> Result<(), TlsError> {
+impl NodeIdentity {
+    /// Checks that peers would accept this as the certificate of `node`.
+    fn check(&self, files: &NodeFiles, node: NodeId, ignore_validity_period: bool) -> Result<(), TlsError> {
         let unsigned = |why: &dyn fmt::Display| TlsError::Unsigned {
             cert: files.cert.clone(),
             ca: files.ca.clone(),
@@ -372,7 +368,9 @@ impl Own {
         };
         let first = self.chain.first().ok_or_else(|| unsigned(&"it has no certificate"))?;
         match verify(&self.chain, &self.roots) {
-            Err(error) if !(at_some_time && is_of_its_time(&error)) => return Err(unsigned(&explain(&error))),
+            Err(error) if !(ignore_validity_period && is_validity_period_error(&error)) => {
+                return Err(unsigned(&explain(&error)));
+            }
             Ok(()) | Err(_) => {}
         }
         if (PeerName { certificate: first.clone() }).is(node) {
@@ -385,40 +383,47 @@ impl Own {
 
 /// Verifies a chain as peers do: a node is a server to some and a client to others.
 fn verify(chain: &[CertificateDer<'_>], roots: &Arc<RootCertStore>) -> Result<(), rustls::Error> {
-    let (first, between) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
-    let (provider, now) = (Arc::new(crypto::ring::default_provider()), UnixTime::now());
+    let (first, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
+    let provider = Arc::new(crypto::ring::default_provider());
+    let now = UnixTime::now();
     let algorithms = provider.signature_verification_algorithms.all;
-    verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(first)?, roots, between, now, algorithms)?;
+    verify_server_cert_signed_by_trust_anchor(
+        &ParsedCertificate::try_from(first)?,
+        roots,
+        intermediates,
+        now,
+        algorithms,
+    )?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), provider).build();
     verifier
         .map_err(|error| rustls::Error::General(error.to_string()))?
-        .verify_client_cert(first, between, now)
+        .verify_client_cert(first, intermediates, now)
         .map(drop)
 }
 
 /// The cause of a failed [`verify`], and its remedy.
 fn explain(error: &rustls::Error) -> String {
-    use CertificateError as Why;
-    let rustls::Error::InvalidCertificate(why) = error else { return error.to_string() };
-    String::from(match why {
-        Why::Expired | Why::ExpiredContext { .. } => "it has expired; renew it",
-        Why::NotValidYet | Why::NotValidYetContext { .. } => "it is not valid yet; check this machine's clock",
-        Why::UnknownIssuer | Why::BadSignature => {
+    use CertificateError as Reason;
+    let rustls::Error::InvalidCertificate(reason) = error else { return error.to_string() };
+    String::from(match reason {
+        Reason::Expired | Reason::ExpiredContext { .. } => "it has expired; renew it",
+        Reason::NotValidYet | Reason::NotValidYetContext { .. } => "it is not valid yet; check this machine's clock",
+        Reason::UnknownIssuer | Reason::BadSignature => {
             "it must be signed by a CA in that file, and be followed by its intermediate certificates"
         }
-        Why::InvalidPurpose | Why::InvalidPurposeContext { .. } => {
+        Reason::InvalidPurpose | Reason::InvalidPurposeContext { .. } => {
             "an intermediate CA does not allow both serverAuth and clientAuth"
         }
-        Why::UnsupportedSignatureAlgorithmContext { .. }
-        | Why::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+        Reason::UnsupportedSignatureAlgorithmContext { .. }
+        | Reason::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
             "its signature algorithm is not supported; sign with SHA-256 or SHA-384, and an RSA, P-256, P-384 or Ed25519 key"
         }
         _ => return error.to_string(),
     })
 }
 
-/// Whether a certificate is only too old, or too new.
-const fn is_of_its_time(error: &rustls::Error) -> bool {
+/// Whether the error is that a certificate has expired or is not valid yet.
+const fn is_validity_period_error(error: &rustls::Error) -> bool {
     use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
     matches!(
         error,
@@ -433,7 +438,7 @@ impl NodeFiles {
     }
 }
 
-/// The bytes of a node's files.
+/// The contents of a node's CA, certificate and key files.
 struct Contents {
     ca: Vec<u8>,
     cert: Vec<u8>,
@@ -453,49 +458,50 @@ impl Contents {
         if let Some(why) = chain.first().and_then(|first| certificate::defect(first)) {
             return Err(TlsError::Defective { cert: files.cert.clone(), why });
         }
-        let own_key = key(&files.key, &self.key)?;
+        let private_key = key(&files.key, &self.key)?;
         let unfit = |why: &dyn fmt::Display| TlsError::Unfit {
             cert: files.cert.clone(),
             key: files.key.clone(),
             why: why.to_string(),
         };
         let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
-        let must = verifier().build().map_err(|error| unfit(&error))?;
-        let may = verifier().allow_unauthenticated().build().map_err(|error| unfit(&error))?;
+        let required = verifier().build().map_err(|error| unfit(&error))?;
+        let optional = verifier().allow_unauthenticated().build().map_err(|error| unfit(&error))?;
         let acceptor = |verifier| {
             let mut config = ServerConfig::builder_with_provider(Arc::clone(&provider))
                 .with_protocol_versions(&[&rustls::version::TLS13])
                 .and_then(|builder| {
-                    builder.with_client_cert_verifier(verifier).with_single_cert(chain.clone(), own_key.clone_key())
+                    builder.with_client_cert_verifier(verifier).with_single_cert(chain.clone(), private_key.clone_key())
                 })
                 .map_err(|error| unfit(&error))?;
-            // Each connection checks the certificate again.
+            // Disable session resumption, so that every connection verifies the certificate.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
             Ok(TlsAcceptor::from(Arc::new(config)))
         };
         let client = client(&provider, Arc::clone(&roots))
             .map_err(|error| unfit(&error))?
-            .with_client_auth_cert(chain.clone(), own_key.clone_key())
+            .with_client_auth_cert(chain.clone(), private_key.clone_key())
             .map_err(|error| unfit(&error))?;
-        let acceptors = Acceptors { peers: acceptor(must)?, consoles: acceptor(may)? };
-        let ends = |certificate: &CertificateDer<'_>| Ends::of(certificate);
+        let acceptors = Acceptors { peers: acceptor(required)?, consoles: acceptor(optional)? };
+        let expiry = |certificate: &CertificateDer<'_>| Ends::of(certificate);
         let has_signed = |ca: &&CertificateDer<'static>| {
             self::roots(&files.ca, std::slice::from_ref(*ca)).is_ok_and(|only| verify(&chain, &Arc::new(only)).is_ok())
         };
-        let own = Own {
-            // A renewed CA may be in the file twice. Other CAs in the file do not keep this certificate valid.
-            ca_ends: trusted.iter().filter(has_signed).filter_map(ends).max(),
-            cert_ends: chain.iter().filter_map(ends).min(),
+        let identity = NodeIdentity {
+            // A renewed CA may be in the file twice. Other CAs in the file do not keep this
+            // certificate valid.
+            ca_expiry: trusted.iter().filter(has_signed).filter_map(expiry).max(),
+            cert_expiry: chain.iter().filter_map(expiry).min(),
             roots,
             chain,
             digests: self.digests(),
         };
-        Ok(Material { connector: connector(client), acceptors: Some(acceptors), own: Some(own) })
+        Ok(Material { connector: connector(client), acceptors: Some(acceptors), identity: Some(identity) })
     }
 }
 
-/// Whether a CA in the file `ca` signed this PEM certificate, and it is valid now.
+/// Whether this PEM certificate is currently valid and signed by a CA in the file `ca`.
 pub fn is_signed_by(certificate: &str, ca: &Path) -> Result<bool, TlsError> {
     Ok(verify(&certificates(ca, certificate.as_bytes())?, &Arc::new(read_roots(ca)?)).is_ok())
 }
@@ -510,7 +516,7 @@ pub fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     roots(path, &read_certificates(path)?)
 }
 
-/// Reads a private key from a file that nobody else can read.
+/// Reads a private key, refusing a file that other users can access.
 pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     key(path, &read_secret(path)?)
 }
@@ -536,7 +542,7 @@ fn key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     })
 }
 
-/// What a file holds instead of the expected PEM section.
+/// Describes what a file contains instead of the expected PEM section.
 fn missing_pem(bytes: &[u8]) -> &'static str {
     let text = String::from_utf8_lossy(bytes);
     match bytes {
@@ -573,20 +579,21 @@ fn roots(path: &Path, certificates: &[CertificateDer<'static>]) -> Result<RootCe
     Ok(roots)
 }
 
-fn name(shown: Option<&[CertificateDer<'static>]>) -> io::Result<PeerName> {
-    let first =
-        shown.and_then(<[_]>::first).ok_or_else(|| io::Error::other("the other side did not present a certificate"))?;
+fn name(presented: Option<&[CertificateDer<'static>]>) -> io::Result<PeerName> {
+    let first = presented
+        .and_then(<[_]>::first)
+        .ok_or_else(|| io::Error::other("the other side did not present a certificate"))?;
     Ok(PeerName { certificate: first.clone() })
 }
 
 type Client = rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>;
 
 fn client(provider: &Arc<CryptoProvider>, roots: Arc<RootCertStore>) -> Result<Client, rustls::Error> {
-    let judge = Arc::new(SignedByCa { roots, algorithms: provider.signature_verification_algorithms });
+    let verifier = Arc::new(SignedByCa { roots, algorithms: provider.signature_verification_algorithms });
     Ok(ClientConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(judge))
+        .with_custom_certificate_verifier(verifier))
 }
 
 fn connector(mut config: ClientConfig) -> TlsConnector {
@@ -595,7 +602,7 @@ fn connector(mut config: ClientConfig) -> TlsConnector {
     TlsConnector::from(Arc::new(config))
 }
 
-/// Trusts what the CA signed, whatever its name.
+/// A verifier that trusts any certificate signed by the CA, regardless of its name.
 #[derive(Debug)]
 struct SignedByCa {
     roots: Arc<RootCertStore>,

@@ -1,10 +1,8 @@
-//! What a node tells its peers of itself besides who it is, in [`PeerHello::more`](super::handshake::PeerHello::more).
+//! Optional node metadata, sent in [`PeerHello::more`](super::handshake::PeerHello::more).
 //!
-//! A list of numbered parts, so that each version can add some: a reader skips what it does not know, and what it cannot
-//! decode.
-//!
-//! Kept true: no part decides alone whether a peer is who it claims to be; a hello with all of them fits its frame.
-//! Not here: what follows from them (`incarnation.rs`, `peer.rs`).
+//! The encoding is a list of tagged parts, so that new versions can add parts. A reader skips any
+//! part that it does not know or cannot decode. No part is enough by itself to establish a peer's
+//! identity, and parts that would overflow the hello frame are omitted.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -13,7 +11,7 @@ use crate::raft::{Configuration, Epoch, Incarnation, Index, NodeId};
 use crate::util::codec;
 use crate::util::text::sanitize_str;
 
-/// Numbers of the parts. They are never used for anything else.
+// The tags of the encoded parts. Never reuse a tag.
 const INCARNATIONS: u8 = 1;
 const SETTINGS: u8 = 2;
 const PROGRAM: u8 = 3;
@@ -23,16 +21,16 @@ const VIOLATION: u8 = 6;
 const HALTED: u8 = 7;
 const COMMITTED_MEMBERS: u8 = 8;
 
-/// So much of the evidence of a violation is told, in bytes.
+/// The evidence of a safety violation is truncated to this many bytes.
 const VIOLATION_BYTES_MAX: usize = 160;
 
-/// The same for the reason of any other halt.
+/// The reason for any other halt is truncated to this many bytes.
 const HALTED_BYTES_MAX: usize = 240;
 
-/// Longest encoded form, in bytes: the longest hello has room for it.
+/// The maximum encoded size in bytes, chosen so that the longest hello still fits in its frame.
 const BYTES_MAX: usize = 560;
 
-/// A start of a store, with the lower half of a quarter of its random number: enough to tell two starts apart.
+/// An incarnation with only the low 32 bits of its boot id, enough to distinguish two starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ShortIncarnation(Epoch, u32);
 
@@ -42,12 +40,12 @@ impl ShortIncarnation {
     }
 }
 
-/// By what a node is a member.
+/// A node's claim to be a cluster member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// Index of the newest configuration in its log; zero for the members that the cluster started with.
+    /// The index of the newest configuration in the node's log, or zero for the initial members.
     pub index: Index,
-    /// Where it listens to its peers, `host:port`.
+    /// The node's peer address, as `host:port`.
     pub address: String,
 }
 
@@ -68,29 +66,30 @@ impl MemberIds {
     }
 }
 
-/// What a node tells of itself.
+/// The metadata that a node sends about itself in a handshake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct About {
-    /// The last starts of its store, oldest first.
+    /// The most recent incarnations of the node's store, oldest first.
     incarnations: Vec<ShortIncarnation>,
     /// Settings that should be the same on all nodes, by name.
     pub settings: Vec<(String, String)>,
-    /// Version of the program.
+    /// The node's raft-tui version.
     pub program: String,
-    /// `None`: it is no member as far as it knows, or runs a version that does not tell it.
+    /// `None` if the node does not consider itself a member, or its version does not send this.
     pub membership: Option<Membership>,
-    /// The address that its peer port is bound to, which may differ from the one in `membership`.
+    /// The address that the node's peer port is bound to, which may differ from the one in
+    /// `membership`.
     pub listens: Option<String>,
-    /// The evidence, if it has halted on a safety violation.
+    /// The evidence, if the node has halted on a safety violation.
     pub violation: Option<String>,
-    /// The reason, if it has halted for another cause.
+    /// The reason, if the node has halted for anything but a safety violation.
     pub halted: Option<String>,
-    /// The newest membership that it knows to be committed.
+    /// The newest membership that the node knows to be committed.
     pub committed_members: Option<MemberIds>,
 }
 
 impl About {
-    /// With these starts, oldest first.
+    /// Creates the metadata of a node. `incarnations` must be ordered oldest first.
     #[must_use]
     pub fn new(incarnations: &[Incarnation], settings: Vec<(String, String)>, program: String) -> Self {
         Self {
@@ -101,42 +100,46 @@ impl About {
         }
     }
 
-    /// The same of a node with this membership.
+    /// Returns a copy with the given membership.
     #[must_use]
     pub fn with(&self, membership: Option<Membership>) -> Self {
         Self { membership, ..self.clone() }
     }
 
-    /// Whether the store had another start than `incarnation` in the same epoch: it is a copy, and `incarnation` was
-    /// that of another one.
+    /// Whether the store had a different incarnation in the epoch of `incarnation`. If so, the two
+    /// come from different copies of one data directory.
     #[must_use]
     pub fn contradicts(&self, incarnation: Incarnation) -> bool {
         let known = ShortIncarnation::of(incarnation);
         self.incarnations.iter().any(|ShortIncarnation(epoch, boot)| *epoch == known.0 && *boot != known.1)
     }
 
-    /// A sentence for each setting that `peer`, who told this, has other than `ours`.
+    /// Returns a warning for each setting in which `peer`, the sender of `self`, differs from
+    /// `ours`.
     pub(super) fn settings_that_differ(&self, ours: &Self, peer: NodeId) -> Vec<String> {
         let differs = |(name, theirs): &(String, String)| {
             let (_, ours) = ours.settings.iter().find(|(known, ours)| known == name && ours != theirs)?;
-            let (name, theirs) = (sanitize_str(name), sanitize_str(theirs));
+            let name = sanitize_str(name);
+            let theirs = sanitize_str(theirs);
             Some(format!("{peer} runs with {name} {theirs}, this node with {ours}: use the same value on all nodes"))
         };
         self.settings.iter().filter_map(differs).collect()
     }
 
-    /// As it stands in a hello; parts that do not fit are left out, the last ones first.
+    /// Encodes the metadata for a hello. Parts are added in priority order, and skipped if they do
+    /// not fit.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut parts = Vec::new();
         let mut bytes = Vec::new();
-        let violation = self.violation.as_ref().and_then(|why| why.get(..why.floor_char_boundary(VIOLATION_BYTES_MAX)));
-        let halted = self.halted.as_ref().and_then(|why| why.get(..why.floor_char_boundary(HALTED_BYTES_MAX)));
+        let violation =
+            self.violation.as_ref().and_then(|reason| reason.get(..reason.floor_char_boundary(VIOLATION_BYTES_MAX)));
+        let halted = self.halted.as_ref().and_then(|reason| reason.get(..reason.floor_char_boundary(HALTED_BYTES_MAX)));
         let all = [
             (INCARNATIONS, Some(codec::encode(&self.incarnations))),
             (MEMBERSHIP, Some(codec::encode(&self.membership))),
-            (VIOLATION, violation.map(|why| codec::encode(&why))),
-            (HALTED, halted.map(|why| codec::encode(&why))),
+            (VIOLATION, violation.map(|reason| codec::encode(&reason))),
+            (HALTED, halted.map(|reason| codec::encode(&reason))),
             (SETTINGS, Some(codec::encode(&self.settings))),
             (PROGRAM, Some(codec::encode(&self.program))),
             (LISTENS, self.listens.as_ref().map(codec::encode)),
@@ -155,7 +158,7 @@ impl About {
         bytes.into()
     }
 
-    /// Reads it from a hello.
+    /// Decodes the metadata of a hello, ignoring unknown and malformed parts.
     #[must_use]
     pub fn decode(more: &[u8]) -> Self {
         let parts: Vec<(u8, Vec<u8>)> = codec::decode(more).unwrap_or_default();
@@ -188,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_is_read_and_what_is_unknown_is_skipped() {
+    fn round_trips_and_skips_unknown_parts() {
         let settings = vec![("--pace".to_owned(), "real".to_owned())];
         let membership = Some(Membership { index: Index(7), address: "127.0.0.1:7101".to_owned() });
         let about = About::new(&[incarnation(1, 10), incarnation(2, 20)], settings, "0.1.0".to_owned());
@@ -203,14 +206,14 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_another_start_in_the_same_epoch() {
+    fn different_boot_in_same_epoch_is_contradiction() {
         let about = About::new(&[incarnation(1, 10), incarnation(3, 30)], Vec::new(), String::new());
         assert!(about.contradicts(incarnation(1, 11)) && !about.contradicts(incarnation(1, 10)));
-        assert!(!about.contradicts(incarnation(2, 11)), "it says nothing about that epoch");
+        assert!(!about.contradicts(incarnation(2, 11)), "an unlisted epoch is no contradiction");
     }
 
     #[test]
-    fn what_does_not_fit_is_left_out() {
+    fn oversized_parts_are_omitted() {
         let incarnations: Vec<_> = (0..32).map(|epoch| incarnation(u64::MAX - epoch, u128::MAX)).collect();
         let about = About::new(&incarnations, vec![("--x".repeat(100), "y".repeat(200))], "0.1.0".to_owned());
         let encoded = about.encode();

@@ -1,9 +1,7 @@
-//! The peers' connections to this node: accepted, checked, read from.
+//! Accepts, verifies and reads the connections that peers make to this node.
 //!
-//! Kept true: nothing is taken in the name of another node or epoch than the handshake's; of several connections from one
-//! peer only the newest counts.
-//! Not here: what is said in a handshake (`handshake.rs`), how many there may be (`admission.rs`), this node's
-//! connections to its peers (`dialer.rs`).
+//! A message is only accepted if its sender and epoch match the connection's handshake. If a peer
+//! has several connections, only the newest delivers messages.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -24,11 +22,11 @@ use crate::transport::admission::{GivenUp, Handshake, HandshakeLimits};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
 use crate::transport::net::Wire;
 
-/// Bounds of incoming handshakes.
+/// The limits on concurrent incoming handshakes on the peer port.
 pub const HANDSHAKE_LIMITS: HandshakeLimits =
     HandshakeLimits { total: 64, per_address: 8, duration: HANDSHAKE_TIMEOUT };
 
-/// Pause after accepting a connection failed: most likely the process has no file descriptors left.
+/// The pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Accepts connections of peers for as long as the node is attached.
@@ -47,13 +45,13 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>) {
         while connections.try_join_next().is_some() {}
         let handshake = shared.handshakes.admit(from.ip());
         connections.spawn(serve(Arc::clone(&shared), Arc::clone(&local), wire, from, handshake));
-        // It may have sent its hello already: it gets a chance to count as valid before more connections push in.
+        // Let the new task read a pending hello before further connections can evict it.
         yield_now().await;
     }
 }
 
 async fn serve(shared: Arc<Shared>, local: Arc<Local>, wire: Wire, from: SocketAddr, handshake: Handshake) {
-    match handshake.run(enter(&shared, &local, wire, from, &handshake)).await {
+    match handshake.run(accept_handshake(&shared, &local, wire, from, &handshake)).await {
         Ok(Ok((reader, writer, negotiated))) => {
             if let Some(peer) = shared.roster.get(negotiated.peer.from) {
                 receive(&shared, &local, &peer, reader, writer, &negotiated).await;
@@ -65,15 +63,15 @@ async fn serve(shared: Arc<Shared>, local: Arc<Local>, wire: Wire, from: SocketA
     }
 }
 
-type Entered = (FrameReader, FrameWriter, Negotiated);
+type Accepted = (FrameReader, FrameWriter, Negotiated);
 
-async fn enter(
+async fn accept_handshake(
     shared: &Arc<Shared>,
     local: &Local,
     wire: Wire,
     from: SocketAddr,
     handshake: &Handshake,
-) -> Result<Entered, (HandshakeError, Option<NodeId>)> {
+) -> Result<Accepted, (HandshakeError, Option<NodeId>)> {
     let (wire, name) = match &shared.spec.tls {
         Some(tls) => {
             let accepted = tls.accept_peer(wire).await;
@@ -123,7 +121,7 @@ async fn enter(
     Ok((reader, writer, accepted?))
 }
 
-/// Takes what a peer sends, until the connection ends or a newer one replaces it.
+/// Receives a peer's messages until the connection ends or a newer one replaces it.
 async fn receive(
     shared: &Shared,
     local: &Local,
@@ -132,24 +130,24 @@ async fn receive(
     mut writer: FrameWriter,
     negotiated: &Negotiated,
 ) {
-    // Refused when a newer incarnation has connected since the handshake.
+    // Give up if a newer incarnation of the peer has connected since the handshake.
     let Some(number) = peer.open_inbound(&negotiated.peer) else { return };
     peer.set_version(negotiated.version);
     reader.set_max_bytes(FRAME_BYTES_MAX);
     reader.set_seed(negotiated.seed);
     writer.set_seed(negotiated.seed);
     let mut newest = peer.inbound.subscribe();
-    let why = tokio::select! {
-        why = read(shared, local, peer, &mut reader, &mut writer, negotiated, number) => why,
+    let reason = tokio::select! {
+        reason = read(shared, local, peer, &mut reader, &mut writer, negotiated, number) => reason,
         _ = newest.wait_for(|newest| *newest != number) => REPLACED.to_owned(),
     };
     peer.close_inbound(number);
-    tracing::debug!("connection from {}: {why}", peer.id);
+    tracing::debug!("connection from {}: {reason}", peer.id);
 }
 
 const REPLACED: &str = "a newer connection replaced it";
 
-/// Reads until something fails; returns what.
+/// Reads frames until the connection fails, and returns the reason.
 async fn read(
     shared: &Shared,
     local: &Local,
@@ -160,7 +158,7 @@ async fn read(
     number: u64,
 ) -> String {
     let expected = (peer.id, shared.spec.node, negotiated.peer.epoch);
-    // Moving a timer costs less than setting one up for each frame.
+    // Resetting one timer costs less than creating a new one for each frame.
     let mut silent = pin!(sleep(SILENCE_TIMEOUT));
     loop {
         let before = reader.bytes();
@@ -206,7 +204,7 @@ async fn read(
         if shared.exclusion.is_on() || !shared.line.lock().admits(&envelope) {
             continue;
         }
-        // While this is borrowed no other connection can become the newest.
+        // Holding this borrow keeps a newer connection from taking over during delivery.
         let newest = peer.inbound.borrow();
         if *newest != number {
             return REPLACED.to_owned();

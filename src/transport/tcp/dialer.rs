@@ -1,8 +1,7 @@
-//! This node's connection to one peer: dialed, written to, given up when it fails, dialed again.
+//! Maintains this node's outgoing connection to one peer, and reconnects when it fails.
 //!
-//! Kept true: only the task of this connection ever waits for the peer; a peer from which nothing is received for
-//! [`SILENCE_TIMEOUT`] is disconnected.
-//! Not here: what waits to be sent (`peer.rs`), the peer's connection to this node (`acceptor.rs`).
+//! Only the connection's own task ever waits for the peer. The connection is closed if nothing is
+//! received for [`SILENCE_TIMEOUT`].
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -28,54 +27,54 @@ pub const FRAME_BYTES_MAX: usize = 8 << 20;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A write that takes longer ends the connection.
+/// A connection is closed if a single write takes longer than this.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
-/// So long a ping waits for something else to be written with.
+/// How long a due ping may wait in order to share a write with other frames.
 const PING_SLACK: Duration = Duration::from_millis(250);
-/// A connection on which nothing is received for so long is closed.
+/// A connection is closed if nothing is received on it for this long.
 pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Pause before the first new attempt after a failure; it doubles with each …
+/// The delay before the first reconnection attempt. It doubles after each failure.
 const RETRY_FIRST: Duration = Duration::from_millis(100);
-/// … up to this.
+/// The maximum delay between reconnection attempts.
 pub(super) const RETRY_MAX: Duration = Duration::from_secs(5);
-/// Pause after one side refused the other: somebody has to correct that first.
+/// The reconnection delay after a refused handshake, which an operator has to fix first.
 const RETRY_REFUSED: Duration = Duration::from_secs(30);
-/// A connection that lasted so long resets the pause.
-const LASTED: Duration = Duration::from_secs(1);
+/// A connection that stays open this long resets the reconnection delay.
+const STABLE_AFTER: Duration = Duration::from_secs(1);
 
-const SAME_TLS: &str = "pass --tls-ca, --tls-cert and --tls-key to all nodes or to none";
+const TLS_MISMATCH_ADVICE: &str = "pass --tls-ca, --tls-cert and --tls-key to all nodes or to none";
 
-/// Bytes that are written at once, about; a ping may come between.
+/// The approximate maximum size of one write. Pings can be sent between two batches.
 const BATCH_BYTES: u64 = 1 << 20;
 
 /// What a dialer sends after the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "nearly all are messages")]
 pub enum PeerFrame {
-    /// A message of Raft.
+    /// A Raft message.
     Message(Envelope),
     /// Asks for a [`Pong`] with the same number.
     Ping(u64),
-    /// Where the sender reaches its peers, `host:port`. Since version 3.
+    /// The `host:port` at which the sender reaches each of its peers. Added in version 3.
     Addresses(Vec<(NodeId, String)>),
-    /// Measures the link. Since version 6.
+    /// A probe that measures the link. Added in version 6.
     Probe(Probe),
 }
 
-/// The acceptor's answer to [`PeerFrame::Ping`]; it sends nothing else after the handshake.
+/// The reply to [`PeerFrame::Ping`], and the only frame that an acceptor sends after the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pong(pub u64);
 
 /// How a connection, or the attempt to make one, ended.
 enum Ended {
-    /// It was open for at least [`LASTED`].
-    Lasted(String),
+    /// The connection was open for at least [`STABLE_AFTER`].
+    WasStable(String),
     Failed(String),
-    /// Somebody has to change certificates or TLS settings.
-    Distrusted(Problem),
-    /// One side refused the other.
+    /// TLS failed, and an operator has to fix certificates or TLS settings.
+    TlsFailed(Problem),
+    /// The handshake was refused by this node or by the peer.
     Refused {
         problem: Problem,
         /// The peer is not at this address, so another address may work.
@@ -86,15 +85,15 @@ enum Ended {
 impl Ended {
     fn into_reason(self) -> String {
         match self {
-            Self::Lasted(why) | Self::Failed(why) => why,
-            Self::Distrusted(problem) | Self::Refused { problem, .. } => problem.text,
+            Self::WasStable(reason) | Self::Failed(reason) => reason,
+            Self::TlsFailed(problem) | Self::Refused { problem, .. } => problem.text,
         }
     }
 }
 
 /// A connection whose handshake is complete.
-struct Greeted {
-    place: String,
+struct Connection {
+    peer_address: String,
     reader: FrameReader,
     writer: FrameWriter,
     negotiated: Negotiated,
@@ -107,11 +106,11 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>, peer: Arc<Peer>)
     loop {
         let ended = connect(&shared, &local, &peer).await;
         let pause = match &ended {
-            Ended::Lasted(_) => {
+            Ended::WasStable(_) => {
                 retry = RETRY_FIRST;
                 retry
             }
-            Ended::Failed(_) | Ended::Distrusted(_) => {
+            Ended::Failed(_) | Ended::TlsFailed(_) => {
                 let pause = retry;
                 retry = (retry * 2).min(RETRY_MAX);
                 pause
@@ -120,12 +119,12 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>, peer: Arc<Peer>)
             Ended::Refused { .. } => RETRY_REFUSED,
         };
         peer.note_connect_error(match ended {
-            Ended::Lasted(why) | Ended::Failed(why) => DialError::Transient(sanitize_str(&why)),
-            Ended::Distrusted(problem) | Ended::Refused { problem, .. } => {
+            Ended::WasStable(reason) | Ended::Failed(reason) => DialError::Transient(sanitize_str(&reason)),
+            Ended::TlsFailed(problem) | Ended::Refused { problem, .. } => {
                 DialError::Alarm(Problem { text: sanitize_str(&problem.text), ..problem })
             }
         });
-        // Between 75 and 125 percent, so that nodes that lost each other together do not all dial at once.
+        // Add ±25% jitter, so that nodes that were disconnected together do not all dial at once.
         let pause = pause * u32::try_from(750 + rng.below(500)).unwrap_or(1_000) / 1_000;
         tokio::select! {
             () = sleep(pause) => {}
@@ -134,52 +133,54 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>, peer: Arc<Peer>)
     }
 }
 
-const fn failed(why: String) -> Ended {
-    Ended::Failed(why)
+const fn failed(reason: String) -> Ended {
+    Ended::Failed(reason)
 }
 
-fn handshake_failed(error: &HandshakeError, peer: NodeId, place: &str) -> Ended {
-    let alarm = |why| Ended::Distrusted(Problem::of_peer(AlarmKind::Tls, peer, why));
-    let refused = |refusal: &PeerRefusal, why| Ended::Refused {
-        problem: refusal.problem(peer, !matches!(error, HandshakeError::RefusedThere(_)), why),
+fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) -> Ended {
+    let alarm = |reason| Ended::TlsFailed(Problem::of_peer(AlarmKind::Tls, peer, reason));
+    let refused = |refusal: &PeerRefusal, reason| Ended::Refused {
+        problem: refusal.problem(peer, !matches!(error, HandshakeError::RefusedThere(_)), reason),
         is_misdirected: matches!(
             refusal,
             PeerRefusal::NotAPeer | PeerRefusal::Cluster | PeerRefusal::WrongNode { .. } | PeerRefusal::Certificate
         ),
     };
     let distrust = match error {
-        HandshakeError::RefusedHere(refusal) => return refused(refusal, refusal.of_peer(peer, place)),
+        HandshakeError::RefusedHere(refusal) => return refused(refusal, refusal.of_peer(peer, peer_address)),
         HandshakeError::OtherCluster(_) => {
-            return refused(&PeerRefusal::Cluster, PeerRefusal::Cluster.of_peer(peer, place));
+            return refused(&PeerRefusal::Cluster, PeerRefusal::Cluster.of_peer(peer, peer_address));
         }
-        HandshakeError::RefusedThere(refusal) => return refused(refusal, refusal.of_this_node(peer, place)),
+        HandshakeError::RefusedThere(refusal) => return refused(refusal, refusal.of_this_node(peer, peer_address)),
         HandshakeError::Frame(FrameError::Wire(error)) => Distrust::of(error),
         HandshakeError::Frame(FrameError::Tls) => {
-            return alarm(format!("{peer} at {place} uses TLS, but this node does not: {SAME_TLS}"));
+            return alarm(format!("{peer} at {peer_address} uses TLS, but this node does not: {TLS_MISMATCH_ADVICE}"));
         }
         HandshakeError::Frame(FrameError::NoTls) => {
-            return alarm(format!("{peer} at {place} does not use TLS, but this node does: {SAME_TLS}"));
+            return alarm(format!(
+                "{peer} at {peer_address} does not use TLS, but this node does: {TLS_MISMATCH_ADVICE}"
+            ));
         }
         HandshakeError::Frame(_) | HandshakeError::Closed | HandshakeError::Introduced => None,
     };
     match distrust {
-        Some(Distrust::OfTheirs(why)) => alarm(format!("the certificate of {peer} at {place} {why}")),
-        Some(Distrust::OfOurs(why)) => {
-            let text = format!("{peer} at {place} does not accept the certificate of this node: {why}");
-            Ended::Distrusted(Problem::own(AlarmKind::Tls, text))
+        Some(Distrust::OfTheirs(reason)) => alarm(format!("the certificate of {peer} at {peer_address} {reason}")),
+        Some(Distrust::OfOurs(reason)) => {
+            let text = format!("{peer} at {peer_address} does not accept the certificate of this node: {reason}");
+            Ended::TlsFailed(Problem::own(AlarmKind::Tls, text))
         }
-        None => failed(format!("handshake with {place}: {error}")),
+        None => failed(format!("handshake with {peer_address}: {error}")),
     }
 }
 
 /// Connects at the first address that works, and uses the connection until it ends.
 async fn connect(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Ended {
-    let mut greeted = match greet_anywhere(shared, local, peer).await {
-        Ok(greeted) => greeted,
+    let mut connection = match dial_any(shared, local, peer).await {
+        Ok(connection) => connection,
         Err(ended) => return ended,
     };
     loop {
-        let Greeted { place, mut reader, mut writer, negotiated } = greeted;
+        let Connection { peer_address, mut reader, mut writer, negotiated } = connection;
         let mut restarts = peer.restarts.subscribe();
         // Another incarnation may have connected to this node since the handshake.
         if !peer.is_current(&negotiated.peer) {
@@ -191,28 +192,30 @@ async fn connect(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Ended {
         reader.set_seed(negotiated.seed);
         writer.set_seed(negotiated.seed);
         peer.drop_stale();
-        let (begun, _open) = (Instant::now(), peer.open_outbound(&place));
-        let why = tokio::select! {
+        let started = Instant::now();
+        let _open = peer.open_outbound(&peer_address);
+        let reason = tokio::select! {
             biased;
-            better = Box::pin(greet_at_configured(shared, local, peer, &place)) => {
-                greeted = better;
+            better = Box::pin(dial_configured(shared, local, peer, &peer_address)) => {
+                connection = better;
                 continue;
             }
             _ = restarts.changed() => "the peer restarted".to_owned(),
             () = shared.exclusion.recheck_due() => "reconnecting to check the membership".to_owned(),
-            why = exchange(shared, peer, (local.incarnation.epoch, negotiated.version), reader, writer) => why,
+            reason = exchange(shared, peer, (local.incarnation.epoch, negotiated.version), reader, writer) => reason,
         };
-        let why = format!("connection to {place}: {why}");
-        return if begun.elapsed() >= LASTED { Ended::Lasted(why) } else { failed(why) };
+        let reason = format!("connection to {peer_address}: {reason}");
+        return if started.elapsed() >= STABLE_AFTER { Ended::WasStable(reason) } else { failed(reason) };
     }
 }
 
-/// Tries all addresses of the peer. The error is that of the address at which the peer answered, or else that of the first.
-async fn greet_anywhere(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Result<Greeted, Ended> {
+/// Tries each address of the peer. On failure, returns the peer's refusal if there was one, or else
+/// the first error.
+async fn dial_any(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Result<Connection, Ended> {
     let mut first_error = None;
-    for place in peer.candidates() {
-        match greet(shared, local, peer, &place).await {
-            Ok(greeted) => return Ok(greeted),
+    for peer_address in peer.candidates() {
+        match dial(shared, local, peer, &peer_address).await {
+            Ok(connection) => return Ok(connection),
             Err(refused @ Ended::Refused { is_misdirected: false, .. }) => return Err(refused),
             Err(error) => first_error = first_error.or(Some(error)),
         }
@@ -220,8 +223,8 @@ async fn greet_anywhere(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Res
     Err(first_error.unwrap_or_else(|| failed(format!("the address of {} is not known yet", peer.id))))
 }
 
-/// While the peer is connected at `used`, keeps trying its configured address if that is another one.
-async fn greet_at_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, used: &str) -> Greeted {
+/// While the peer is connected at the fallback address `used`, keeps trying its configured address.
+async fn dial_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, used: &str) -> Connection {
     let mut route = peer.route.subscribe();
     loop {
         let configured = route.borrow_and_update().configured.clone().filter(|configured| configured.address != used);
@@ -230,8 +233,8 @@ async fn greet_at_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, u
             let _ = route.changed().await;
             continue;
         };
-        match greet(shared, local, peer, &configured.address).await {
-            Ok(greeted) => return greeted,
+        match dial(shared, local, peer, &configured.address).await {
+            Ok(connection) => return connection,
             Err(error) if peer.route.borrow().configured.as_ref() == Some(&configured) => {
                 let is_misdirected = matches!(error, Ended::Refused { .. });
                 peer.note_bypassed(configured, &error.into_reason(), is_misdirected);
@@ -242,20 +245,20 @@ async fn greet_at_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, u
     }
 }
 
-/// Shakes hands with the peer once more, so that it learns what this node now says of itself.
+/// Repeats the handshake with a peer, so that the peer receives this node's current metadata.
 pub(super) async fn greet_again(shared: &Arc<Shared>, local: &Local, peer: &Peer) {
-    if let Err(error) = greet_anywhere(shared, local, peer).await {
+    if let Err(error) = dial_any(shared, local, peer).await {
         tracing::debug!("{} was not told: {}", peer.id, error.into_reason());
     }
 }
 
-/// Connects to one address and shakes hands.
-async fn greet(shared: &Arc<Shared>, local: &Local, peer: &Peer, place: &str) -> Result<Greeted, Ended> {
-    shared.spec.net.look_up(place).await;
-    let wire = match timeout(CONNECT_TIMEOUT, shared.spec.net.dial(place)).await {
+/// Connects to one address and performs the handshake.
+async fn dial(shared: &Arc<Shared>, local: &Local, peer: &Peer, peer_address: &str) -> Result<Connection, Ended> {
+    shared.spec.net.look_up(peer_address).await;
+    let wire = match timeout(CONNECT_TIMEOUT, shared.spec.net.dial(peer_address)).await {
         Ok(Ok(wire)) => wire,
-        Ok(Err(error)) => return Err(failed(format!("connecting to {place}: {error}"))),
-        Err(_) => return Err(failed(format!("connecting to {place}: no response in {CONNECT_TIMEOUT:?}"))),
+        Ok(Err(error)) => return Err(failed(format!("connecting to {peer_address}: {error}"))),
+        Err(_) => return Err(failed(format!("connecting to {peer_address}: no response in {CONNECT_TIMEOUT:?}"))),
     };
     let handshake = timeout(HANDSHAKE_TIMEOUT, async {
         let (wire, name) = match &shared.spec.tls {
@@ -268,37 +271,37 @@ async fn greet(shared: &Arc<Shared>, local: &Local, peer: &Peer, place: &str) ->
             if name.is_some_and(|name| !name.is(peer.id)) {
                 return Err(PeerRefusal::Certificate);
             }
-            shared.identify(peer, &theirs, address::host(place)).await
+            shared.identify(peer, &theirs, address::host(peer_address)).await
         })
         .await?;
-        Ok::<_, HandshakeError>(Greeted { place: place.to_owned(), reader, writer, negotiated })
+        Ok::<_, HandshakeError>(Connection { peer_address: peer_address.to_owned(), reader, writer, negotiated })
     });
-    let Ok(mut greeted) = handshake.await else {
-        return Err(failed(format!("handshake with {place}: no response in {HANDSHAKE_TIMEOUT:?}")));
+    let Ok(mut connection) = handshake.await else {
+        return Err(failed(format!("handshake with {peer_address}: no response in {HANDSHAKE_TIMEOUT:?}")));
     };
-    match &mut greeted {
-        Ok(greeted) => {
-            shared.roster.locate(peer.id, place);
-            shared.accepted_by(&greeted.negotiated.peer).await;
+    match &mut connection {
+        Ok(connection) => {
+            shared.roster.locate(peer.id, peer_address);
+            shared.accepted_by(&connection.negotiated.peer).await;
         }
-        Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => shared.roster.locate(*here, place),
+        Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => shared.roster.locate(*here, peer_address),
         Err(HandshakeError::RefusedThere(refusal)) => shared.refused_by(peer.id, *refusal).await,
         Err(_) => {}
     }
-    greeted.map_err(|error| handshake_failed(&error, peer.id, place))
+    connection.map_err(|error| handshake_failed(&error, peer.id, peer_address))
 }
 
-/// Sends what waits, and pings, until something fails; returns what.
+/// Sends queued messages and pings until the connection fails, and returns the reason.
 async fn exchange(
     shared: &Shared,
     peer: &Peer,
-    spoken: (Epoch, u16),
+    epoch_and_version: (Epoch, u16),
     reader: FrameReader,
     writer: FrameWriter,
 ) -> String {
     tokio::select! {
-        why = read_pongs(peer, reader) => why,
-        why = write_queue(shared, peer, spoken, writer) => why,
+        reason = read_pongs(peer, reader) => reason,
+        reason = write_queue(shared, peer, epoch_and_version, writer) => reason,
     }
 }
 
@@ -308,7 +311,7 @@ async fn read_pongs(peer: &Peer, mut reader: FrameReader) -> String {
         let pong = timeout(SILENCE_TIMEOUT, reader.next::<Pong>()).await;
         count(&peer.counts.bytes_in, reader.bytes() - before);
         match pong {
-            // A sign of life; probes measure the link.
+            // A pong only shows that the peer is alive. Latency is measured by probes.
             Ok(Ok(Some(Pong(_)))) => {}
             Ok(Ok(None)) => return "the peer closed it".to_owned(),
             Ok(Err(error)) => return error.to_string(),
@@ -318,19 +321,20 @@ async fn read_pongs(peer: &Peer, mut reader: FrameReader) -> String {
 }
 
 async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16), mut writer: FrameWriter) -> String {
-    let (mut ping_at, mut pings) = (Instant::now(), 0);
+    let mut ping_at = Instant::now();
+    let mut pings = 0;
     let mut ping_late = pin!(sleep_until(ping_at));
-    let mut told = Vec::new();
+    let mut sent_addresses = Vec::new();
     loop {
         let batch = peer.take(BATCH_BYTES);
         let mut probes = peer.take_probes();
         probes.retain(|_| version >= PROBES_SINCE);
         let damaged = peer.take_damaged().filter(|envelope| envelope.epoch == epoch);
-        // Probes come as often as pings, which go along with them: each write wakes the peer.
+        // Each write wakes the peer, so send a ping early if it can share a write with probes.
         let is_ping_due =
             Instant::now() + if probes.is_empty() { Duration::ZERO } else { PING_INTERVAL / 2 } >= ping_at;
         if batch.is_empty() && probes.is_empty() && damaged.is_none() && !is_ping_due {
-            // Whichever comes first: a message, a probe, or the time for a ping.
+            // Wait for a message, a probe, or the next ping.
             tokio::select! {
                 biased;
                 () = peer.queued.notified() => {}
@@ -339,12 +343,13 @@ async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16
             continue;
         }
         if is_ping_due {
-            (ping_at, pings) = (Instant::now() + PING_INTERVAL, pings + 1);
+            ping_at = Instant::now() + PING_INTERVAL;
+            pings += 1;
             ping_late.set(sleep_until(ping_at + PING_SLACK));
         }
         let before = writer.bytes();
         let written = timeout(WRITE_TIMEOUT, async {
-            // Messages of an earlier epoch, still in the queue when the node restarted, must not be sent in this one.
+            // Skip messages that were queued in an earlier epoch, before this node restarted.
             for envelope in batch.into_iter().filter(|envelope| envelope.epoch == epoch) {
                 let Some(message) = envelope.message.for_version(version) else { continue };
                 let envelope = Envelope { message, ..envelope };
@@ -364,8 +369,8 @@ async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16
             if is_ping_due {
                 writer.feed(&PeerFrame::Ping(pings)).await?;
                 let addresses = shared.roster.addresses();
-                if version >= MEMBERS_SINCE && addresses != told {
-                    told.clone_from(&addresses);
+                if version >= MEMBERS_SINCE && addresses != sent_addresses {
+                    sent_addresses.clone_from(&addresses);
                     writer.feed(&PeerFrame::Addresses(addresses)).await?;
                 }
             }

@@ -1,7 +1,8 @@
-//! Every address that a node has learned for its peers. Pure, so that the simulator runs the same rules.
+//! The addresses that a node has learned for its peers. This module does no I/O, so the simulator
+//! can run the same rules.
 //!
-//! The addresses of a member come from the configuration in the log, `--peers`, the member's own hello, other peers and the previous
-//! run. They are tried in that order.
+//! A member's addresses are tried in this order: the configuration in the log, `--peers`, the
+//! member's own hello, reports from other peers, and the previous run.
 
 use std::collections::BTreeMap;
 
@@ -9,63 +10,64 @@ use super::route::{Configured, Route};
 use crate::raft::{Configuration, NodeId};
 use crate::util::mutants::mutant;
 
-/// Most addresses that are kept because peers reported them.
-const HEARD_MAX: usize = 64;
+/// The maximum number of addresses kept from other peers' reports.
+const REPORTED_MAX: usize = 64;
 
 /// The addresses that one node knows, apart from those in its log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Directory {
-    /// From `--peers`.
-    first: BTreeMap<NodeId, String>,
-    /// Where members were reached before this start.
+    /// The addresses given in `--peers`.
+    from_flag: BTreeMap<NodeId, String>,
+    /// The addresses at which members were reached in this node's previous run.
     previous: BTreeMap<NodeId, String>,
-    /// Where peers say that they are reached.
+    /// The addresses that peers have announced for themselves.
     claimed: BTreeMap<NodeId, Vec<String>>,
-    /// Where peers say that they reach others.
-    heard: BTreeMap<NodeId, String>,
+    /// The addresses that peers have reported for other nodes.
+    reported: BTreeMap<NodeId, String>,
 }
 
 impl Directory {
-    pub(crate) fn new(first: BTreeMap<NodeId, String>, previous: BTreeMap<NodeId, String>) -> Self {
-        Self { first, previous, ..Self::default() }
+    pub(crate) fn new(from_flag: BTreeMap<NodeId, String>, previous: BTreeMap<NodeId, String>) -> Self {
+        Self { from_flag, previous, ..Self::default() }
     }
 
     /// Whether `--peers` names this node.
     pub(super) fn is_listed(&self, id: NodeId) -> bool {
-        self.first.contains_key(&id)
+        self.from_flag.contains_key(&id)
     }
 
-    /// The addresses of a node, when `configuration` is the newest one in the log.
+    /// Returns all addresses of node `id`, given the newest `configuration` in the log.
     pub(crate) fn route(&self, configuration: &Configuration, id: NodeId) -> Route {
-        let (in_log, in_flag) = (configuration.addresses().get(&id), self.first.get(&id));
+        let in_log = configuration.addresses().get(&id);
+        let in_flag = self.from_flag.get(&id);
         let configured =
             in_log.or(in_flag).map(|address| Configured { address: address.clone(), is_in_log: in_log.is_some() });
         let claimed = mutant!("ignore_announced_address", self.claimed.get(&id), None).into_iter().flatten();
-        let fallbacks = in_flag.into_iter().chain(claimed).chain(self.heard.get(&id)).chain(self.previous.get(&id));
+        let fallbacks = in_flag.into_iter().chain(claimed).chain(self.reported.get(&id)).chain(self.previous.get(&id));
         let fallbacks = mutant!("dial_one_address", fallbacks.cloned().collect(), Vec::new());
         Route { configured, fallbacks }
     }
 
-    /// A verified peer has said where it is reached.
+    /// Records the addresses that a verified peer has announced for itself.
     pub(crate) fn hear_claim(&mut self, id: NodeId, addresses: Vec<String>) {
         self.claimed.insert(id, addresses);
     }
 
-    /// A peer has said where it reaches another node.
+    /// Records an address that a peer has reported for node `id`.
     pub(super) fn hear(&mut self, id: NodeId, address: String) {
-        if self.heard.len() < HEARD_MAX || self.heard.contains_key(&id) {
+        if self.reported.len() < REPORTED_MAX || self.reported.contains_key(&id) {
             self.locate(id, address);
         }
     }
 
-    /// A node has answered at this address.
+    /// Records that node `id` has responded at this address.
     pub(super) fn locate(&mut self, id: NodeId, address: String) {
-        self.heard.insert(id, address);
+        self.reported.insert(id, address);
     }
 
-    /// A node is no longer a peer.
+    /// Forgets the learned addresses of a node that is no longer a peer.
     pub(super) fn forget(&mut self, id: NodeId) {
-        self.heard.remove(&id);
+        self.reported.remove(&id);
         self.claimed.remove(&id);
     }
 }

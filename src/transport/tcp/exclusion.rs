@@ -63,14 +63,15 @@ impl Exclusion {
         } else {
             tracing::info!("peers no longer refuse this node's data directory");
         }
-        let _alone = self.storing.lock().await;
-        let (known, refused_by) = (Arc::clone(&self.known), self.refusals.borrow().0.clone());
+        let _guard = self.storing.lock().await;
+        let known = Arc::clone(&self.known);
+        let refused_by = self.refusals.borrow().0.clone();
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || known.store_refused_by(&refused_by)).await {
             tracing::error!("cannot save the list of peers that refuse this node: {error}");
         }
     }
 
-    /// Why this node takes no part, if it does not.
+    /// Returns the alarm text if this node is excluded from its cluster.
     pub(super) fn alarm(&self) -> Option<String> {
         let refused_by: Vec<_> = self.refusals.borrow().0.iter().copied().collect();
         (!refused_by.is_empty()).then(|| {

@@ -1,4 +1,5 @@
-//! Decides whether a node with an empty data directory may found its cluster. The server and the simulator share these rules.
+//! Decides whether a node with an empty data directory may found its cluster. The server and the
+//! simulator share these rules.
 
 use super::introduction::Recollection;
 use crate::raft::NodeId;
@@ -11,7 +12,7 @@ pub(crate) struct FirstStart<'a> {
     /// The id that the cluster would get.
     cluster: u128,
     founders: Vec<NodeId>,
-    /// A founder is running and has never met this node.
+    /// Whether another founding member is running and has never seen this node.
     is_expected: bool,
     /// A member that joined later has dialed this node.
     later_member: Option<NodeId>,
@@ -22,7 +23,8 @@ impl<'a> FirstStart<'a> {
         Self { name, cluster, founders, is_expected: false, later_member: None }
     }
 
-    /// Records a founder's reply. Fails with that founder if the reply shows an earlier cluster.
+    /// Records a founding member's reply. Returns that member as the error if the reply shows that
+    /// the cluster already existed.
     pub(crate) fn on_reply(&mut self, peer: NodeId, reply: &Recollection) -> Result<(), NodeId> {
         match *reply {
             Recollection::Remembered => Err(peer),
@@ -46,12 +48,15 @@ impl<'a> FirstStart<'a> {
         }
     }
 
-    /// Whether a founder still waits for this node, so that there is no need to listen for other members.
+    /// Whether a founding member is still waiting for this node, so that there is no need to listen
+    /// for other members.
     pub(crate) const fn is_expected(&self) -> bool {
         self.is_expected
     }
 
-    /// Fails with the member that shows an earlier cluster. Later members also dial a founder that merely starts late.
+    /// Returns, as the error, a member whose call shows that the cluster already existed. Such a
+    /// call is ignored if a founding member expects this node, because later members also dial a
+    /// founder that merely starts late.
     pub(crate) fn decide(&self) -> Result<(), NodeId> {
         self.later_member.filter(|_| !self.is_expected).map_or(Ok(()), Err)
     }

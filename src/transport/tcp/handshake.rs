@@ -1,21 +1,19 @@
-//! How two nodes verify each other before any message of Raft is sent, version 1.
+//! The handshake by which two nodes verify each other before any Raft message is sent.
 //!
 //! ```text
-//! dialer                                        acceptor
-//!   PeerHello {who, versions, nonce}         →
-//!                                            ←  HelloReply: Hello {who, …, the dialer's nonce, version}, or Refused
-//!   NonceProof: the acceptor's nonce, or Refused  →
-//!                                            ←  HandshakeEnd: Welcome, or Refused
+//! dialer                                    acceptor
+//! PeerHello {identity, versions, nonce}  →
+//!                                        ←  HelloReply: Hello {identity, echo} | Refused
+//! NonceProof: Echo | Refused             →
+//!                                        ←  HandshakeEnd: Welcome | Refused
 //! ```
 //!
-//! Each frame is at most [`HELLO_BYTES_MAX`] long. The nonces make a recorded connection worthless: without its echo
-//! neither side believes a [`PeerHello`], and the checksums of all later frames start from both ([`Negotiated::seed`]).
-//! [`PeerHello`], [`HelloReply`], [`NonceProof`], [`HandshakeEnd`] and [`PeerRefusal`] stay as they are in every later
-//! version; what those add goes into [`PeerHello::more`], which a reader ignores.
+//! Each frame is at most [`HELLO_BYTES_MAX`] long. The nonces prevent replay: neither side trusts a
+//! [`PeerHello`] until its own nonce is echoed, and both nonces seed the checksums of all later
+//! frames ([`Negotiated::seed`]). A side that refuses sends the reason before it closes.
 //!
-//! Kept true: a side that refuses says why before it closes; a hello that was not proved changes nothing.
-//! Not here: which store or incarnation of a peer is the right one (`incarnation.rs`), connections (`acceptor.rs`,
-//! `dialer.rs`).
+//! The encodings of [`PeerHello`], [`HelloReply`], [`NonceProof`], [`HandshakeEnd`] and
+//! [`PeerRefusal`] must never change. New versions add data to [`PeerHello::more`] instead.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -30,10 +28,10 @@ use crate::util::text::is_safe;
 /// First bytes of a node's first frame.
 pub const MAGIC: [u8; 8] = *b"RAFTPEER";
 
-/// The oldest and the newest version of the wire that this program supports.
+/// The oldest and the newest peer protocol version that this program supports.
 pub const VERSIONS: (u16, u16) = (1, PROBES_SINCE);
 
-/// Since then nodes probe the links between them. Nothing in the log needs it.
+/// The first peer protocol version with link probes. No log entry requires this version.
 pub const PROBES_SINCE: u16 = VERSION + 1;
 
 /// Longest frame of a handshake, in bytes.
@@ -42,7 +40,7 @@ pub const HELLO_BYTES_MAX: usize = 1024;
 /// Longest control address, in bytes.
 pub const CONTROL_BYTES_MAX: usize = 255;
 
-/// Who a node claims to be; both sides send one.
+/// The identity that a node claims in a handshake. Both sides send one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerHello {
     /// Always [`MAGIC`].
@@ -51,45 +49,45 @@ pub struct PeerHello {
     pub versions: (u16, u16),
     /// Id of the cluster.
     pub cluster: u128,
-    /// The node that sends this.
+    /// The id of the sending node.
     pub from: NodeId,
     /// The node that the sender expects at the other end.
     pub to: NodeId,
-    /// Id of the sender's store, drawn when that was made.
+    /// The random id that the sender's store was given at creation.
     pub store: u128,
-    /// How often the sender's store has been started.
+    /// The number of times that the sender's store has been started.
     pub epoch: Epoch,
-    /// Random for each start: it tells two processes with the same store and epoch apart.
+    /// A random id for each start, which distinguishes two processes with the same store and epoch.
     pub boot: u128,
-    /// Where the sender's consoles connect, `host:port`.
+    /// The sender's control address, as `host:port`.
     pub control: String,
-    /// Random for each connection.
+    /// A random value for each connection, which the other side must echo.
     pub nonce: u128,
-    /// What the sender tells besides ([`About`](super::about::About)); a reader ignores what it does not know.
+    /// The sender's encoded [`NodeInfo`](super::node_info::NodeInfo). Readers skip unknown parts.
     pub more: Bytes,
 }
 
 impl PeerHello {
-    /// The start of the sender's store that this comes from.
+    /// Returns the incarnation of the sender's store.
     #[must_use]
     pub const fn incarnation(&self) -> Incarnation {
         Incarnation { epoch: self.epoch, boot: self.boot }
     }
 
-    /// Whether the sender is a new node that has no cluster yet, and asks for the id of this one.
+    /// Whether the sender is a new node without a cluster that is requesting this cluster's id.
     #[must_use]
     pub const fn asks_for_cluster(&self) -> bool {
         self.cluster == 0 && self.to.0 == 0
     }
 
-    /// Whether that new node is about to create itself as a founding member.
+    /// Whether the sender is a new node that is about to bootstrap itself as a founding member.
     #[must_use]
     pub const fn asks_before_founding(&self) -> bool {
         self.asks_for_cluster() && self.boot == 1
     }
 
-    /// What is told to a new node: the cluster, and who tells it.
-    fn introducing(self) -> Self {
+    /// Strips this hello down to what a new node may learn: the cluster id and the node ids.
+    fn into_introduction(self) -> Self {
         Self { store: 0, epoch: Epoch::ZERO, boot: 0, control: String::new(), nonce: 0, more: Bytes::new(), ..self }
     }
 }
@@ -97,12 +95,12 @@ impl PeerHello {
 /// The acceptor's answer to a [`PeerHello`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HelloReply {
-    /// The acceptor agrees so far.
+    /// The acceptor's checks have passed so far.
     Hello {
-        /// The version that both use from now on.
+        /// The negotiated protocol version.
         version: u16,
         echo: u128,
-        /// Who the acceptor is.
+        /// The acceptor's identity.
         hello: PeerHello,
     },
     /// The acceptor refuses the dialer.
@@ -112,16 +110,16 @@ pub enum HelloReply {
 /// The dialer's answer to a [`HelloReply`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NonceProof {
-    /// The acceptor's nonce: the dialer is there now.
+    /// Echoes the acceptor's nonce, which proves that the handshake is not a replay.
     Echo(u128),
     /// The dialer refuses the acceptor.
     Refused(PeerRefusal),
 }
 
-/// The acceptor's last word.
+/// The acceptor's final handshake message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HandshakeEnd {
-    /// The dialer may send messages.
+    /// The handshake succeeded, and the dialer may send Raft messages.
     Welcome,
     /// The acceptor refuses the dialer.
     Refused(PeerRefusal),
@@ -134,45 +132,46 @@ pub enum PeerRefusal {
     NotAPeer,
     /// The two sides have no version in common.
     Version {
-        /// The oldest and the newest that the refusing side supports.
+        /// The oldest and the newest protocol version that the refusing side supports.
         supported: (u16, u16),
     },
     /// The other side belongs to another cluster.
     Cluster,
-    /// The other side is not the node that was expected, or expects another one here.
+    /// One side is not the node that the other side expected at this address.
     WrongNode {
-        /// The node that is at the address.
+        /// The node that actually responded at the dialed address.
         here: NodeId,
     },
     /// The other side is not a member of the cluster.
     NotAMember,
     /// The certificate belongs to another node.
     Certificate,
-    /// The echo of the nonce is wrong: this was recorded on another connection.
+    /// The echoed nonce is wrong, so the handshake was recorded on another connection.
     Replayed,
-    /// The other side has another store than the one that is remembered.
+    /// The other side's store id differs from the one on record.
     Store,
-    /// The other side is an old process, or runs on an older copy of its folder.
+    /// The other side is an old process, or runs on an older copy of its data directory.
     OldEpoch {
-        /// The newest epoch that is known.
+        /// The newest epoch on record for the refused node.
         newest: Epoch,
     },
     /// Two processes run with the same store and epoch.
     Duplicate,
-    /// The refusing side cannot save which store the other side has.
+    /// The refusing side cannot save the other side's store id.
     NotRemembered,
-    /// The dialer asked before its first start, and the acceptor has known a node with its id.
+    /// The dialer is about to bootstrap, but the acceptor has already seen a node with its id.
     StartedBefore,
 }
 
 impl PeerRefusal {
-    /// Whether the refused node has lost what it promised: its store is another one, or an older copy.
+    /// Whether the refused node may have lost votes or entries, because its store was replaced or
+    /// is an older copy.
     #[must_use]
     pub const fn is_about_store(self) -> bool {
         matches!(self, Self::Store | Self::StartedBefore | Self::OldEpoch { .. })
     }
 
-    /// The alarm for a refusal on a connection with `peer`, by this node or by the peer.
+    /// Builds the alarm for a refused handshake with `peer`, attributed to the side at fault.
     pub(super) fn problem(self, peer: NodeId, refused_here: bool, text: String) -> Problem {
         let (kind, is_fault_of_refused) = match self {
             Self::Store | Self::StartedBefore | Self::OldEpoch { .. } | Self::Duplicate => {
@@ -187,12 +186,12 @@ impl PeerRefusal {
         Problem { kind, about: (refused_here == is_fault_of_refused).then_some(peer), text }
     }
 
-    /// What is wrong with `peer`, which is at `place` and was refused by this node, and what to do.
+    /// Explains why this node refused `peer` at `address`, and what to do.
     #[must_use]
-    pub fn of_peer(self, peer: NodeId, place: &str) -> String {
-        let at = format!("{peer} at {place}");
+    pub fn of_peer(self, peer: NodeId, address: &str) -> String {
+        let at = format!("{peer} at {address}");
         match self {
-            Self::NotAPeer => format!("{place} does not speak the peer protocol: check --peers for {peer}"),
+            Self::NotAPeer => format!("{address} does not speak the peer protocol: check --peers for {peer}"),
             Self::Version { supported: (oldest, newest) } => {
                 format!(
                     "{at} supports none of the peer protocol versions {oldest} to {newest}: run compatible releases"
@@ -202,13 +201,13 @@ impl PeerRefusal {
                 "{at} belongs to another cluster: check --data-dir on both nodes, and that both were \
                  bootstrapped with the same --cluster, members and --chaos"
             ),
-            Self::WrongNode { here } => format!("{here} is at {place}, where {peer} is expected: check --peers"),
+            Self::WrongNode { here } => format!("{here} is at {address}, where {peer} is expected: check --peers"),
             Self::NotAMember => format!("{at} is not a member of this cluster: check --id and --peers there"),
             Self::Certificate => {
-                format!("the certificate at {place} does not belong to {peer}: give each node its own certificate")
+                format!("the certificate at {address} does not belong to {peer}: give each node its own certificate")
             }
             Self::Replayed => format!(
-                "a client at {place} replayed an old handshake of {peer}: find out what is running at that address"
+                "a client at {address} replayed an old handshake of {peer}: find out what is running at that address"
             ),
             Self::Store | Self::StartedBefore => format!(
                 "{at} has a different store than before: its disk was wiped, or it is using the wrong data \
@@ -221,7 +220,7 @@ impl PeerRefusal {
                  only with its latest directory"
             ),
             Self::Duplicate => format!(
-                "two processes are running as {peer} on copies of one data directory, most recently at {place}: \
+                "two processes are running as {peer} on copies of one data directory, most recently at {address}: \
                  stop both, remove the copy, and restart one"
             ),
             Self::NotRemembered => {
@@ -232,10 +231,10 @@ impl PeerRefusal {
         }
     }
 
-    /// Why `peer`, which is at `place`, refuses this node, and what to do.
+    /// Explains why `peer` at `address` refused this node, and what to do.
     #[must_use]
-    pub fn of_this_node(self, peer: NodeId, place: &str) -> String {
-        let at = format!("{peer} at {place}");
+    pub fn of_this_node(self, peer: NodeId, address: &str) -> String {
+        let at = format!("{peer} at {address}");
         match self {
             Self::NotAPeer => {
                 format!(
@@ -247,7 +246,7 @@ impl PeerRefusal {
                  compatible releases",
                 VERSIONS.0, VERSIONS.1
             ),
-            Self::Cluster | Self::WrongNode { .. } => self.of_peer(peer, place),
+            Self::Cluster | Self::WrongNode { .. } => self.of_peer(peer, address),
             Self::NotAMember => {
                 format!("{at} does not recognize this node as a member: check --id here and --peers there")
             }
@@ -281,22 +280,22 @@ impl PeerRefusal {
 /// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
-    /// The connection failed, or something else than a handshake was received.
+    /// The connection failed, or the data received was not a handshake.
     #[error("{0}")]
     Frame(#[from] FrameError),
     /// The other side closed the connection without a reason.
     #[error("the other side closed the connection during the handshake")]
     Closed,
-    /// This side refuses the other.
+    /// This node refused the peer.
     #[error("refused by this node: {0:?}")]
     RefusedHere(PeerRefusal),
-    /// This side refuses the other, which belongs to the cluster with this id.
+    /// This node refused the peer, which belongs to the cluster with this id.
     #[error("refused by this node: the peer belongs to another cluster")]
     OtherCluster(u128),
-    /// The other side had only asked for the cluster's id, and has got it.
+    /// The other side only requested the cluster id, which was sent.
     #[error("the other side requested the cluster id")]
     Introduced,
-    /// The other side refuses this one.
+    /// The peer refused this node.
     #[error("refused by the peer: {0:?}")]
     RefusedThere(PeerRefusal),
 }
@@ -304,15 +303,15 @@ pub enum HandshakeError {
 /// The result of a handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Negotiated {
-    /// Who the other side is.
+    /// The verified identity of the other side.
     pub peer: PeerHello,
-    /// The version that both use.
+    /// The negotiated protocol version.
     pub version: u16,
     /// The seed of the checksums of all later frames.
     pub seed: u64,
 }
 
-/// The newest version that both support.
+/// Returns the newest protocol version in both ranges, if they overlap.
 #[must_use]
 pub fn common_version(ours: (u16, u16), theirs: (u16, u16)) -> Option<u16> {
     let newest = ours.1.min(theirs.1);
@@ -336,7 +335,7 @@ fn check_version(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusa
     common_version(supported, theirs.versions).ok_or(PeerRefusal::Version { supported })
 }
 
-/// Checks what needs no proof: protocol, version, cluster, and whether this node is the one that `theirs` expects.
+/// Checks the parts of a hello that need no proof: protocol, version, cluster and target node.
 fn check_claims(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusal> {
     let version = check_version(ours, theirs)?;
     if mutant!("accept_other_cluster", theirs.cluster != ours.cluster, false) {
@@ -348,8 +347,8 @@ fn check_claims(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusal
     Ok(version)
 }
 
-/// The dialer's side. `ours.to` is the expected node; `identify` decides, after the proof, whether it is the one that is
-/// known.
+/// Runs the dialer's side of the handshake with node `ours.to`. Once the peer has echoed the nonce,
+/// `identify` checks it against the identity on record.
 pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     reader: &mut FrameReader,
     writer: &mut FrameWriter,
@@ -371,7 +370,8 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     if let Err(refusal) = checked {
         writer.send(&NonceProof::Refused(refusal)).await?;
         if refusal.is_about_store() {
-            // The acceptor stops serving, so it needs proof that this is not a replay. An earlier release may have closed already.
+            // This refusal makes the acceptor stop serving, so prove that it is not a replay. An
+            // earlier release may have closed the connection already.
             let _ = writer.send(&NonceProof::Echo(theirs.nonce)).await;
         }
         return Err(HandshakeError::RefusedHere(refusal));
@@ -383,8 +383,9 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     }
 }
 
-/// The acceptor's side. `check` decides whether such a node may go on at all, `identify`, after the proof, whether it is
-/// the one that is known. An error comes with the node that the dialer claimed to be, if it claimed any.
+/// Runs the acceptor's side of the handshake. `check` screens the unproven hello. Once the dialer
+/// has echoed the nonce, `identify` checks it against the identity on record. An error includes the
+/// node id that the dialer claimed, if any.
 pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     reader: &mut FrameReader,
     writer: &mut FrameWriter,
@@ -392,14 +393,14 @@ pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     check: impl FnOnce(&PeerHello) -> Result<(), PeerRefusal>,
     identify: impl FnOnce(PeerHello) -> M,
 ) -> Result<Negotiated, (HandshakeError, Option<NodeId>)> {
-    let nobody = |error: FrameError| (HandshakeError::from(error), None);
+    let anonymous = |error: FrameError| (HandshakeError::from(error), None);
     let theirs = match reader.next::<PeerHello>().await {
         Err(FrameError::Tls) => {
-            // Anything that is not TLS tells the other side that none is spoken here.
+            // Any non-TLS reply shows the dialer that this node does not use TLS.
             let _ = writer.send(&HelloReply::Refused(PeerRefusal::NotAPeer)).await;
-            return Err(nobody(FrameError::Tls));
+            return Err(anonymous(FrameError::Tls));
         }
-        heard => heard.map_err(nobody)?.ok_or((HandshakeError::Closed, None))?,
+        received => received.map_err(anonymous)?.ok_or((HandshakeError::Closed, None))?,
     };
     let from = theirs.from;
     let claimed = |error: HandshakeError| (error, Some(from));
@@ -408,7 +409,7 @@ pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     let version = match claims.and_then(|version| check(&theirs).map(|()| version)) {
         Ok(version) => version,
         Err(refusal) => {
-            writer.send(&HelloReply::Refused(refusal)).await.map_err(nobody)?;
+            writer.send(&HelloReply::Refused(refusal)).await.map_err(anonymous)?;
             let error = match refusal {
                 PeerRefusal::Cluster => HandshakeError::OtherCluster(theirs.cluster),
                 refusal => HandshakeError::RefusedHere(refusal),
@@ -417,23 +418,24 @@ pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
             return Err((error, is_a_claim.then_some(from)));
         }
     };
-    let (echo, nonce) = (theirs.nonce, ours.nonce);
+    let echo = theirs.nonce;
+    let nonce = ours.nonce;
     let hello = PeerHello { to: from, ..ours };
-    let hello = if is_new { hello.introducing() } else { hello };
-    writer.send(&HelloReply::Hello { version, echo, hello }).await.map_err(nobody)?;
+    let hello = if is_new { hello.into_introduction() } else { hello };
+    writer.send(&HelloReply::Hello { version, echo, hello }).await.map_err(anonymous)?;
     if is_new {
         return Err((HandshakeError::Introduced, None));
     }
-    let proof = reader.next::<NonceProof>().await.map_err(nobody)?.ok_or_else(|| claimed(HandshakeError::Closed))?;
+    let proof = reader.next::<NonceProof>().await.map_err(anonymous)?.ok_or_else(|| claimed(HandshakeError::Closed))?;
     let checked = match proof {
         NonceProof::Refused(refusal) => return Err(claimed(HandshakeError::RefusedThere(refusal))),
         NonceProof::Echo(echoed) if echoed != nonce => Err(PeerRefusal::Replayed),
         NonceProof::Echo(_) => identify(theirs.clone()).await,
     };
     if let Err(refusal) = checked {
-        writer.send(&HandshakeEnd::Refused(refusal)).await.map_err(nobody)?;
+        writer.send(&HandshakeEnd::Refused(refusal)).await.map_err(anonymous)?;
         return Err(claimed(HandshakeError::RefusedHere(refusal)));
     }
-    writer.send(&HandshakeEnd::Welcome).await.map_err(nobody)?;
+    writer.send(&HandshakeEnd::Welcome).await.map_err(anonymous)?;
     Ok(Negotiated { seed: seed(echo, nonce), version, peer: theirs })
 }

@@ -1,11 +1,11 @@
-//! How a new node learns to which cluster it is to belong: it asks a node that runs there.
+//! Lets a new node request the cluster id from a running member.
 //!
-//! It greets as a node of no cluster that expects nobody. The answer has the cluster's id and the id of the node that gives it,
-//! and nothing else. With TLS both sides have shown certificates of the same CA by then; without it the id is no secret
-//! (`cluster_id.rs`), and nodes listen on their own machine only.
+//! The new node sends a hello with no cluster and no target node. The reply contains only the
+//! cluster id and the responder's node id. With TLS, both sides have presented certificates from
+//! the same CA by then. Without TLS, the id is not a secret, and nodes listen on loopback only.
 //!
-//! Kept true: an id that was used before is refused, because whoever had it has promised things that a new node does not know.
-//! Not here: what a new node does with the id (`server/host/joining.rs`).
+//! A node id that was used before is refused, because its previous holder may have cast votes and
+//! acknowledged entries that the new node knows nothing about.
 
 use std::time::Duration;
 
@@ -22,19 +22,19 @@ use crate::transport::tls::Tls;
 use crate::util::random;
 use crate::util::text::sanitize_str;
 
-/// Why a new node was not told its cluster.
+/// The reason that a new node could not obtain the cluster id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotTold {
-    /// There was no answer; there may be one later.
+    /// The member did not respond. A retry may succeed.
     #[error("{0}")]
     NoAnswer(String),
-    /// Somebody has to correct something first.
+    /// The request was refused, and an operator has to fix the cause before a retry.
     #[error("{0}")]
     Refused(String),
 }
 
-/// A greeting without a cluster.
-fn question(node: NodeId, nonce: u128) -> PeerHello {
+/// Builds the hello of a node that has no cluster yet.
+fn request(node: NodeId, nonce: u128) -> PeerHello {
     PeerHello {
         magic: MAGIC,
         versions: (MEMBERS_SINCE, VERSIONS.1),
@@ -50,9 +50,9 @@ fn question(node: NodeId, nonce: u128) -> PeerHello {
     }
 }
 
-/// Asks the node at `address` for the id of its cluster. `node` is the id that the new node will have there.
+/// Requests the cluster id from the member at `address`. `node` is the id of the joining node.
 pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Result<u128, NotTold> {
-    let why = match exchange(net, tls, question(node, random::id()), address).await {
+    let reason = match exchange(net, tls, request(node, random::id()), address).await {
         Ok(Ok(cluster)) => return Ok(cluster),
         Ok(Err(HandshakeError::RefusedThere(refusal))) => match refusal {
             PeerRefusal::Store => {
@@ -73,16 +73,16 @@ pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) 
         Ok(Err(error)) => return Err(NotTold::NoAnswer(sanitize_str(&format!("{address}: {error}")))),
         Err(_) => return Err(NotTold::NoAnswer(format!("{address}: no response in {HANDSHAKE_TIMEOUT:?}"))),
     };
-    Err(NotTold::Refused(why))
+    Err(NotTold::Refused(reason))
 }
 
 async fn exchange(
     net: &dyn Net,
     tls: Option<&Tls>,
-    question: PeerHello,
+    request: PeerHello,
     address: &str,
 ) -> Result<Result<u128, HandshakeError>, Elapsed> {
-    let nonce = question.nonce;
+    let nonce = request.nonce;
     net.look_up(address).await;
     let answer = timeout(HANDSHAKE_TIMEOUT, async {
         let wire = net.dial(address).await.map_err(FrameError::from)?;
@@ -91,7 +91,7 @@ async fn exchange(
             None => (wire, None),
         };
         let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
-        writer.send(&question).await?;
+        writer.send(&request).await?;
         match reader.next::<HelloReply>().await?.ok_or(HandshakeError::Closed)? {
             HelloReply::Hello { echo, hello, .. } if echo == nonce && name.is_none_or(|name| name.is(hello.from)) => {
                 Ok(hello.cluster)
@@ -106,22 +106,23 @@ async fn exchange(
 /// Within this time, every running member dials a peer that it cannot reach.
 pub const LISTEN_FOR_MEMBERS: Duration = RETRY_MAX.saturating_add(Duration::from_secs(1));
 
-/// What a member knows of a node that is about to found the cluster with it.
+/// Whether a member has previously seen a node that is about to bootstrap.
 pub enum Recollection {
     New { cluster: u128 },
     Remembered,
 }
 
-/// Asks the member at `address` about `node`. `None` if it does not respond, or runs a release without this question.
+/// Asks the member at `address` whether it has seen `node` before. Returns `None` if the member
+/// does not respond, or its release does not support the request.
 pub async fn recall(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Option<Recollection> {
-    match exchange(net, tls, PeerHello { boot: 1, ..question(node, random::id()) }, address).await.ok()? {
+    match exchange(net, tls, PeerHello { boot: 1, ..request(node, random::id()) }, address).await.ok()? {
         Ok(cluster) => Some(Recollection::New { cluster }),
         Err(HandshakeError::RefusedThere(PeerRefusal::StartedBefore)) => Some(Recollection::Remembered),
         Err(_) => None,
     }
 }
 
-/// Reads the greeting on an accepted connection, and returns the node and the cluster that it names.
+/// Reads the hello on an accepted connection, and returns the sender's node id and cluster id.
 pub async fn caller(wire: Wire, tls: Option<&Tls>) -> Option<(NodeId, u128)> {
     let read = async {
         let wire = match tls {

@@ -1,24 +1,11 @@
-//! Messages between node processes, over TCP or any other [`Net`].
+//! The peer transport between node processes, over TCP or any other [`Net`].
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `handshake.rs` | how two nodes verify each other, and why one refuses the other |
-//! | `introduction.rs` | how a new node learns to which cluster it belongs |
-//! | `about.rs` | what a node tells of itself besides who it is |
-//! | `incarnation.rs` | which store of a peer, and which start of it, is the right one |
-//! | `first_start.rs` | whether a node with an empty data directory may found the cluster |
-//! | `refusals.rs`, `exclusion.rs` | what a node does when a peer refuses its store |
-//! | `roster.rs`, `directory.rs`, `route.rs` | who the peers are, and where they are reached |
-//! | `peer.rs` | what is kept of one peer: queue, connections that count, errors, counters |
-//! | `dialer.rs` | this node's connection to a peer, for what it sends |
-//! | `acceptor.rs` | the peers' connections to this node, for what they send |
+//! Each direction has its own connection, dialed by the sender. Outgoing messages pass through the
+//! same delay line as in the in-memory network, and then into the peer's queue. Incoming messages
+//! on a link that is cut locally are dropped too, so a cut works even if only one of the two nodes
+//! has the rule.
 //!
-//! Each direction has a connection of its own, dialed by the sender. What a node sends goes through the same delay line
-//! as in one process, then into the queue of its peer. A message that was received over a link that is cut here is
-//! dropped too, so that a cut holds when only one of the two nodes knows of it.
-//!
-//! Kept true: nothing here blocks the node; no message is taken from a node that has not completed a handshake.
-//! Not here: bytes (`frame.rs`), certificates (`tls.rs`), the file that remembers peers (`storage/known.rs`).
+//! The transport never blocks the node, and accepts no message before a handshake has completed.
 
 pub mod about;
 mod acceptor;
@@ -70,12 +57,12 @@ pub(crate) use directory::Directory;
 pub use incarnation::MetStore;
 pub use peer::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
 
-/// Messages that may wait for the node.
+/// The capacity of the node's inbox, in messages.
 const LINK_CAPACITY: usize = 4_096;
-/// Alarms about nodes that are not members: anybody can make up ids.
+/// The maximum number of alarms about non-members, since any client can make up node ids.
 const NON_MEMBERS_MAX: usize = 4;
-/// How long the attempt of a node that is not a member stays an alarm.
-const NON_MEMBER_FOR: Duration = Duration::from_secs(100);
+/// How long the alarm about a non-member's connection attempt lasts.
+const NON_MEMBER_ALARM_TTL: Duration = Duration::from_secs(100);
 
 /// What a node needs to communicate with its peers.
 #[derive(Clone)]
@@ -88,74 +75,75 @@ pub struct TcpSpec {
     pub node: NodeId,
     /// `host:port` to listen on; port 0 takes any free one.
     pub listen: String,
-    /// Where members are reached until a configuration in the log says it, this node too.
+    /// The initial addresses of all members, including this node. A configuration in the log takes
+    /// precedence.
     pub peers: BTreeMap<NodeId, String>,
-    /// Where members were reached before this start; what peers say counts more.
+    /// The members' addresses from the previous run. Addresses that peers report take precedence.
     pub heard: BTreeMap<NodeId, String>,
     /// Addresses of members whose ids are not known.
     pub seeds: Vec<String>,
-    /// Where this node's consoles connect. Peers replace a wildcard address by the one that they see.
+    /// This node's control address. Peers replace a wildcard host with the host that they see.
     pub control: String,
-    /// Seed of the faults and of the pauses between attempts to connect.
+    /// The random seed for injected faults and reconnection jitter.
     pub seed: u64,
-    /// Faults in force at the start.
+    /// The initial fault rules.
     pub rules: Rules,
-    /// Encryption and certificates; `None`: plain TCP.
+    /// The TLS configuration, or `None` for plain TCP.
     pub tls: Option<Arc<Tls>>,
-    /// Remembers the stores of peers.
+    /// The durable record of the peers' store ids.
     pub known: Arc<dyn KnownPeers>,
-    /// Settings that should be the same on all nodes, by name: peers with others are named in an alarm.
+    /// Named settings that should be equal on all nodes. A peer that differs raises an alarm.
     pub settings: Vec<(String, String)>,
-    /// Version of the program.
+    /// This node's raft-tui version.
     pub program: String,
-    /// The newest version of the wire that it uses.
+    /// The newest peer protocol version that this node offers.
     pub version: u16,
 }
 
-/// A peer whose store is remembered.
+/// The recorded identity of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownPeer {
     pub node: NodeId,
-    /// Id of its store.
+    /// The id of the peer's store.
     pub store: u128,
-    /// Where its consoles connect.
+    /// The peer's control address.
     pub control: String,
-    /// Its newest start that was met, if that is known.
+    /// The newest incarnation of the peer that this node has seen, if known.
     pub incarnation: Option<Incarnation>,
 }
 
-/// The stores of a node's peers, remembered across restarts.
+/// A record of the peers' store identities that survives restarts.
 pub trait KnownPeers: Send + Sync + 'static {
-    /// Remembers a peer durably, unless another store is remembered under its id. May block on a disk.
+    /// Records a peer durably, unless a different store is on record for its id. May block on disk.
     fn remember(&self, peer: &KnownPeer) -> Result<(), KnownPeerError>;
 
-    /// All that are remembered, by id.
+    /// Returns all recorded peers, ordered by id.
     fn list(&self) -> Vec<KnownPeer>;
 
-    /// The last starts of this node's own store, oldest first.
+    /// Returns the most recent incarnations of this node's own store, oldest first.
     fn incarnations(&self) -> Vec<Incarnation>;
 
-    /// The peers that refused this node's store, as they were stored last.
+    /// Returns the saved set of peers that refuse this node's store.
     fn refused_by(&self) -> BTreeSet<NodeId> {
         BTreeSet::new()
     }
 
-    /// Stores them durably. May block on a disk.
+    /// Durably saves the set of peers that refuse this node's store. May block on disk.
     fn store_refused_by(&self, _peers: &BTreeSet<NodeId>) -> Result<(), KnownPeerError> {
         Ok(())
     }
 }
 
-/// Why a peer is not accepted as the one that is remembered.
+/// A failure to record a peer's identity.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KnownPeerError {
-    /// Its store is not the one that is remembered.
+    /// A different store is on record for the peer.
     #[error("a different store is on record")]
     OtherStore {
-        /// Id of the store that is remembered.
+        /// The store id on record.
         remembered: u128,
     },
-    /// The store could not be saved.
+    /// The record could not be written to disk.
     #[error("{0}")]
     NotSaved(String),
 }
@@ -176,29 +164,29 @@ pub enum TcpError {
     Control { bytes: usize },
 }
 
-/// A peer as the transport sees it.
+/// A snapshot of the connection state and counters of one peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerView {
     pub id: NodeId,
-    /// Where it is dialed.
+    /// The address at which the peer is dialed.
     pub address: String,
-    /// Where its consoles connect, once it is known.
+    /// The peer's control address, once known.
     pub control: Option<String>,
-    /// Whether this node's connection to it is open.
+    /// Whether this node's connection to the peer is open.
     pub connected: bool,
-    /// Whether its connection to this node is open.
+    /// Whether the peer's connection to this node is open.
     pub inbound: bool,
-    /// Why the last attempt to connect failed, in words.
+    /// The error message of the last failed connection attempt.
     pub connect_error: Option<String>,
-    /// Bytes sent to it.
+    /// Bytes sent to the peer.
     pub bytes_out: u64,
-    /// Bytes received from it.
+    /// Bytes received from the peer.
     pub bytes_in: u64,
-    /// Messages of it that this node has got.
+    /// The number of messages received from the peer.
     pub received: u64,
-    /// Messages that wait for the connection.
+    /// The number of messages queued for the peer.
     pub queued: usize,
-    /// Messages that did not arrive, since the start.
+    /// Counts of the messages dropped since this node started.
     pub dropped: Dropped,
 }
 
@@ -206,9 +194,9 @@ pub struct PeerView {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ListenerView {
     pub handshakes: usize,
-    /// Connections that were closed during their handshake because too many others came.
+    /// The number of handshakes that were evicted by newer connections.
     pub turned_away: u64,
-    /// Connections on which something was received that no node sends.
+    /// The number of connections that sent invalid data or timed out in the handshake.
     pub malformed: u64,
 }
 
@@ -226,8 +214,8 @@ impl Local {
         let mut about = self.about.with(shared.roster.claim(&listens));
         about.listens = Some(listens);
         about.committed_members = lock(&shared.committed).as_ref().map(MemberIds::of);
-        if let Some((why, is_violation)) = shared.halt.get() {
-            *(if *is_violation { &mut about.violation } else { &mut about.halted }) = Some(why.clone());
+        if let Some((reason, is_violation)) = shared.halt.get() {
+            *(if *is_violation { &mut about.violation } else { &mut about.halted }) = Some(reason.clone());
         }
         PeerHello {
             magic: MAGIC,
@@ -258,9 +246,9 @@ struct Shared {
     /// Why this node has halted, and whether that was a safety violation.
     halt: OnceLock<(String, bool)>,
     malformed: AtomicU64,
-    /// The oldest version of the wire that can say all that this node has in its log.
+    /// The oldest peer protocol version that can represent everything in this node's log.
     oldest_version: AtomicU16,
-    /// The nodes that are not members and tried to connect last: id, alarm, time of the attempt; newest last.
+    /// The id, alarm text and time of recent connection attempts by non-members, oldest first.
     non_members: Mutex<VecDeque<(NodeId, String, Instant)>>,
     /// The incarnation of this node that is attached.
     local: Mutex<Option<Arc<Local>>>,
@@ -268,12 +256,13 @@ struct Shared {
 }
 
 impl Shared {
-    /// What this node tells of itself, with the starts of its store.
+    /// Builds this node's handshake metadata from the incarnations of its store.
     fn about(&self, incarnations: &[Incarnation]) -> About {
         About::new(incarnations, self.spec.settings.clone(), self.spec.program.clone())
     }
 
-    /// Whether an incarnation of this node may send this: while it is attached, to a peer, in its own name and epoch.
+    /// Whether `sender` may send this message. The incarnation must be attached and not excluded,
+    /// the receiver must be a peer, and the message must carry the sender's id and epoch.
     fn may_send(&self, sender: Incarnation, envelope: &Envelope) -> bool {
         let is_attached = lock(&self.local).as_ref().is_some_and(|local| local.incarnation == sender);
         let Some(peer) = self.roster.get(envelope.to).filter(|_| is_attached) else { return false };
@@ -284,7 +273,8 @@ impl Shared {
         is_ours && !self.exclusion.is_on()
     }
 
-    /// The peer that has proved to be there with this hello, at `host`. One that is new here is dialed from now on.
+    /// Returns the peer that sent this verified hello from `host`, adding and dialing it if it is
+    /// new.
     fn meet(self: &Arc<Self>, hello: &PeerHello, host: &str) -> Arc<Peer> {
         let (peer, is_new) = self.roster.meet(hello.from);
         if is_new {
@@ -294,7 +284,7 @@ impl Shared {
         peer
     }
 
-    /// Keeps a connection to a peer, if this node is attached.
+    /// Spawns the task that maintains the connection to a peer, if this node is attached.
     fn dial(self: &Arc<Self>, peer: &Arc<Peer>) {
         if let Some(local) = &*lock(&self.local) {
             let dialer = dialer::run(Arc::clone(self), Arc::clone(local), Arc::clone(peer));
@@ -302,19 +292,21 @@ impl Shared {
         }
     }
 
-    /// Decides whether `peer`, which has proved to be at `host` now, is the one that is known.
+    /// Checks a verified hello from `host` against the identity on record, and updates the record.
     async fn identify(self: &Arc<Self>, peer: &Peer, hello: &PeerHello, host: &str) -> Result<(), PeerRefusal> {
-        let _alone = peer.identifying.lock().await;
+        let _guard = peer.identifying.lock().await;
         let is_new = peer.compare(hello)?;
         if is_new && peer.is_still_there().await {
             return Err(peer.refuse_both(hello));
         }
-        // The same start has the same address, whichever of the two nodes dialled: what is known is not written again.
+        // An incarnation keeps its control address whichever node dialed. Reusing the known address
+        // avoids rewriting the record.
         let known = if is_new { None } else { peer.control() };
-        let control = known.unwrap_or_else(|| reachable(&hello.control, host));
-        // A guest is forgotten again: nobody can fill the disk with names.
+        let control = known.unwrap_or_else(|| resolve_wildcard(&hello.control, host));
+        // Guests are not saved, so that made-up ids cannot fill the disk.
         if self.roster.is_member(peer.id) {
-            let (store, incarnation) = (hello.store, Some(hello.incarnation()));
+            let store = hello.store;
+            let incarnation = Some(hello.incarnation());
             self.remember(KnownPeer { node: peer.id, store, control: control.clone(), incarnation }).await?;
         }
         if is_new {
@@ -322,25 +314,26 @@ impl Shared {
         }
         peer.set_control(control);
         let about = About::decode(&hello.more);
-        let claimed = about.membership.iter().map(|own| &own.address).chain(&about.listens);
-        self.roster.hear_claim(peer.id, claimed.map(|address| reachable(address, host)).collect());
+        let claimed = about.membership.iter().map(|membership| &membership.address).chain(&about.listens);
+        self.roster.hear_claim(peer.id, claimed.map(|address| resolve_wildcard(address, host)).collect());
         peer.set_about(about);
         Ok(())
     }
 
     /// Records that a verified peer has refused this node.
     async fn refused_by(&self, peer: NodeId, refusal: PeerRefusal) {
-        let own = self.roster.configuration();
-        self.exclusion.update(|refusals| refusals.refused(peer, refusal, &own)).await;
+        let configuration = self.roster.configuration();
+        self.exclusion.update(|refusals| refusals.refused(peer, refusal, &configuration)).await;
     }
 
     /// Records that a peer has completed a handshake with this node.
     async fn accepted_by(&self, hello: &PeerHello) {
-        let (committed, own) = (About::decode(&hello.more).committed_members, self.roster.configuration());
-        self.exclusion.update(|refusals| refusals.accepted(hello.from, committed.as_ref(), &own)).await;
+        let committed = About::decode(&hello.more).committed_members;
+        let configuration = self.roster.configuration();
+        self.exclusion.update(|refusals| refusals.accepted(hello.from, committed.as_ref(), &configuration)).await;
     }
 
-    /// A probe has come, unless the link is cut here.
+    /// Records a probe from a peer, unless a local fault rule cuts the link.
     fn hear_probe(&self, peer: &Peer, probe: Probe) {
         let is_cut = self.line.lock().rules().is_cut(peer.id, self.spec.node);
         if !is_cut {
@@ -349,74 +342,77 @@ impl Shared {
         }
     }
 
-    /// What is new is written to disk and synced.
-    async fn remember(&self, met: KnownPeer) -> Result<(), PeerRefusal> {
-        let (known, node) = (Arc::clone(&self.spec.known), met.node);
-        match tokio::task::spawn_blocking(move || known.remember(&met)).await {
+    /// Records a peer's identity, syncing it to disk if it has changed.
+    async fn remember(&self, identity: KnownPeer) -> Result<(), PeerRefusal> {
+        let known = Arc::clone(&self.spec.known);
+        let node = identity.node;
+        match tokio::task::spawn_blocking(move || known.remember(&identity)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(KnownPeerError::OtherStore { .. })) => mutant!("accept_wiped_node", Err(PeerRefusal::Store), Ok(())),
-            Ok(Err(KnownPeerError::NotSaved(why))) => {
-                tracing::error!("cannot save the store id of {node}: {why}");
+            Ok(Err(KnownPeerError::NotSaved(reason))) => {
+                tracing::error!("cannot save the store id of {node}: {reason}");
                 Err(PeerRefusal::NotRemembered)
             }
             Err(_) => Err(PeerRefusal::NotRemembered),
         }
     }
 
-    /// Remembers why the handshake of a connection from `from` failed; `claimed` is the node that it claimed to be.
+    /// Records why an incoming handshake failed. `claimed` is the node id that the dialer claimed.
     fn note_failed_handshake(&self, error: &HandshakeError, claimed: Option<NodeId>, from: SocketAddr) {
-        let place = from.to_string();
+        let remote = from.to_string();
         if matches!(error, HandshakeError::Introduced) {
-            return tracing::info!("sent the cluster id to a new node at {place}");
+            return tracing::info!("sent the cluster id to a new node at {remote}");
         }
         let (node, refused_here, refusal) = match (claimed, error) {
-            // The dialer raises this alarm: only it knows which address it has for which node.
+            // The dialer raises this alarm, because only it knows which address it has for which
+            // node.
             (_, HandshakeError::RefusedHere(PeerRefusal::WrongNode { .. })) => return,
             (Some(node), HandshakeError::OtherCluster(_)) => (node, true, &PeerRefusal::Cluster),
             (Some(node), HandshakeError::RefusedHere(refusal)) => (node, true, refusal),
             (Some(node), HandshakeError::RefusedThere(refusal)) => (node, false, refusal),
             _ => {
                 count(&self.malformed, 1);
-                tracing::debug!("a connection from {place}: {error}");
+                tracing::debug!("a connection from {remote}: {error}");
                 return;
             }
         };
-        let why = match error {
+        let reason = match error {
             HandshakeError::OtherCluster(theirs) => {
                 let difference = cluster_id::difference(self.spec.cluster, *theirs);
-                format!("{node} at {place} belongs to another cluster: {difference}; check --data-dir on both nodes")
+                format!("{node} at {remote} belongs to another cluster: {difference}; check --data-dir on both nodes")
             }
-            _ if refused_here => refusal.of_peer(node, &place),
-            _ => refusal.of_this_node(node, &place),
+            _ if refused_here => refusal.of_peer(node, &remote),
+            _ => refusal.of_this_node(node, &remote),
         };
-        tracing::debug!("{why}");
+        tracing::debug!("{reason}");
         if let Some(peer) = self.roster.get(node) {
             if !refused_here && refusal.is_about_store() && !self.exclusion.is_on() {
-                // Earlier releases do not prove a refusal unless this node dials them.
+                // Earlier releases only prove that a refusal is not a replay when this node dials
+                // them.
                 peer.dial_now.notify_one();
             }
             peer.note_refused(
                 (from.ip(), refused_here, std::mem::discriminant(refusal)),
-                refusal.problem(node, refused_here, why),
+                refusal.problem(node, refused_here, reason),
             );
             return;
         }
-        let why = if node == self.spec.node {
-            format!("a node at {place} claims to be {node}, which is this node: check --id there")
+        let reason = if node == self.spec.node {
+            format!("a node at {remote} claims to be {node}, which is this node: check --id there")
         } else {
-            why
+            reason
         };
         let mut non_members = lock(&self.non_members);
-        non_members.retain(|(former, ..)| *former != node);
-        non_members.push_back((node, why, Instant::now()));
-        let too_many = non_members.len().saturating_sub(NON_MEMBERS_MAX);
-        non_members.drain(..too_many);
+        non_members.retain(|(previous, ..)| *previous != node);
+        non_members.push_back((node, reason, Instant::now()));
+        let excess = non_members.len().saturating_sub(NON_MEMBERS_MAX);
+        non_members.drain(..excess);
     }
 }
 
-/// An address that a peer has told, as seen from here: a wildcard is replaced by the host that the peer connected from.
-fn reachable(told: &str, host: &str) -> String {
-    match told.parse::<SocketAddr>() {
+/// Makes a peer's announced address dialable, by replacing a wildcard with the peer's actual host.
+fn resolve_wildcard(announced: &str, host: &str) -> String {
+    match announced.parse::<SocketAddr>() {
         Ok(address) if address.ip().is_unspecified() => {
             let port = address.port();
             if host.contains(':') && !host.starts_with('[') {
@@ -425,7 +421,7 @@ fn reachable(told: &str, host: &str) -> String {
                 format!("{host}:{port}")
             }
         }
-        Ok(_) | Err(_) => told.to_owned(),
+        Ok(_) | Err(_) => announced.to_owned(),
     }
 }
 
@@ -438,7 +434,8 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// A handle to a node's connections with its peers; clones are handles to the same. They end with the last of them.
+/// A handle to a node's peer connections. Clones share the connections, which close when the last
+/// clone is dropped.
 #[derive(Clone)]
 pub struct Peers {
     shared: Arc<AbortOnDrop>,
@@ -451,7 +448,7 @@ impl fmt::Debug for Peers {
     }
 }
 
-/// Starts to listen. Connections are accepted and made once the node is attached ([`Peers::attach`]).
+/// Binds the peer port. No connections are accepted or dialed until [`Peers::attach`] is called.
 pub async fn open(spec: TcpSpec) -> Result<Peers, TcpError> {
     if spec.control.len() > handshake::CONTROL_BYTES_MAX {
         return Err(TcpError::Control { bytes: spec.control.len() });
@@ -485,14 +482,14 @@ impl Peers {
         &self.shared.0
     }
 
-    /// The address it listens on.
+    /// Returns the address that the peer port is bound to.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.shared().address
     }
 
-    /// Makes those peers who are members by the newest configuration in the node's log. To be called when that changes, and
-    /// every second or so: who was removed is forgotten after a while.
+    /// Updates the set of peers from the newest configuration in the node's log. Call this when the
+    /// configuration changes, and about once a second so that removed members eventually expire.
     pub fn follow(&self, configuration: &Configuration) {
         let shared = self.shared();
         self.need(configuration.version());
@@ -505,7 +502,7 @@ impl Peers {
         }
         for known in settled.iter().filter_map(|peer| peer.known()) {
             let shared = Arc::clone(shared);
-            // One that has another store than is remembered is refused at its next handshake.
+            // A peer whose store differs from the record is refused at its next handshake.
             tokio::spawn(async move { shared.remember(known).await });
         }
     }
@@ -515,25 +512,26 @@ impl Peers {
         *lock(&self.shared().committed) = Some(configuration.clone());
     }
 
-    /// It takes this version to read the node's log and state: peers that speak only older ones are refused from now on.
+    /// Refuses peers older than `version` from now on, because they could not read this node's log
+    /// or state.
     pub fn need(&self, version: u16) {
         self.shared().oldest_version.fetch_max(version, Relaxed);
     }
 
-    /// Where the other members are reached, as far as it is known.
+    /// Returns the known addresses of the other members.
     #[must_use]
     pub fn addresses(&self) -> BTreeMap<NodeId, String> {
         let roster = &self.shared().roster;
         roster.addresses().into_iter().filter(|(id, _)| roster.is_member(*id)).collect()
     }
 
-    /// Where a peer is dialed.
+    /// Returns the address at which a peer is dialed, if known.
     #[must_use]
     pub fn address_of(&self, peer: NodeId) -> Option<String> {
         self.shared().roster.get(peer).map(|peer| peer.address()).filter(|address| !address.is_empty())
     }
 
-    /// Which version of the log each member reads that is connected.
+    /// Returns the log format version that each connected peer can read.
     #[must_use]
     pub fn versions(&self) -> BTreeMap<NodeId, u16> {
         let peers = self.shared().roster.all();
@@ -544,13 +542,15 @@ impl Peers {
             .collect()
     }
 
-    /// Connects a new incarnation of this node, with its store. A former one is detached first, and must have had a lower
-    /// epoch: peers take two incarnations of one epoch for two processes. Must be called within a tokio runtime.
+    /// Connects a new incarnation of this node, detaching the previous one. The epoch must be
+    /// higher than before, or peers would see two processes with one identity. Must be called
+    /// within a tokio runtime.
     pub fn attach(&self, epoch: Epoch, store: u128) -> Link {
         self.detach();
         let shared = self.shared();
         let (inbox, incoming) = mpsc::channel(LINK_CAPACITY);
-        // Without a store that remembers its starts, this one is told apart from others all the same.
+        // If the store does not record its incarnations, a random boot id still identifies this
+        // one.
         let mut incarnations = shared.spec.known.incarnations();
         if incarnations.last().is_none_or(|last| last.epoch != epoch) {
             incarnations.push(Incarnation { epoch, boot: random::id() });
@@ -569,7 +569,8 @@ impl Peers {
         for peer in shared.roster.all() {
             shared.dial(&peer);
         }
-        let (is_excluded, shared) = (Arc::clone(&shared.exclusion.flag), Arc::downgrade(shared));
+        let is_excluded = Arc::clone(&shared.exclusion.flag);
+        let shared = Arc::downgrade(shared);
         let outgoing = Box::new(move |envelope| {
             if let Some(shared) = shared.upgrade().filter(|shared| shared.may_send(incarnation, &envelope)) {
                 shared.line.send(envelope);
@@ -578,22 +579,22 @@ impl Peers {
         Link { outgoing, incoming, is_excluded }
     }
 
-    /// Gives the peers the reason why this node has halted. They raise an alarm until it connects again.
-    pub async fn announce_halt(&self, why: &str, is_violation: bool) {
+    /// Sends the peers the reason that this node halted. They raise an alarm until it reconnects.
+    pub async fn announce_halt(&self, reason: &str, is_violation: bool) {
         let shared = self.shared();
-        shared.halt.get_or_init(|| (why.to_owned(), is_violation));
+        shared.halt.get_or_init(|| (reason.to_owned(), is_violation));
         let Some(local) = lock(&shared.local).clone() else { return };
         let peers = shared.roster.all();
         futures_util::future::join_all(peers.iter().map(|peer| dialer::greet_again(shared, &local, peer))).await;
     }
 
-    /// Why this node takes no part in its cluster, if a peer refuses its store.
+    /// Returns the alarm text if this node is excluded because a peer refuses its store.
     #[must_use]
     pub fn exclusion(&self) -> Option<String> {
         self.shared().exclusion.alarm()
     }
 
-    /// Closes all connections; messages under way are lost.
+    /// Closes all connections. Messages in flight are lost.
     pub fn detach(&self) {
         let shared = self.shared();
         *lock(&shared.local) = None;
@@ -604,7 +605,7 @@ impl Peers {
         }
     }
 
-    /// The fault rules in force.
+    /// Returns the current fault rules.
     #[must_use]
     pub fn rules(&self) -> Rules {
         self.shared().line.lock().rules().clone()
@@ -615,13 +616,14 @@ impl Peers {
         self.shared().line.lock().set_rules(rules);
     }
 
-    /// Messages dropped by a rule here since this was called last, by sender, receiver and kind.
+    /// Returns and resets the counts of messages dropped by local fault rules, by sender, receiver
+    /// and kind.
     #[must_use]
     pub fn take_drops(&self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
         self.shared().line.lock().take_drops()
     }
 
-    /// What was measured of the links between this node and each peer that reads probes.
+    /// Returns the link measurements for each peer that supports probes.
     #[must_use]
     pub fn probed(&self) -> Vec<Probed> {
         let now_us = self.shared().spec.clock.now_us();
@@ -630,7 +632,7 @@ impl Peers {
         probed.filter_map(|peer| peer.prober().view(peer.id, now_us)).collect()
     }
 
-    /// All peers, by id.
+    /// Returns the state of all peers, ordered by id.
     #[must_use]
     pub fn view(&self) -> Vec<PeerView> {
         let shared = self.shared();
@@ -645,7 +647,7 @@ impl Peers {
         views.into_values().collect()
     }
 
-    /// The port on which peers connect.
+    /// Returns the counters of the peer port.
     #[must_use]
     pub fn listener(&self) -> ListenerView {
         let shared = self.shared();
@@ -656,7 +658,7 @@ impl Peers {
         }
     }
 
-    /// Whether all peers that were heard run with the settings of this node.
+    /// Whether all peers that have completed a handshake use the same settings as this node.
     #[must_use]
     pub fn settings_agree(&self) -> bool {
         let shared = self.shared();
@@ -669,7 +671,7 @@ impl Peers {
         self.problems().into_iter().map(|problem| problem.text).collect()
     }
 
-    /// What is wrong with peers now.
+    /// Returns all current alarms about peer connections, sorted and deduplicated.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         let shared = self.shared();
@@ -679,9 +681,10 @@ impl Peers {
         let mut alarms: Vec<_> =
             shared.roster.all().iter().filter(is_current).flat_map(|peer| peer.problems(&ours)).collect();
         let non_members = lock(&shared.non_members);
-        let recent = non_members.iter().filter(|(.., at)| at.elapsed() < NON_MEMBER_FOR);
-        // An intruder may claim any id, so its alarm must not be read as one that excludes that member.
-        alarms.extend(recent.map(|(_, why, _)| Problem::own(AlarmKind::Access, why.clone())));
+        let recent = non_members.iter().filter(|(.., at)| at.elapsed() < NON_MEMBER_ALARM_TTL);
+        // An intruder may claim any id, so its alarm must not be read as one that excludes that
+        // member.
+        alarms.extend(recent.map(|(_, reason, _)| Problem::own(AlarmKind::Access, reason.clone())));
         drop(non_members);
         alarms.extend(self.exclusion().map(|text| Problem::own(AlarmKind::DataDirectory, text)));
         alarms.sort_by(|one, other| one.text.cmp(&other.text));

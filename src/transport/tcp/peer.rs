@@ -1,8 +1,7 @@
-//! What a node keeps of one peer: the queue to it, which connections count, errors and counters.
+//! The state that a node keeps for one peer: its send queue, connections, errors and counters.
 //!
-//! Kept true: the queue is bounded in messages and bytes, and what does not fit is dropped; a connection that was
-//! replaced delivers nothing more.
-//! Not here: dialing (`dialer.rs`), accepting (`acceptor.rs`).
+//! The queue is bounded in both messages and bytes, and drops what does not fit. A connection that
+//! has been replaced delivers no further messages.
 
 use std::collections::VecDeque;
 use std::mem::Discriminant;
@@ -28,28 +27,32 @@ use crate::transport::probes::{Probe, Prober};
 use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 
-/// Messages that may wait for one peer.
+/// The maximum number of messages queued for one peer.
 pub const QUEUE_MESSAGES_MAX: usize = 4_096;
-/// Bytes that may wait for one peer, about.
+/// The approximate maximum size of the messages queued for one peer.
 pub const QUEUE_BYTES_MAX: u64 = 32 << 20;
-/// Probes that may wait for one peer.
+/// The maximum number of probes queued for one peer.
 const PROBES_MAX: usize = 64;
-/// Messages that have waited longer for a connection are not sent: Raft has sent newer ones since.
-const STALE: Duration = Duration::from_secs(2);
+/// Messages that wait longer than this for a connection are dropped, since Raft has sent newer ones
+/// by then.
+const STALE_AFTER: Duration = Duration::from_secs(2);
 
-/// How long a refused connection stays an alarm: a peer that is still refused has tried three times by then.
-const REFUSED_FOR: Duration = Duration::from_secs(100);
-/// So many failed attempts to dial a peer that is connected to this node are an alarm: about three seconds.
+/// How long the alarm about a refused connection lasts. A peer that is still refused retries three
+/// times within this period.
+const REFUSAL_ALARM_TTL: Duration = Duration::from_secs(100);
+/// The number of failed dials (about three seconds) to a peer that can reach this node, after which
+/// an alarm is raised.
 const ONE_WAY_DIALS: u32 = 5;
-/// Alarms about refused connections in the name of one peer: anybody can cause them.
+/// The maximum number of refused-connection alarms per peer, since any client can cause them.
 const REFUSED_MAX: usize = 4;
 
-/// How long a newer incarnation waits at most for a sign of the one before, which pings every second.
-const PROOF_OF_LIFE: Duration = Duration::from_millis(1_400);
-/// How much later than its end something of a process may arrive.
-const LATE: Duration = Duration::from_millis(300);
-/// How long nodes of different versions are normal: they are upgraded one by one.
-const MIXED_FOR: Duration = Duration::from_hours(24);
+/// How long a new incarnation's handshake waits for data from the previous incarnation, which pings
+/// every second if it is alive.
+const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_400);
+/// How long after a process has exited its data may still arrive.
+const LATE_DATA_GRACE: Duration = Duration::from_millis(300);
+/// How long nodes may run different versions without an alarm, to allow for a rolling upgrade.
+const MIXED_VERSIONS_GRACE: Duration = Duration::from_hours(24);
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -69,14 +72,14 @@ pub(super) struct PeerCounts {
     pub(super) received: AtomicU64,
 }
 
-pub(super) fn count(counter: &AtomicU64, more: u64) {
-    counter.fetch_add(more, Relaxed);
+pub(super) fn count(counter: &AtomicU64, amount: u64) {
+    counter.fetch_add(amount, Relaxed);
 }
 
 /// Why an attempt to dial a peer failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum DialError {
-    /// It may pass without anybody's help.
+    /// The failure may resolve without an operator's help.
     Transient(String),
     Alarm(Problem),
 }
@@ -89,53 +92,54 @@ impl DialError {
     }
 }
 
-/// Why there is no connection.
+/// The recent connection failures of one peer.
 #[derive(Debug, Default)]
 struct Errors {
-    /// The last attempt to dial the peer.
+    /// The error of the last attempt to dial the peer.
     dialing: Option<DialError>,
-    /// The configured address that failed while another one worked, and the alarm about it, if it deserves one.
+    /// The configured address, if it failed while a fallback worked, and an optional alarm text.
     bypassed: Option<(Configured, Option<String>)>,
-    /// Attempts that failed one after the other while the peer was connected to this node.
+    /// The number of consecutive failed dials while the peer was connected to this node.
     one_way: u32,
-    /// Handshakes of incoming connections that ended with a refusal: the last of each sort, oldest first.
-    accepting: VecDeque<(RefusalSort, Problem, Instant)>,
+    /// The latest refused incoming handshake for each refusal key, oldest first.
+    accepting: VecDeque<(RefusalKey, Problem, Instant)>,
 }
 
-/// Where a connection came from, whether this node refused it (or the peer this node), and why.
-pub(super) type RefusalSort = (IpAddr, bool, Discriminant<PeerRefusal>);
+/// Groups similar refusals by source address, whether this node was the refusing side, and reason.
+pub(super) type RefusalKey = (IpAddr, bool, Discriminant<PeerRefusal>);
 
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) id: NodeId,
-    /// Where it is dialed.
+    /// The addresses at which to dial the peer.
     pub(super) route: watch::Sender<Route>,
-    /// Where this node's last connection to it was made.
+    /// The address of the last successful connection to the peer.
     reached_at: Mutex<Option<String>>,
-    /// The task that dials it.
+    /// The task that dials the peer.
     dialer: Mutex<Option<AbortHandle>>,
-    /// The version of the wire that was agreed on last; 0 before that.
+    /// The last negotiated protocol version, or 0 before the first handshake.
     version: AtomicU16,
     pub(super) counts: PeerCounts,
-    /// A message was put into the queue.
+    /// Notified when a message or probe is queued for the peer.
     pub(super) queued: Notify,
-    /// The peer has connected to this node, so dialing it makes sense at once.
+    /// Notified to skip the reconnection delay, for example when the peer has connected to this
+    /// node.
     pub(super) dial_now: Notify,
-    /// Counts newer incarnations of the peer: a connection to an earlier one is to be closed.
+    /// Incremented when the peer restarts, which closes connections to its earlier incarnation.
     pub(super) restarts: watch::Sender<u64>,
-    /// Number of the newest connection from the peer: only that one delivers.
+    /// The sequence number of the peer's newest connection, the only one that may deliver messages.
     pub(super) inbound: watch::Sender<u64>,
-    /// Open connections to the peer.
+    /// The number of open connections to the peer.
     outbound: AtomicUsize,
-    /// Number of the open connection from the peer; 0 when there is none.
+    /// The sequence number of the open connection from the peer, or 0 if there is none.
     inbound_open: AtomicU64,
     queue: Mutex<Queue>,
-    /// The probes that are to be sent next: newer ones take the place of older ones.
+    /// The probes waiting to be sent. When the queue is full, the oldest is dropped.
     probes: Mutex<VecDeque<Probe>>,
     prober: Mutex<Prober>,
-    /// The next message that is to be damaged on its way.
+    /// The next message to send with injected corruption.
     damaged: Mutex<Option<Envelope>>,
-    /// Held while somebody is compared with what is known of the peer, and what is new is saved.
+    /// Held while a hello is compared with the peer's recorded identity and the record is updated.
     pub(super) identifying: tokio::sync::Mutex<()>,
     incarnation: Mutex<KnownIncarnation>,
     about: Mutex<Option<(About, Instant)>>,
@@ -172,19 +176,22 @@ impl Peer {
         }
     }
 
-    /// Where it was reached last, or else where it is dialed first; empty while nobody has said it.
+    /// Returns the address at which the peer was last reached, or else the first one to dial. Empty
+    /// if no address is known.
     pub(super) fn address(&self) -> String {
         let reached_at = lock(&self.reached_at).clone();
         reached_at.or_else(|| self.candidates().into_iter().next()).unwrap_or_default()
     }
 
-    /// The addresses to dial, in order. The one that worked last comes first if the configured one is known to fail.
+    /// Returns the addresses to dial, in order. The one that worked last comes first if the
+    /// configured one is known to fail.
     pub(super) fn candidates(&self) -> Vec<String> {
-        let (reached_at, is_bypassed) = (lock(&self.reached_at).clone(), lock(&self.errors).bypassed.is_some());
+        let reached_at = lock(&self.reached_at).clone();
+        let is_bypassed = lock(&self.errors).bypassed.is_some();
         self.route.borrow().candidates(reached_at.as_ref().filter(|_| is_bypassed), reached_at.as_ref())
     }
 
-    /// Sets where it is dialed. An open connection stays until a better one is made.
+    /// Sets the peer's addresses. An open connection is kept until a preferred address connects.
     pub(super) fn set_route(&self, route: Route) {
         lock(&self.errors).bypassed.take_if(|(failed, _)| Some(&*failed) != route.configured.as_ref());
         let is_new = self.route.send_if_modified(|current| std::mem::replace(current, route) != *current);
@@ -193,8 +200,8 @@ impl Peer {
         }
     }
 
-    /// Remembers that the configured address has failed while the peer is connected at another one. An outdated `--peers` is only
-    /// logged, unless someone else answers there.
+    /// Records that the configured address failed while the peer is connected at another one. An
+    /// outdated `--peers` entry is only logged, unless a different server responds there.
     pub(super) fn note_bypassed(&self, configured: Configured, error: &str, is_misdirected: bool) {
         let advice = sanitize_str(&configured.advice(self.id, &self.address(), error));
         let bypassed = &mut lock(&self.errors).bypassed;
@@ -205,7 +212,7 @@ impl Peer {
         *bypassed = Some((configured, is_alarm.then_some(advice)));
     }
 
-    /// The version of the wire that was agreed on last.
+    /// Returns the last negotiated protocol version.
     pub(super) fn version(&self) -> Option<u16> {
         Some(self.version.load(Relaxed)).filter(|version| *version > 0)
     }
@@ -214,12 +221,12 @@ impl Peer {
         self.version.store(version, Relaxed);
     }
 
-    /// Keeps the task that dials it, to end it with [`Self::leave`].
+    /// Stores the task that dials the peer, so that [`Self::close`] can abort it.
     pub(super) fn set_dialer(&self, dialer: AbortHandle) {
         *lock(&self.dialer) = Some(dialer);
     }
 
-    /// It is no peer any more: all connections with it end.
+    /// Closes all connections to a node that is no longer a peer.
     pub(super) fn leave(&self) {
         if let Some(dialer) = lock(&self.dialer).take() {
             dialer.abort();
@@ -228,7 +235,7 @@ impl Peer {
         self.clear();
     }
 
-    /// Its store, as it is to be remembered.
+    /// Returns the peer's identity in the form that is saved to disk.
     pub(super) fn known(&self) -> Option<KnownPeer> {
         let (store, incarnation) = lock(&self.incarnation).known()?;
         Some(KnownPeer { node: self.id, store, control: self.control()?, incarnation })
@@ -248,10 +255,11 @@ impl Peer {
         Ok(())
     }
 
-    /// Takes messages from the front of the queue: one if there is any, and more until they have `bytes_max`.
+    /// Dequeues messages until their total size reaches `bytes_max` or the queue is empty.
     pub(super) fn take(&self, bytes_max: u64) -> Vec<Envelope> {
         let mut queue = lock(&self.queue);
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while bytes < bytes_max
             && let Some((_, envelope)) = queue.waiting.pop_front()
         {
@@ -262,7 +270,7 @@ impl Peer {
         batch
     }
 
-    /// Whether it is probed: one of an older version is not, once that is known.
+    /// Whether the peer's protocol version supports probes. True while the version is unknown.
     pub(super) fn reads_probes(&self) -> bool {
         self.version().is_none_or(|version| version >= PROBES_SINCE)
     }
@@ -294,14 +302,15 @@ impl Peer {
         lock(&self.damaged).take()
     }
 
-    /// Drops the messages that have waited longer than [`STALE`], and the probes, which would measure the wait.
+    /// Drops messages older than [`STALE_AFTER`], and all queued probes, whose delay would distort
+    /// the measurements.
     pub(super) fn drop_stale(&self) {
         self.take_probes();
         let mut queue = lock(&self.queue);
         let now = Instant::now();
         let mut dropped = 0;
         while let Some((since, envelope)) = queue.waiting.front()
-            && now.duration_since(*since) > STALE
+            && now.duration_since(*since) > STALE_AFTER
         {
             let cost = envelope.message.cost_bytes();
             queue.bytes -= cost;
@@ -311,7 +320,7 @@ impl Peer {
         count(&self.counts.by_age, dropped);
     }
 
-    /// Empties the queue: the node was detached.
+    /// Discards all queued messages and probes, and resets the link measurements.
     pub(super) fn clear(&self) {
         *lock(&self.queue) = Queue::default();
         *lock(&self.prober) = Prober::default();
@@ -319,8 +328,8 @@ impl Peer {
         self.take_probes();
     }
 
-    /// Compares a peer that has proved to be there now with what is known of it. `true`: it was started again since, which is
-    /// to be saved before it is taken for the current one ([`Self::replace`]).
+    /// Compares a verified hello with the recorded incarnation. Returns `true` if the peer has
+    /// restarted. The caller must then save the new incarnation before calling [`Self::replace`].
     pub(super) fn compare(&self, hello: &PeerHello) -> Result<bool, PeerRefusal> {
         let compared = lock(&self.incarnation).compare(hello, self.is_connected());
         match compared {
@@ -331,7 +340,7 @@ impl Peer {
         }
     }
 
-    /// Refuses a process and the current one, which run at the same time.
+    /// Refuses both the sender of `hello` and the current incarnation, which run at the same time.
     pub(super) fn refuse_both(&self, hello: &PeerHello) -> PeerRefusal {
         let mut incarnation = lock(&self.incarnation);
         incarnation.note_rival(hello);
@@ -343,25 +352,27 @@ impl Peer {
         self.outbound.load(Relaxed) > 0 || self.inbound_open.load(Relaxed) > 0
     }
 
-    /// Whether the current incarnation is there while a newer one claims its place. Its connection alone does not show
-    /// that: it stays open for a while when a machine has lost its power. So something must be received, and the
-    /// connection must outlast that: what a dead process had sent may arrive late, but then comes its end.
+    /// Checks whether the current incarnation is still alive when a newer one connects. An open
+    /// connection is no proof, because it lingers after a power loss. Data must arrive, and the
+    /// connection must stay open a little longer, because a dead process's last data can arrive
+    /// just before the connection closes.
     pub(super) async fn is_still_there(&self) -> bool {
         let received = || self.counts.bytes_in.load(Relaxed);
-        let (began, before) = (Instant::now(), received());
-        let mut heard_at: Option<Instant> = None;
-        while self.is_connected() && (heard_at.is_some() || began.elapsed() < PROOF_OF_LIFE) {
-            match heard_at {
-                Some(at) if at.elapsed() >= LATE => return true,
-                None if received() > before => heard_at = Some(Instant::now()),
+        let began = Instant::now();
+        let before = received();
+        let mut received_at: Option<Instant> = None;
+        while self.is_connected() && (received_at.is_some() || began.elapsed() < LIVENESS_TIMEOUT) {
+            match received_at {
+                Some(at) if at.elapsed() >= LATE_DATA_GRACE => return true,
+                None if received() > before => received_at = Some(Instant::now()),
                 Some(_) | None => {}
             }
-            sleep(LATE / 10).await;
+            sleep(LATE_DATA_GRACE / 10).await;
         }
         false
     }
 
-    /// Takes the incarnation of `hello` for the current one: connections with an earlier one are closed.
+    /// Makes the incarnation of `hello` the current one, and closes connections to earlier ones.
     pub(super) fn replace(&self, hello: &PeerHello) {
         let mut incarnation = lock(&self.incarnation);
         incarnation.replace(hello);
@@ -373,30 +384,30 @@ impl Peer {
         self.inbound.send_modify(|number| *number += 1);
     }
 
-    /// Whether no other incarnation has taken the place of this one since it was identified.
+    /// Whether the sender of `hello` is still the peer's current incarnation.
     pub(super) fn is_current(&self, hello: &PeerHello) -> bool {
         lock(&self.incarnation).compare(hello, true) == Compared::Current
     }
 
-    /// Keeps what the peer tells of itself, and since when it has had this version of the program.
+    /// Stores the peer's metadata, and tracks how long the peer has run its current version.
     pub(super) fn set_about(&self, about: About) {
         let mut known = lock(&self.about);
-        let since = known.take().filter(|(former, _)| former.program == about.program).map(|(_, since)| since);
+        let since = known.take().filter(|(previous, _)| previous.program == about.program).map(|(_, since)| since);
         *known = Some((about, since.unwrap_or_else(Instant::now)));
     }
 
-    /// Where the peer's consoles connect, if that is known.
+    /// Returns the peer's control address, if known.
     pub(super) fn control(&self) -> Option<String> {
         lock(&self.control).clone()
     }
 
-    /// Sets where the peer's consoles connect, as it can be reached from here.
+    /// Sets the peer's control address, in a form that is reachable from this node.
     pub(super) fn set_control(&self, control: String) {
         *lock(&self.control) = Some(control);
     }
 
-    /// Makes a new connection from the peer the one that delivers; returns its number. `None`: another incarnation has
-    /// come since this one was identified.
+    /// Makes a new connection from the peer the active one, and returns its sequence number.
+    /// Returns `None` if another incarnation has connected since the handshake.
     pub(super) fn open_inbound(&self, hello: &PeerHello) -> Option<u64> {
         let incarnation = lock(&self.incarnation);
         if incarnation.compare(hello, true) != Compared::Current {
@@ -414,7 +425,7 @@ impl Peer {
     }
 
     pub(super) fn close_inbound(&self, number: u64) {
-        // Unless a newer one is open.
+        // Do nothing if a newer connection is open.
         let _ = self.inbound_open.compare_exchange(number, 0, Relaxed, Relaxed);
     }
 
@@ -423,11 +434,12 @@ impl Peer {
         *lock(&self.reached_at) = Some(address.to_owned());
         let errors = &mut *lock(&self.errors);
         errors.bypassed.take_if(|(configured, _)| configured.address == address);
-        (errors.dialing, errors.one_way) = (None, 0);
+        errors.dialing = None;
+        errors.one_way = 0;
         Outbound(self)
     }
 
-    /// Remembers why there is no connection to the peer.
+    /// Records why dialing the peer failed.
     pub(super) fn note_connect_error(&self, error: DialError) {
         let errors = &mut *lock(&self.errors);
         errors.one_way = if self.inbound_open.load(Relaxed) > 0 { errors.one_way + 1 } else { 0 };
@@ -437,21 +449,21 @@ impl Peer {
         errors.dialing = Some(error);
     }
 
-    /// Remembers that a connection in the peer's name was refused, in place of the last one of the same sort.
-    pub(super) fn note_refused(&self, sort: RefusalSort, why: Problem) {
+    /// Records a refused handshake under the peer's id, replacing an earlier one with the same key.
+    pub(super) fn note_refused(&self, key: RefusalKey, problem: Problem) {
         let accepting = &mut lock(&self.errors).accepting;
-        accepting.retain(|(former, ..)| *former != sort);
-        accepting.push_back((sort, why, Instant::now()));
-        let too_many = accepting.len().saturating_sub(REFUSED_MAX);
-        accepting.drain(..too_many);
+        accepting.retain(|(previous, ..)| *previous != key);
+        accepting.push_back((key, problem, Instant::now()));
+        let excess = accepting.len().saturating_sub(REFUSED_MAX);
+        accepting.drain(..excess);
     }
 
-    /// Whether the peer told these settings when it was heard last; also if it never was.
+    /// Whether the peer last reported these settings. True if the peer has never reported any.
     pub(super) fn has_settings(&self, ours: &[(String, String)]) -> bool {
         lock(&self.about).as_ref().is_none_or(|(theirs, _)| theirs.settings == ours)
     }
 
-    /// What is wrong with the peer now. `ours` is what this node tells of itself.
+    /// Returns the current alarms about the peer. `ours` is this node's own metadata.
     pub(super) fn problems(&self, ours: &About) -> Vec<Problem> {
         let id = self.id;
         let of_peer = |kind, text| Problem::of_peer(kind, id, text);
@@ -459,7 +471,7 @@ impl Peer {
         if let Some((theirs, since)) = &*lock(&self.about) {
             if self.is_connected() {
                 let mut differences = theirs.settings_that_differ(ours, id);
-                if theirs.program != ours.program && since.elapsed() > MIXED_FOR {
+                if theirs.program != ours.program && since.elapsed() > MIXED_VERSIONS_GRACE {
                     differences.push(format!(
                         "{id} has run version {} for more than a day, and this node runs {}: finish the upgrade",
                         theirs.program, ours.program
@@ -489,27 +501,28 @@ impl Peer {
         problems.extend(bypassed.and_then(|(_, alarm)| alarm.clone()).map(|text| of_peer(AlarmKind::Address, text)));
         match &errors.dialing {
             Some(DialError::Alarm(problem)) => problems.push(problem.clone()),
-            Some(DialError::Transient(why)) if errors.one_way >= ONE_WAY_DIALS => {
+            Some(DialError::Transient(reason)) if errors.one_way >= ONE_WAY_DIALS => {
                 let advice = format!("if it has moved, run `member move {id} HOST:PORT`");
-                let text = format!("{id} can reach this node, but this node cannot reach {id} ({why}): {advice}");
+                let text = format!("{id} can reach this node, but this node cannot reach {id} ({reason}): {advice}");
                 problems.push(of_peer(AlarmKind::Address, text));
             }
             _ => {}
         }
-        let recent = errors.accepting.iter().filter(|(.., at)| at.elapsed() < REFUSED_FOR);
-        // A refusal happens on the connections of both sides, and the two messages differ only in the address.
+        let recent = errors.accepting.iter().filter(|(.., at)| at.elapsed() < REFUSAL_ALARM_TTL);
+        // A refusal occurs on both sides' connections, with messages that differ only in the
+        // address. Report it once.
         let dialed = errors.dialing.as_ref().and_then(|error| self.after_address(error.text()));
-        let others = recent.filter(|(_, why, _)| dialed.is_none() || self.after_address(&why.text) != dialed);
-        problems.extend(others.map(|(_, why, _)| why.clone()));
+        let others = recent.filter(|(_, reason, _)| dialed.is_none() || self.after_address(&reason.text) != dialed);
+        problems.extend(others.map(|(_, reason, _)| reason.clone()));
         problems
     }
 
-    /// The rest of a message that begins with this peer's id and address.
+    /// Strips this peer's id and address from the start of an error message.
     fn after_address<'a>(&self, message: &'a str) -> Option<&'a str> {
         Some(message.strip_prefix(&format!("{} at ", self.id))?.split_once(' ')?.1)
     }
 
-    /// The peer without what the delay line counts.
+    /// Returns the peer's state, without the drop counts that the delay line keeps.
     pub(super) fn view(&self) -> PeerView {
         let queued = lock(&self.queue).waiting.len();
         let connected = self.outbound.load(Relaxed) > 0;

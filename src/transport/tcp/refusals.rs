@@ -1,8 +1,10 @@
-//! Decides when a peer's refusal of this node's store begins and ends. The transport and the simulator share these rules.
+//! Decides when a peer's refusal of this node's store begins and ends. The transport and the
+//! simulator share these rules.
 //!
-//! One peer that remembers another store, or a later incarnation, proves that this node has lost data. Peers that cannot know this
-//! would still accept it: two wiped nodes of three would elect each other and serve an empty state. So a single refusal excludes
-//! the node from the whole cluster.
+//! If one peer has a different store or a later incarnation on record, this node has lost data.
+//! Peers without that record would still accept it, so two wiped nodes out of three could elect a
+//! leader and serve an empty state. A single refusal therefore excludes the node from the whole
+//! cluster.
 
 use std::collections::BTreeSet;
 
@@ -20,9 +22,11 @@ impl Refusals {
         !self.0.is_empty()
     }
 
-    /// Records a refusal, whichever side dialed. `own` is the newest configuration in this node's log.
+    /// Records a refusal, whichever side dialed. `own` is the newest configuration in this node's
+    /// log.
     ///
-    /// The peer need not be in `own`, because a wiped founder has forgotten the members that joined later.
+    /// The peer need not be in `own`, because a wiped founder has forgotten the members that joined
+    /// later.
     pub(crate) fn refused(&mut self, peer: NodeId, refusal: PeerRefusal, own: &Configuration) {
         // A removed member does not know that an operator has readmitted this copy.
         let is_outdated = matches!(refusal, PeerRefusal::OldEpoch { .. }) && own.has_removed(peer);
@@ -34,9 +38,11 @@ impl Refusals {
         }
     }
 
-    /// Records that a peer accepts this node, and drops the refusals of nodes that its `committed` members no longer include.
+    /// Records that a peer accepts this node, and drops the refusals of nodes that the peer's
+    /// `committed` membership has removed.
     pub(crate) fn accepted(&mut self, peer: NodeId, committed: Option<&MemberIds>, own: &Configuration) {
-        // If `own` also skips the id, both nodes may be in a second cluster that never had that member.
+        // If this node's configuration also skips the id, both nodes may be in a second cluster
+        // that never had that member.
         let was_removed = |node| committed.is_some_and(|members| members.has_removed(node)) && !own.has_removed(node);
         self.0.retain(|node| *node != peer && !mutant!("refusal_outlives_member", was_removed(*node), false));
     }
@@ -48,7 +54,7 @@ mod tests {
     use crate::raft::Epoch;
 
     #[test]
-    fn a_second_cluster_cannot_lift_a_refusal() {
+    fn second_cluster_cannot_lift_refusal() {
         let second = Configuration::new([1, 4].map(NodeId));
         let mut refusals = Refusals::default();
         refusals.refused(NodeId(2), PeerRefusal::Store, &second);
@@ -57,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_member_cannot_exclude_a_readmitted_copy() {
+    fn removed_member_cannot_exclude_readmitted_copy() {
         let mut refusals = Refusals::default();
         refusals.refused(
             NodeId(2),

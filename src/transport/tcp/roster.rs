@@ -1,14 +1,12 @@
-//! Who the peers of a node are, and where they are reached.
+//! Tracks a node's set of peers and their addresses.
 //!
-//! The newest configuration of the node's log says who is a member. Its addresses are in the [`Directory`], followed by
-//! those of `--join`.
+//! The newest configuration in the node's log defines the members. Their addresses come from the
+//! [`Directory`], followed by the `--join` addresses.
 //!
-//! A node that is not known can be a member all the same: this node may lack the entry that added it, and its vote may be needed
-//! (thesis 4.1). And one that was removed has to be told so. Both are let in as *guests* ([`Roster::admits`]).
-//!
-//! Kept true: a member is a peer for as long as the configuration says so; who is in none is forgotten when nothing has been
-//! heard of it for [`KEPT_FOR`]; guests are few.
-//! Not here: how they prove who they are (`handshake.rs`), connections (`dialer.rs`, `acceptor.rs`).
+//! An unknown node may still be a member: this node may lack the entry that added it, and its vote
+//! may be needed (thesis §4.1). A removed node must also be able to learn of its removal. Both are
+//! admitted as *guests* ([`Roster::admits`]). The number of guests is limited, and a guest is
+//! forgotten after it has been disconnected for [`GUEST_TTL`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -27,55 +25,55 @@ use crate::transport::faults::Rules;
 use crate::transport::probes::{ClockReading, due};
 use crate::util::sync::lock;
 
-/// How long a node that is in no configuration stays a peer after it was connected last: what a leader tells it arrives.
-const KEPT_FOR: Duration = Duration::from_secs(30);
-/// Most peers that are in no configuration.
+/// How long a disconnected non-member remains a peer, so that the leader's messages can reach it.
+const GUEST_TTL: Duration = Duration::from_secs(30);
+/// The maximum number of peers that are not in the configuration.
 const GUESTS_MAX: usize = 16;
 
 /// The peers of one node.
 pub(super) struct Roster {
     node: NodeId,
     known: Arc<dyn KnownPeers>,
-    present: Mutex<Present>,
+    state: Mutex<State>,
 }
 
-struct Present {
+struct State {
     configuration: Configuration,
     peers: BTreeMap<NodeId, Arc<Peer>>,
-    /// The peers that are in no configuration, and when they were there last.
+    /// The peers that are not in the configuration, with the time that each was last connected.
     guests: BTreeMap<NodeId, Instant>,
     directory: Directory,
-    /// Addresses of members, until it is known whose they are.
+    /// Member addresses that have not been matched to a node id yet.
     seeds: Vec<String>,
 }
 
-/// What a change of the members means for connections.
+/// The peers affected by a configuration change.
 #[derive(Default)]
 pub(super) struct Changes {
     pub(super) added: Vec<Arc<Peer>>,
     pub(super) removed: Vec<Arc<Peer>>,
-    /// Guests that are members now: their stores are to be remembered.
+    /// Guests that have become members, whose store ids must now be saved.
     pub(super) settled: Vec<Arc<Peer>>,
 }
 
-impl Present {
-    /// The addresses that are known to be those of a node.
-    fn own_route(&self, id: NodeId) -> Route {
+impl State {
+    /// Returns the addresses that are known to belong to node `id`.
+    fn known_route(&self, id: NodeId) -> Route {
         self.directory.route(&self.configuration, id)
     }
 
-    /// The same, followed by the seeds that may be anyone's.
+    /// Returns the known addresses of node `id`, followed by all unassigned seed addresses.
     fn route(&self, id: NodeId) -> Route {
         let is_assigned = |seed: &String| {
             let mut nodes = self.configuration.members().into_iter().chain(self.peers.keys().copied());
-            nodes.any(|node| self.own_route(node).candidates(None, None).contains(seed))
+            nodes.any(|node| self.known_route(node).candidates(None, None).contains(seed))
         };
-        let mut route = self.own_route(id);
+        let mut route = self.known_route(id);
         route.fallbacks.extend(self.seeds.iter().filter(|seed| !is_assigned(seed)).cloned());
         route
     }
 
-    fn readdress(&self) {
+    fn update_routes(&self) {
         for (id, peer) in &self.peers {
             peer.set_route(self.route(*id));
         }
@@ -84,82 +82,83 @@ impl Present {
 
 impl Roster {
     pub(super) fn new(spec: &TcpSpec) -> Self {
-        let present = Present {
+        let state = State {
             configuration: Configuration::unknown(),
             peers: BTreeMap::new(),
             guests: BTreeMap::new(),
             directory: Directory::new(spec.peers.clone(), spec.heard.clone()),
             seeds: spec.seeds.clone(),
         };
-        let roster = Self { node: spec.node, known: Arc::clone(&spec.known), present: Mutex::new(present) };
-        let mut present = lock(&roster.present);
+        let roster = Self { node: spec.node, known: Arc::clone(&spec.known), state: Mutex::new(state) };
+        let mut state = lock(&roster.state);
         for id in spec.peers.keys().filter(|id| **id != spec.node) {
-            roster.enter(&mut present, *id);
+            roster.add_peer(&mut state, *id);
         }
-        drop(present);
+        drop(state);
         roster
     }
 
-    fn enter(&self, present: &mut Present, id: NodeId) -> Arc<Peer> {
+    fn add_peer(&self, state: &mut State, id: NodeId) -> Arc<Peer> {
         let known = self.known.list().into_iter().find(|known| known.node == id);
-        let peer = Arc::new(Peer::new(id, present.route(id), known));
-        present.peers.insert(id, Arc::clone(&peer));
+        let peer = Arc::new(Peer::new(id, state.route(id), known));
+        state.peers.insert(id, Arc::clone(&peer));
         peer
     }
 
-    /// Takes up the newest configuration of the node's log.
+    /// Applies the newest configuration in the node's log, and expires disconnected guests.
     pub(super) fn follow(&self, configuration: &Configuration) -> Changes {
         let mut changes = Changes::default();
-        let present = &mut *lock(&self.present);
-        if present.configuration != *configuration {
-            present.configuration = configuration.clone();
+        let state = &mut *lock(&self.state);
+        if state.configuration != *configuration {
+            state.configuration = configuration.clone();
             for id in configuration.members().into_iter().filter(|id| *id != self.node) {
-                if !present.peers.contains_key(&id) {
-                    changes.added.push(self.enter(present, id));
-                } else if present.guests.remove(&id).is_some() {
-                    changes.settled.extend(present.peers.get(&id).cloned());
+                if !state.peers.contains_key(&id) {
+                    changes.added.push(self.add_peer(state, id));
+                } else if state.guests.remove(&id).is_some() {
+                    changes.settled.extend(state.peers.get(&id).cloned());
                 }
             }
-            present.readdress();
+            state.update_routes();
         }
         let now = Instant::now();
         let knows_members = !configuration.members().is_empty();
-        for id in present.peers.keys().filter(|id| knows_members && !configuration.is_member(**id)) {
-            present.guests.entry(*id).or_insert(now);
+        for id in state.peers.keys().filter(|id| knows_members && !configuration.is_member(**id)) {
+            state.guests.entry(*id).or_insert(now);
         }
-        for (id, seen) in &mut present.guests {
-            if present.peers.get(id).is_some_and(|peer| peer.is_connected()) {
+        for (id, seen) in &mut state.guests {
+            if state.peers.get(id).is_some_and(|peer| peer.is_connected()) {
                 *seen = now;
             }
         }
-        for (id, _) in present.guests.extract_if(.., |_, seen| now.duration_since(*seen) > KEPT_FOR) {
-            changes.removed.extend(present.peers.remove(&id));
-            present.directory.forget(id);
+        for (id, _) in state.guests.extract_if(.., |_, seen| now.duration_since(*seen) > GUEST_TTL) {
+            changes.removed.extend(state.peers.remove(&id));
+            state.directory.forget(id);
         }
         changes
     }
 
-    /// Whether `from`, which belongs to the same cluster and has the right certificate, may connect. Who is not known must say
-    /// by which configuration it is a member, unless it was one once.
+    /// Whether node `from` may connect. An unknown node must name the configuration that made it a
+    /// member, unless it is a removed member. The caller checks its cluster id and certificate.
     pub(super) fn admits(&self, from: NodeId, claim: Option<&Membership>) -> bool {
-        let present = lock(&self.present);
-        let is_guest = claim.is_some_and(|claim| claim.index > Index::ZERO) || present.configuration.has_removed(from);
-        from != self.node && (present.peers.contains_key(&from) || is_guest && present.guests.len() < GUESTS_MAX)
+        let state = lock(&self.state);
+        let is_guest = claim.is_some_and(|claim| claim.index > Index::ZERO) || state.configuration.has_removed(from);
+        from != self.node && (state.peers.contains_key(&from) || (is_guest && state.guests.len() < GUESTS_MAX))
     }
 
-    /// Whether nobody has had this id yet but a member that was added and has never come: a new node may take it.
+    /// Whether a new node may take this id: it is unused, or belongs to a learner that has never
+    /// connected.
     pub(super) fn is_free(&self, id: NodeId) -> bool {
-        let present = lock(&self.present);
-        let is_used = present.configuration.is_voter(id) || present.configuration.has_removed(id) || id == self.node;
-        !is_used && !present.directory.is_listed(id) && self.known.list().iter().all(|known| known.node != id)
+        let state = lock(&self.state);
+        let is_used = state.configuration.is_voter(id) || state.configuration.has_removed(id) || id == self.node;
+        !is_used && !state.directory.is_listed(id) && self.known.list().iter().all(|known| known.node != id)
     }
 
     pub(super) fn configuration(&self) -> Configuration {
-        lock(&self.present).configuration.clone()
+        lock(&self.state).configuration.clone()
     }
 
     pub(super) fn has_removed(&self, id: NodeId) -> bool {
-        lock(&self.present).configuration.has_removed(id)
+        lock(&self.state).configuration.has_removed(id)
     }
 
     /// Whether a node with this id has connected before, or was removed.
@@ -167,69 +166,73 @@ impl Roster {
         self.has_removed(id) || self.known.list().iter().any(|known| known.node == id)
     }
 
-    /// The peer with this id, which has proved who it is; true: it is new here.
+    /// Returns the peer with this verified id, and whether it was just added as a guest.
     pub(super) fn meet(&self, id: NodeId) -> (Arc<Peer>, bool) {
-        let present = &mut *lock(&self.present);
-        if let Some(peer) = present.peers.get(&id) {
+        let state = &mut *lock(&self.state);
+        if let Some(peer) = state.peers.get(&id) {
             return (Arc::clone(peer), false);
         }
-        present.guests.insert(id, Instant::now());
-        (self.enter(present, id), true)
+        state.guests.insert(id, Instant::now());
+        (self.add_peer(state, id), true)
     }
 
-    /// A verified peer tells where it is reached.
+    /// Records the addresses that a verified peer has announced for itself.
     pub(super) fn hear_claim(&self, id: NodeId, addresses: Vec<String>) {
-        let present = &mut *lock(&self.present);
-        present.directory.hear_claim(id, addresses);
-        present.readdress();
+        let state = &mut *lock(&self.state);
+        state.directory.hear_claim(id, addresses);
+        state.update_routes();
     }
 
-    /// A peer tells where it reaches others.
+    /// Records the addresses that a peer has reported for other nodes.
     pub(super) fn hear(&self, addresses: Vec<(NodeId, String)>) {
-        let present = &mut *lock(&self.present);
+        let state = &mut *lock(&self.state);
         for (id, address) in addresses {
-            present.directory.hear(id, address);
+            state.directory.hear(id, address);
         }
-        present.readdress();
+        state.update_routes();
     }
 
-    /// Node `id` has answered at `address`. If that is a seed, it is no longer tried for other nodes.
+    /// Records that node `id` responded at `address`. If that is a seed address, it is no longer
+    /// tried for other nodes.
     pub(super) fn locate(&self, id: NodeId, address: &str) {
-        let present = &mut *lock(&self.present);
-        if let Some(place) = present.seeds.iter().position(|seed| seed == address) {
-            present.directory.locate(id, present.seeds.remove(place));
-            present.readdress();
+        let state = &mut *lock(&self.state);
+        if let Some(position) = state.seeds.iter().position(|seed| seed == address) {
+            state.directory.locate(id, state.seeds.remove(position));
+            state.update_routes();
         }
     }
 
-    /// What this node says of itself: by which configuration it is a member, and where it is reached. `listens`: its port.
+    /// Returns this node's membership claim for a handshake. The bound address `listens` is used if
+    /// no other is known.
     pub(super) fn claim(&self, listens: &str) -> Option<Membership> {
-        let present = lock(&self.present);
-        // One that was removed has to be told that this is committed, where it is now.
-        let is_known = present.configuration.is_member(self.node) || present.configuration.has_removed(self.node);
-        let told = present.own_route(self.node).candidates(None, None).into_iter().next();
-        let address = told.unwrap_or_else(|| listens.to_owned());
-        is_known.then(|| Membership { index: present.configuration.index(), address })
+        let state = lock(&self.state);
+        // A removed node still announces its address, so that it can learn that its removal is
+        // committed.
+        let is_known = state.configuration.is_member(self.node) || state.configuration.has_removed(self.node);
+        let known_address = state.known_route(self.node).candidates(None, None).into_iter().next();
+        let address = known_address.unwrap_or_else(|| listens.to_owned());
+        is_known.then(|| Membership { index: state.configuration.index(), address })
     }
 
-    /// Where this node reaches its peers, as far as it knows.
+    /// Returns the address of each peer for which one is known.
     pub(super) fn addresses(&self) -> Vec<(NodeId, String)> {
         let all = self.all().into_iter().map(|peer| (peer.id, peer.address()));
         all.filter(|(_, address)| !address.is_empty()).collect()
     }
 
-    /// Whether a node is in the newest configuration, or may be because none is known.
+    /// Whether a peer counts as a member rather than a guest. Until a configuration is known, all
+    /// listed peers do.
     pub(super) fn is_member(&self, id: NodeId) -> bool {
-        !lock(&self.present).guests.contains_key(&id)
+        !lock(&self.state).guests.contains_key(&id)
     }
 
     pub(super) fn get(&self, id: NodeId) -> Option<Arc<Peer>> {
-        lock(&self.present).peers.get(&id).cloned()
+        lock(&self.state).peers.get(&id).cloned()
     }
 
-    /// All peers, by id.
+    /// Returns all peers, ordered by id.
     pub(super) fn all(&self) -> Vec<Arc<Peer>> {
-        lock(&self.present).peers.values().cloned().collect()
+        lock(&self.state).peers.values().cloned().collect()
     }
 }
 

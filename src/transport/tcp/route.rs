@@ -1,7 +1,8 @@
 //! The addresses at which one peer may be reached.
 //!
-//! The handshake proves who answers, so trying a wrong address is harmless. A node therefore tries every address that it knows,
-//! and a mistyped or outdated one cannot cut it off from a peer.
+//! The handshake proves which node responds, so trying a wrong address is harmless. A node
+//! therefore tries every address that it knows, and a mistyped or outdated one cannot cut it off
+//! from a peer.
 
 use crate::raft::NodeId;
 
@@ -9,12 +10,13 @@ use crate::raft::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Configured {
     pub(super) address: String,
-    /// It comes from `member add` or `member move`, and not from `--peers`.
+    /// Whether the address comes from `member add` or `member move`, rather than from `--peers`.
     pub(super) is_in_log: bool,
 }
 
 impl Configured {
-    /// What to say of a peer that is reached at `used`, because this address failed with `error`.
+    /// Returns the warning for a peer that was reached at `used` after this address failed with
+    /// `error`.
     pub(super) fn advice(&self, peer: NodeId, used: &str, error: &str) -> String {
         let (source, advice) = if self.is_in_log {
             ("the cluster's log", format!("start it there, or run `member move {peer} {used}`"))
@@ -34,7 +36,7 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// Each address once, in the order in which to try them.
+    /// Returns the distinct addresses, in the order in which to try them.
     pub(crate) fn candidates(&self, first: Option<&String>, last: Option<&String>) -> Vec<String> {
         let configured = self.configured.as_ref().map(|configured| &configured.address);
         let mut candidates: Vec<String> = Vec::new();

@@ -1,52 +1,54 @@
+//! Tests of the cluster clock's pace, stopping, and per-node rates.
+
 use std::time::Duration;
 
 use crate::transport::clock::{ClockRate, ClusterClock};
 use tokio::time::{Instant, advance, timeout};
 
-async fn pass(ms: u64) {
+async fn advance_ms(ms: u64) {
     advance(Duration::from_millis(ms)).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_runs_at_its_pace() {
+async fn clock_follows_its_pace() {
     let clock = ClusterClock::on_tokio_time(1, 5);
     assert_eq!(clock.now_us(), 0);
-    pass(50).await;
+    advance_ms(50).await;
     assert_eq!(clock.now_us(), 10_000);
     clock.set_pace(2, 1);
-    pass(50).await;
+    advance_ms(50).await;
     assert_eq!(clock.now_us(), 110_000);
     assert_eq!(clock.pace(), (2, 1));
     assert_eq!(clock.real_us(3), 2, "rounded up");
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_stands_still_while_it_is_stopped() {
+async fn stopped_clock_does_not_advance() {
     let clock = ClusterClock::on_tokio_time(1, 1);
-    pass(10).await;
+    advance_ms(10).await;
     clock.stop();
     clock.stop();
-    pass(1_000).await;
+    advance_ms(1_000).await;
     assert_eq!(clock.read(), (10_000, true));
     clock.set_pace(1, 10);
     clock.resume();
     clock.resume();
-    pass(100).await;
+    advance_ms(100).await;
     assert_eq!(clock.read(), (20_000, false));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sleeper_wakes_when_cluster_time_comes() {
+async fn sleep_ends_at_cluster_time() {
     let clock = ClusterClock::on_tokio_time(1, 5);
-    let begun = Instant::now();
+    let started = Instant::now();
     clock.sleep_until(10_000).await;
-    assert_eq!(begun.elapsed(), Duration::from_millis(50));
+    assert_eq!(started.elapsed(), Duration::from_millis(50));
     clock.sleep_until(5_000).await;
-    assert_eq!(begun.elapsed(), Duration::from_millis(50), "what is past is not waited for");
+    assert_eq!(started.elapsed(), Duration::from_millis(50), "a past deadline should return at once");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sleeper_follows_every_change() {
+async fn sleep_follows_stops_and_pace_changes() {
     let clock = ClusterClock::on_tokio_time(1, 1);
     let sleeper = tokio::spawn({
         let clock = clock.clone();
@@ -56,15 +58,15 @@ async fn a_sleeper_follows_every_change() {
         }
     });
     tokio::task::yield_now().await;
-    pass(50).await;
+    advance_ms(50).await;
     clock.stop();
-    pass(10_000).await;
+    advance_ms(10_000).await;
     assert!(!sleeper.is_finished(), "woke while the clock was stopped");
     clock.set_pace(10, 1);
     clock.resume();
-    let begun = Instant::now();
+    let started = Instant::now();
     assert_eq!(sleeper.await.unwrap(), 100_000);
-    assert_eq!(begun.elapsed(), Duration::from_millis(5), "the rest ran ten times as fast");
+    assert_eq!(started.elapsed(), Duration::from_millis(5), "the rest ran ten times as fast");
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,40 +80,40 @@ async fn running_waits_for_the_clock() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_clock_of_one_node_runs_wrong_and_stops_with_all_others() {
+async fn node_clock_drifts_but_stops_with_cluster() {
     let cluster = ClusterClock::on_tokio_time(1, 1);
-    pass(100).await;
+    advance_ms(100).await;
     let node = cluster.of_node();
     assert_eq!(node.now_us(), 100_000);
     node.set_rate(ClockRate { own: 2, cluster: 1 });
-    pass(100).await;
+    advance_ms(100).await;
     assert_eq!((cluster.now_us(), node.now_us()), (200_000, 300_000));
-    let begun = Instant::now();
+    let started = Instant::now();
     node.sleep_until(500_000).await;
-    assert_eq!(begun.elapsed(), Duration::from_millis(100), "a sleeper wakes by this clock");
+    assert_eq!(started.elapsed(), Duration::from_millis(100), "a sleep should follow the node's clock");
     cluster.stop();
-    pass(1_000).await;
+    advance_ms(1_000).await;
     assert_eq!(node.read(), (500_000, true));
     cluster.resume();
     node.set_rate(ClockRate { own: 1, cluster: 2 });
-    pass(100).await;
+    advance_ms(100).await;
     assert_eq!((cluster.now_us(), node.now_us()), (400_000, 550_000));
     node.set_rate(ClockRate::USUAL);
-    pass(100).await;
-    assert_eq!(node.now_us(), 650_000, "what it was ahead it stays");
+    advance_ms(100).await;
+    assert_eq!(node.now_us(), 650_000, "the accumulated offset should remain");
     assert_eq!(node.at(500_000), 650_000);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sleeper_follows_a_clock_that_begins_to_run_wrong() {
+async fn sleep_follows_rate_change() {
     let node = ClusterClock::on_tokio_time(1, 1).of_node();
     let sleeper = tokio::spawn({
         let node = node.clone();
         async move { node.sleep_until(100_000).await }
     });
     tokio::task::yield_now().await;
-    let begun = Instant::now();
+    let started = Instant::now();
     node.set_rate(ClockRate { own: 10, cluster: 1 });
     sleeper.await.unwrap();
-    assert_eq!(begun.elapsed(), Duration::from_millis(10));
+    assert_eq!(started.elapsed(), Duration::from_millis(10));
 }

@@ -1,3 +1,5 @@
+//! Tests of fault rules and the fates that they give to messages.
+
 use crate::raft::{MessageKind, NodeId};
 use crate::transport::faults::{DropWhy, Fate, Faults, LinkRule, Links, Rules};
 
@@ -6,7 +8,7 @@ const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
 const CUT: LinkRule = LinkRule::Cut { kind: None };
 
-fn five(base_delay_us: u64) -> Rules {
+fn five_nodes(base_delay_us: u64) -> Rules {
     Rules::new((1..=5).map(NodeId), base_delay_us)
 }
 
@@ -22,15 +24,15 @@ fn fates(faults: &mut Faults, from: NodeId, to: NodeId, count: u64) -> Vec<Fate>
 }
 
 #[test]
-fn a_clean_link_delivers_after_its_base_delay() {
-    let mut faults = Faults::new(1, five(15_000));
+fn clean_link_delivers_after_base_delay() {
+    let mut faults = Faults::new(1, five_nodes(15_000));
     assert!(faults.rules().is_clean());
     assert_eq!(faults.decide(N1, N2, MessageKind::Heartbeat, 7), Fate::Deliver { due_us: 15_007, again_us: None });
 }
 
 #[test]
-fn a_cut_has_a_direction_and_a_kind() {
-    let mut rules = five(0);
+fn cut_applies_to_direction_and_kind() {
+    let mut rules = five_nodes(0);
     rules.set(Links::One { from: N1, to: N2 }, CUT);
     rules.set(Links::One { from: N2, to: N3 }, LinkRule::Cut { kind: Some(MessageKind::RequestVoteReply) });
     let mut faults = Faults::new(1, rules);
@@ -42,8 +44,8 @@ fn a_cut_has_a_direction_and_a_kind() {
 }
 
 #[test]
-fn a_partition_cuts_between_groups_and_leaves_the_unnamed_alone() {
-    let mut rules = five(0);
+fn partition_cuts_groups_and_isolates_unlisted_nodes() {
+    let mut rules = five_nodes(0);
     rules.partition(&[vec![N1, N2], vec![N3, NodeId(4)]]);
     for from in 1..=5 {
         for to in (1..=5).filter(|to| *to != from) {
@@ -55,7 +57,7 @@ fn a_partition_cuts_between_groups_and_leaves_the_unnamed_alone() {
 
 #[test]
 fn healing_one_direction_leaves_the_other_cut() {
-    let mut rules = five(0);
+    let mut rules = five_nodes(0);
     rules.set(Links::Between(N1, N2), CUT);
     rules.heal(Links::One { from: N1, to: N2 });
     assert!(!rules.is_cut(N1, N2));
@@ -65,8 +67,8 @@ fn healing_one_direction_leaves_the_other_cut() {
 }
 
 #[test]
-fn rules_of_one_sort_replace_each_other_and_zero_takes_away() {
-    let mut rules = five(0);
+fn rule_replaces_same_type_and_zero_removes() {
+    let mut rules = five_nodes(0);
     let link = Links::One { from: N1, to: N2 };
     rules.set(link, LinkRule::Delay { delay_us: 10, jitter_us: 0 });
     rules.set(link, LinkRule::Delay { delay_us: 20, jitter_us: 5 });
@@ -82,8 +84,8 @@ fn rules_of_one_sort_replace_each_other_and_zero_takes_away() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_fates_and_another_gives_others() {
-    let mut rules = five(0);
+fn seed_determines_fates() {
+    let mut rules = five_nodes(0);
     rules.set(Links::All, LinkRule::Loss { per_million: 300_000 });
     let run = |seed| fates(&mut Faults::new(seed, rules.clone()), N1, N2, 100);
     assert_eq!(run(1), run(1));
@@ -91,8 +93,8 @@ fn the_same_seed_gives_the_same_fates_and_another_gives_others() {
 }
 
 #[test]
-fn a_rule_elsewhere_does_not_reshuffle_a_link() {
-    let mut here = five(0);
+fn rule_does_not_affect_other_links() {
+    let mut here = five_nodes(0);
     here.set(Links::One { from: N1, to: N2 }, LinkRule::Loss { per_million: 300_000 });
     let mut elsewhere = here.clone();
     elsewhere.set(Links::Of(N3), LinkRule::Loss { per_million: 900_000 });
@@ -104,9 +106,9 @@ fn a_rule_elsewhere_does_not_reshuffle_a_link() {
 }
 
 #[test]
-fn a_rule_of_another_sort_does_not_reshuffle_the_losses_of_a_link() {
+fn other_rules_do_not_change_loss_pattern() {
     let lost = |extra: Option<LinkRule>| -> Vec<bool> {
-        let mut rules = five(0);
+        let mut rules = five_nodes(0);
         rules.set(Links::All, LinkRule::Loss { per_million: 300_000 });
         if let Some(extra) = extra {
             rules.set(Links::All, extra);
@@ -119,8 +121,8 @@ fn a_rule_of_another_sort_does_not_reshuffle_the_losses_of_a_link() {
 }
 
 #[test]
-fn chances_are_met() {
-    let mut rules = five(0);
+fn loss_and_duplication_match_probabilities() {
+    let mut rules = five_nodes(0);
     rules.set(Links::One { from: N1, to: N2 }, LinkRule::Loss { per_million: 200_000 });
     rules.set(Links::One { from: N1, to: N3 }, LinkRule::Duplicate { per_million: 200_000 });
     let mut faults = Faults::new(3, rules);
@@ -134,8 +136,8 @@ fn chances_are_met() {
 }
 
 #[test]
-fn jitter_stays_within_its_bounds_and_keeps_the_order() {
-    let mut rules = five(1_000);
+fn jitter_is_bounded_and_preserves_order() {
+    let mut rules = five_nodes(1_000);
     rules.set(Links::All, LinkRule::Delay { delay_us: 80_000, jitter_us: 10_000 });
     let mut faults = Faults::new(3, rules);
     let mut last = 0;
@@ -149,8 +151,8 @@ fn jitter_stays_within_its_bounds_and_keeps_the_order() {
 }
 
 #[test]
-fn only_a_reorder_rule_loses_the_order() {
-    let mut rules = five(1_000);
+fn reorder_rule_reorders_within_bounds() {
+    let mut rules = five_nodes(1_000);
     rules.set(Links::All, LinkRule::Reorder { per_million: 300_000 });
     let mut faults = Faults::new(3, rules);
     let dues: Vec<_> = fates(&mut faults, N1, N2, 1_000).into_iter().map(due).collect();
@@ -160,12 +162,12 @@ fn only_a_reorder_rule_loses_the_order() {
 }
 
 #[test]
-fn a_healed_link_is_fast_at_once() {
-    let mut slow = five(0);
+fn healed_link_is_fast_immediately() {
+    let mut slow = five_nodes(0);
     slow.set(Links::All, LinkRule::Delay { delay_us: 10_000_000, jitter_us: 0 });
     let mut faults = Faults::new(3, slow);
     assert_eq!(due(faults.decide(N1, N2, MessageKind::Heartbeat, 0)), 10_000_000);
-    faults.set_rules(five(0));
+    faults.set_rules(five_nodes(0));
     assert_eq!(due(faults.decide(N1, N2, MessageKind::Heartbeat, 5)), 5);
 }
 
@@ -181,10 +183,11 @@ fn damaged_messages_are_lost() {
         let fate = |at_us: u64| faults.decide(N1, N2, MessageKind::Heartbeat, 20_000 * at_us);
         (0..1_000).map(fate).collect::<Vec<_>>()
     };
-    let (whole, damaged) = (fates(&[]), fates(&[LinkRule::Corrupt { per_million: 100_000 }]));
+    let intact = fates(&[]);
+    let damaged = fates(&[LinkRule::Corrupt { per_million: 100_000 }]);
     let lost = damaged.iter().filter(|fate| **fate == Fate::Drop { why: DropWhy::Damage }).count();
     assert!((70..130).contains(&lost), "{lost}");
-    assert!(whole.iter().all(|fate| matches!(fate, Fate::Deliver { .. })));
+    assert!(intact.iter().all(|fate| matches!(fate, Fate::Deliver { .. })));
     assert!(
         fates(&[LinkRule::Corrupt { per_million: 1_000_000 }]).iter().all(|fate| matches!(fate, Fate::Drop { .. }))
     );

@@ -1,4 +1,4 @@
-//! Any history of rules and any messages: what the interpreter of faults keeps true for all of them.
+//! Property tests of fault injection, over random rule changes and messages.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
-    fn the_list_of_rules_is_all_there_is_to_know(changes in prop::collection::vec(change(), 0..12)) {
+    fn listed_rules_rebuild_the_rule_set(changes in prop::collection::vec(change(), 0..12)) {
         let rules = changed(clean(), &changes);
         let listed: Vec<_> = rules.list().collect();
         let mut again = clean();
@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn a_message_meets_the_rules_of_its_link_and_no_others(
+    fn fate_matches_rules_of_its_link(
         seed in any::<u64>(),
         changes in prop::collection::vec(change(), 0..8),
         messages in prop::collection::vec((node(), node(), kind(), 0..5_000_u64), 1..60),
@@ -95,20 +95,21 @@ proptest! {
         let rules = changed(clean(), &changes);
         let mut faults = Faults::new(seed, rules.clone());
         let mut same = faults.clone();
-        let (mut now_us, mut last_due) = (0, BTreeMap::new());
+        let mut now_us = 0;
+        let mut last_due = BTreeMap::new();
         for (from, to, kind, later_us) in messages {
             now_us += later_us;
             let fate = faults.decide(from, to, kind, now_us);
-            prop_assert_eq!(fate, same.decide(from, to, kind, now_us), "the same seed, another fate");
-            let mine: Vec<_> =
+            prop_assert_eq!(fate, same.decide(from, to, kind, now_us), "the same seed gave a different fate");
+            let link_rules: Vec<_> =
                 rules.list().filter(|(links, _)| *links == Links::One { from, to }).map(|(_, rule)| rule).collect();
-            let cut = mine.contains(&LinkRule::Cut { kind: None });
-            let cut_kind = mine.contains(&LinkRule::Cut { kind: Some(kind) });
-            let find = |pick: fn(&LinkRule) -> Option<u32>| mine.iter().find_map(pick).unwrap_or(0);
+            let cut = link_rules.contains(&LinkRule::Cut { kind: None });
+            let cut_kind = link_rules.contains(&LinkRule::Cut { kind: Some(kind) });
+            let find = |pick: fn(&LinkRule) -> Option<u32>| link_rules.iter().find_map(pick).unwrap_or(0);
             let loss = find(|rule| if let LinkRule::Loss { per_million } = rule { Some(*per_million) } else { None });
-            let twice = find(|rule| if let LinkRule::Duplicate { per_million } = rule { Some(*per_million) } else { None });
+            let duplicate = find(|rule| if let LinkRule::Duplicate { per_million } = rule { Some(*per_million) } else { None });
             let reorder = find(|rule| if let LinkRule::Reorder { per_million } = rule { Some(*per_million) } else { None });
-            let delay = mine.iter().find_map(|rule| match rule {
+            let delay = link_rules.iter().find_map(|rule| match rule {
                 LinkRule::Delay { delay_us, jitter_us } => Some((*delay_us, *jitter_us)),
                 _ => None,
             });
@@ -117,20 +118,20 @@ proptest! {
                 Fate::Drop { why: DropWhy::Cut } => prop_assert!(cut),
                 Fate::Drop { why: DropWhy::CutKind } => prop_assert!(!cut && cut_kind),
                 Fate::Drop { why: DropWhy::Damage } => {
-                    let is_there = mine.iter().any(|rule| matches!(rule, LinkRule::Corrupt { .. }));
-                    prop_assert!(is_there);
+                    let has_corrupt_rule = link_rules.iter().any(|rule| matches!(rule, LinkRule::Corrupt { .. }));
+                    prop_assert!(has_corrupt_rule);
                 }
                 Fate::Drop { why: DropWhy::Loss } => prop_assert!(!cut && !cut_kind && loss > 0),
                 Fate::Deliver { due_us, again_us } => {
                     prop_assert!(!cut && !cut_kind && loss < 1_000_000);
-                    let sure_us = now_us.saturating_add(1_000).saturating_add(delay_us);
-                    prop_assert!(due_us >= sure_us, "{due_us} is before {sure_us}");
-                    prop_assert!(again_us.is_none_or(|again_us| again_us >= due_us && twice > 0));
-                    prop_assert!(again_us.is_some() || twice < 1_000_000);
+                    let earliest_us = now_us.saturating_add(1_000).saturating_add(delay_us);
+                    prop_assert!(due_us >= earliest_us, "{due_us} is before {earliest_us}");
+                    prop_assert!(again_us.is_none_or(|again_us| again_us >= due_us && duplicate > 0));
+                    prop_assert!(again_us.is_some() || duplicate < 1_000_000);
                     if reorder == 0 {
                         let last = last_due.insert((from, to), due_us).unwrap_or(0);
-                        prop_assert!(due_us >= last, "it overtakes without a rule");
-                        prop_assert!(due_us <= sure_us.saturating_add(jitter_us).max(last), "it takes too long");
+                        prop_assert!(due_us >= last, "a message was reordered without a reorder rule");
+                        prop_assert!(due_us <= earliest_us.saturating_add(jitter_us).max(last), "the delay exceeds its bound");
                     }
                 }
             }

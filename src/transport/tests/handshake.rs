@@ -1,8 +1,8 @@
-//! Handshakes: their bytes, pinned, and who is never let in.
+//! Tests of the handshake's wire format, and of the dialers that it must refuse.
 //!
-//! `BLESS=1 cargo test --test it pure::wire_handshake` writes the bytes anew; review the difference. What a handshake
-//! consists of stays as it is in every version to come: a change of these bytes cuts nodes off from older ones.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! `BLESS=1 cargo test --lib transport::tests::handshake` rewrites the golden files; review the
+//! diff. The handshake's bytes must never change, or nodes could not connect to older releases.
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::fmt::{Debug, Write as _};
 use std::fs;
@@ -27,15 +27,15 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 use crate::support::mutants;
 use crate::support::wire::{N1, N2, envelope, hello};
 
-/// Runs what needs no clock and no other thread.
-fn now<T>(work: impl Future<Output = T>) -> T {
+/// Runs a future that needs no timers and no other threads.
+fn block_on<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(work)
 }
 
-/// A value as it stands on the wire.
+/// Returns the bytes of a value's frame on the wire.
 fn framed<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, seed: u64) -> Vec<u8> {
     assert_eq!(&decode::<T>(&encode(value).unwrap()).unwrap(), value);
-    now(async {
+    block_on(async {
         let (here, mut there) = duplex(1 << 16);
         let (reader, mut writer) = frames(Box::new(here), HELLO_BYTES_MAX);
         writer.set_seed(seed);
@@ -47,7 +47,7 @@ fn framed<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, seed: 
     })
 }
 
-fn pinned(name: &str, what: &str, bytes: &[u8]) {
+fn assert_golden(name: &str, what: &str, bytes: &[u8]) {
     let mut text = format!("{what}\n");
     for line in bytes.chunks(16) {
         let digits: Vec<_> = line.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -63,23 +63,27 @@ fn pinned(name: &str, what: &str, bytes: &[u8]) {
 }
 
 #[test]
-fn the_frames_of_handshakes_and_conversations_are_what_they_were() {
+fn peer_frames_match_golden_files() {
     let more = Bytes::from_static(b"later");
     let ours = PeerHello { versions: (1, 300), epoch: Epoch(70_000), more, ..hello(N1, N2) };
-    pinned("hello", "PeerHello", &framed(&ours, 0));
-    pinned("reply_hello", "HelloReply::Hello", &framed(&HelloReply::Hello { version: 1, echo: 7, hello: ours }, 0));
-    pinned(
+    assert_golden("hello", "PeerHello", &framed(&ours, 0));
+    assert_golden(
+        "reply_hello",
+        "HelloReply::Hello",
+        &framed(&HelloReply::Hello { version: 1, echo: 7, hello: ours }, 0),
+    );
+    assert_golden(
         "reply_refused",
         "HelloReply::Refused",
         &framed(&HelloReply::Refused(PeerRefusal::Version { supported: (1, 1) }), 0),
     );
-    pinned("proof_echo", "NonceProof::Echo", &framed(&NonceProof::Echo(u128::MAX), 0));
-    pinned(
+    assert_golden("proof_echo", "NonceProof::Echo", &framed(&NonceProof::Echo(u128::MAX), 0));
+    assert_golden(
         "proof_refused",
         "NonceProof::Refused",
         &framed(&NonceProof::Refused(PeerRefusal::WrongNode { here: NodeId(3) }), 0),
     );
-    pinned("end_welcome", "HandshakeEnd::Welcome", &framed(&HandshakeEnd::Welcome, 0));
+    assert_golden("end_welcome", "HandshakeEnd::Welcome", &framed(&HandshakeEnd::Welcome, 0));
     let mut all = Vec::new();
     for refusal in [
         PeerRefusal::NotAPeer,
@@ -96,21 +100,26 @@ fn the_frames_of_handshakes_and_conversations_are_what_they_were() {
     ] {
         all.extend(framed(&HandshakeEnd::Refused(refusal), 0));
     }
-    pinned("end_refused", "HandshakeEnd::Refused, every reason", &all);
-    pinned("message", "PeerFrame::Message, seed 5", &framed(&PeerFrame::Message(envelope(N1, N2, Epoch(4), 300)), 5));
-    pinned("ping", "PeerFrame::Ping, seed 5", &framed(&PeerFrame::Ping(300), 5));
+    assert_golden("end_refused", "HandshakeEnd::Refused, every reason", &all);
+    assert_golden(
+        "message",
+        "PeerFrame::Message, seed 5",
+        &framed(&PeerFrame::Message(envelope(N1, N2, Epoch(4), 300)), 5),
+    );
+    assert_golden("ping", "PeerFrame::Ping, seed 5", &framed(&PeerFrame::Ping(300), 5));
     let addresses = vec![(N1, "10.0.0.1:7001".to_owned()), (N2, "10.0.0.2:7001".to_owned())];
-    pinned("addresses", "PeerFrame::Addresses, seed 5", &framed(&PeerFrame::Addresses(addresses), 5));
+    assert_golden("addresses", "PeerFrame::Addresses, seed 5", &framed(&PeerFrame::Addresses(addresses), 5));
     let heard = Some(ReceivedProbes { start: 9, number: 300, ago_us: 70_000, lost: ProbeLoss { lost: 3, of: 32 } });
     let probe = Probe { start: 7, number: 300, clock_us: Some(1 << 50), heard };
-    pinned("probe", "PeerFrame::Probe, seed 5", &framed(&PeerFrame::Probe(probe), 5));
-    pinned("pong", "Pong, seed 5", &framed(&Pong(300), 5));
+    assert_golden("probe", "PeerFrame::Probe, seed 5", &framed(&PeerFrame::Probe(probe), 5));
+    assert_golden("pong", "Pong, seed 5", &framed(&Pong(300), 5));
 }
 
 #[test]
-fn the_longest_greeting_fits() {
+fn longest_hello_fits_in_frame() {
     let control = "x".repeat(255);
-    let (versions, epoch) = ((u16::MAX, u16::MAX), Epoch(u64::MAX));
+    let versions = (u16::MAX, u16::MAX);
+    let epoch = Epoch(u64::MAX);
     let longest = PeerHello {
         versions,
         epoch,
@@ -129,7 +138,7 @@ fn the_longest_greeting_fits() {
 }
 
 #[test]
-fn versions_meet_at_the_newest_that_both_speak() {
+fn negotiates_newest_common_version() {
     assert_eq!(common_version((1, 1), (1, 1)), Some(1));
     assert_eq!(common_version((1, 3), (2, 5)), Some(3));
     assert_eq!(common_version((2, 5), (1, 3)), Some(3));
@@ -139,7 +148,7 @@ fn versions_meet_at_the_newest_that_both_speak() {
 }
 
 #[test]
-fn every_refusal_says_what_to_do_on_both_sides() {
+fn every_refusal_message_has_a_remedy() {
     for refusal in [
         PeerRefusal::NotAPeer,
         PeerRefusal::Version { supported: (2, 3) },
@@ -152,33 +161,33 @@ fn every_refusal_says_what_to_do_on_both_sides() {
         PeerRefusal::Duplicate,
         PeerRefusal::NotRemembered,
     ] {
-        for said in [refusal.of_peer(N2, "here:1"), refusal.of_this_node(N2, "here:1")] {
-            assert!(said.contains("n2") || said.contains("here:1"), "{said}");
-            let does = ["check", "run", "restore", "stop", "give", "start"];
-            assert!(said.contains(": ") && does.iter().any(|word| said.contains(word)), "{said}");
+        for message in [refusal.of_peer(N2, "here:1"), refusal.of_this_node(N2, "here:1")] {
+            assert!(message.contains("n2") || message.contains("here:1"), "{message}");
+            let remedies = ["check", "run", "restore", "stop", "give", "start"];
+            assert!(message.contains(": ") && remedies.iter().any(|word| message.contains(word)), "{message}");
         }
     }
 }
 
-/// The rest of such a frame is neither waited for nor kept.
+/// The reader must neither wait for nor buffer the body of an oversized frame.
 #[test]
-fn a_frame_that_is_too_long_is_refused_by_its_length_alone() {
+fn oversized_frame_is_refused_by_length() {
     mutants::activate_from_env();
-    now(async {
+    block_on(async {
         let (here, mut there) = duplex(1 << 16);
         let (mut reader, _writer) = frames(Box::new(here), HELLO_BYTES_MAX);
         there.write_all(&(HELLO_BYTES_MAX as u32 + 1).to_be_bytes()).await.unwrap();
-        // The other side has not hung up: nothing more comes, and nothing ends.
+        // The connection stays open, so only the length check can make this read finish.
         let read = reader.next::<PeerHello>().now_or_never();
         assert!(matches!(read, Some(Err(FrameError::Wire(_)))), "{read:?}");
     });
 }
 
-type Went = Result<Negotiated, (HandshakeError, Option<NodeId>)>;
+type AcceptResult = Result<Negotiated, (HandshakeError, Option<NodeId>)>;
 
-/// An acceptor at node 1 that receives these bytes and no more.
-fn heard(bytes: &[u8]) -> Went {
-    now(async {
+/// Runs node 1's acceptor on a connection that delivers these bytes and then closes.
+fn accept_bytes(bytes: &[u8]) -> AcceptResult {
+    block_on(async {
         let (here, mut there) = duplex(1 << 16);
         there.write_all(bytes).await.unwrap();
         there.shutdown().await.unwrap();
@@ -187,9 +196,10 @@ fn heard(bytes: &[u8]) -> Went {
     })
 }
 
-/// A dialer that says this and answers whatever comes with this echo.
-fn spoken(theirs: &PeerHello, echo: Option<u128>) -> Went {
-    now(async {
+/// Runs node 1's acceptor against a dialer that sends `theirs`, and echoes `echo` or else the real
+/// nonce.
+fn accept_hello(theirs: &PeerHello, echo: Option<u128>) -> AcceptResult {
+    block_on(async {
         let (here, there) = duplex(1 << 16);
         let dialer = async {
             let (mut reader, mut writer) = frames(Box::new(there), HELLO_BYTES_MAX);
@@ -205,15 +215,15 @@ fn spoken(theirs: &PeerHello, echo: Option<u128>) -> Went {
 }
 
 #[test]
-fn who_says_the_right_things_is_let_in() {
-    assert_eq!(spoken(&hello(N2, N1), None).unwrap().peer, hello(N2, N1));
+fn handshake_requires_correct_nonce_echo() {
+    assert_eq!(accept_hello(&hello(N2, N1), None).unwrap().peer, hello(N2, N1));
     assert!(matches!(
-        spoken(&hello(N2, N1), Some(1)),
+        accept_hello(&hello(N2, N1), Some(1)),
         Err((HandshakeError::RefusedHere(PeerRefusal::Replayed), Some(N2)))
     ));
 }
 
-fn word() -> impl Strategy<Value = u128> {
+fn any_id() -> impl Strategy<Value = u128> {
     prop_oneof![Just(77), Just(1), any::<u128>()]
 }
 
@@ -221,37 +231,38 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
 
     #[test]
-    fn whatever_bytes_come_nobody_is_let_in(bytes in prop::collection::vec(any::<u8>(), 0..1_500)) {
-        prop_assert!(heard(&bytes).is_err());
+    fn random_bytes_are_refused(bytes in prop::collection::vec(any::<u8>(), 0..1_500)) {
+        prop_assert!(accept_bytes(&bytes).is_err());
     }
 
     #[test]
-    fn whatever_stands_in_a_good_frame_nobody_is_let_in(values in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..400), 1..4)) {
+    fn random_payloads_in_valid_frames_are_refused(values in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..400), 1..4)) {
         let mut bytes = Vec::new();
         for value in values {
             bytes.extend((value.len() as u32 + 8).to_be_bytes());
             bytes.extend(xxhash_rust::xxh3::xxh3_64(&value).to_le_bytes());
             bytes.extend(value);
         }
-        prop_assert!(heard(&bytes).is_err());
+        prop_assert!(accept_bytes(&bytes).is_err());
     }
 
     #[test]
-    fn a_greeting_with_one_byte_altered_lets_nobody_in(at in 0_usize..1_000, by in 1_u8..=255) {
+    fn hello_with_altered_byte_is_refused(at in 0_usize..1_000, by in 1_u8..=255) {
         let mut bytes = framed(&hello(N2, N1), 0);
         let at = at % bytes.len();
         bytes[at] ^= by;
         bytes.extend(framed(&NonceProof::Echo(hello(N1, N1).nonce), 0));
-        prop_assert!(heard(&bytes).is_err());
+        prop_assert!(accept_bytes(&bytes).is_err());
     }
 
     #[test]
-    fn only_who_means_this_node_of_this_cluster_is_let_in(
-        (magic, cluster, to, first, last) in (any::<bool>(), word(), word(), 0_u16..6, 0_u16..6),
+    fn hello_must_match_cluster_node_and_version(
+        (magic, cluster, to, first, last) in (any::<bool>(), any_id(), any_id(), 0_u16..6, 0_u16..6),
     ) {
-        let (magic, to) = (if magic { MAGIC } else { *b"RAFTCTL1" }, NodeId(to as u64));
+        let magic = if magic { MAGIC } else { *b"RAFTCTL1" };
+        let to = NodeId(to as u64);
         let theirs = PeerHello { magic, cluster, versions: (first, last), ..hello(N2, to) };
         let good = magic == MAGIC && cluster == 77 && to == N1 && first <= VERSIONS.1 && last >= VERSIONS.0 && first <= last;
-        prop_assert_eq!(spoken(&theirs, None).is_ok(), good);
+        prop_assert_eq!(accept_hello(&theirs, None).is_ok(), good);
     }
 }

@@ -1,3 +1,5 @@
+//! Tests of the in-memory network: delays, drops, capacity limits and probes.
+
 use std::time::Duration;
 
 use crate::raft::{Envelope, Epoch, LogPosition, Message, MessageKind, NodeId, Term};
@@ -17,7 +19,7 @@ fn rules(base_delay_us: u64) -> Rules {
     Rules::new([N1, N2, N3], base_delay_us)
 }
 
-fn ruled(links: Links, rule: LinkRule) -> Rules {
+fn rules_with(links: Links, rule: LinkRule) -> Rules {
     let mut rules = rules(0);
     rules.set(links, rule);
     rules
@@ -34,14 +36,14 @@ fn send(link: &Link, from: NodeId, to: NodeId, numbers: impl IntoIterator<Item =
     }
 }
 
-/// Lets everything that can run at this moment run.
+/// Yields until all tasks that are ready have run.
 async fn settle() {
     for _ in 0..20 {
         tokio::task::yield_now().await;
     }
 }
 
-async fn pass(ms: u64) {
+async fn advance_ms(ms: u64) {
     settle().await;
     advance(Duration::from_millis(ms)).await;
     settle().await;
@@ -54,12 +56,13 @@ fn arrived(link: &mut Link) -> Vec<u64> {
 fn mesh(rules: Rules) -> (ClusterClock, Mesh, Link, Link) {
     let clock = ClusterClock::on_tokio_time(1, 1);
     let mesh = Mesh::new(clock.clone(), 1, rules, 16);
-    let (one, two) = (mesh.attach(N1, Epoch(1)), mesh.attach(N2, Epoch(1)));
+    let one = mesh.attach(N1, Epoch(1));
+    let two = mesh.attach(N2, Epoch(1));
     (clock, mesh, one, two)
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_delay_messages_arrive_at_once_and_in_order() {
+async fn undelayed_messages_arrive_in_order() {
     let (_, mesh, one, mut two) = mesh(rules(0));
     send(&one, N1, N2, 0..10);
     settle().await;
@@ -69,49 +72,49 @@ async fn without_delay_messages_arrive_at_once_and_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_take_their_delay_in_cluster_time() {
+async fn delay_is_measured_in_cluster_time() {
     let (clock, mesh, one, mut two) = mesh(rules(15_000));
     clock.set_pace(1, 5);
-    let begun = Instant::now();
+    let started = Instant::now();
     send(&one, N1, N2, [7]);
     assert_eq!(two.incoming.recv().await.unwrap().number, 7);
-    assert_eq!(begun.elapsed(), Duration::from_millis(75));
+    assert_eq!(started.elapsed(), Duration::from_millis(75));
     assert_eq!(mesh.under_way(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_earlier_message_on_another_link_overtakes_a_waiting_one() {
+async fn delay_does_not_affect_other_links() {
     let (_, mesh, one, mut two) =
-        mesh(ruled(Links::One { from: N1, to: N2 }, LinkRule::Delay { delay_us: 100_000, jitter_us: 0 }));
+        mesh(rules_with(Links::One { from: N1, to: N2 }, LinkRule::Delay { delay_us: 100_000, jitter_us: 0 }));
     let three = mesh.attach(N3, Epoch(1));
     send(&one, N1, N2, [1]);
     settle().await;
     send(&three, N3, N2, [2]);
     settle().await;
     assert_eq!(arrived(&mut two), [2]);
-    pass(100).await;
+    advance_ms(100).await;
     assert_eq!(arrived(&mut two), [1]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn while_the_clock_stands_everything_stands() {
+async fn stopped_clock_holds_messages() {
     let (clock, mesh, one, mut two) = mesh(rules(10_000));
     send(&one, N1, N2, [1]);
-    pass(5).await;
+    advance_ms(5).await;
     clock.stop();
     send(&one, N1, N2, [2]);
-    pass(10_000).await;
+    advance_ms(10_000).await;
     assert!(arrived(&mut two).is_empty());
     assert_eq!(mesh.under_way(), 2);
     clock.resume();
-    pass(5).await;
+    advance_ms(5).await;
     assert_eq!(arrived(&mut two), [1]);
-    pass(5).await;
+    advance_ms(5).await;
     assert_eq!(arrived(&mut two), [2]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_held_goes_before_what_is_sent_after_the_stop() {
+async fn order_is_preserved_across_clock_stop() {
     let (clock, _mesh, one, mut two) = mesh(rules(0));
     clock.stop();
     send(&one, N1, N2, 0..3);
@@ -124,7 +127,7 @@ async fn what_was_held_goes_before_what_is_sent_after_the_stop() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_receiver_loses_messages_and_delays_nobody() {
+async fn full_inbox_drops_without_delaying_others() {
     let (_, mesh, one, mut two) = mesh(rules(0));
     let mut three = mesh.attach(N3, Epoch(1));
     for round in 0..4 {
@@ -140,7 +143,7 @@ async fn a_full_receiver_loses_messages_and_delays_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_link_holds_no_more_than_its_capacity() {
+async fn link_capacity_bounds_messages_in_flight() {
     let (_, mesh, one, mut two) = mesh(rules(1_000_000));
     for round in 0..4 {
         send(&one, N1, N2, round * 10..round * 10 + 10);
@@ -148,7 +151,7 @@ async fn a_slow_link_holds_no_more_than_its_capacity() {
     }
     assert_eq!(mesh.under_way(), 16);
     assert_eq!(mesh.counts(N1, N2, KIND).dropped_by_queue, 24);
-    pass(1_000).await;
+    advance_ms(1_000).await;
     assert_eq!(arrived(&mut two).len(), 16);
     send(&one, N1, N2, [50]);
     settle().await;
@@ -156,24 +159,24 @@ async fn a_slow_link_holds_no_more_than_its_capacity() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_under_way_to_the_dead_does_not_reach_their_next_incarnation() {
+async fn in_flight_messages_miss_next_incarnation() {
     let (_, mesh, one, mut two) = mesh(rules(10_000));
     send(&one, N1, N2, [1]);
-    pass(5).await;
+    advance_ms(5).await;
     mesh.detach(N2);
     send(&one, N1, N2, [2]);
     settle().await;
     assert_eq!(two.incoming.try_recv(), Err(TryRecvError::Disconnected));
     let mut two = mesh.attach(N2, Epoch(2));
     send(&one, N1, N2, [3]);
-    pass(20).await;
+    advance_ms(20).await;
     assert_eq!(arrived(&mut two), [3]);
     let counts = mesh.counts(N1, N2, KIND);
     assert_eq!(counts, Counts { sent: 3, delivered: 1, dropped_by_death: 2, ..Counts::default() });
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_dead_do_not_speak() {
+async fn detached_node_cannot_send() {
     let (_, mesh, one, mut two) = mesh(rules(0));
     mesh.detach(N1);
     settle().await;
@@ -185,8 +188,8 @@ async fn the_dead_do_not_speak() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn drops_by_rule_are_told_once() {
-    let (_, mesh, one, mut two) = mesh(ruled(Links::Between(N1, N2), LinkRule::Cut { kind: None }));
+async fn take_drops_reports_each_drop_once() {
+    let (_, mesh, one, mut two) = mesh(rules_with(Links::Between(N1, N2), LinkRule::Cut { kind: None }));
     send(&one, N1, N2, 0..3);
     settle().await;
     assert_eq!(mesh.take_drops(), [(N1, N2, KIND, 3)]);
@@ -201,7 +204,7 @@ async fn drops_by_rule_are_told_once() {
 
 #[tokio::test(start_paused = true)]
 async fn duplicates_arrive_twice() {
-    let (_, mesh, one, mut two) = mesh(ruled(Links::All, LinkRule::Duplicate { per_million: 1_000_000 }));
+    let (_, mesh, one, mut two) = mesh(rules_with(Links::All, LinkRule::Duplicate { per_million: 1_000_000 }));
     send(&one, N1, N2, [1, 2]);
     settle().await;
     assert_eq!(arrived(&mut two), [1, 1, 2, 2]);
@@ -209,7 +212,7 @@ async fn duplicates_arrive_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_hand_ends_the_mesh() {
+async fn dropping_last_handle_stops_mesh() {
     let (_, mesh, one, mut two) = mesh(rules(0));
     let other = mesh.clone();
     drop(mesh);
@@ -223,23 +226,24 @@ async fn the_last_hand_ends_the_mesh() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_rule_a_message_is_in_its_receivers_queue_at_once() {
+async fn clean_link_delivers_synchronously() {
     let (_, _mesh, one, mut two) = mesh(rules(0));
     send(&one, N1, N2, [1]);
     assert_eq!(arrived(&mut two), [1]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn probes_tell_who_hears_whom_and_are_no_messages() {
-    let (_, mesh, _one, mut two) = mesh(ruled(Links::One { from: N1, to: N2 }, LinkRule::Cut { kind: None }));
+async fn probes_measure_links_without_counting_as_messages() {
+    let (_, mesh, _one, mut two) = mesh(rules_with(Links::One { from: N1, to: N2 }, LinkRule::Cut { kind: None }));
     for _ in 0..10 {
         sleep(Duration::from_secs(1)).await;
     }
     let probed = |node: NodeId, peer: NodeId| mesh.probed(node).into_iter().find(|link| link.peer == peer);
-    let (one, two_of_one) = (probed(N1, N2).expect("it probes"), probed(N2, N1).expect("it probes"));
+    let one = probed(N1, N2).unwrap();
+    let two_of_one = probed(N2, N1).unwrap();
     assert!(one.heard_at_us.is_some() && two_of_one.heard_at_us.is_none(), "{one:?} {two_of_one:?}");
     assert_eq!((one.lost_from.lost, one.lost_to.lost), (0, one.lost_to.of));
-    // Nobody is there under the third name.
+    // Node 3 was never attached.
     assert_eq!(probed(N1, N3).map(|link| link.heard_at_us), Some(None));
     assert!(two.incoming.try_recv().is_err() && mesh.totals().is_empty());
 
@@ -247,6 +251,6 @@ async fn probes_tell_who_hears_whom_and_are_no_messages() {
     for _ in 0..3 {
         sleep(Duration::from_secs(1)).await;
     }
-    let healed = probed(N2, N1).expect("it probes");
+    let healed = probed(N2, N1).unwrap();
     assert_eq!(healed.round_trip_us, Some(8_000), "{healed:?}");
 }

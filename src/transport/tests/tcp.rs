@@ -1,5 +1,5 @@
-//! Transports of nodes over real loopback: who gets through to whom, who is refused and how that is named.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! Tests of the TCP transport over loopback: delivery, refusals and the alarms that they raise.
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
@@ -32,7 +32,9 @@ fn ids(heard: &[Envelope]) -> Ids {
 
 async fn three() -> (Book, End, End, End) {
     let book = Book::default();
-    let (one, two, three) = (End::plain(&book, N1).await, End::plain(&book, N2).await, End::plain(&book, N3).await);
+    let one = End::plain(&book, N1).await;
+    let two = End::plain(&book, N2).await;
+    let three = End::plain(&book, N3).await;
     for end in [&one, &two, &three] {
         until_async("all are connected", || end.peers.view().iter().all(|peer| peer.connected && peer.inbound)).await;
     }
@@ -47,7 +49,8 @@ async fn three_nodes_exchange_messages_in_order() {
         three.say(N2);
         two.say(N1);
     }
-    let (mut at_two, mut at_one) = (Vec::new(), Vec::new());
+    let mut at_two = Vec::new();
+    let mut at_one = Vec::new();
     until_async("all arrive", || {
         at_two.extend(ids(&two.heard()));
         at_one.extend(ids(&one.heard()));
@@ -63,7 +66,7 @@ async fn three_nodes_exchange_messages_in_order() {
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
     let view = one.peers.view();
     assert!(view.iter().all(|peer| peer.bytes_out > 0 && peer.bytes_in > 0));
-    // A wildcard is no address; where the peer was heard from is.
+    // A wildcard control address is replaced by the peer's actual host.
     assert!(
         view.iter().all(|peer| peer.control == Some(format!("127.0.0.1:{}", 7_000 + peer.id.0))
             || peer.control == Some(format!("{}:{}", peer.id, 7_000 + peer.id.0))),
@@ -72,12 +75,12 @@ async fn three_nodes_exchange_messages_in_order() {
 }
 
 #[tokio::test]
-async fn nobody_is_let_in_before_the_node_is_attached() {
+async fn no_handshake_completes_before_attach() {
     let book = Book::default();
     let mut one = End::plain(&book, N1).await;
     let peers = open(spec(book.clone(), N2)).await.unwrap();
     book.put("n2", peers.address());
-    until_async("it was tried", || {
+    until_async("a connection attempt times out", || {
         one.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("no response"))
     })
     .await;
@@ -88,12 +91,12 @@ async fn nobody_is_let_in_before_the_node_is_attached() {
 }
 
 #[tokio::test]
-async fn a_node_that_was_away_is_connected_again() {
+async fn restarted_peer_is_reconnected() {
     let (book, mut one, mut two, three) = three().await;
     drop(three);
-    until_async("it is missed", || !one.is_connected(N3)).await;
+    until_async("n3 is disconnected", || !one.is_connected(N3)).await;
     until_heard(&mut one, &mut two).await;
-    assert!(one.peers.alarms().is_empty(), "being away is no alarm: {:?}", one.peers.alarms());
+    assert!(one.peers.alarms().is_empty(), "an absent peer should raise no alarm: {:?}", one.peers.alarms());
     let mut again = End::plain(&book, N3).await;
     assert!(one.peers.view().iter().any(|peer| peer.id == N3 && peer.connect_error.is_some()));
     again.live(2, store(N3));
@@ -103,18 +106,18 @@ async fn a_node_that_was_away_is_connected_again() {
 }
 
 #[tokio::test]
-async fn an_incarnation_that_was_detached_says_and_hears_nothing() {
+async fn detach_closes_link_and_connections() {
     let (_book, mut one, mut two, _three) = three().await;
     two.peers.detach();
     until_async("the link ends", || {
         matches!(two.link.incoming.try_recv(), Err(tokio::sync::mpsc::error::TryRecvError::Disconnected))
     })
     .await;
-    until_async("it is missed", || !one.is_connected(N2)).await;
+    until_async("n2 is disconnected", || !one.is_connected(N2)).await;
     let former = one.say(N2);
     two.live(2, store(N2));
     let mut heard = Vec::new();
-    until_async("the new incarnation hears", || {
+    until_async("the new incarnation receives a message", || {
         one.say(N2);
         heard.extend(two.heard());
         !heard.is_empty()
@@ -124,13 +127,14 @@ async fn an_incarnation_that_was_detached_says_and_hears_nothing() {
 }
 
 #[tokio::test]
-async fn the_queue_to_a_node_that_is_away_is_bounded_and_delays_nobody() {
+async fn queue_to_absent_peer_is_bounded() {
     let book = Book::default();
-    let (mut one, mut two) = (End::plain(&book, N1).await, End::plain(&book, N2).await);
+    let mut one = End::plain(&book, N1).await;
+    let mut two = End::plain(&book, N2).await;
     until_heard(&mut one, &mut two).await;
     let queued = |end: &End| end.peers.view().iter().find(|peer| peer.id == N3).map(|peer| (peer.queued, peer.dropped));
     let sent = QUEUE_MESSAGES_MAX as u64 + 1_000;
-    let begun = Instant::now();
+    let started = Instant::now();
     for number in 0..sent {
         one.link.send(envelope(N1, N3, Epoch(1), number));
     }
@@ -139,13 +143,13 @@ async fn the_queue_to_a_node_that_is_away_is_bounded_and_delays_nobody() {
     })
     .await;
     assert_eq!(queued(&one).unwrap().0, QUEUE_MESSAGES_MAX);
-    assert!(begun.elapsed() < Duration::from_secs(20), "the node was held up");
+    assert!(started.elapsed() < Duration::from_secs(20), "the node was held up");
     two.heard();
     until_heard(&mut one, &mut two).await;
-    // What is told when it comes back is what is new, not what waited for too long.
+    // When the peer comes up, it receives new messages, and the stale ones are dropped.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
     let mut three = End::plain(&book, N3).await;
-    until_async("it hears", || {
+    until_async("n3 receives a message", || {
         one.say(N3);
         !three.heard().is_empty()
     })
@@ -154,11 +158,13 @@ async fn the_queue_to_a_node_that_is_away_is_bounded_and_delays_nobody() {
 }
 
 #[tokio::test]
-async fn the_queue_is_bounded_in_bytes_too() {
+async fn queue_is_bounded_in_bytes() {
     let book = Book::default();
     let one = End::plain(&book, N1).await;
     let last = LogPosition::new(1, 1);
-    let (chain, digest, checksum) = (Digest(0), Digest(0), Digest(0));
+    let chain = Digest(0);
+    let digest = Digest(0);
+    let checksum = Digest(0);
     let configuration = Configuration::first(3);
     let meta = SnapshotMeta { last, chain, configuration, proposed_at_us: 0, digest, size_bytes: 1 << 30, checksum };
     let chunk = Bytes::from(vec![0; 1 << 20]);
@@ -173,9 +179,10 @@ async fn the_queue_is_bounded_in_bytes_too() {
     assert_eq!(view().queued as u64, QUEUE_BYTES_MAX / (1 << 20) - 1);
 }
 
-/// Neither of two has heard anything, and both say why.
-async fn refused(one: &mut End, here: &str, two: &mut End, there: &str) {
-    let (first, second) = (one.node, two.node);
+/// Asserts that no message passes between two nodes, and that each raises the given alarm.
+async fn assert_refused(one: &mut End, here: &str, two: &mut End, there: &str) {
+    let first = one.node;
+    let second = two.node;
     until_async(here, || {
         one.say(second);
         one.alarmed(here)
@@ -191,24 +198,29 @@ async fn refused(one: &mut End, here: &str, two: &mut End, there: &str) {
 }
 
 #[tokio::test]
-async fn another_cluster_is_refused_and_named_on_both_sides() {
+async fn node_of_other_cluster_is_refused() {
     mutants::activate_from_env();
     let book = Book::default();
     let mut one = End::plain(&book, N1).await;
     let mut two = End::open(&book, TcpSpec { cluster: 78, ..spec(book.clone(), N2) }).await;
-    refused(&mut one, "belongs to another cluster", &mut two, "belongs to another cluster").await;
+    assert_refused(&mut one, "belongs to another cluster", &mut two, "belongs to another cluster").await;
 }
 
 #[tokio::test]
-async fn a_wiped_or_copied_store_is_refused_and_named_on_both_sides() {
+async fn node_with_different_store_is_refused() {
     mutants::activate_from_env();
     let book = Book::default();
     let known = Arc::new(Memory::default());
     known.remember(&KnownPeer { node: N2, store: 5, control: String::new(), incarnation: None }).unwrap();
     let mut one = End::open(&book, TcpSpec { known, ..spec(book.clone(), N1) }).await;
     let mut two = End::plain(&book, N2).await;
-    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node")
-        .await;
+    assert_refused(
+        &mut one,
+        "has a different store than before",
+        &mut two,
+        "has a different store on record for this node",
+    )
+    .await;
     two.live(2, 5);
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
@@ -216,37 +228,42 @@ async fn a_wiped_or_copied_store_is_refused_and_named_on_both_sides() {
 }
 
 #[tokio::test]
-async fn what_a_folder_remembers_of_peers_holds_in_the_next_process() {
+async fn known_peers_survive_restart() {
     let book = Book::default();
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let remembering = || {
-        let known = Arc::new(KnownStores::open(folder.path()).unwrap());
+        let known = Arc::new(KnownStores::open(dir.path()).unwrap());
         TcpSpec { known, ..spec(book.clone(), N1) }
     };
     let mut two = End::plain(&book, N2).await;
     let mut one = End::open(&book, remembering()).await;
     until_heard(&mut one, &mut two).await;
     drop(one);
-    let mode = folder.path().join("peers").metadata().unwrap().permissions().mode();
+    let mode = dir.path().join("peers").metadata().unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     drop(two);
 
     let mut one = End::open(&book, remembering()).await;
     let control = one.peers.view().into_iter().find(|peer| peer.id == N2).unwrap().control;
-    assert!(control.is_some_and(|control| control.ends_with(":7002")), "it is known before it is met");
+    assert!(control.is_some_and(|control| control.ends_with(":7002")), "the address should be loaded from disk");
     let mut two = End::plain(&book, N2).await;
     two.live(2, 5);
-    refused(&mut one, "has a different store than before", &mut two, "has a different store on record for this node")
-        .await;
+    assert_refused(
+        &mut one,
+        "has a different store than before",
+        &mut two,
+        "has a different store on record for this node",
+    )
+    .await;
 }
 
 #[tokio::test]
-async fn the_wrong_node_at_an_address_is_refused_and_named() {
+async fn wrong_node_at_address_is_refused() {
     let book = Book::default();
     let mut one = End::plain(&book, N1).await;
     let three = End::plain(&book, N3).await;
     book.put("n2", three.peers.address());
-    until_async("it is named", || {
+    until_async("n1 raises an alarm", || {
         one.say(N2);
         one.alarmed("n3 is at n2, where n2 is expected")
     })
@@ -255,40 +272,41 @@ async fn the_wrong_node_at_an_address_is_refused_and_named() {
 }
 
 #[tokio::test]
-async fn who_is_no_member_is_refused_and_named_on_both_sides() {
+async fn non_member_is_refused_with_alarms() {
     let book = Book::default();
     let n9 = NodeId(9);
     let mut one = End::plain(&book, N1).await;
     let mut nine = End::open(&book, spec(book.clone(), n9)).await;
-    until_async("here", || one.alarmed("n9 at 127.0.0.1")).await;
-    until_async("there", || nine.alarmed("does not recognize this node as a member")).await;
+    until_async("n1 raises an alarm", || one.alarmed("n9 at 127.0.0.1")).await;
+    until_async("n9 raises an alarm", || nine.alarmed("does not recognize this node as a member")).await;
     nine.say(N1);
     assert!(one.heard().is_empty());
 }
 
 #[tokio::test]
-async fn of_two_processes_with_one_identity_neither_is_heard_until_one_starts_again() {
+async fn duplicate_processes_are_refused_until_restart() {
     let book = Book::default();
-    let (mut one, mut two) = (End::plain(&book, N1).await, End::plain(&book, N2).await);
+    let mut one = End::plain(&book, N1).await;
+    let mut two = End::plain(&book, N2).await;
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
-    // A copy of the folder, started elsewhere: the same store, the same incarnation.
-    let own = Book::default();
-    own.put("n1", one.peers.address());
-    let mut copy = End::plain(&own, N2).await;
-    until_async("here", || one.alarmed("two processes are running as n2")).await;
+    // Start a copy of the data directory elsewhere, with the same store id and epoch.
+    let other_book = Book::default();
+    other_book.put("n1", one.peers.address());
+    let mut copy = End::plain(&other_book, N2).await;
+    until_async("n1 raises an alarm", || one.alarmed("two processes are running as n2")).await;
     one.heard();
-    until_async("there", || {
+    until_async("n2 raises an alarm", || {
         two.say(N1);
         two.alarmed("two processes with the identity of this node")
     })
     .await;
-    until_async("at the copy", || {
+    until_async("the copy raises an alarm", || {
         copy.say(N1);
         copy.alarmed("two processes with the identity of this node")
     })
     .await;
-    until_async("we do not speak with it either", || !one.is_connected(N2)).await;
+    until_async("n1 disconnects from n2", || !one.is_connected(N2)).await;
     assert!(one.heard().is_empty());
 
     two.live(2, store(N2));
@@ -297,90 +315,92 @@ async fn of_two_processes_with_one_identity_neither_is_heard_until_one_starts_ag
     assert!(!one.alarmed("two processes"));
     copy.live(1, store(N2));
     until_async("the copy is old", || copy.alarmed("has already seen epoch 2 of this node")).await;
-    until_async("here too", || one.alarmed("an older copy of its data directory")).await;
+    until_async("n1 reports the old copy", || one.alarmed("an older copy of its data directory")).await;
     copy.say(N1);
     until_heard(&mut two, &mut one).await;
 }
 
-/// A node on a folder, in the incarnation that the folder is in now.
-async fn on(book: &Book, folder: &Path, node: NodeId) -> End {
-    let known = KnownStores::open(folder).unwrap();
+/// Starts the next incarnation of a node on the given data directory.
+async fn start_on_dir(book: &Book, dir: &Path, node: NodeId) -> End {
+    let known = KnownStores::open(dir).unwrap();
     let epoch = known.incarnations().last().map_or(Epoch(1), |incarnation| incarnation.epoch.next());
     known.begin(epoch).unwrap();
     End::start(book, TcpSpec { known: Arc::new(known), ..spec(book.clone(), node) }, epoch).await
 }
 
 #[tokio::test]
-async fn a_restored_folder_is_refused_however_often_both_sides_start_again() {
+async fn restored_backup_stays_refused_across_restarts() {
     let book = Book::default();
     let root = tempfile::tempdir().unwrap();
     let [first, second, backup] = ["one", "two", "backup"].map(|name| made(root.path().join(name)));
-    let mut two = on(&book, &second, N2).await;
-    let mut one = on(&book, &first, N1).await;
+    let mut two = start_on_dir(&book, &second, N2).await;
+    let mut one = start_on_dir(&book, &first, N1).await;
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
     drop(two);
     copy(&second, &backup);
-    let mut two = on(&book, &second, N2).await;
+    let mut two = start_on_dir(&book, &second, N2).await;
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
     drop(two);
 
     for start in 2..5 {
         drop(one);
-        one = on(&book, &first, N1).await;
-        let mut restored = on(&book, &backup, N2).await;
+        one = start_on_dir(&book, &first, N1).await;
+        let mut restored = start_on_dir(&book, &backup, N2).await;
         assert_eq!(restored.epoch, Epoch(start));
-        refused(
+        assert_refused(
             &mut one,
             "an older copy of its data directory",
             &mut restored,
             "has already seen epoch 2 of this node",
         )
         .await;
-        assert!(!one.alarmed("two processes"), "there is one: {:?}", one.peers.alarms());
+        assert!(!one.alarmed("two processes"), "only one process is running: {:?}", one.peers.alarms());
     }
-    // The right folder is taken, although the other one has been started more often.
-    let mut two = on(&book, &second, N2).await;
+    // The original directory is accepted, although the backup has reached a higher epoch.
+    let mut two = start_on_dir(&book, &second, N2).await;
     assert_eq!(two.epoch, Epoch(3));
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
 }
 
 #[tokio::test]
-async fn a_copy_of_a_running_nodes_folder_does_not_take_its_place() {
+async fn copied_directory_cannot_replace_running_node() {
     let book = Book::default();
     let root = tempfile::tempdir().unwrap();
     let [first, second, copied] = ["one", "two", "copy"].map(|name| made(root.path().join(name)));
-    let mut two = on(&book, &second, N2).await;
-    let mut one = on(&book, &first, N1).await;
+    let mut two = start_on_dir(&book, &second, N2).await;
+    let mut one = start_on_dir(&book, &first, N1).await;
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
     copy(&second, &copied);
-    let own = Book::default();
-    own.put("n1", one.peers.address());
-    let clone = on(&own, &copied, N2).await;
+    let other_book = Book::default();
+    other_book.put("n1", one.peers.address());
+    let clone = start_on_dir(&other_book, &copied, N2).await;
     assert_eq!(clone.epoch, Epoch(2));
-    until_async("both are named", || {
+    until_async("n1 reports the duplicate", || {
         two.say(N1);
         one.alarmed("two processes are running as n2")
     })
     .await;
     drop(clone);
     drop(two);
-    let mut two = on(&book, &second, N2).await;
+    let mut two = start_on_dir(&book, &second, N2).await;
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
     assert!(!one.alarmed("two processes"));
 }
 
 #[tokio::test]
-async fn settings_that_differ_are_named_and_other_versions_after_a_day() {
+async fn setting_and_version_mismatches_raise_alarms() {
     let book = Book::default();
-    let told = |pace: &str| vec![("--pace".to_owned(), pace.to_owned()), ("--same".to_owned(), "1".to_owned())];
-    let mut one = End::open(&book, TcpSpec { settings: told("real"), ..spec(book.clone(), N1) }).await;
+    let settings_with_pace =
+        |pace: &str| vec![("--pace".to_owned(), pace.to_owned()), ("--same".to_owned(), "1".to_owned())];
+    let mut one = End::open(&book, TcpSpec { settings: settings_with_pace("real"), ..spec(book.clone(), N1) }).await;
     let program = "0.2.0".to_owned();
-    let mut two = End::open(&book, TcpSpec { settings: told("1/10"), program, ..spec(book.clone(), N2) }).await;
+    let mut two =
+        End::open(&book, TcpSpec { settings: settings_with_pace("1/10"), program, ..spec(book.clone(), N2) }).await;
     until_heard(&mut two, &mut one).await;
     until_heard(&mut one, &mut two).await;
     let alarm = "n2 runs with --pace 1/10, this node with real: use the same value on all nodes";
@@ -395,22 +415,22 @@ async fn settings_that_differ_are_named_and_other_versions_after_a_day() {
 }
 
 #[tokio::test]
-async fn a_later_incarnation_takes_over_at_once() {
+async fn newer_incarnation_takes_over_immediately() {
     let (_book, mut one, mut two, _three) = three().await;
     until_heard(&mut two, &mut one).await;
-    let begun = Instant::now();
+    let started = Instant::now();
     two.live(2, store(N2));
-    until_async("the new incarnation speaks", || {
+    until_async("a message of the new incarnation arrives", || {
         two.say(N1);
         one.heard().iter().any(|envelope| envelope.epoch == Epoch(2))
     })
     .await;
     until_heard(&mut one, &mut two).await;
-    assert!(begun.elapsed() < Duration::from_secs(20));
+    assert!(started.elapsed() < Duration::from_secs(20));
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
 }
 
-fn ruled(links: Links, rule: LinkRule) -> Rules {
+fn rules_with(links: Links, rule: LinkRule) -> Rules {
     let mut rules = Rules::new([N1, N2, N3], 0);
     rules.set(links, rule);
     rules
@@ -419,18 +439,18 @@ fn ruled(links: Links, rule: LinkRule) -> Rules {
 const ONE_TO_TWO: Links = Links::One { from: N1, to: N2 };
 
 #[tokio::test]
-async fn a_cut_in_one_direction_leaves_the_other() {
+async fn one_way_cut_leaves_other_direction() {
     for cut_at_the_receiver in [false, true] {
         let (_book, mut one, mut two, _three) = three().await;
         let cut = if cut_at_the_receiver { &two } else { &one };
-        cut.peers.set_rules(ruled(ONE_TO_TWO, LinkRule::Cut { kind: None }));
+        cut.peers.set_rules(rules_with(ONE_TO_TWO, LinkRule::Cut { kind: None }));
         for _ in 0..10 {
             one.say(N2);
         }
         let mut drops = 0;
-        let taken = if cut_at_the_receiver { two.peers.clone() } else { one.peers.clone() };
+        let cut_peers = if cut_at_the_receiver { two.peers.clone() } else { one.peers.clone() };
         until_async("all are dropped, and counted where the cut is known", || {
-            drops += taken
+            drops += cut_peers
                 .take_drops()
                 .iter()
                 .map(|drop| {
@@ -443,15 +463,15 @@ async fn a_cut_in_one_direction_leaves_the_other() {
         .await;
         until_heard(&mut two, &mut one).await;
         assert!(two.heard().is_empty());
-        taken.set_rules(Rules::new([N1, N2, N3], 0));
+        cut_peers.set_rules(Rules::new([N1, N2, N3], 0));
         until_heard(&mut one, &mut two).await;
     }
 }
 
 #[tokio::test]
-async fn a_kind_can_be_cut_alone() {
+async fn cut_can_target_one_message_kind() {
     let (_book, mut one, mut two, _three) = three().await;
-    one.peers.set_rules(ruled(ONE_TO_TWO, LinkRule::Cut { kind: Some(MessageKind::RequestVote) }));
+    one.peers.set_rules(rules_with(ONE_TO_TWO, LinkRule::Cut { kind: Some(MessageKind::RequestVote) }));
     one.say(N2);
     let message = Message::RequestVoteReply { granted: true };
     let other = Envelope { message, ..envelope(N1, N2, Epoch(1), 500) };
@@ -467,12 +487,12 @@ async fn a_kind_can_be_cut_alone() {
 }
 
 #[tokio::test]
-async fn delays_are_cluster_time_and_duplicates_arrive_twice() {
+async fn delay_and_duplicate_rules_apply() {
     let (_book, mut one, mut two, _three) = three().await;
-    let mut rules = ruled(ONE_TO_TWO, LinkRule::Delay { delay_us: 300_000, jitter_us: 0 });
+    let mut rules = rules_with(ONE_TO_TWO, LinkRule::Delay { delay_us: 300_000, jitter_us: 0 });
     rules.set(ONE_TO_TWO, LinkRule::Duplicate { per_million: 1_000_000 });
     one.peers.set_rules(rules);
-    let begun = Instant::now();
+    let started = Instant::now();
     one.say(N2);
     let mut heard = Vec::new();
     until_async("both arrive", || {
@@ -480,12 +500,12 @@ async fn delays_are_cluster_time_and_duplicates_arrive_twice() {
         heard.len() == 2
     })
     .await;
-    assert!(begun.elapsed() >= Duration::from_millis(300));
+    assert!(started.elapsed() >= Duration::from_millis(300));
     assert_eq!(ids(&heard), [(N1, 1), (N1, 1)]);
 }
 
 #[tokio::test]
-async fn a_place_that_is_taken_is_an_error_that_says_what_to_do() {
+async fn port_in_use_error_suggests_remedy() {
     let book = Book::default();
     let one = End::plain(&book, N1).await;
     let listen = one.peers.address().to_string();
@@ -505,22 +525,22 @@ fn add_four() -> MemberChange {
     MemberChange::Add { node: N4, address: "n4".to_owned() }
 }
 
-/// A node that was told no members, as one that joins.
+/// Starts a node with no `--peers`, as when it joins a cluster.
 async fn newcomer(book: &Book) -> End {
     End::open(book, TcpSpec { peers: BTreeMap::new(), ..spec(book.clone(), N4) }).await
 }
 
 #[tokio::test]
-async fn a_node_that_was_added_is_met_also_by_those_who_do_not_know_it_yet() {
+async fn added_node_connects_to_lagging_members() {
     let (book, mut one, mut two, _three) = three().await;
     let mut four = newcomer(&book).await;
     let four_members = changed(7, &[add_four()]);
-    // n1 leads and has the entry; n2 has not.
+    // n1 is the leader and has the configuration entry, but n2 does not have it yet.
     one.peers.follow(&four_members);
     until_heard(&mut one, &mut four).await;
     until_heard(&mut four, &mut one).await;
     four.peers.follow(&four_members);
-    // n1 has told where n2 is.
+    // n4 has learned the address of n2 from n1.
     until_heard(&mut four, &mut two).await;
     until_heard(&mut two, &mut four).await;
     two.peers.follow(&four_members);
@@ -529,12 +549,12 @@ async fn a_node_that_was_added_is_met_also_by_those_who_do_not_know_it_yet() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_in_no_configuration_stays_out() {
+async fn node_outside_configuration_is_refused() {
     let (book, mut one, _two, _three) = three().await;
     one.peers.follow(&Configuration::first(3));
     let mut stranger = End::open(&book, spec(book.clone(), N4)).await;
     stranger.peers.follow(&Configuration::first(3));
-    until_async("it is named", || {
+    until_async("n1 raises an alarm", || {
         stranger.say(N1);
         one.alarmed("n4 at") && one.alarmed("is not a member")
     })
@@ -543,57 +563,57 @@ async fn a_node_that_is_in_no_configuration_stays_out() {
 }
 
 #[tokio::test]
-async fn a_node_that_was_removed_can_still_ask_and_be_told() {
+async fn removed_node_can_still_connect() {
     let left = changed(9, &[MemberChange::Remove(N3)]);
-    // It may have the entry that removed it, but not know that it is committed.
-    for its_own in [Configuration::first(3), left.clone()] {
+    // The removed node may have the removal entry without knowing that it is committed.
+    for configuration_of_removed in [Configuration::first(3), left.clone()] {
         let (book, mut one, two, mut three) = three().await;
         one.peers.follow(&left);
         until_heard(&mut one, &mut three).await;
         drop((one, two));
-        // Started later, it was never told, and those who are left have long forgotten it.
+        // Restart n1 without n3 among its peers, as if it had long since forgotten n3.
         let peers = [N1, N2].map(|id| (id, id.to_string())).into();
         let mut one = End::start(&book, TcpSpec { peers, ..spec(book.clone(), N1) }, Epoch(2)).await;
         one.peers.follow(&left);
-        three.peers.follow(&its_own);
+        three.peers.follow(&configuration_of_removed);
         until_heard(&mut three, &mut one).await;
         until_heard(&mut one, &mut three).await;
     }
 }
 
 #[tokio::test]
-async fn what_peers_read_is_known_while_they_are_connected() {
+async fn peer_version_is_known_while_connected() {
     let book = Book::default();
     let one = End::plain(&book, N1).await;
     assert_eq!(one.peers.versions(), BTreeMap::new());
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let old = greeted(wire, PeerHello { versions: (1, 3), ..hello(N2, N1) }).await.unwrap();
-    until_async("it is known", || one.peers.versions() == BTreeMap::from([(N2, 3)])).await;
+    until_async("the version is known", || one.peers.versions() == BTreeMap::from([(N2, 3)])).await;
     drop(old);
-    until_async("it may be another program when it comes back", || one.peers.versions().is_empty()).await;
+    until_async("the version is forgotten", || one.peers.versions().is_empty()).await;
 }
 
 #[tokio::test]
-async fn a_peer_that_comes_back_too_old_to_read_the_log_is_refused() {
+async fn peer_too_old_for_log_is_refused() {
     let book = Book::default();
     let one = End::plain(&book, N1).await;
     let address = one.peers.address().to_string();
-    let come = async |newest| {
+    let connect = async |newest| {
         let wire = Tcp.dial(&address).await.unwrap();
         greeted(wire, PeerHello { versions: (1, newest), ..hello(N2, N1) }).await.map(drop)
     };
     one.peers.follow(&changed(5, &[MemberChange::Demote(N3)]));
     for needed in [3, 4] {
         one.peers.need(needed);
-        let refused = come(needed - 1).await;
-        let why = PeerRefusal::Version { supported: (needed, VERSIONS.1) };
-        assert!(matches!(&refused, Err(HandshakeError::RefusedThere(said)) if *said == why), "{refused:?}");
-        assert!(come(needed).await.is_ok());
+        let refused = connect(needed - 1).await;
+        let expected = PeerRefusal::Version { supported: (needed, VERSIONS.1) };
+        assert!(matches!(&refused, Err(HandshakeError::RefusedThere(refusal)) if *refusal == expected), "{refused:?}");
+        assert!(connect(needed).await.is_ok());
     }
 }
 
 #[tokio::test]
-async fn a_node_that_has_moved_is_dialed_at_its_new_address() {
+async fn moved_node_is_dialed_at_new_address() {
     let (book, mut one, _two, three) = three().await;
     drop(three);
     let moved = open(spec(book.clone(), N3)).await.unwrap();
@@ -601,36 +621,36 @@ async fn a_node_that_has_moved_is_dialed_at_its_new_address() {
     let link = moved.attach(Epoch(2), store(N3));
     let mut three = End { node: N3, epoch: Epoch(2), peers: moved, link, number: 0 };
     one.peers.follow(&changed(5, &[MemberChange::Move { node: N3, address: "elsewhere".to_owned() }]));
-    until_async("it is reached there", || one.peers.address_of(N3).as_deref() == Some("elsewhere")).await;
+    until_async("n3 is reached at its new address", || one.peers.address_of(N3).as_deref() == Some("elsewhere")).await;
     until_heard(&mut one, &mut three).await;
 }
 
 #[tokio::test]
-async fn probes_show_which_direction_works_and_older_peers_get_none() {
+async fn probes_detect_cuts_and_skip_old_peers() {
     let (_book, one, two, three) = three().await;
     let link = |end: &End, peer| end.peers.probed().into_iter().find(|link| link.peer == peer);
     let knows = |end: &End, peer| link(end, peer).is_some_and(|link| link.round_trip_us.is_some());
     until_async("all are measured", || knows(&one, N2) && knows(&two, N1) && knows(&three, N1)).await;
     let clock = link(&one, N2).unwrap().clock.unwrap();
-    assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "it is one machine: {clock:?}");
+    assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "both nodes share one clock: {clock:?}");
 
     // Only the receiver knows of the cut.
-    two.peers.set_rules(ruled(Links::One { from: N1, to: N2 }, LinkRule::Cut { kind: None }));
-    until_async("the first node is told", || link(&one, N2).unwrap().lost_to.lost >= 2).await;
+    two.peers.set_rules(rules_with(Links::One { from: N1, to: N2 }, LinkRule::Cut { kind: None }));
+    until_async("n1 learns of the loss", || link(&one, N2).unwrap().lost_to.lost >= 2).await;
     assert_eq!(link(&one, N2).unwrap().lost_from.lost, 0);
     assert!(link(&two, N1).unwrap().lost_from.lost >= 2);
 
     drop(three);
-    until_async("it is missed", || !one.is_connected(N3)).await;
+    until_async("n3 is disconnected", || !one.is_connected(N3)).await;
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let versions = (1, PROBES_SINCE - 1);
     let _old = greeted(wire, PeerHello { versions, epoch: Epoch(2), boot: 9, ..hello(N3, N1) }).await.unwrap();
-    until_async("it is not probed any more", || link(&one, N3).is_none()).await;
+    until_async("n3 is no longer probed", || link(&one, N3).is_none()).await;
 }
 
 #[tokio::test]
 #[cfg(target_os = "linux")]
-async fn an_address_that_drops_packets_does_not_hide_the_next() {
+async fn blackholed_address_falls_back_to_next() {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     // Linux drops the first packet of a connection while the listen queue is full.

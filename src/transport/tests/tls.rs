@@ -1,5 +1,5 @@
-//! Nodes and consoles with certificates, as `raft-tui certs` makes them.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! Tests of TLS between nodes and consoles, with certificates from `raft-tui certs`.
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
@@ -16,51 +16,53 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::support::wait::until_async;
 use crate::support::wire::{Book, End, N1, N2, pair, spec, until_heard};
 
-fn made() -> TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("certs");
-    let mut told = Vec::new();
-    let exit = certs::run(&CertsArguments { out, nodes: 3, add: Vec::new(), renew: false }, &mut told).unwrap();
+fn generate_certs() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let out = dir.path().join("certs");
+    let mut output = Vec::new();
+    let exit = certs::run(&CertsArguments { out, nodes: 3, add: Vec::new(), renew: false }, &mut output).unwrap();
     assert_eq!(exit, Exit::Fine);
-    let told = String::from_utf8(told).unwrap();
-    assert!(told.contains("development") && told.contains("ca.key"), "{told}");
-    folder
+    let output = String::from_utf8(output).unwrap();
+    assert!(output.contains("development") && output.contains("ca.key"), "{output}");
+    dir
 }
 
-fn file(folder: &TempDir, name: &str) -> PathBuf {
-    folder.path().join("certs").join(name)
+fn file(dir: &TempDir, name: &str) -> PathBuf {
+    dir.path().join("certs").join(name)
 }
 
-fn load(folder: &TempDir, name: &str) -> Tls {
-    let own = |ending| file(folder, &format!("{name}.{ending}"));
-    Tls::load(&file(folder, "ca.pem"), &own("pem"), &own("key")).unwrap()
+fn load(dir: &TempDir, name: &str) -> Tls {
+    let path = |extension| file(dir, &format!("{name}.{extension}"));
+    Tls::load(&file(dir, "ca.pem"), &path("pem"), &path("key")).unwrap()
 }
 
-fn with(book: &Book, node: crate::raft::NodeId, tls: Tls) -> TcpSpec {
+fn tls_spec(book: &Book, node: crate::raft::NodeId, tls: Tls) -> TcpSpec {
     TcpSpec { tls: Some(Arc::new(tls)), ..spec(book.clone(), node) }
 }
 
 #[tokio::test]
-async fn nodes_with_their_certificates_speak_with_each_other() {
-    let (folder, book) = (made(), Book::default());
-    let mut one = End::open(&book, with(&book, N1, load(&folder, "n1"))).await;
-    let mut two = End::open(&book, with(&book, N2, load(&folder, "n2"))).await;
+async fn nodes_communicate_over_tls() {
+    let dir = generate_certs();
+    let book = Book::default();
+    let mut one = End::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
+    let mut two = End::open(&book, tls_spec(&book, N2, load(&dir, "n2"))).await;
     until_heard(&mut one, &mut two).await;
     until_heard(&mut two, &mut one).await;
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
 }
 
 #[tokio::test]
-async fn the_certificate_of_another_node_is_refused_and_named_on_both_sides() {
-    let (folder, book) = (made(), Book::default());
-    let mut one = End::open(&book, with(&book, N1, load(&folder, "n1"))).await;
-    let mut two = End::open(&book, with(&book, N2, load(&folder, "n3"))).await;
-    until_async("here", || {
+async fn certificate_of_other_node_is_refused() {
+    let dir = generate_certs();
+    let book = Book::default();
+    let mut one = End::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
+    let mut two = End::open(&book, tls_spec(&book, N2, load(&dir, "n3"))).await;
+    until_async("n1 raises an alarm", || {
         one.say(N2);
         one.alarmed("does not belong to n2")
     })
     .await;
-    until_async("there", || {
+    until_async("n2 raises an alarm", || {
         two.say(N1);
         two.alarmed("does not accept the certificate of this node")
     })
@@ -69,22 +71,24 @@ async fn the_certificate_of_another_node_is_refused_and_named_on_both_sides() {
 }
 
 #[tokio::test]
-async fn a_certificate_of_another_ca_or_of_another_node_opens_no_door_of_nodes() {
-    let (folder, other, book) = (made(), made(), Book::default());
-    let mut one = End::open(&book, with(&book, N1, load(&folder, "n1"))).await;
-    let mut stranger = End::open(&book, with(&book, N2, load(&other, "n2"))).await;
-    until_async("it was tried", || {
+async fn peer_port_rejects_foreign_certificates() {
+    let dir = generate_certs();
+    let other = generate_certs();
+    let book = Book::default();
+    let mut one = End::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
+    let mut stranger = End::open(&book, tls_spec(&book, N2, load(&other, "n2"))).await;
+    until_async("the stranger fails to connect", || {
         stranger.say(N1);
         stranger.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("not signed by a CA"))
     })
     .await;
-    until_async("it was tried from here", || one.peers.view()[0].connect_error.is_some()).await;
-    until_async("it is an alarm", || one.alarmed("not signed by a CA trusted")).await;
-    until_async("it is counted", || one.peers.listener().malformed > 0).await;
+    until_async("n1 fails to connect", || one.peers.view()[0].connect_error.is_some()).await;
+    until_async("n1 raises an alarm", || one.alarmed("not signed by a CA trusted")).await;
+    until_async("the failed handshake is counted", || one.peers.listener().malformed > 0).await;
     assert!(one.heard().is_empty() && !one.is_connected(N2) && !stranger.is_connected(N1));
     drop(stranger);
-    let mut third = End::open(&book, with(&book, N2, load(&folder, "n3"))).await;
-    until_async("it is refused", || {
+    let mut third = End::open(&book, tls_spec(&book, N2, load(&dir, "n3"))).await;
+    until_async("the certificate of n3 is refused", || {
         third.say(N1);
         third.alarmed("does not accept the certificate") || third.peers.view()[0].connect_error.is_some()
     })
@@ -93,11 +97,12 @@ async fn a_certificate_of_another_ca_or_of_another_node_opens_no_door_of_nodes()
 }
 
 #[tokio::test]
-async fn a_node_without_tls_does_not_get_through_to_one_with_it_and_both_say_why() {
-    let (folder, book) = (made(), Book::default());
-    let mut one = End::open(&book, with(&book, N1, load(&folder, "n1"))).await;
+async fn tls_mismatch_raises_alarm_on_both_sides() {
+    let dir = generate_certs();
+    let book = Book::default();
+    let mut one = End::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
     let mut two = End::plain(&book, N2).await;
-    until_async("both say why", || {
+    until_async("both nodes raise an alarm", || {
         two.say(N1);
         one.say(N2);
         two.alarmed("n1 at n1 uses TLS, but this node does not")
@@ -108,81 +113,86 @@ async fn a_node_without_tls_does_not_get_through_to_one_with_it_and_both_say_why
 }
 
 #[test]
-fn a_node_starts_with_its_own_certificate_only() {
-    let (folder, other) = (made(), made());
-    let tls = load(&folder, "n1");
+fn check_accepts_only_own_signed_certificate() {
+    let dir = generate_certs();
+    let other = generate_certs();
+    let tls = load(&dir, "n1");
     tls.check(N1).unwrap();
     assert!(matches!(tls.check(N2), Err(TlsError::Another { node: N2, .. })));
-    let own = |ending| file(&other, &format!("n1.{ending}"));
-    let stranger = Tls::load(&file(&folder, "ca.pem"), &own("pem"), &own("key")).unwrap();
+    let path = |extension| file(&other, &format!("n1.{extension}"));
+    let stranger = Tls::load(&file(&dir, "ca.pem"), &path("pem"), &path("key")).unwrap();
     assert!(matches!(stranger.check(N1), Err(TlsError::Unsigned { .. })));
 }
 
 #[tokio::test]
-async fn consoles_may_come_without_a_certificate_but_not_with_a_wrong_one() {
-    let (folder, other) = (made(), made());
-    let node = load(&folder, "n1");
-    for console in [Tls::trusting(&file(&folder, "ca.pem")).unwrap(), load(&folder, "n3")] {
+async fn console_certificate_is_optional_but_verified() {
+    let dir = generate_certs();
+    let other = generate_certs();
+    let node = load(&dir, "n1");
+    for console in [Tls::trusting(&file(&dir, "ca.pem")).unwrap(), load(&dir, "n3")] {
         let (dialled, accepted) = pair().await;
         let (console, node) = tokio::join!(console.connect(dialled), node.accept_console(accepted));
-        let ((mut console, name), mut node) = (console.unwrap(), node.unwrap());
+        let (mut console, name) = console.unwrap();
+        let mut node = node.unwrap();
         assert!(name.is(N1) && !name.is(N2));
         console.write_all(b"hello").await.unwrap();
         console.flush().await.unwrap();
-        let mut heard = [0; 5];
-        node.read_exact(&mut heard).await.unwrap();
-        assert_eq!(&heard, b"hello");
+        let mut received = [0; 5];
+        node.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"hello");
     }
-    // A node of a CA that the console does not know.
+    // The console rejects a node whose CA it does not trust.
     let (dialled, accepted) = pair().await;
     let stranger = Tls::trusting(&file(&other, "ca.pem")).unwrap();
     let (console, _) = tokio::join!(stranger.connect(dialled), node.accept_console(accepted));
     assert!(console.is_err());
-    // A console of a CA that the node does not know: it may find out late, but the node does not let it in.
+    // The node rejects a console whose CA it does not trust, though the console may notice late.
     let (dialled, accepted) = pair().await;
-    let mixed = Tls::load(&file(&folder, "ca.pem"), &file(&other, "n3.pem"), &file(&other, "n3.key")).unwrap();
+    let mixed = Tls::load(&file(&dir, "ca.pem"), &file(&other, "n3.pem"), &file(&other, "n3.key")).unwrap();
     let (_, node) = tokio::join!(mixed.connect(dialled), node.accept_console(accepted));
     assert!(node.is_err());
     let (dialled, _) = pair().await;
-    assert!(Tls::trusting(&file(&folder, "ca.pem")).unwrap().accept_peer(dialled).await.is_err());
+    assert!(Tls::trusting(&file(&dir, "ca.pem")).unwrap().accept_peer(dialled).await.is_err());
 }
 
 #[test]
-fn what_is_made_is_private_and_nothing_is_overwritten() {
-    let folder = made();
+fn generated_keys_are_private_and_never_overwritten() {
+    let dir = generate_certs();
     let names = ["ca", "n1", "n2", "n3"];
     for name in names {
-        assert_eq!(file(&folder, &format!("{name}.key")).metadata().unwrap().mode() & 0o777, 0o600);
-        assert!(file(&folder, &format!("{name}.pem")).is_file());
+        assert_eq!(file(&dir, &format!("{name}.key")).metadata().unwrap().mode() & 0o777, 0o600);
+        assert!(file(&dir, &format!("{name}.pem")).is_file());
     }
-    assert_eq!(fs::read_dir(file(&folder, "")).unwrap().count(), 2 * names.len());
-    let before = fs::read(file(&folder, "n1.key")).unwrap();
-    let again = CertsArguments { out: file(&folder, ""), nodes: 1, add: Vec::new(), renew: false };
+    assert_eq!(fs::read_dir(file(&dir, "")).unwrap().count(), 2 * names.len());
+    let before = fs::read(file(&dir, "n1.key")).unwrap();
+    let again = CertsArguments { out: file(&dir, ""), nodes: 1, add: Vec::new(), renew: false };
     let error = certs::run(&again, &mut Vec::new()).unwrap_err();
     assert_eq!(Exit::of(&error), Exit::NoDataFolder);
     assert!(format!("{error:#}").contains("choose another --out"), "{error:#}");
-    assert_eq!(fs::read(file(&folder, "n1.key")).unwrap(), before);
+    assert_eq!(fs::read(file(&dir, "n1.key")).unwrap(), before);
 }
 
-fn refused(ca: &Path, cert: &Path, key: &Path) -> TlsError {
+fn load_error(ca: &Path, cert: &Path, key: &Path) -> TlsError {
     Tls::load(ca, cert, key).unwrap_err()
 }
 
 #[test]
-fn files_that_do_not_fit_are_named() {
-    let folder = made();
-    let (ca, cert, key) = (file(&folder, "ca.pem"), file(&folder, "n1.pem"), file(&folder, "n1.key"));
-    assert!(refused(&file(&folder, "none.pem"), &cert, &key).to_string().contains("none.pem"));
-    assert!(refused(&ca, &cert, &file(&folder, "n2.key")).to_string().contains("its matching key"));
-    assert!(matches!(refused(&key, &cert, &key), TlsError::Pem { wanted: "certificate", .. }));
-    assert!(matches!(refused(&ca, &cert, &ca), TlsError::Open { .. }));
+fn load_errors_name_the_problem() {
+    let dir = generate_certs();
+    let ca = file(&dir, "ca.pem");
+    let cert = file(&dir, "n1.pem");
+    let key = file(&dir, "n1.key");
+    assert!(load_error(&file(&dir, "none.pem"), &cert, &key).to_string().contains("none.pem"));
+    assert!(load_error(&ca, &cert, &file(&dir, "n2.key")).to_string().contains("its matching key"));
+    assert!(matches!(load_error(&key, &cert, &key), TlsError::Pem { wanted: "certificate", .. }));
+    assert!(matches!(load_error(&ca, &cert, &ca), TlsError::Open { .. }));
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
-    let error = refused(&ca, &cert, &key);
+    let error = load_error(&ca, &cert, &key);
     assert!(matches!(error, TlsError::Open { .. }) && error.to_string().contains("chmod 600"), "{error}");
 }
 
 #[test]
-fn keys_are_not_shown() {
-    let folder = made();
-    assert_eq!(format!("{:?}", load(&folder, "n1")), "Tls(with a certificate)");
+fn debug_output_hides_keys() {
+    let dir = generate_certs();
+    assert_eq!(format!("{:?}", load(&dir, "n1")), "Tls(with a certificate)");
 }
