@@ -1,10 +1,8 @@
-//! The state machine with its work: queries to answer, entries to apply.
+//! The state machine together with its pending queries and committed entries.
 //!
-//! A node runs the machine itself while that takes no time worth mentioning. Otherwise it gives the machine away, with all that is
-//! waiting for it, and takes it back with what was done. So nobody ever waits for a lock, and each step sees one state.
-//!
-//! Kept true: entries are applied once and in order; between two of them the state is that of one applied index.
-//! Not here: who runs it (`mod.rs`, `background.rs`), which entries are committed (`raft/`).
+//! A node runs the state machine inline while that is fast. Otherwise it moves the [`Applier`] to
+//! another thread, and later gets it back with the results. No lock is needed, and each step sees a
+//! consistent state. Entries are applied exactly once and in order.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,23 +14,24 @@ use crate::machine::sessions::KeptReply;
 use crate::machine::{ApplyContext, InSession, ReplicatedState};
 use crate::raft::{Batch, Digest, Entry, EntryKind, Index, LogPosition, Ticket};
 
-/// Outcomes for which room is made at once. A slow machine does few of the entries that wait.
+/// The maximum number of results to preallocate. A slow state machine applies only a few of the
+/// pending entries per run.
 const RESERVED_MAX: usize = 1_024;
 
-/// The replicated state, and what is to be done with it.
+/// The replicated state, with the queries and entries that are waiting for it.
 pub struct Applier {
     state: ReplicatedState,
-    /// Which state this is: a snapshot from the leader brings another one.
+    /// The generation of the state, which increases when a snapshot from the leader replaces it.
     pub(super) number: u64,
-    /// The last entry that is applied.
+    /// The index of the last applied entry.
     applied: Index,
     queries: VecDeque<(Ticket, Bytes)>,
-    /// None of them is empty.
+    /// Committed entries waiting to be applied. No batch is empty.
     batches: VecDeque<Batch>,
     done: Done,
 }
 
-/// What a machine has done.
+/// The query replies and applied entries that the state machine has produced.
 #[derive(Default)]
 pub(super) struct Done {
     pub(super) answers: Vec<(Ticket, ClientOutcome)>,
@@ -45,14 +44,14 @@ impl Done {
     }
 }
 
-/// What became of an entry.
+/// The result of applying one entry.
 pub(super) struct AppliedEntry {
     pub(super) position: LogPosition,
-    /// For the client who proposed it.
+    /// The outcome for the client that proposed the entry.
     pub(super) outcome: ClientOutcome,
-    /// The command that changed the machine, if one did.
+    /// The command that the state machine executed, if any.
     pub(super) command: Option<Bytes>,
-    /// Of the state after it.
+    /// The digest of the state after the entry was applied.
     pub(super) digest: Digest,
 }
 
@@ -73,7 +72,7 @@ impl Applier {
         self.applied
     }
 
-    /// Gives it more to do, after what it has already. No batch may be empty.
+    /// Appends queries and entry batches to the pending work. No batch may be empty.
     pub(super) fn ask(&mut self, queries: impl Iterator<Item = (Ticket, Bytes)>, batches: impl Iterator<Item = Batch>) {
         self.queries.extend(queries);
         self.batches.extend(batches);
@@ -83,7 +82,8 @@ impl Applier {
         self.queries.is_empty() && self.batches.is_empty()
     }
 
-    /// Answers queries, then applies entries, until all is done or `has_time` says no. It is asked before each.
+    /// Answers queries and then applies entries, until none are left or `has_time`, which is called
+    /// before each one, returns false.
     pub fn work(&mut self, has_time: &mut dyn FnMut() -> bool) {
         self.done.applied.reserve(self.batches.iter().map(|batch| batch.len()).sum::<usize>().min(RESERVED_MAX));
         while !self.is_idle() && has_time() {
@@ -105,7 +105,7 @@ impl Applier {
         std::mem::take(&mut self.done)
     }
 
-    /// The answer to a query from the present state.
+    /// Answers a query from the current state.
     pub(super) fn answer(&self, query: &[u8]) -> ClientOutcome {
         ClientOutcome::Value { index: self.applied, reply: self.state.machine().query(query) }
     }
@@ -130,9 +130,10 @@ fn applied_at(position: LogPosition, reply: Bytes) -> ClientOutcome {
     ClientOutcome::Applied { position, reply }
 }
 
-/// What the client hears of an entry of its session at `position`, and the command that the machine applied, if it did.
-fn outcome_in_session(position: LogPosition, became: InSession) -> (ClientOutcome, Option<Bytes>) {
-    let outcome = match became {
+/// Converts the result of a session entry into the client's outcome and the executed command, if
+/// any.
+fn outcome_in_session(position: LogPosition, result: InSession) -> (ClientOutcome, Option<Bytes>) {
+    let outcome = match result {
         InSession::Opened => applied_at(position, Bytes::new()),
         InSession::Applied { command, reply } => return (applied_at(position, reply), Some(command)),
         InSession::Repeated(KeptReply { index, term, reply }) => applied_at(LogPosition::new(index, term), reply),

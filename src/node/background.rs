@@ -1,10 +1,10 @@
-//! What a node does beside the protocol: its state machine works, snapshots are written, read and restored.
+//! A node's background work: running a slow state machine, and writing, reading and restoring
+//! snapshots.
 //!
-//! A machine that needs time has a thread of its own. It works there for [`WORK_FOR`] at most, or for one command if that takes
-//! longer, and comes back: reads and snapshots wait no longer than that. Everything else runs on tokio's threads for blocking work.
-//!
-//! Kept true: a machine is in one place at a time; all that was done comes back as an input of the node.
-//! Not here: writes of the log (`writer.rs`), what is done with the results (`mod.rs`).
+//! A slow state machine gets its own thread. It runs there for at most [`TIME_SLICE`], or for one
+//! command if that takes longer, and then returns to the node, so reads and snapshots wait no
+//! longer than that. All other work runs on tokio's blocking threads. Every result reaches the node
+//! as an input.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -24,18 +24,18 @@ use crate::machine::Frozen;
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest};
 use crate::storage::{Snapshots, StorageError};
 
-/// How long a machine works elsewhere, but for its last command. Much longer than the way there and back takes, and shorter than
-/// what a client notices.
-const WORK_FOR: Duration = Duration::from_millis(2);
+/// How long the state machine runs on its thread before returning, not counting its last command.
+/// This is much longer than the handoff takes, but too short for clients to notice.
+const TIME_SLICE: Duration = Duration::from_millis(2);
 
-/// How long a node that stops waits for the command at which its machine is.
-const LAST_COMMAND: Duration = Duration::from_secs(5);
+/// How long a stopping node waits for the state machine to finish its current command.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Result of background work.
 pub(super) enum Job {
     Input(NodeInput),
     Failed(StorageError),
-    /// The state machine panicked, with these words.
+    /// The state machine panicked with this message.
     Panicked(String),
 }
 
@@ -45,14 +45,14 @@ pub(super) struct Background {
     snapshots: Arc<dyn Snapshots>,
     factory: MachineFactory,
     done: mpsc::UnboundedSender<Job>,
-    /// The machine's thread, once it was needed.
+    /// The state machine's thread, which is spawned on first use.
     machine: Option<(threads::Sender<Box<Applier>>, JoinHandle<()>)>,
     is_stopping: Arc<AtomicBool>,
     pub(super) pacer: Pacer,
 }
 
 impl Background {
-    /// For the node of this name. Results go to `done`.
+    /// Creates the background worker of the named node. Results are sent to `done`.
     pub(super) fn new(
         name: String,
         snapshots: Arc<dyn Snapshots>,
@@ -62,11 +62,12 @@ impl Background {
         Self { name, snapshots, factory, done, machine: None, is_stopping: Arc::default(), pacer: Pacer::default() }
     }
 
-    /// Lets the machine work on its own thread.
+    /// Sends the state machine to its thread, to run one time slice.
     pub(super) fn work(&mut self, machine: Box<Applier>) {
         if self.machine.is_none() {
             let (queue, machines) = threads::channel();
-            let (done, is_stopping) = (self.done.clone(), Arc::clone(&self.is_stopping));
+            let done = self.done.clone();
+            let is_stopping = Arc::clone(&self.is_stopping);
             let thread = std::thread::Builder::new().name(format!("{}-machine", self.name));
             let work = move || {
                 machines.iter().all(|machine| work(machine, &is_stopping, &done));
@@ -79,14 +80,15 @@ impl Background {
             }
         }
         if let Some((queue, _)) = &self.machine {
-            // A thread that has ended has reported why.
+            // If the thread has exited, it has already reported the reason.
             let _ = queue.send(machine);
         }
     }
 
     /// Writes a snapshot.
     pub(super) fn take_snapshot(&self, request: SnapshotRequest, digest: Digest, frozen: Frozen) {
-        let (snapshots, frozen) = (Arc::clone(&self.snapshots), self.pacer.paced(frozen));
+        let snapshots = Arc::clone(&self.snapshots);
+        let frozen = self.pacer.paced(frozen);
         self.run(move || {
             let (size_bytes, checksum) = snapshots.write(request.last, frozen)?;
             let SnapshotRequest { last, chain, configuration, proposed_at_us } = request;
@@ -95,9 +97,11 @@ impl Background {
         });
     }
 
-    /// Builds a new machine from a snapshot.
+    /// Builds a new state machine from a snapshot.
     pub(super) fn restore(&self, meta: SnapshotMeta) {
-        let (snapshots, factory, done) = (Arc::clone(&self.snapshots), Arc::clone(&self.factory), self.done.clone());
+        let snapshots = Arc::clone(&self.snapshots);
+        let factory = Arc::clone(&self.factory);
+        let done = self.done.clone();
         tokio::spawn(async move {
             let job = match rebuild(snapshots, meta.clone(), factory).await {
                 Ok(state) => Job::Input(NodeInput::Restored { meta, state }),
@@ -107,7 +111,7 @@ impl Background {
         });
     }
 
-    /// Reads a piece of a snapshot for a follower.
+    /// Reads a snapshot chunk for a follower.
     pub(super) fn read_chunk(&self, request: ChunkRequest) {
         let snapshots = Arc::clone(&self.snapshots);
         self.run(move || Ok(read_chunk(&*snapshots, request)));
@@ -121,13 +125,13 @@ impl Background {
         });
     }
 
-    /// Ends the machine's thread, after the command at which it is. One that takes too long is left alone: it has no part in the
-    /// node any more.
+    /// Stops the state machine's thread after its current command. If that takes too long, the
+    /// thread is abandoned, since it can no longer affect the node.
     pub(super) async fn stop(self) {
         self.is_stopping.store(true, Ordering::Relaxed);
         if let Some((queue, thread)) = self.machine {
             drop(queue);
-            let _ = tokio::time::timeout(LAST_COMMAND, join(Some(thread))).await;
+            let _ = tokio::time::timeout(STOP_TIMEOUT, join(Some(thread))).await;
         }
     }
 }
@@ -135,28 +139,28 @@ impl Background {
 /// Waits until a thread has ended.
 pub(super) async fn join(thread: Option<JoinHandle<()>>) {
     if let Some(thread) = thread {
-        // The panic hook has reported a panic of that thread.
+        // If the thread panicked, the panic hook has already reported it.
         let _ = tokio::task::spawn_blocking(move || thread.join()).await;
     }
 }
 
-/// One turn of a machine on its thread. False if there will be no other.
+/// Runs one time slice of the state machine. Returns false if the thread should exit.
 fn work(mut machine: Box<Applier>, is_stopping: &AtomicBool, done: &mpsc::UnboundedSender<Job>) -> bool {
     let started = Instant::now();
     let mut is_first = true;
     let has_time = &mut || {
-        let has_time = std::mem::take(&mut is_first) || started.elapsed() < WORK_FOR;
+        let has_time = std::mem::take(&mut is_first) || started.elapsed() < TIME_SLICE;
         has_time && !is_stopping.load(Ordering::Relaxed)
     };
     let job = match catch_unwind(AssertUnwindSafe(|| machine.work(has_time))) {
         Ok(()) => Job::Input(NodeInput::Worked(machine)),
         Err(panic) => Job::Panicked(words_of(&*panic).to_owned()),
     };
-    let is_over = matches!(job, Job::Panicked(_));
-    done.send(job).is_ok() && !is_over
+    let has_panicked = matches!(job, Job::Panicked(_));
+    done.send(job).is_ok() && !has_panicked
 }
 
-/// What a panic said.
+/// Extracts the message from a panic payload.
 pub(super) fn words_of(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message")

@@ -1,35 +1,36 @@
-//! Messages that tell a follower nothing but a new commit index (paper §5.3).
+//! Coalesces commit notices: empty AppendEntries that only carry a new commit index (paper §5.3).
 //!
-//! A leader sends one after each commit if it has no entries to send. With few clients that doubles the messages of a write,
-//! although the next entries follow at once and carry the same index. So only the first notice of a tick leaves immediately.
-//! Later ones wait for the next tick, and are dropped if the next AppendEntries comes first.
+//! A leader sends a notice after each commit if it has no entries to send. With few clients, that
+//! doubles the messages per write, although the next entries follow at once and carry the same
+//! index. So only the first notice in a tick is sent immediately. Later ones wait for the next
+//! tick, and are dropped if another AppendEntries is sent first.
 //!
-//! Kept true: to the protocol this is a network that delays or loses a message; the order on a link is kept; heartbeats and
-//! rounds that confirm reads never wait.
-//! Not here: when a leader sends a notice (`raft/replication.rs`).
+//! To Raft, this looks like a network that delays or loses a message. Order on a link is preserved,
+//! and heartbeats and read confirmation rounds are never delayed.
 
 use std::collections::BTreeMap;
 
 use crate::raft::{Envelope, Index, Message, NodeId, Term};
 
-/// What was sent to one peer in this tick.
+/// The messages sent or held for one peer in the current tick.
 #[derive(Debug, Default)]
 struct Sent {
-    /// Term, stream and round of the last message, and its commit index, if it was an AppendEntries.
+    /// The term, stream, round and commit index of the last AppendEntries.
     last: Option<((Term, u64, u64), Index)>,
     has_notice: bool,
     held: Option<Envelope>,
 }
 
-/// The notices of one node.
+/// The commit notices that a leader is holding back, per peer.
 #[derive(Debug, Default)]
 pub(super) struct CommitNotices(BTreeMap<NodeId, Sent>);
 
 impl CommitNotices {
-    /// Sends a message, unless it is a notice that can wait.
+    /// Sends a message, unless it is a commit notice that can wait.
     pub(super) fn pass(&mut self, envelope: Envelope, mut send: impl FnMut(Envelope)) {
         let Message::AppendEntries(append) = &envelope.message else {
-            // It may be the answer to a follower's read, which then waits for the commit index.
+            // Flush a held notice first: this may be the reply to a follower's read, which needs
+            // the commit index.
             let held = self.0.remove(&envelope.to).and_then(|sent| sent.held);
             return held.into_iter().chain([envelope]).for_each(send);
         };
@@ -46,7 +47,7 @@ impl CommitNotices {
         }
     }
 
-    /// A tick has passed: sends all notices that wait.
+    /// Sends all held notices. Called on every tick.
     pub(super) fn release(&mut self, send: impl FnMut(Envelope)) {
         std::mem::take(&mut self.0).into_values().filter_map(|sent| sent.held).for_each(send);
     }
@@ -73,28 +74,31 @@ mod tests {
         Envelope { from: NodeId(1), to: NodeId(2), term: Term(1), epoch: Epoch(1), number: 1, message }
     }
 
-    /// The places of the messages that leave at once, and of those that leave with the next tick.
+    /// Returns the positions of the messages that are sent immediately, and of those sent on the
+    /// next tick.
     fn sent(all: &[Envelope]) -> [Vec<usize>; 2] {
-        let place = |envelope| all.iter().position(|one| *one == envelope).expect("it is one of them");
-        let (mut notices, mut now, mut later) = (CommitNotices::default(), Vec::new(), Vec::new());
+        let position = |envelope| all.iter().position(|one| *one == envelope).expect("only inputs should be sent");
+        let mut notices = CommitNotices::default();
+        let mut now = Vec::new();
+        let mut later = Vec::new();
         for envelope in all {
-            notices.pass(envelope.clone(), |envelope| now.push(place(envelope)));
+            notices.pass(envelope.clone(), |envelope| now.push(position(envelope)));
         }
-        notices.release(|envelope| later.push(place(envelope)));
+        notices.release(|envelope| later.push(position(envelope)));
         [now, later]
     }
 
     #[test]
-    fn the_first_notice_leaves_at_once_and_the_last_with_the_next_tick() {
+    fn later_notices_wait_for_next_tick() {
         let writes: Vec<_> = (0..3).flat_map(|commit| [append(1, commit, 1), append(1, commit + 1, 0)]).collect();
         assert_eq!(sent(&writes), [vec![0, 1, 2, 4], vec![5]]);
     }
 
     #[test]
-    fn a_new_round_never_waits_and_other_messages_do_not_overtake() {
-        let after_a_held_one = |next| sent(&[append(1, 0, 1), append(1, 1, 0), append(1, 2, 0), next]);
-        assert_eq!(after_a_held_one(append(2, 3, 0)), [vec![0, 1, 3], vec![]]);
+    fn other_messages_neither_wait_nor_overtake() {
+        let after_held_notice = |next| sent(&[append(1, 0, 1), append(1, 1, 0), append(1, 2, 0), next]);
+        assert_eq!(after_held_notice(append(2, 3, 0)), [vec![0, 1, 3], vec![]]);
         let other = Envelope { message: Message::RequestVote { last: LogPosition::ZERO }, ..append(1, 0, 0) };
-        assert_eq!(after_a_held_one(other), [vec![0, 1, 2, 3], vec![]]);
+        assert_eq!(after_held_notice(other), [vec![0, 1, 2, 3], vec![]]);
     }
 }

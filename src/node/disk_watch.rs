@@ -1,67 +1,66 @@
-//! Watches a disk that owes answers. Pure: callers pass the time.
+//! Detects a slow or hung disk. The caller supplies the time.
 //!
-//! A write that waits for long is told to operators. A disk that has answered nothing for [`DEAD_AFTER`] while something was
-//! waiting has failed, although it reports no error: its node halts, since it can promise nothing any more.
-//!
-//! Kept true: time in which this process did not run does not count against the disk.
-//! Not here: a leader that steps down because its disk is slow (`raft/election.rs`).
+//! A write that stays pending for long raises an alarm. A disk that completes no pending write for
+//! [`DEAD_AFTER`] is considered failed even though it reports no error, and the node halts because
+//! it can no longer make anything durable. Time during which this process was paused does not
+//! count.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// From this age on an unanswered write is an alarm.
+/// A write that has been pending for this long raises an alarm.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// A disk that answers nothing for so long has failed.
+/// A disk that completes no pending write for this long is considered failed.
 const DEAD_AFTER: Duration = Duration::from_secs(20);
-/// Most time that counts between two looks: more than that was a pause of this process.
-const LOOK_MAX: Duration = Duration::from_millis(500);
+/// The most time counted between two disk checks. A longer gap means that the process was paused.
+const CHECK_GAP_MAX: Duration = Duration::from_millis(500);
 
-/// What is said of a disk whose oldest write has been waiting for so long, if that is too long.
+/// Returns an alarm text if the oldest pending write, of the given age, has waited too long.
 pub(crate) fn slow_disk(age: Duration) -> Option<String> {
     (age >= SLOW_AFTER)
         .then(|| format!("the disk is slow or stalled: a write has been waiting for {} s", age.as_secs()))
 }
 
-/// The writes that a disk has not answered yet.
+/// Tracks the writes that the disk has not completed yet.
 #[derive(Debug)]
 pub(crate) struct DiskWatch {
-    asked: VecDeque<(u64, Instant)>,
-    /// How long it has answered nothing, as far as this process ran.
-    silent: Duration,
-    looked_at: Instant,
+    pending: VecDeque<(u64, Instant)>,
+    /// How long the disk has made no progress, excluding pauses of this process.
+    stalled_for: Duration,
+    checked_at: Instant,
 }
 
 impl DiskWatch {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { asked: VecDeque::new(), silent: Duration::ZERO, looked_at: now }
+        Self { pending: VecDeque::new(), stalled_for: Duration::ZERO, checked_at: now }
     }
 
-    /// The disk was asked to make write `number` durable.
+    /// Records that write `number` was submitted to the disk.
     pub(crate) fn asked(&mut self, number: u64, now: Instant) {
-        self.asked.push_back((number, now));
+        self.pending.push_back((number, now));
     }
 
-    /// The disk has made write `number` and all before it durable.
+    /// Records that write `number` and all earlier writes are durable.
     pub(crate) fn answered(&mut self, number: u64) {
-        while self.asked.front().is_some_and(|(asked, _)| *asked <= number) {
-            self.asked.pop_front();
+        while self.pending.front().is_some_and(|(pending, _)| *pending <= number) {
+            self.pending.pop_front();
         }
-        self.silent = Duration::ZERO;
+        self.stalled_for = Duration::ZERO;
     }
 
     /// Age of the oldest write that is not durable yet.
     pub(crate) fn oldest(&self, now: Instant) -> Option<Duration> {
-        self.asked.front().map(|(_, asked_at)| now.duration_since(*asked_at))
+        self.pending.front().map(|(_, submitted_at)| now.duration_since(*submitted_at))
     }
 
-    /// Whether the disk has failed without a word. To be called all the time.
+    /// Whether the disk has stopped completing writes. Must be called regularly.
     pub(crate) fn is_dead(&mut self, now: Instant) -> bool {
-        let passed = now.duration_since(self.looked_at).min(LOOK_MAX);
-        self.looked_at = now;
-        self.silent = if self.asked.is_empty() { Duration::ZERO } else { self.silent + passed };
-        self.silent >= DEAD_AFTER
+        let elapsed = now.duration_since(self.checked_at).min(CHECK_GAP_MAX);
+        self.checked_at = now;
+        self.stalled_for = if self.pending.is_empty() { Duration::ZERO } else { self.stalled_for + elapsed };
+        self.stalled_for >= DEAD_AFTER
     }
 }
 
@@ -79,14 +78,14 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_answers_nothing_for_20_s_is_dead_and_a_slow_one_is_not() {
+    fn stalled_disk_is_dead_after_20_seconds() {
         let mut now = Instant::now();
         let mut watch = DiskWatch::new(now);
-        assert!(!steps(&mut watch, &mut now, 1_000), "nothing was asked");
+        assert!(!steps(&mut watch, &mut now, 1_000), "no write is pending");
         for number in 1..10 {
             watch.asked(number, now);
             watch.asked(number + 1, now);
-            assert!(!steps(&mut watch, &mut now, 190), "it answers every 19 s");
+            assert!(!steps(&mut watch, &mut now, 190), "a write completes every 19 s");
             assert!(watch.oldest(now) >= Some(190 * STEP));
             watch.answered(number);
         }
@@ -95,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_of_the_process_is_not_held_against_the_disk() {
+    fn process_pause_does_not_count_as_stall() {
         let mut now = Instant::now();
         let mut watch = DiskWatch::new(now);
         watch.asked(1, now);

@@ -1,10 +1,10 @@
-//! The tokio task of a node. Each turn takes all ticks, messages, disk answers and client requests that are ready.
+//! The tokio task that drives a node. Each turn processes all ticks, messages, disk replies and
+//! client requests that are ready.
 //!
-//! Ticks never wait for the disk: writes go to the writer thread and snapshots to background threads, and their answers
-//! are inputs like messages. While the cluster's clock is stopped, all inputs wait, including answers from the disk.
-//!
-//! Kept true: one task handles every message, tick and disk answer of its node; there are no out-of-band heartbeats.
-//! Not here: what a turn does (`mod.rs`), starting and stopping nodes (`session/`).
+//! Ticks never wait for the disk: writes go to the writer thread and snapshots to background
+//! threads, and their results come back as inputs. While the cluster clock is stopped, all inputs
+//! wait, including disk replies. This one task handles every input of its node, so there are no
+//! out-of-band heartbeats.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -41,40 +41,42 @@ use crate::transport::timer::Timer;
 use crate::util::queue_map::QueueMap;
 
 /// A tick that is late by this much real time is logged.
-const STALL: Duration = Duration::from_secs(1);
+const LATE_TICK_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// How long a quick machine works in one turn: a fifth of the usual time between heartbeats. What is left, it does elsewhere.
-const APPLY_FOR: Duration = Duration::from_millis(10);
+/// How long a fast state machine may run inline per turn: a fifth of the usual heartbeat interval.
+/// Remaining work moves to a background thread.
+const INLINE_APPLY_BUDGET: Duration = Duration::from_millis(10);
 
-/// Most inputs of one turn.
-const TURN_MAX: usize = 1024;
+/// The maximum number of inputs processed in one turn.
+const TURN_INPUTS_MAX: usize = 1024;
 
-/// How long the thread of a disk that does not answer is waited for.
-const HANGING: Duration = Duration::from_secs(1);
+/// How long a halting node waits for the writer thread when the disk is hung.
+const HUNG_WRITER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a damaged snapshot file stays an alarm, after it was replaced.
-const DAMAGE_TOLD: Duration = Duration::from_hours(1);
+/// How long the alarm about a damaged snapshot file lasts after the file was replaced.
+const DAMAGE_ALARM_TTL: Duration = Duration::from_hours(1);
 
-/// A write that took the disk longer is told: no node campaigns sooner after its last heartbeat.
+/// Writes slower than this are reported. It is the shortest time after a heartbeat at which a node
+/// starts an election.
 const SLOW_WRITE_US: u64 = 250_000;
 
-/// Real time between two slow writes that are told.
-const SLOW_WRITES_EVERY: Duration = Duration::from_secs(10);
+/// The minimum real time between two reports of a slow write.
+const SLOW_WRITE_REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Real time between two reports.
+/// The real time between two status reports of a node.
 pub(crate) const REPORT_EVERY: Duration = Duration::from_millis(33);
 
 /// Creates an empty state machine.
 pub type MachineFactory = Arc<dyn Fn() -> Box<dyn StateMachine> + Send + Sync>;
 
-/// A viewer can follow single ticks that last longer than this, in microseconds of real time.
+/// A user can follow individual ticks that last longer than this, in microseconds of real time.
 const VISIBLE_TICK_US: u64 = 50_000;
 
 /// Everything that a node needs to run.
 pub struct NodeSpec {
     /// Node id, members and protocol settings.
     pub options: Options,
-    /// What is known of its earlier runs from outside its store.
+    /// Facts about the node's earlier runs that are kept outside its store.
     pub remembered: Remembered,
     /// Seed of the random election timeouts.
     pub seed: u64,
@@ -86,33 +88,34 @@ pub struct NodeSpec {
     pub machine: MachineFactory,
     /// Clock that ticks and timeouts follow; it can be stopped and slowed.
     pub clock: ClusterClock,
-    /// What the node sleeps on while it is idle.
+    /// The timer that the node sleeps on while it is idle.
     pub idle_timer: Timer,
-    /// Joins the network; gets the epoch and the store's id once the store is open.
+    /// Attaches the node to the network. Called with the epoch and store id once the store is open.
     pub connect: Box<dyn FnOnce(Epoch, u128) -> Link + Send>,
     /// Injects faults into disk requests.
     pub disk_faults: FaultHandle,
     /// Receives events and applied commands. When the queue is full they are dropped.
     pub observer: mpsc::Sender<Observed>,
-    /// Whether anybody wants to hear of a command that is applied at this cluster time, in microseconds; otherwise it is not sent.
+    /// Decides whether a command applied at the given cluster time (in microseconds) is sent to the
+    /// observer.
     pub wants_commands: Box<dyn FnMut(u64) -> bool + Send>,
-    /// Reports include the newest entries until the log is longer than this.
+    /// Reports include the newest log entries until the last index exceeds this.
     pub reports_tail_until: Index,
-    /// Counts what was dropped from `observer`.
+    /// Counts the notifications dropped because the observer's queue was full.
     pub dropped: Arc<AtomicU64>,
     /// Receives the node's trace.
     pub trace: Option<NodeSink>,
-    /// Tells which version of entries the other members read, those that are connected.
+    /// Returns the log format version that each connected member can read.
     pub versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
 }
 
 /// Starts a node.
 pub fn start<A: AnswerTo>(spec: NodeSpec) -> Handle<A> {
     let (requests, incoming) = mpsc::channel(4096);
-    let (transfers, asked) = mpsc::channel(16);
+    let (transfers, transfer_requests) = mpsc::channel(16);
     let (report, reports) = watch::channel(None);
     let (stop, stopped) = oneshot::channel();
-    let ended = tokio::spawn(run_node(spec, (incoming, asked), report, stopped));
+    let ended = tokio::spawn(run_node(spec, (incoming, transfer_requests), report, stopped));
     Handle { requests, transfers, report: reports, ended, stop: Some(stop) }
 }
 
@@ -138,9 +141,11 @@ async fn run_node<A: AnswerTo>(
         }
     };
     let Opened { recovered, remembered, store, notes, snapshots, state } = opened;
-    let (epoch, id, now_us) = (recovered.epoch, spec.options.id, spec.clock.now_us());
+    let epoch = recovered.epoch;
+    let id = spec.options.id;
+    let now_us = spec.clock.now_us();
     let tracer = spec.trace.map(|sink| Tracer::boot(sink, now_us, &spec.options.configuration, &recovered));
-    // Each start has different election timeouts.
+    // Mix in the epoch, so that each restart gets different election timeouts.
     let seed = spec.seed.wrapping_add(epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     let is_quick = state.machine().is_quick();
     let node = Node::new(Raft::resume(spec.options, recovered, remembered, seed), state, spec.client_timeout_ticks);
@@ -168,7 +173,7 @@ async fn run_node<A: AnswerTo>(
         dropped: spec.dropped,
         clients: QueueMap::default(),
         backups: Vec::new(),
-        operators: BTreeMap::new(),
+        transfer_replies: BTreeMap::new(),
         tickets: 0,
         report,
         reported_at: None,
@@ -176,7 +181,7 @@ async fn run_node<A: AnswerTo>(
         notes,
         tracer,
         disk_watch: DiskWatch::new(Instant::now()),
-        slow_write_told: None,
+        slow_write_reported_at: None,
         snapshot_damaged: None,
         versions: spec.versions,
     };
@@ -186,34 +191,34 @@ async fn run_node<A: AnswerTo>(
     driver.close(end).await
 }
 
-enum End {
+enum ExitReason {
     Requested(Stop),
     Halted(String, Trouble),
-    /// The disk does not answer, so neither will the writer thread.
+    /// The disk is hung, so the writer thread will not exit either.
     DiskDead,
 }
 
-fn done_input(job: Job) -> Result<NodeInput, End> {
+fn done_input(job: Job) -> Result<NodeInput, ExitReason> {
     match job {
         Job::Input(input) => Ok(input),
-        Job::Failed(error) => Err(End::Halted(error.to_string(), Trouble::of(&error))),
-        Job::Panicked(words) => Err(failed_assertion(&words)),
+        Job::Failed(error) => Err(ExitReason::Halted(error.to_string(), Trouble::of(&error))),
+        Job::Panicked(message) => Err(failed_assertion(&message)),
     }
 }
 
-/// How the reason begins when a node halts because of a panic.
+/// The prefix of the halt reason of a node that panicked.
 pub(crate) const FAILED_ASSERTION: &str = "an assertion of this node failed";
 
-fn failed_assertion(words: &str) -> End {
-    End::Halted(format!("{FAILED_ASSERTION}: {words}"), Trouble::Violation)
+fn failed_assertion(message: &str) -> ExitReason {
+    ExitReason::Halted(format!("{FAILED_ASSERTION}: {message}"), Trouble::Violation)
 }
 
 struct Driver<A> {
     id: NodeId,
     node: Node,
-    /// Room for what a turn puts out.
+    /// A reusable buffer for the outputs of a turn.
     outputs: Vec<NodeOutput>,
-    /// Its machine works on this task, as long as it has little to do.
+    /// Whether the state machine is fast enough to run on this task when it has little work.
     is_quick: bool,
     clock: ClusterClock,
     ticker: Ticker,
@@ -232,10 +237,10 @@ struct Driver<A> {
     last_command: Option<Index>,
     dropped: Arc<AtomicU64>,
     clients: QueueMap<Ticket, A>,
-    /// Clients that wait for the frozen state.
+    /// Clients that are waiting for a frozen copy of the state.
     backups: Vec<(Ticket, mpsc::Sender<FrozenState>)>,
-    /// Those that wait for a transfer of leadership.
-    operators: BTreeMap<Ticket, oneshot::Sender<Result<NodeId, TransferError>>>,
+    /// The reply channels of pending leadership transfers.
+    transfer_replies: BTreeMap<Ticket, oneshot::Sender<Result<NodeId, TransferError>>>,
     tickets: u64,
     report: watch::Sender<Option<Arc<Report>>>,
     reported_at: Option<Instant>,
@@ -244,22 +249,23 @@ struct Driver<A> {
     notes: Arc<[String]>,
     tracer: Option<Tracer>,
     disk_watch: DiskWatch,
-    /// When a slow write was told last.
-    slow_write_told: Option<Instant>,
-    /// The snapshot whose file was found damaged last, and when.
+    /// The time at which a slow write was last reported.
+    slow_write_reported_at: Option<Instant>,
+    /// The last snapshot whose file was found damaged, and the time of the discovery.
     snapshot_damaged: Option<(LogPosition, Instant)>,
     versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
 }
 
 impl<A: AnswerTo> Driver<A> {
-    async fn run(&mut self, idle_timer: &Timer, stopped: &mut oneshot::Receiver<Stop>) -> End {
+    async fn run(&mut self, idle_timer: &Timer, stopped: &mut oneshot::Receiver<Stop>) -> ExitReason {
         let mut inputs = Vec::new();
         // The first turn reports what was found on disk.
         if let Err(end) = self.turn(self.clock.now_us(), &mut inputs) {
             return end;
         }
-        // Both timers outlive a turn: setting one up costs about as much as a small turn.
-        let (clock, mut wake_at_us) = (self.clock.clone(), 0);
+        // Both timers are reused, because setting one up costs about as much as a small turn.
+        let clock = self.clock.clone();
+        let mut wake_at_us = 0;
         let busy_timer = Timer::default();
         let sleep = |is_idle, at_us| clock.sleep_on(if is_idle { idle_timer } else { &busy_timer }, at_us);
         let mut tick_due = pin!(sleep(false, wake_at_us));
@@ -275,7 +281,7 @@ impl<A: AnswerTo> Driver<A> {
                 // While the clock is stopped only a request to stop is handled.
                 tokio::select! {
                     biased;
-                    how = &mut *stopped => return End::Requested(how.unwrap_or(Stop::Crash)),
+                    how = &mut *stopped => return ExitReason::Requested(how.unwrap_or(Stop::Crash)),
                     () = clock.running() => {}
                 }
             }
@@ -286,7 +292,7 @@ impl<A: AnswerTo> Driver<A> {
                 let wants_report = self.set_report_timer(report_due.as_mut());
                 tokio::select! {
                     biased;
-                    how = &mut *stopped => return End::Requested(how.unwrap_or(Stop::Crash)),
+                    how = &mut *stopped => return ExitReason::Requested(how.unwrap_or(Stop::Crash)),
                     () = &mut tick_due => tick_due.set(sleep(false, wake_at_us)),
                     // The last change is reported even if the node is idle from now on.
                     () = &mut report_due, if wants_report => continue,
@@ -300,19 +306,20 @@ impl<A: AnswerTo> Driver<A> {
                     },
                     Some(envelope) = self.link.incoming.recv() => inputs.push(NodeInput::Receive(envelope)),
                     Some(request) = self.requests.recv() => inputs.extend(self.accept(request)),
-                    Some(transfer) = self.transfers.recv() => inputs.push(self.hand_over(transfer)),
+                    Some(transfer) = self.transfers.recv() => inputs.push(self.accept_transfer(transfer)),
                 }
                 if self.clock.is_stopped() {
                     continue;
                 }
             }
-            if let Err(end) = self.take_all(&mut inputs) {
+            if let Err(end) = self.process_ready(&mut inputs) {
                 return end;
             }
         }
     }
 
-    /// When to wake next. In slow motion people watch the timers, so idle nodes also wake every other tick, all at the same moment.
+    /// Returns the next wake-up time. In slow motion, users watch the timers, so all idle nodes
+    /// also wake together on every other tick.
     fn wake_at_us(&mut self) -> u64 {
         let tick_us = self.clock.real_us(TICK_US);
         let due_us = self.ticker.wake_at_us(|| if tick_us > VISIBLE_TICK_US { 0 } else { self.node.idle_ticks() });
@@ -320,7 +327,8 @@ impl<A: AnswerTo> Driver<A> {
         if is_watched { due_us.min((self.clock.now_us() + 1).next_multiple_of(2 * TICK_US)) } else { due_us }
     }
 
-    /// Whether a change waits for its report. An idle node reports when it wakes next, unless that takes long enough to notice.
+    /// Arms the report timer if there is an unreported change, and returns whether it did. An idle
+    /// node reports on its next wake-up instead, unless that delay would be noticeable.
     fn set_report_timer(&self, timer: Pin<&mut Sleep>) -> bool {
         if !self.unreported || (self.ticker.is_idle() && self.clock.real_us(TICK_US) <= VISIBLE_TICK_US) {
             return false;
@@ -331,11 +339,11 @@ impl<A: AnswerTo> Driver<A> {
         true
     }
 
-    /// One turn with these inputs, all others that are ready, and the tick if it is due.
-    fn take_all(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), End> {
+    /// Runs one turn with the given inputs, all other ready inputs, and the tick if it is due.
+    fn process_ready(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         self.drain(inputs)?;
         if self.disk_watch.is_dead(Instant::now()) {
-            return Err(End::DiskDead);
+            return Err(ExitReason::DiskDead);
         }
         let now_us = self.clock.now_us();
         if self.ticker.begins_idle_second(now_us) {
@@ -346,7 +354,7 @@ impl<A: AnswerTo> Driver<A> {
         }
         if let Some(late_us) = self.ticker.take_due(now_us) {
             let late = Duration::from_micros(self.clock.real_us(late_us));
-            if late >= STALL {
+            if late >= LATE_TICK_THRESHOLD {
                 tracing::warn!("{} was paused for {:.1} s, or the machine is overloaded", self.id, late.as_secs_f64());
             }
             self.release_notices();
@@ -356,14 +364,14 @@ impl<A: AnswerTo> Driver<A> {
     }
 
     fn tick(&self) -> impl Iterator<Item = NodeInput> + use<A> {
-        // First: what was known of them may be long past.
+        // Refresh the members' versions before the tick, because the known ones may be outdated.
         let versions = self.node.wants_versions().then(|| NodeInput::Versions((self.versions)()));
         versions.into_iter().chain([NodeInput::Tick])
     }
 
-    /// Takes all other inputs that are ready, up to a bound.
-    fn drain(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), End> {
-        while inputs.len() < TURN_MAX {
+    /// Collects all ready inputs, up to the limit for one turn.
+    fn drain(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
+        while inputs.len() < TURN_INPUTS_MAX {
             if let Ok(answer) = self.disk.try_recv() {
                 inputs.push(self.disk_input(answer)?);
             } else if let Ok(envelope) = self.link.incoming.try_recv() {
@@ -373,7 +381,7 @@ impl<A: AnswerTo> Driver<A> {
             } else if let Ok(job) = self.jobs.try_recv() {
                 inputs.push(done_input(job)?);
             } else if let Ok(transfer) = self.transfers.try_recv() {
-                inputs.push(self.hand_over(transfer));
+                inputs.push(self.accept_transfer(transfer));
             } else {
                 break;
             }
@@ -381,20 +389,21 @@ impl<A: AnswerTo> Driver<A> {
         Ok(())
     }
 
-    fn disk_input(&mut self, answer: DiskAnswer) -> Result<NodeInput, End> {
+    fn disk_input(&mut self, answer: DiskAnswer) -> Result<NodeInput, ExitReason> {
         match answer {
             DiskAnswer::Persisted { point, took_us } => {
                 self.node.meters().sync.add(took_us);
                 self.disk_watch.answered(point.number);
-                let may_tell = || self.slow_write_told.is_none_or(|told| told.elapsed() >= SLOW_WRITES_EVERY);
-                if took_us >= SLOW_WRITE_US && may_tell() {
-                    self.slow_write_told = Some(Instant::now());
+                let may_report =
+                    || self.slow_write_reported_at.is_none_or(|at| at.elapsed() >= SLOW_WRITE_REPORT_INTERVAL);
+                if took_us >= SLOW_WRITE_US && may_report() {
+                    self.slow_write_reported_at = Some(Instant::now());
                     self.notify(Observed::SlowWrite { node: self.id, at_us: self.clock.now_us(), took_us });
                 }
                 Ok(NodeInput::Persisted(point))
             }
-            DiskAnswer::Failed(error) => Err(End::Halted(error.to_string(), Trouble::of(&error))),
-            DiskAnswer::Opened(..) => Err(End::Halted("the store was opened twice".into(), Trouble::Violation)),
+            DiskAnswer::Failed(error) => Err(ExitReason::Halted(error.to_string(), Trouble::of(&error))),
+            DiskAnswer::Opened(..) => Err(ExitReason::Halted("the store was opened twice".into(), Trouble::Violation)),
         }
     }
 
@@ -417,54 +426,55 @@ impl<A: AnswerTo> Driver<A> {
         Some(input)
     }
 
-    fn hand_over(&mut self, PendingTransfer { to, answer }: PendingTransfer) -> NodeInput {
+    fn accept_transfer(&mut self, PendingTransfer { to, answer }: PendingTransfer) -> NodeInput {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
-        self.operators.insert(ticket, answer);
+        self.transfer_replies.insert(ticket, answer);
         NodeInput::Transfer { ticket, to }
     }
 
-    fn turn(&mut self, now_us: u64, inputs: &mut Vec<NodeInput>) -> Result<(), End> {
+    fn turn(&mut self, now_us: u64, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.node.set_excluded(self.link.is_excluded());
-        let (node, is_quick) = (&mut self.node, self.is_quick);
+        let node = &mut self.node;
+        let is_quick = self.is_quick;
         if let Some(tracer) = &mut self.tracer {
             tracer.inputs(now_us, inputs);
         }
         // A failed assertion stops this node, not the other nodes in this process.
-        let turned = catch_unwind(AssertUnwindSafe(|| {
+        let result = catch_unwind(AssertUnwindSafe(|| {
             let started = Instant::now();
-            let has_time = &mut || is_quick && started.elapsed() < APPLY_FOR;
+            let has_time = &mut || is_quick && started.elapsed() < INLINE_APPLY_BUDGET;
             node.turn_within(now_us, inputs.drain(..), has_time, &mut |output| outputs.push(output));
         }));
         inputs.clear();
         if let Some(tracer) = &mut self.tracer {
             tracer.outputs(now_us, self.node.causes(), &outputs);
         }
-        let is_news =
+        let is_leadership_event =
             |output: &NodeOutput| matches!(output, NodeOutput::Event(event) if event.kind.is_about_leadership());
-        if turned.is_ok() && outputs.iter().any(is_news) {
+        if result.is_ok() && outputs.iter().any(is_leadership_event) {
             self.publish();
         }
         if !outputs.iter().all(|output| matches!(output, NodeOutput::Send(_))) {
             self.ticker.was_busy(now_us);
         }
-        if turned.is_ok() {
+        if result.is_ok() {
             self.store_notes.after_turn(now_us, &mut self.node, &mut |job| self.writer.send(job));
         }
-        outputs.drain(..).for_each(|output| self.carry_out(now_us, output));
+        outputs.drain(..).for_each(|output| self.handle_output(now_us, output));
         self.outputs = outputs;
-        if let Err(panic) = turned {
+        if let Err(panic) = result {
             return Err(failed_assertion(words_of(&*panic)));
         }
         if let Some((why, trouble)) = self.node.ended() {
-            return Err(End::Halted(why, trouble));
+            return Err(ExitReason::Halted(why, trouble));
         }
         self.unreported = true;
         Ok(())
     }
 
-    fn carry_out(&mut self, now_us: u64, output: NodeOutput) {
+    fn handle_output(&mut self, now_us: u64, output: NodeOutput) {
         match output {
             NodeOutput::Send(envelope) => self.notices.pass(envelope, |envelope| self.link.send(envelope)),
             NodeOutput::Persist(persist) => {
@@ -480,9 +490,9 @@ impl<A: AnswerTo> Driver<A> {
             NodeOutput::Restore(meta) => self.background.restore(meta),
             NodeOutput::ReadChunk(request) => self.background.read_chunk(request),
             NodeOutput::Frozen(ticket, state) => {
-                if let Some(place) = self.backups.iter().position(|(asked, _)| *asked == ticket) {
-                    // Whoever asked may have gone away.
-                    let _ = self.backups.swap_remove(place).1.try_send(*state);
+                if let Some(position) = self.backups.iter().position(|(pending, _)| *pending == ticket) {
+                    // The client may have gone away.
+                    let _ = self.backups.swap_remove(position).1.try_send(*state);
                 }
             }
             NodeOutput::Answer(ticket, outcome) => {
@@ -491,7 +501,7 @@ impl<A: AnswerTo> Driver<A> {
                 }
             }
             NodeOutput::Transferred(ticket, outcome) => {
-                if let Some(operator) = self.operators.remove(&ticket) {
+                if let Some(operator) = self.transfer_replies.remove(&ticket) {
                     // The operator may have gone away.
                     let _ = operator.send(outcome);
                 }
@@ -504,7 +514,7 @@ impl<A: AnswerTo> Driver<A> {
                 if let EventKind::SnapshotDamaged { last } = event.kind {
                     self.snapshot_damaged = Some((last, Instant::now()));
                 }
-                // These come with every entry, and no observer shows them.
+                // These events occur for every entry, and no observer displays them.
                 if !matches!(
                     event.kind,
                     EventKind::Appended { .. } | EventKind::Durable { .. } | EventKind::Applied { .. }
@@ -525,27 +535,29 @@ impl<A: AnswerTo> Driver<A> {
         self.notices.release(|envelope| self.link.send(envelope));
     }
 
-    /// Ends the threads, then the trace.
-    async fn close(mut self, end: End) -> Ended {
-        if matches!(end, End::Requested(Stop::Shutdown)) {
+    /// Stops the node's threads, then finishes its trace.
+    async fn close(mut self, end: ExitReason) -> Ended {
+        if matches!(end, ExitReason::Requested(Stop::Shutdown)) {
             self.store_notes.record_commit(&self.node, &mut |job| self.writer.send(job));
         }
         let ended_at_us = self.clock.now_us();
-        let is_dead = matches!(end, End::DiskDead);
+        let is_dead = matches!(end, ExitReason::DiskDead);
         let (thread, last, ended) = match end {
-            End::Requested(Stop::Shutdown) => (self.writer.finish(), TraceRecord::Stop, Ended::Stopped),
-            End::Requested(Stop::Crash) => (self.writer.crash(), TraceRecord::Crash { why: None }, Ended::Stopped),
-            End::Halted(why, trouble) => {
+            ExitReason::Requested(Stop::Shutdown) => (self.writer.finish(), TraceRecord::Stop, Ended::Stopped),
+            ExitReason::Requested(Stop::Crash) => {
+                (self.writer.crash(), TraceRecord::Crash { why: None }, Ended::Stopped)
+            }
+            ExitReason::Halted(why, trouble) => {
                 (self.writer.crash(), TraceRecord::Crash { why: Some(why.clone()) }, Ended::Halted { why, trouble })
             }
-            End::DiskDead => {
+            ExitReason::DiskDead => {
                 let why = "its disk has not responded for 20 s; check the disk, then restart the node".to_owned();
                 let record = TraceRecord::Crash { why: Some(why.clone()) };
                 (self.writer.crash(), record, Ended::Halted { why, trouble: Trouble::Disk })
             }
         };
-        // A thread that hangs in the system cannot be waited for.
-        let _ = tokio::time::timeout(if is_dead { HANGING } else { Duration::MAX }, join(thread)).await;
+        // A thread that is stuck in a system call may never exit.
+        let _ = tokio::time::timeout(if is_dead { HUNG_WRITER_TIMEOUT } else { Duration::MAX }, join(thread)).await;
         self.background.stop().await;
         if let Some(tracer) = self.tracer {
             tracer.finish(ended_at_us, last);
@@ -559,20 +571,22 @@ impl<A: AnswerTo> Driver<A> {
         }
     }
 
-    /// What is wrong with the disk.
+    /// Returns the current disk alarms.
     fn alarms(&self, now: Instant) -> Vec<String> {
         let slow = self.disk_watch.oldest(now).and_then(slow_disk);
-        let damaged = self.snapshot_damaged.filter(|(_, at)| now.duration_since(*at) < DAMAGE_TOLD).map(|(last, _)| {
-            format!("the file of snapshot {last} was damaged, and a new snapshot was taken; check the disk")
-        });
+        let damaged =
+            self.snapshot_damaged.filter(|(_, at)| now.duration_since(*at) < DAMAGE_ALARM_TTL).map(|(last, _)| {
+                format!("the file of snapshot {last} was damaged, and a new snapshot was taken; check the disk")
+            });
         slow.into_iter().chain(damaged).collect()
     }
 
-    /// A failed assertion is a violation that stopped the core, as those are that the core noticed itself.
-    fn publish_last(&mut self, end: &End) {
+    /// Publishes the final report. A failed assertion is reported as a safety violation, like those
+    /// that the core detects itself.
+    fn publish_last(&mut self, end: &ExitReason) {
         let violation = match end {
-            End::Halted(why, Trouble::Violation) => Some(why.clone()),
-            End::Halted(..) | End::Requested(_) | End::DiskDead => None,
+            ExitReason::Halted(why, Trouble::Violation) => Some(why.clone()),
+            ExitReason::Halted(..) | ExitReason::Requested(_) | ExitReason::DiskDead => None,
         };
         self.publish_with(violation);
     }
@@ -591,7 +605,8 @@ impl<A: AnswerTo> Driver<A> {
         let unsynced_us = unsynced.map(|age| age.as_micros() as u64);
         let metrics = Metrics { unsynced_us, ..self.node.meters().metrics(now_us, &status) };
         let histograms = self.node.meters().histograms();
-        let (notes, alarms) = (Arc::clone(&self.notes), self.alarms(made_at));
+        let notes = Arc::clone(&self.notes);
+        let alarms = self.alarms(made_at);
         let present_version = self.node.present_version();
         let facts = self.node.log_facts(&status);
         let last = status.last.index;
@@ -600,7 +615,7 @@ impl<A: AnswerTo> Driver<A> {
             Report { status, metrics, facts, tail, histograms, waiting, present_version, notes, alarms, made_at };
         self.reported_at = Some(report.made_at);
         self.unreported = false;
-        // Whoever looks sees it; nobody is woken for heartbeats alone.
+        // Always store the report, but do not wake subscribers for an idle node's heartbeats.
         self.report.send_if_modified(|newest| newest.replace(Arc::new(report)).is_none() || !self.ticker.is_idle());
     }
 }

@@ -1,12 +1,12 @@
-//! Which writes go to the disk together (group commit).
+//! Decides which writes share one disk sync (group commit).
 //!
-//! Where a sync takes milliseconds, clients would split into two halves: while the first few writes are being synced, all others
-//! queue up, and from then on each client waits for two syncs. So after a sync the writer waits a moment for those whom it has
-//! just answered: they come back with their next writes, and one sync serves them all.
+//! When a sync takes milliseconds, clients tend to split into two halves: while the first few
+//! writes are synced, all others queue up, and from then on each client waits for two syncs. To
+//! avoid that, the writer waits briefly after a sync for the clients that it has just served, so
+//! that their next writes share one sync with the queued ones.
 //!
-//! Kept true: a vote or a new term never waits; a client that is alone waits at most once, after the others have gone; where nobody
-//! comes back, waits soon get rare.
-//! Not here: the writer (`writer.rs`).
+//! A vote or a new term never waits. A lone client waits at most once, after the other clients have
+//! left. If clients do not return, the writer backs off and waits less and less often.
 
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
@@ -15,22 +15,23 @@ use super::writer::Job;
 use crate::raft::{Base, Persist};
 use crate::storage::{Storage, StorageError};
 
-/// Syncs that take less are not worth waiting for.
+/// The writer only waits for more writes if syncs take at least this long.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
-/// A disk is slow if so many groups in a row were. On a fast disk only large groups take long, and waiting would keep them large.
-const SLOW_IN_A_ROW: u32 = 16;
-/// The longest wait.
+/// The number of consecutive slow syncs after which a disk counts as slow. On a fast disk only
+/// large groups take long, and waiting would keep them large.
+const SLOW_STREAK: u32 = 16;
+/// The longest time that the writer waits for more writes.
 const WAIT_MAX: Duration = Duration::from_millis(5);
-/// After this many waits in vain, each twice as rare as the one before, they get no rarer.
-const IN_VAIN_MAX: u32 = 7;
+/// Each fruitless wait doubles the number of groups until the next wait, up to this many times.
+const BACKOFF_EXPONENT_MAX: u32 = 7;
 
-/// Writes with one sync.
+/// A group of writes that share one sync.
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     pub(crate) writes: Vec<Persist>,
-    /// The log is complete again with them.
+    /// Whether the quarantine ends after these writes, because they complete the log.
     log_complete: bool,
-    /// Why the log was incomplete before them, if the store does not know that yet.
+    /// The reason for a quarantine that must be recorded before these writes.
     log_incomplete: Option<String>,
     committed: Option<Base>,
 }
@@ -47,7 +48,7 @@ pub(crate) enum StoreCall<'a> {
 impl StoreCall<'_> {
     pub(crate) fn apply(self, storage: &mut dyn Storage) -> Result<(), StorageError> {
         match self {
-            Self::BeginQuarantine(why) => storage.begin_quarantine(why),
+            Self::BeginQuarantine(reason) => storage.begin_quarantine(reason),
             Self::NoteCommitted(entry) => storage.note_committed(entry),
             Self::Persist(writes) => storage.persist(writes),
             Self::EndQuarantine => storage.end_quarantine(),
@@ -56,7 +57,7 @@ impl StoreCall<'_> {
 }
 
 impl Group {
-    /// This job and all that are queued.
+    /// Starts a group from the job `first` and all jobs that are already queued.
     pub(super) fn begin(first: Job, jobs: &Receiver<Job>) -> Self {
         let mut group = Self::default();
         for job in std::iter::once(first).chain(jobs.try_iter()) {
@@ -69,12 +70,16 @@ impl Group {
         match job {
             Job::Persist(persist) => self.writes.push(*persist),
             Job::Committed(entry) => self.committed = Some(entry),
-            Job::BeginQuarantine(why) => (self.log_incomplete, self.log_complete) = (Some(why), false),
+            Job::BeginQuarantine(reason) => {
+                self.log_incomplete = Some(reason);
+                self.log_complete = false;
+            }
             Job::EndQuarantine => self.log_complete = true,
         }
     }
 
-    /// The calls that store this group, in order. A quarantine begins before the writes and ends after them.
+    /// Returns the calls that store this group, in order. A quarantine begins before the writes and
+    /// ends after them.
     pub(crate) fn calls(&self) -> impl Iterator<Item = StoreCall<'_>> {
         let calls = [
             self.log_incomplete.as_deref().map(StoreCall::BeginQuarantine),
@@ -89,7 +94,8 @@ impl Group {
         self.calls().try_for_each(|call| call.apply(storage))
     }
 
-    /// Whether an election waits for it, or it has no write that others could share a sync with.
+    /// Whether the group must be written at once, because an election depends on it or it has no
+    /// write that could share a sync.
     fn is_urgent(&self) -> bool {
         self.writes.is_empty() || self.log_complete || self.writes.iter().any(|write| write.hard_state.is_some())
     }
@@ -99,32 +105,34 @@ fn entries(writes: &[Persist]) -> usize {
     writes.iter().map(|write| write.entries.len()).sum()
 }
 
-/// What the last groups were like.
+/// Statistics of recent write groups, which decide whether to wait for more writes.
 #[derive(Debug, Default)]
 pub(super) struct GroupPace {
-    /// Entries of the last group.
-    answered: usize,
-    /// How long it took.
+    /// The number of entries in the last group.
+    last_entries: usize,
+    /// The time that writing and syncing the last group took.
     took: Duration,
-    /// So many more slow groups it takes until the disk counts as slow.
+    /// The number of further slow groups after which the disk counts as slow.
     until_slow: u32,
-    /// Waits in vain in a row.
-    in_vain: u32,
-    /// So many groups are not waited for now.
+    /// The number of consecutive waits in which too few clients returned.
+    failed_waits: u32,
+    /// The number of upcoming groups to write without waiting.
     skip: u32,
 }
 
 impl GroupPace {
-    /// These writes took so long.
+    /// Records the size and duration of a completed group.
     pub(super) fn wrote(&mut self, writes: &[Persist], took: Duration) {
-        (self.answered, self.took) = (entries(writes), took);
-        self.until_slow = if took < SLOW_SYNC { SLOW_IN_A_ROW } else { self.until_slow.saturating_sub(1) };
+        self.last_entries = entries(writes);
+        self.took = took;
+        self.until_slow = if took < SLOW_SYNC { SLOW_STREAK } else { self.until_slow.saturating_sub(1) };
     }
 
-    /// Waits for those who were answered with the last group, if that pays. `was_queued`: this group came while that one was being
-    /// written, so it is not theirs.
+    /// Waits for new writes from the clients of the last group, if that is likely to pay off.
+    /// `was_queued` means that `group` arrived during the last sync, and so comes from other
+    /// clients.
     pub(super) fn gather(&mut self, group: &mut Group, jobs: &Receiver<Job>, was_queued: bool) {
-        if self.until_slow > 0 || self.answered == 0 || group.is_urgent() {
+        if self.until_slow > 0 || self.last_entries == 0 || group.is_urgent() {
             return;
         }
         if self.skip > 0 {
@@ -133,15 +141,15 @@ impl GroupPace {
         }
         let until = Instant::now() + (self.took / 2).min(WAIT_MAX);
         let others = if was_queued { entries(&group.writes) } else { 0 };
-        while entries(&group.writes) < others + self.answered && !group.is_urgent() {
+        while entries(&group.writes) < others + self.last_entries && !group.is_urgent() {
             let Ok(job) = jobs.recv_timeout(until.saturating_duration_since(Instant::now())) else { break };
             group.add(job);
         }
-        if 10 * (entries(&group.writes) - others) >= 9 * self.answered {
-            self.in_vain = 0;
+        if 10 * (entries(&group.writes) - others) >= 9 * self.last_entries {
+            self.failed_waits = 0;
         } else {
-            self.in_vain = (self.in_vain + 1).min(IN_VAIN_MAX);
-            self.skip = 1 << self.in_vain;
+            self.failed_waits = (self.failed_waits + 1).min(BACKOFF_EXPONENT_MAX);
+            self.skip = 1 << self.failed_waits;
         }
     }
 }
@@ -154,7 +162,8 @@ mod tests {
     use crate::raft::{Digest, Entry, EntryKind, HardState, LogPosition, SyncPoint, Term};
 
     fn write(hard_state: Option<HardState>) -> Job {
-        let (term, index) = (Term(1), crate::raft::Index(1));
+        let term = Term(1);
+        let index = crate::raft::Index(1);
         let entry =
             Entry::chained(Digest::default(), LogPosition { index, term }, EntryKind::NoOp, 0, bytes::Bytes::new());
         Job::Persist(Box::new(Persist {
@@ -168,57 +177,57 @@ mod tests {
         }))
     }
 
-    /// After a slow group of `answered` writes, with `queued` more and the rest of `coming` on their way; how many go to the disk
-    /// together.
-    fn together(pace: &mut GroupPace, answered: usize, queued: usize, coming: usize) -> usize {
+    /// Returns the size of the group that follows a slow group of `last_entries` writes, if
+    /// `queued` writes are already waiting and `coming` more arrive during the wait.
+    fn next_group_size(pace: &mut GroupPace, last_entries: usize, queued: usize, coming: usize) -> usize {
         let (queue, jobs) = channel();
-        let of = |count: usize| (0..count).map(|_| write(None));
+        let jobs_of = |count: usize| (0..count).map(|_| write(None));
         let mut last = Group::default();
-        of(answered).for_each(|job| last.add(job));
+        jobs_of(last_entries).for_each(|job| last.add(job));
         pace.wrote(&last.writes, Duration::from_mins(1));
-        of(queued).for_each(|job| queue.send(job).expect("it is read"));
+        jobs_of(queued).for_each(|job| queue.send(job).expect("the queue should be open"));
         let first = jobs.try_recv().unwrap_or_else(|_| write(None));
         let mut group = Group::begin(first, &jobs);
-        of(coming).for_each(|job| queue.send(job).expect("it is read"));
+        jobs_of(coming).for_each(|job| queue.send(job).expect("the queue should be open"));
         pace.gather(&mut group, &jobs, queued > 0);
         group.writes.len()
     }
 
     #[test]
-    fn those_who_were_answered_share_the_next_sync() {
+    fn returning_clients_share_next_sync() {
         let mut pace = GroupPace::default();
-        assert_eq!(together(&mut pace, 8, 0, 7), 8, "all come back");
-        assert_eq!(together(&mut pace, 8, 5, 8), 13, "with those who queued up meanwhile");
-        assert_eq!(together(&mut pace, 1, 0, 0), 1, "a lone client waits for nobody");
+        assert_eq!(next_group_size(&mut pace, 8, 0, 7), 8, "all clients return");
+        assert_eq!(next_group_size(&mut pace, 8, 5, 8), 13, "returning clients join the queued writes");
+        assert_eq!(next_group_size(&mut pace, 1, 0, 0), 1, "a lone client does not wait");
     }
 
     #[test]
-    fn where_nobody_comes_back_waiting_soon_gets_rare() {
+    fn waiting_backs_off_without_returning_clients() {
         let mut pace = GroupPace::default();
         let waits = (0..100).filter(|_| {
-            let begun = pace.skip;
-            together(&mut pace, 8, 1, 0);
-            begun == 0
+            let skip_before = pace.skip;
+            next_group_size(&mut pace, 8, 1, 0);
+            skip_before == 0
         });
         assert!((2..8).contains(&waits.count()));
     }
 
     #[test]
-    fn a_few_slow_groups_on_a_fast_disk_make_nobody_wait() {
+    fn few_slow_syncs_do_not_trigger_waiting() {
         let mut pace = GroupPace::default();
         pace.wrote(&[], SLOW_SYNC / 2);
-        for _ in 1..SLOW_IN_A_ROW {
-            assert_eq!(together(&mut pace, 8, 0, 7), 1);
+        for _ in 1..SLOW_STREAK {
+            assert_eq!(next_group_size(&mut pace, 8, 0, 7), 1);
         }
-        assert_eq!(together(&mut pace, 8, 0, 7), 8, "the disk has become slow");
+        assert_eq!(next_group_size(&mut pace, 8, 0, 7), 8, "the disk has become slow");
     }
 
     #[test]
-    fn an_election_never_waits() {
+    fn hard_state_write_never_waits() {
         let (_queue, jobs) = channel();
-        let mut pace = GroupPace { answered: 8, took: Duration::from_mins(1), ..GroupPace::default() };
+        let mut pace = GroupPace { last_entries: 8, took: Duration::from_mins(1), ..GroupPace::default() };
         let mut group = Group::begin(write(Some(HardState::default())), &jobs);
         pace.gather(&mut group, &jobs, true);
-        assert_eq!((group.writes.len(), pace.in_vain), (1, 0));
+        assert_eq!((group.writes.len(), pace.failed_waits), (1, 0));
     }
 }

@@ -1,4 +1,4 @@
-//! What the owner of a running node sees of it, and how it stops the node.
+//! The handle to a running node, and the reports and notifications that the node publishes.
 
 use std::sync::Arc;
 
@@ -11,12 +11,11 @@ use super::requests::{PendingRequest, PendingTransfer};
 use super::trouble::Trouble;
 use crate::raft::{Entry, Event, Index, NodeId, Status};
 
-/// Sent to the observer of a node.
+/// A notification that a node sends to its observer.
 #[derive(Debug)]
 pub enum Observed {
-    /// An event of the protocol.
+    /// A Raft protocol event.
     Event {
-        /// Node that reports it.
         node: NodeId,
         /// Cluster time in microseconds.
         at_us: u64,
@@ -25,24 +24,23 @@ pub enum Observed {
     },
     /// The node applied a command.
     Applied {
-        /// Node that applied it.
         node: NodeId,
         /// Cluster time in microseconds.
         at_us: u64,
         /// Index of the entry.
         index: Index,
-        /// That of the command before it; `None`: it is the first since the start.
+        /// The index of the previous command, or `None` for the first command since the node
+        /// started.
         after: Option<Index>,
         /// The command as it was submitted.
         command: Bytes,
     },
-    /// A write took the disk long; told now and then.
+    /// A disk write was slow. These notifications are rate-limited.
     SlowWrite {
-        /// Node whose disk it is.
         node: NodeId,
         /// Cluster time in microseconds.
         at_us: u64,
-        /// Real time that it took, in microseconds.
+        /// The duration of the write, in microseconds of real time.
         took_us: u64,
     },
 }
@@ -50,22 +48,22 @@ pub enum Observed {
 /// How to stop a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// As if the process were killed: queued writes are discarded.
+    /// Stop as if the process were killed, discarding queued writes.
     Crash,
-    /// Finish queued writes first.
+    /// Stop after finishing the queued writes.
     Shutdown,
 }
 
 /// How a node stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// It was asked to stop.
+    /// The node stopped on request.
     Stopped,
-    /// It stopped because of a failure.
+    /// The node stopped because of a failure.
     Halted {
-        /// Reason and remedy, in one sentence.
+        /// A message that gives the cause of the halt and its remedy.
         why: String,
-        /// Class of the reason, for exit codes.
+        /// The category of the failure, which determines the exit code.
         trouble: Trouble,
     },
 }
@@ -77,32 +75,33 @@ pub struct Report {
     pub status: Status,
     /// What the node has measured since it started.
     pub metrics: Metrics,
-    /// What it tells of its log.
+    /// Fingerprints of the node's log, for comparison with other nodes.
     pub facts: LogFacts,
-    /// Its newest entries, if it reports them.
+    /// The node's newest log entries, if it is configured to report them.
     pub tail: Vec<Entry>,
-    /// All latencies since it started, in buckets.
+    /// Histograms of all latencies since the node started.
     #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only monitoring reads them"))]
     pub(crate) histograms: Histograms,
     /// Number of clients that wait for an outcome.
     pub waiting: usize,
     /// See [`Node::present_version`](super::Node::present_version).
     pub present_version: u16,
-    /// Sentences about what the store repaired when it was opened.
+    /// Messages that describe what the store repaired when it was opened.
     pub notes: Arc<[String]>,
-    /// What is wrong with the node's disk now, a sentence each.
+    /// The current disk alarms, one message each.
     pub alarms: Vec<String>,
-    /// Real time of this report.
+    /// The real time at which this report was created.
     pub made_at: Instant,
 }
 
 /// Controls a running node.
 pub struct Handle<A> {
-    /// Takes requests from clients; a full queue means that the node is busy.
+    /// The queue for client requests. A full queue means that the node is busy.
     pub requests: mpsc::Sender<PendingRequest<A>>,
-    /// Takes requests to hand leadership over.
+    /// The queue for leadership transfer requests.
     pub transfers: mpsc::Sender<PendingTransfer>,
-    /// The newest report; `None` until the store is open. That of an idle node does not count as a change.
+    /// The newest report, or `None` until the store is open. An idle node's reports do not wake
+    /// subscribers.
     pub report: watch::Receiver<Option<Arc<Report>>>,
     /// Completes when the node has stopped and its store is closed.
     pub ended: tokio::task::JoinHandle<Ended>,

@@ -1,15 +1,13 @@
-//! Latencies counted in buckets, as monitoring systems want them. Pure.
-//!
-//! Kept true: counts only grow, and each sample is in one bucket.
-//! Not here: how they are written down (`server/host/monitoring/exposition.rs`).
+//! A latency histogram with fixed buckets, for export to monitoring systems.
 
-/// Upper bounds of the buckets in microseconds, from a fast disk to an election that took several terms.
+/// The upper bounds of the buckets in microseconds, ranging from a fast disk sync to an election
+/// that takes several terms.
 const BOUNDS_US: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
     5_000_000, 10_000_000,
 ];
 
-/// How many samples were at most so large. The last bucket has no bound.
+/// Sample counts per latency bucket. The last bucket has no upper bound.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Histogram {
     counts: [u64; BOUNDS_US.len() + 1],
@@ -30,7 +28,8 @@ impl Histogram {
         self.sum_us
     }
 
-    /// Upper bound of each bucket in microseconds, `None` for the last, and how many samples are in it and in no smaller one.
+    /// Returns each bucket's upper bound in microseconds (`None` for the last) and its
+    /// non-cumulative count.
     pub(crate) fn buckets(&self) -> impl Iterator<Item = (Option<u64>, u64)> {
         BOUNDS_US.into_iter().map(Some).chain([None]).zip(self.counts)
     }
@@ -41,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_sample_is_in_the_smallest_bucket_that_holds_it() {
+    fn sample_goes_into_smallest_fitting_bucket() {
         let mut histogram = Histogram::default();
         for us in [0, 100, 101, 10_000_000, 10_000_001] {
             histogram.add(us);

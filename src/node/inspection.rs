@@ -1,4 +1,4 @@
-//! What the simulator reads and damages inside a node. Real drivers use none of it.
+//! Hooks through which the simulator inspects and corrupts a node. Real drivers do not use them.
 
 use super::Node;
 use crate::machine::StateMachine;
@@ -9,14 +9,14 @@ use crate::raft::Index;
 pub(crate) struct Held {
     /// Clients that wait for an outcome.
     pub(crate) clients: usize,
-    /// Log positions that those clients wait for.
+    /// The number of log positions that clients are waiting for.
     pub(crate) positions: usize,
-    /// The lowest of those positions.
+    /// The lowest log index that a client is waiting for.
     pub(crate) first_position: Option<Index>,
-    /// Messages that wait for a write.
+    /// The number of messages held until a write is durable.
     pub(crate) outbox: usize,
     pub(crate) digests: usize,
-    /// Rounds of heartbeats whose time is kept for the lease.
+    /// The number of heartbeat rounds whose send time is kept for the leader lease.
     pub(crate) lease_rounds: usize,
 }
 
@@ -33,7 +33,7 @@ impl Node {
         }
     }
 
-    /// Whether it leads and waits for a learner to catch up.
+    /// Whether the node is the leader and is waiting for a learner to catch up.
     pub(crate) const fn is_promoting(&self) -> bool {
         self.raft.is_promoting()
     }

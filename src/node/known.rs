@@ -1,7 +1,5 @@
-//! Connects the transport's check of peer identities to the file that remembers them.
-//!
-//! Kept true: a peer counts as known only when it is in the file, durably.
-//! Not here: the file (`storage/known.rs`), refusing connections (`transport/tcp/`).
+//! Implements the transport's record of peer identities on top of the store's file. A peer only
+//! counts as known once its record is durable.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +9,8 @@ use crate::transport::tcp::{KnownPeer, KnownPeerError, KnownPeers};
 
 impl KnownPeers for KnownStores {
     fn remember(&self, peer: &KnownPeer) -> Result<(), KnownPeerError> {
-        let met = KnownStore { store: peer.store, control: peer.control.clone(), incarnation: peer.incarnation };
-        match Self::remember(self, peer.node, &met) {
+        let record = KnownStore { store: peer.store, control: peer.control.clone(), incarnation: peer.incarnation };
+        match Self::remember(self, peer.node, &record) {
             Ok(remembered) if remembered == peer.store => Ok(()),
             Ok(remembered) => Err(KnownPeerError::OtherStore { remembered }),
             Err(error) => Err(KnownPeerError::NotSaved(error.to_string())),

@@ -1,9 +1,8 @@
-//! Counters, rates and latencies of one node. Pure: callers pass the time.
+//! Counters, rates and latencies of one node. The caller supplies the time, and memory use is
+//! bounded.
 //!
-//! Percentiles are over the last [`SAMPLES_MAX`] samples, rates over the last two seconds of cluster time.
-//!
-//! Kept true: memory is bounded, whatever is measured.
-//! Not here: how the numbers are shown (`tui/`, `cli/`).
+//! Percentiles cover the last [`SAMPLES_MAX`] samples, and rates cover the last two seconds of
+//! cluster time.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,18 +16,18 @@ use crate::raft::{
     Ticks,
 };
 
-/// Most samples kept for percentiles.
+/// The maximum number of samples kept for percentiles.
 pub(crate) const SAMPLES_MAX: usize = 1024;
 
-/// Most entries whose latencies are measured at the same time.
-const FOLLOWED_MAX: usize = 4096;
+/// The maximum number of entries whose latencies are tracked at the same time.
+const TRACKED_MAX: usize = 4096;
 
-/// Most marks by which the age of an uncommitted entry is told.
+/// The maximum number of append times kept to compute the age of uncommitted entries.
 const MARKS_MAX: usize = 1024;
 
 const RATE_WINDOW_US: u64 = 2_000_000;
 
-/// For how long a node that refused a command as busy is called so, in cluster time.
+/// How long a node is reported as busy after it rejects a command, in microseconds of cluster time.
 const BUSY_US: u64 = 1_000_000;
 
 /// Two percentiles in microseconds; `None` before the first sample.
@@ -47,46 +46,48 @@ pub struct Metrics {
     pub messages_in: u64,
     /// Messages sent.
     pub messages_out: u64,
-    /// Messages received and sent of each kind that has travelled.
+    /// The numbers of messages received and sent, for each message kind that has occurred.
     pub messages_by_kind: Vec<(MessageKind, u64, u64)>,
-    /// Messages received a second of cluster time, lately.
+    /// The recent rate of received messages, per second of cluster time.
     pub in_per_second: f32,
-    /// Messages sent a second of cluster time, lately.
+    /// The recent rate of sent messages, per second of cluster time.
     pub out_per_second: f32,
-    /// Elections in which it was a candidate.
+    /// The number of elections in which the node was a candidate.
     pub elections: u64,
-    /// Real time that its disk takes for a group of writes.
+    /// The real time that the disk takes to write and sync a group of writes.
     pub sync: Latency,
-    /// Real time that the oldest write has been waiting for the disk; `None`: all are durable.
+    /// How long the oldest pending write has waited in real time, or `None` if all writes are
+    /// durable.
     pub unsynced_us: Option<u64>,
-    /// Leader: cluster time from the proposal of an entry until it is durable in the leader's own log.
+    /// On a leader, the cluster time from proposing an entry until it is durable in the local log.
     pub durable_latency: Latency,
-    /// Leader: cluster time from the proposal of an entry until it is committed.
+    /// On a leader, the cluster time from proposing an entry until it is committed.
     pub commit_latency: Latency,
-    /// Leader: cluster time from the proposal of an entry until it is applied.
+    /// On a leader, the cluster time from proposing an entry until it is applied.
     pub apply_latency: Latency,
-    /// Leader: clients' commands applied a second of cluster time, lately.
+    /// On a leader, the recent rate of applied client commands, per second of cluster time.
     pub applied_per_second: f32,
-    /// Cluster time that the oldest entry of its log has waited, as far as it knows, to be committed; `None`: none waits.
+    /// The age in cluster time of the oldest log entry that is not known to be committed, if any.
     pub uncommitted_us: Option<u64>,
-    /// Cluster time since there was a leader, as far as it knows: a leader asks when a majority last answered, the others
-    /// when they last heard their leader. It counts from the node's start if there has been none since.
+    /// The cluster time since the node last had evidence of a leader, or else since it started. For
+    /// a leader, the evidence is a reply from a majority. For others, it is a message from the
+    /// leader.
     pub since_leader_us: u64,
     pub recent: Recent,
 }
 
-/// What a node tells of its log, so that whoever watches the cluster can compare it with others.
+/// A summary of a node's log, which lets an observer compare it with the logs of other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogFacts {
-    /// Fingerprints of the log up to a few entries.
+    /// The chain digests of the log at a few selected entries.
     pub marks: Vec<(LogPosition, Digest)>,
-    /// The last entry that it has acknowledged, with the term of the leader to which it did.
+    /// The last index that the node has acknowledged, with the term of the leader that received it.
     pub acknowledged: Option<LogPosition>,
 }
 
 impl LogFacts {
-    /// Where a log is marked: at its end, at the commit index, and at round indexes just before it, where the marks of
-    /// nodes meet that are not equally far.
+    /// Returns the indexes to fingerprint: the last index, the commit index, and round numbers just
+    /// below the commit index, which nodes at slightly different positions have in common.
     pub(crate) fn places(last: Index, commit: Index) -> impl Iterator<Item = Index> {
         let round = |to: u64| Index(commit.0 / to * to);
         let mut places = vec![last, commit, round(32), round(1_024)];
@@ -95,30 +96,30 @@ impl LogFacts {
     }
 }
 
-/// All latencies that a node has measured since it started, counted in buckets.
+/// Histograms of all latencies that a node has measured since it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Histograms {
-    /// Real time that its disk takes for a group of writes.
+    /// The real time that the disk takes to write and sync a group of writes.
     pub(crate) sync: Histogram,
-    /// Leader: cluster time from the proposal of an entry until it is committed.
+    /// On a leader, the cluster time from proposing an entry until it is committed.
     pub(crate) commit: Histogram,
-    /// Leader: cluster time from the proposal of an entry until it is applied.
+    /// On a leader, the cluster time from proposing an entry until it is applied.
     pub(crate) apply: Histogram,
-    /// Leader: cluster time from a heartbeat to the answer of each follower.
+    /// On a leader, the cluster time from sending a heartbeat until each follower replies.
     pub(crate) round_trip: BTreeMap<NodeId, Histogram>,
 }
 
-/// The last samples of a latency in microseconds, and all of them in buckets.
+/// The recent samples of one latency in microseconds, and a histogram of all its samples.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Samples {
     ring: VecDeque<u64>,
     histogram: Histogram,
-    /// Their percentiles, until the next sample: an idle node reports the same ones again and again.
+    /// The percentiles, cached until the next sample because an idle node reports them repeatedly.
     latency: Option<Latency>,
 }
 
 impl Samples {
-    /// Adds a sample; of those for percentiles the oldest is dropped if there are too many.
+    /// Adds a sample, evicting the oldest one from the percentile window if that is full.
     pub(crate) fn add(&mut self, us: u64) {
         self.histogram.add(us);
         self.latency = None;
@@ -128,15 +129,15 @@ impl Samples {
         self.ring.push_back(us);
     }
 
-    /// Their percentiles.
+    /// Returns the percentiles of the recent samples.
     pub(crate) fn latency(&mut self) -> Latency {
         if let Some(latency) = self.latency {
             return latency;
         }
         let mut samples: Vec<_> = self.ring.iter().copied().collect();
         let Some(last) = samples.len().checked_sub(1) else { return Latency::default() };
-        // Sorting all of them for each report would cost more than all else in it.
-        let mut at = |hundredths: usize| Some(*samples.select_nth_unstable(last * hundredths / 100).1);
+        // Use selection, because a full sort would cost more than the rest of the report.
+        let mut at = |percentile: usize| Some(*samples.select_nth_unstable(last * percentile / 100).1);
         *self.latency.insert(Latency { p50_us: at(50), p99_us: at(99) })
     }
 }
@@ -154,14 +155,14 @@ impl Rate {
         self.total += count;
     }
 
-    /// The count since the start.
+    /// Returns the counter's total since the node started.
     #[must_use]
     pub(crate) fn total(&self) -> u64 {
         self.total
     }
 
-    /// Events per second of cluster time, over the last two seconds. It must be called regularly, because it takes the
-    /// samples.
+    /// Returns the events per second of cluster time, over the last two seconds. Must be called
+    /// regularly, because it also samples the counter.
     pub(crate) fn per_second(&mut self, now_us: u64) -> f32 {
         if self.marks.back().is_none_or(|(at_us, _)| now_us >= at_us + 100_000) {
             self.marks.push_back((now_us, self.total));
@@ -206,25 +207,25 @@ pub(crate) struct Meters {
     pub(crate) to_commit: Samples,
     /// From the proposal until the entry is applied, in cluster time.
     pub(crate) to_apply: Samples,
-    /// In the order of the log.
-    followed: VecDeque<Stages>,
-    /// The newest round of heartbeats that was sent to each follower and not answered, and when.
+    /// The proposed entries whose latencies are being measured, in log order.
+    tracked: VecDeque<Stages>,
+    /// The round and send time of the newest unanswered heartbeat to each follower.
     heartbeats: BTreeMap<NodeId, (u64, u64)>,
     round_trip: BTreeMap<NodeId, Histogram>,
-    /// Clients' commands that this leader has applied.
+    /// Counts the client commands that this node has applied as leader.
     commands: Rate,
-    /// Entries that are not known to be committed: the last of those that came together, and when.
+    /// The last index and append time of each batch of entries not yet known to be committed.
     uncommitted: VecDeque<(Index, u64)>,
-    /// When there was a leader, in cluster time.
-    led_at_us: Option<u64>,
-    /// See [`LogFacts`].
+    /// The cluster time at which this node last had evidence of a leader.
+    leader_seen_at_us: Option<u64>,
+    /// See [`LogFacts::acknowledged`].
     pub(crate) acknowledged: Option<LogPosition>,
     recent: Recent,
-    /// When a command was refused because too many wait.
+    /// The time at which a command was last rejected because too many were pending.
     busy_at_us: Option<u64>,
 }
 
-/// How many ticks ago a node knew that there was a leader; `None` where it knows of none.
+/// Returns the ticks since the node last had evidence of a leader, or `None` if it knows no leader.
 fn leader_seen(status: &Status) -> Option<Ticks> {
     if status.role != Role::Leader {
         return status.leader.map(|_| status.election_elapsed);
@@ -272,7 +273,7 @@ impl Meters {
         }
     }
 
-    /// All latencies since the start, in buckets.
+    /// Returns histograms of all latencies since the node started.
     #[must_use]
     pub(crate) fn histograms(&self) -> Histograms {
         Histograms {
@@ -283,12 +284,12 @@ impl Meters {
         }
     }
 
-    /// All that was measured; rates and ages are those at `now_us`, in cluster time, when the core's status was this.
+    /// Returns all metrics as of cluster time `now_us`, given the core's current `status`.
     pub(crate) fn metrics(&mut self, now_us: u64, status: &Status) -> Metrics {
         self.round_trip.retain(|peer, _| status.configuration.is_member(*peer));
         let seen = leader_seen(status).map(|ticks| now_us.saturating_sub(ticks.saturating_mul(TICK_US)));
-        let led_at_us = seen.max(self.led_at_us).unwrap_or(now_us);
-        self.led_at_us = Some(led_at_us);
+        let leader_seen_at_us = seen.max(self.leader_seen_at_us).unwrap_or(now_us);
+        self.leader_seen_at_us = Some(leader_seen_at_us);
         let by_kind = MessageKind::ALL.map(|kind| (kind, self.received[kind as usize], self.sent[kind as usize]));
         Metrics {
             messages_in: self.in_rate.total(),
@@ -304,7 +305,7 @@ impl Meters {
             apply_latency: self.to_apply.latency(),
             applied_per_second: self.commands.per_second(now_us),
             uncommitted_us: self.uncommitted.front().map(|(_, since_us)| now_us.saturating_sub(*since_us)),
-            since_leader_us: now_us.saturating_sub(led_at_us),
+            since_leader_us: now_us.saturating_sub(leader_seen_at_us),
             recent: Recent {
                 is_busy: self.busy_at_us.is_some_and(|at_us| now_us.saturating_sub(at_us) < BUSY_US),
                 ..self.recent.clone()
@@ -312,18 +313,18 @@ impl Meters {
         }
     }
 
-    /// A command was refused because too many wait.
+    /// Records that a command was rejected because too many are pending.
     pub(crate) fn busy(&mut self, now_us: u64) {
         self.busy_at_us = Some(now_us);
     }
 
     /// Updates the measurements that depend on events of the protocol.
     pub(crate) fn event(&mut self, event: &Event, now_us: u64) {
-        self.mark(&event.kind, now_us);
+        self.track_uncommitted(&event.kind, now_us);
         self.recent.event(event);
         match (&event.kind, event.cause) {
-            (EventKind::Appended { last, .. }, Cause::Client(_)) if self.followed.len() < FOLLOWED_MAX => {
-                self.followed.push_back(Stages {
+            (EventKind::Appended { last, .. }, Cause::Client(_)) if self.tracked.len() < TRACKED_MAX => {
+                self.tracked.push_back(Stages {
                     index: last.index,
                     proposed_us: now_us,
                     durable: false,
@@ -331,7 +332,7 @@ impl Meters {
                 });
             }
             (EventKind::Committed { index }, _) => {
-                for stages in self.followed.iter_mut().take_while(|stages| stages.index <= *index) {
+                for stages in self.tracked.iter_mut().take_while(|stages| stages.index <= *index) {
                     if !std::mem::replace(&mut stages.committed, true) {
                         self.to_commit.add(now_us.saturating_sub(stages.proposed_us));
                     }
@@ -339,17 +340,17 @@ impl Meters {
             }
             (EventKind::BecameCandidate, _) => self.elections += 1,
             (EventKind::SteppedDown { .. }, _) => {
-                self.followed.clear();
+                self.tracked.clear();
                 self.heartbeats.clear();
             }
             _ => {}
         }
     }
 
-    /// Remembers since when entries wait to be committed.
-    fn mark(&mut self, kind: &EventKind, now_us: u64) {
+    /// Tracks the append times of uncommitted entries.
+    fn track_uncommitted(&mut self, kind: &EventKind, now_us: u64) {
         match kind {
-            // The oldest is what matters: later ones share the newest mark where there are too many.
+            // Only the oldest time matters, so at the limit new entries share the newest record.
             EventKind::Appended { last, .. } => {
                 let is_full = self.uncommitted.len() >= MARKS_MAX;
                 match self.uncommitted.back_mut().filter(|_| is_full) {
@@ -370,18 +371,18 @@ impl Meters {
         while self.uncommitted.pop_front_if(|(index, _)| *index <= last).is_some() {}
     }
 
-    /// The log is durable up to `index`.
+    /// Records that the log is durable up to `index`.
     pub(crate) fn durable(&mut self, index: Index, now_us: u64) {
-        for stages in self.followed.iter_mut().take_while(|stages| stages.index <= index) {
+        for stages in self.tracked.iter_mut().take_while(|stages| stages.index <= index) {
             if !std::mem::replace(&mut stages.durable, true) {
                 self.to_durable.add(now_us.saturating_sub(stages.proposed_us));
             }
         }
     }
 
-    /// The entry at `index` was applied.
+    /// Records that the entry at `index` was applied.
     pub(crate) fn applied(&mut self, index: Index, now_us: u64) {
-        while let Some(stages) = self.followed.pop_front_if(|stages| stages.index <= index) {
+        while let Some(stages) = self.tracked.pop_front_if(|stages| stages.index <= index) {
             self.to_apply.add(now_us.saturating_sub(stages.proposed_us));
             self.commands.add(1);
         }

@@ -1,14 +1,14 @@
-//! One Raft server: protocol, disk and state machine (paper Figure 1).
+//! One Raft server, which ties together the protocol, the disk and the state machine (paper Figure
+//! 1).
 //!
-//! [`Node`] is synchronous and has no clock, no disk and no network. [`Node::turn`] takes inputs, lets the core decide,
-//! applies committed entries and emits what has to be done. The order in which promises become durable is written here and
-//! nowhere else: a message that depends on a write stays in the outbox until the disk has confirmed the write.
+//! [`Node`] is synchronous and has no clock, disk or network of its own. [`Node::turn`] feeds
+//! inputs to the Raft core, applies committed entries, and emits outputs for a driver to execute.
+//! This is the only place that orders messages after writes: a message that depends on a write
+//! stays in the outbox until the disk has confirmed that write. Each client request gets exactly
+//! one reply.
 //!
-//! A state machine that needs time works elsewhere: it leaves as [`NodeOutput::Work`] and comes back as [`NodeInput::Worked`].
-//! Meanwhile the protocol goes on, and what needs the state waits.
-//!
-//! Kept true: no message promises anything that is not durable yet; each client gets one answer.
-//! Not here: threads, sleeping, channels (`driver.rs`, `writer.rs`, `background.rs`).
+//! A slow state machine runs on another thread. It leaves as [`NodeOutput::Work`] and returns as
+//! [`NodeInput::Worked`]. Meanwhile the protocol continues, and requests that need the state wait.
 
 mod applier;
 mod background;
@@ -57,13 +57,13 @@ use meters::{LogFacts, Meters};
 use trouble::Trouble;
 use waiting::WaitingClients;
 
-/// Small commands of sessions share allocations of about this size. A log frees them together too.
+/// Small session commands share allocations of about this size. Log compaction frees them together.
 const BLOCK_BYTES: usize = 4 << 10;
 
 /// The number of newest entries whose contents a node can report.
 pub const TAIL_ENTRIES: u64 = 32;
 
-/// Everything that can happen to a node.
+/// An input that a driver passes to a node.
 pub enum NodeInput {
     /// 10 ms of cluster time passed.
     Tick,
@@ -71,137 +71,136 @@ pub enum NodeInput {
     Receive(Envelope),
     /// A client submits a command.
     Submit {
-        /// Never used before since the node started.
+        /// Identifies the request. Must be unique since the node started.
         ticket: Ticket,
-        /// Passed to the machine as it is.
+        /// The command, which is passed unchanged to the state machine.
         command: Bytes,
     },
     /// A client opens a session, or submits a command in one.
     InSession {
-        /// Never used before since the node started.
+        /// Identifies the request. Must be unique since the node started.
         ticket: Ticket,
-        /// What it asks for.
         request: SessionRequest,
     },
     /// An operator changes the members of the cluster.
     ChangeMembers {
-        /// Never used before since the node started.
+        /// Identifies the request. Must be unique since the node started.
         ticket: Ticket,
-        /// The changes, which take effect together.
+        /// The membership changes, which take effect together.
         changes: Vec<MemberChange>,
-        /// Index of the configuration that they were decided on.
+        /// The index of the configuration that the changes are based on.
         decided_on: Option<Index>,
     },
     /// A client asks for a linearizable read.
     Read {
         /// Whether a leader may rely on its lease, and so on clocks, instead of asking a majority.
         by_lease: bool,
-        /// Never used before since the node started.
+        /// Identifies the request. Must be unique since the node started.
         ticket: Ticket,
-        /// Passed to the machine as it is.
+        /// The query, which is passed unchanged to the state machine.
         query: Bytes,
     },
     /// A client asks for the applied state of this node, however stale.
     ReadLocal {
-        /// Never used before since the node started.
+        /// Identifies the request. Must be unique since the node started.
         ticket: Ticket,
-        /// Passed to the machine as it is.
+        /// The query, which is passed unchanged to the state machine.
         query: Bytes,
     },
-    /// The state is to be frozen as it is after the newest applied entry, for the client with this ticket.
+    /// A client requests a frozen copy of the state as of the newest applied entry.
     Freeze(Ticket),
-    /// An operator wants another node to lead.
+    /// An operator requests a leadership transfer.
     Transfer {
-        /// Never used before since the node started.
+        /// Identifies the request. Must be unique since the node started.
         ticket: Ticket,
-        /// Who is to lead; `None`: whoever is best prepared.
+        /// The new leader, or `None` to pick the most up-to-date voter.
         to: Option<NodeId>,
     },
-    /// Which version of entries the other members read, those that are connected.
+    /// The log format version that each connected member can read.
     Versions(BTreeMap<NodeId, u16>),
-    /// The machine comes back, with what it has done.
+    /// The state machine has returned from its background thread, with its results.
     Worked(Box<Applier>),
     /// This write, and all before it, are durable.
     Persisted(SyncPoint),
-    /// The file of a snapshot of the machine is complete and durable.
+    /// A snapshot file of this node's state is complete and durable.
     SnapshotWritten(SnapshotMeta),
-    /// A machine has been rebuilt from a received snapshot.
+    /// A state machine has been rebuilt from a received snapshot.
     Restored {
-        /// The snapshot that it was rebuilt from.
+        /// The snapshot from which the state was rebuilt.
         meta: SnapshotMeta,
-        /// Replaces the node's state.
+        /// The restored state, which replaces the node's current state.
         state: ReplicatedState,
     },
     /// Bytes of a snapshot were read for a follower.
     ChunkRead {
-        /// The request that this answers.
+        /// The request for this chunk.
         request: ChunkRequest,
-        /// As many bytes as were asked for, or fewer at the end of the snapshot.
+        /// The requested bytes. The chunk is shorter at the end of the snapshot.
         chunk: Bytes,
     },
-    /// The file of a snapshot of this node is damaged or gone.
+    /// One of this node's snapshot files is damaged or missing.
     SnapshotDamaged(LogPosition),
 }
 
-/// The version that it takes to read a state.
+/// Returns the oldest format version that can read `state`.
 fn state_version(state: &ReplicatedState) -> u16 {
     if state.sessions().is_empty() { 1 } else { SESSIONS_SINCE }
 }
 
-/// Everything that a node asks of its driver.
+/// An action or notification that a node passes to its driver.
 pub enum NodeOutput {
     /// Send this message. It may be lost.
     Send(Envelope),
-    /// Make this durable, in the order of the requests, and answer with [`NodeInput::Persisted`].
+    /// Make this write durable, in request order, and reply with [`NodeInput::Persisted`].
     Persist(Persist),
     /// Write the frozen state to a snapshot file without blocking the node.
     TakeSnapshot {
-        /// What the core knows of the snapshot.
+        /// The log position and configuration that the snapshot covers.
         request: SnapshotRequest,
         /// Digest of the frozen state.
         digest: Digest,
-        /// Writes the state.
+        /// A closure that serializes the state.
         frozen: Frozen,
     },
-    /// Let the machine work without blocking the node, for as long as a client's read may wait, and answer with
-    /// [`NodeInput::Worked`].
+    /// Run the state machine in the background, for no longer than a client's read may wait, and
+    /// return it with [`NodeInput::Worked`].
     Work(Box<Applier>),
-    /// The frozen state for the client with this ticket. Its answer follows.
+    /// The frozen state requested by the client with this ticket. The client's reply follows.
     Frozen(Ticket, Box<FrozenState>),
-    /// Rebuild a machine from this durable snapshot without blocking the node.
+    /// Rebuild the state machine from this durable snapshot without blocking the node.
     Restore(SnapshotMeta),
-    /// Read a piece of the newest snapshot.
+    /// Read a chunk of the newest snapshot.
     ReadChunk(ChunkRequest),
     /// The answer to the client with this ticket.
     Answer(Ticket, ClientOutcome),
-    /// What became of a transfer: who leads now, or why this node did not hand over.
+    /// The result of a leadership transfer: the new leader, or the reason for the failure.
     Transferred(Ticket, Result<NodeId, TransferError>),
-    /// An event of the protocol.
+    /// A Raft protocol event.
     Event(Event),
-    /// The machine applied a command. One that is repeated in a session is applied once.
+    /// The state machine applied a command. A command retried within a session is applied once.
     Applied {
-        /// Index of its entry.
+        /// The log index of the command.
         index: Index,
-        /// As the client submitted it.
+        /// The command as the client submitted it.
         command: Bytes,
     },
 }
 
-/// What became of a client's request.
+/// The outcome of a client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientOutcome {
     /// The command was applied on this node.
     Applied {
-        /// Index and term of its entry.
+        /// The index and term of the command's log entry.
         position: LogPosition,
-        /// The machine's reply.
+        /// The state machine's reply.
         reply: Bytes,
     },
     /// The answer to a query.
     Value {
-        /// Applied index when the machine was asked.
+        /// The applied index at the time of the query.
         index: Index,
-        /// The machine's reply.
+        /// The state machine's reply.
         reply: Bytes,
     },
     /// This node is not the leader. The request had no effect.
@@ -211,48 +210,40 @@ pub enum ClientOutcome {
     },
     /// Too many commands wait to be committed or applied. The request had no effect.
     Busy {
-        /// Size of the entries that wait.
+        /// The total size of the pending entries.
         uncommitted_bytes: u64,
     },
     /// The command had no effect and never will.
-    NotApplied {
-        /// The cause.
-        why: FailureReason,
-    },
+    NotApplied { why: FailureReason },
     /// The command may take effect later, or never.
-    Unknown {
-        /// The cause.
-        why: FailureReason,
-    },
+    Unknown { why: FailureReason },
     /// The read was not answered. It can be repeated, because reads change nothing.
-    ReadFailed {
-        /// The cause.
-        why: FailureReason,
-    },
-    /// The client's session has expired. The command does not act any more, but may have acted before: its outcome is
-    /// unknown.
+    ReadFailed { why: FailureReason },
+    /// The client's session has expired. The command will not take effect from now on, but may have
+    /// done so earlier, so its outcome is unknown.
     SessionExpired,
 }
 
-/// The state of a node, machine and sessions, frozen after one entry.
+/// A point-in-time copy of a node's state machine and client sessions.
 pub struct FrozenState {
-    /// What a snapshot of it covers.
+    /// The log position and configuration that the state corresponds to.
     pub covers: SnapshotRequest,
-    /// Its digest.
+    /// The digest of the frozen state.
     pub digest: Digest,
-    /// How much there is in it, for people.
+    /// A human-readable summary of the state's contents.
     pub summary: String,
-    /// Writes it.
+    /// A closure that serializes the state.
     pub body: Frozen,
 }
 
-/// Reads a piece of a snapshot for a follower; may block on the disk.
+/// Reads a snapshot chunk for a follower. May block on disk.
 pub(crate) fn read_chunk(snapshots: &dyn Snapshots, request: ChunkRequest) -> NodeInput {
-    // A file may rot after it was written. It is checked whenever it is sent from its start.
+    // A file can be corrupted after it is written, so verify it at the start of each transfer.
     let checked = if request.offset == 0 { snapshots.open(&request.meta).map(drop) } else { Ok(()) };
     match checked.and_then(|()| snapshots.read(&request.meta, request.offset, request.length)) {
         Ok(chunk) => NodeInput::ChunkRead { request, chunk },
-        // Or a newer one has replaced it: then the core ignores this.
+        // The snapshot may also have been replaced by a newer one. The core then ignores this
+        // input.
         Err(error) => {
             tracing::warn!(%error, "a snapshot cannot be sent");
             NodeInput::SnapshotDamaged(request.meta.last)
@@ -260,30 +251,31 @@ pub(crate) fn read_chunk(snapshots: &dyn Snapshots, request: ChunkRequest) -> No
     }
 }
 
-/// Protocol, machine, outbox and waiting clients of one node, from its start to its end.
+/// One run of a node: its Raft core, state machine, outbox and waiting clients.
 pub struct Node {
     raft: Raft,
-    /// `None` while it works elsewhere.
+    /// The state machine, or `None` while it runs on a background thread.
     machine: Option<Box<Applier>>,
-    /// Number of the present state. A machine that comes back with another one was replaced meanwhile.
-    machine_number: u64,
-    /// Committed entries that the core has handed out, for the machine.
+    /// The generation of the current state. A state machine that returns from the background with
+    /// an older generation has been replaced by a snapshot.
+    machine_generation: u64,
+    /// Committed entries that have not been passed to the state machine yet.
     unapplied: Vec<Batch>,
-    /// Queries for the machine.
+    /// Queries that have not been passed to the state machine yet.
     queries: Vec<(Ticket, Bytes)>,
-    /// A snapshot is to be taken when the machine is here.
+    /// Whether to take a snapshot as soon as the state machine is available.
     is_snapshot_due: bool,
-    /// Clients that wait for the frozen state.
+    /// Clients that are waiting for a frozen copy of the state.
     freezes: Vec<Ticket>,
-    /// Messages that wait for a write, in the order of its number.
+    /// Messages held until a write is durable, ordered by the number of that write.
     outbox: VecDeque<(u64, Envelope, Cause)>,
-    /// One for each message sent in this turn.
+    /// The cause of each message sent in the current turn.
     causes: Vec<Cause>,
     persisted: u64,
     /// A received snapshot, and the number of the write that makes it durable.
     installing: Option<(u64, SnapshotMeta)>,
     waiting: WaitingClients,
-    /// Room for the next commands of sessions.
+    /// A shared buffer into which session commands are encoded.
     block: BytesMut,
     meters: Meters,
     /// The entry that removed this node from the cluster.
@@ -291,14 +283,15 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that starts. `state` is that of the snapshot that `raft` was given, or empty.
+    /// Creates a node. `state` must match the snapshot that `raft` was given, or be empty if there
+    /// is none.
     #[must_use]
     pub fn new(raft: Raft, state: ReplicatedState, client_timeout_ticks: u64) -> Self {
         let mut raft = raft;
         raft.has_version(state_version(&state));
         Self {
             machine: Some(Box::new(Applier::new(state, 0, raft.applied()))),
-            machine_number: 0,
+            machine_generation: 0,
             unapplied: Vec::new(),
             queries: Vec::new(),
             is_snapshot_due: false,
@@ -321,7 +314,8 @@ impl Node {
         self.raft.status()
     }
 
-    /// Why the node cannot go on, if it cannot: its core halted, or it was removed from the cluster.
+    /// Returns the reason that the node must stop, if its core has halted or it was removed from
+    /// the cluster.
     #[must_use]
     pub fn ended(&self) -> Option<(String, Trouble)> {
         let halted = self.raft.halted().map(|evidence| (evidence.to_owned(), Trouble::Violation));
@@ -340,7 +334,7 @@ impl Node {
         indexes.filter_map(|index| self.raft.entry(Index(index))).cloned().collect()
     }
 
-    /// What it tells of its log when its status is this.
+    /// Returns the log fingerprints to report along with `status`.
     pub(crate) fn log_facts(&self, status: &Status) -> LogFacts {
         let places = LogFacts::places(status.last.index, status.commit);
         let entries = places.filter_map(|index| self.raft.entry(index));
@@ -369,13 +363,14 @@ impl Node {
         self.waiting.len()
     }
 
-    /// The version that it takes to read its log and its state.
+    /// Returns the oldest format version that can read this node's log and state.
     #[must_use]
     pub fn present_version(&self) -> u16 {
         self.raft.present_version()
     }
 
-    /// Whether it leads, and would append newer kinds of entries if all members read them.
+    /// Whether this node is the leader and would append newer kinds of entries if all members
+    /// supported them.
     #[must_use]
     pub fn wants_versions(&self) -> bool {
         self.raft.wants_versions()
@@ -387,14 +382,15 @@ impl Node {
         self.raft.applied()
     }
 
-    /// The machine, unless it works elsewhere. Reading it directly is not linearizable.
+    /// Returns the state machine, unless it is running in the background. Reading it directly is
+    /// not linearizable.
     #[must_use]
     pub fn machine(&self) -> Option<&dyn StateMachine> {
         self.machine.as_ref().map(|machine| machine.state().machine())
     }
 
-    /// Answers at once from the state of this node alone, unless the machine works elsewhere. The answer may be stale, but never
-    /// holds anything uncommitted.
+    /// Answers a query from this node's state alone, or returns `None` if the state machine is
+    /// running in the background. The answer may be stale, but never reflects uncommitted entries.
     #[must_use]
     pub fn read_local(&self, query: &[u8]) -> Option<ClientOutcome> {
         let answer = self.machine.as_ref()?.answer(query);
@@ -410,7 +406,8 @@ impl Node {
         &self.causes
     }
 
-    /// Processes the inputs that came by `now_us` (cluster time, in microseconds) and emits everything that follows.
+    /// Processes the inputs that arrived by `now_us` (cluster time, in microseconds) and emits the
+    /// resulting outputs.
     pub fn turn(
         &mut self,
         now_us: u64,
@@ -420,7 +417,8 @@ impl Node {
         self.turn_within(now_us, inputs, &mut || true, emit);
     }
 
-    /// The same, but the machine works here only while `has_time` says so. Then it is given away if anything is left.
+    /// Like [`Self::turn`], but runs the state machine inline only while `has_time` returns true.
+    /// Any remaining work is emitted as [`NodeOutput::Work`].
     pub fn turn_within(
         &mut self,
         now_us: u64,
@@ -430,18 +428,18 @@ impl Node {
     ) {
         self.causes.clear();
         for input in inputs {
-            self.take(now_us, input, emit);
+            self.handle_input(now_us, input, emit);
         }
-        // Applying entries may allow more of them, so repeat until nothing is left.
+        // Applying entries may make the core release more of them, so repeat until none are left.
         loop {
-            self.carry_out(now_us, emit);
+            self.emit_effects(now_us, emit);
             if !self.run_machine(now_us, has_time, emit) {
                 return;
             }
         }
     }
 
-    fn take(&mut self, now_us: u64, input: NodeInput, emit: &mut impl FnMut(NodeOutput)) {
+    fn handle_input(&mut self, now_us: u64, input: NodeInput, emit: &mut impl FnMut(NodeOutput)) {
         match input {
             NodeInput::Tick => {
                 self.raft.step(now_us, Input::Tick);
@@ -473,16 +471,16 @@ impl Node {
                 self.waiting.asked(now_us, ticket);
                 self.freezes.push(ticket);
             }
-            NodeInput::Worked(machine) => self.take_back(now_us, machine, emit),
-            NodeInput::Versions(heard) => self.raft.step(now_us, Input::Versions(heard)),
+            NodeInput::Worked(machine) => self.reclaim_machine(now_us, machine, emit),
+            NodeInput::Versions(versions) => self.raft.step(now_us, Input::Versions(versions)),
             NodeInput::Transfer { ticket, to } => self.raft.step(now_us, Input::Transfer { ticket, to }),
             NodeInput::Persisted(point) => self.persisted(now_us, point, emit),
             NodeInput::SnapshotWritten(meta) => self.raft.step(now_us, Input::SnapshotTaken(meta)),
             NodeInput::Restored { meta, state } => {
                 let last = meta.last.index;
                 self.raft.has_version(state_version(&state));
-                self.machine_number += 1;
-                self.machine = Some(Box::new(Applier::new(state, self.machine_number, last)));
+                self.machine_generation += 1;
+                self.machine = Some(Box::new(Applier::new(state, self.machine_generation, last)));
                 self.unapplied.clear();
                 self.is_snapshot_due = false;
                 self.raft.step(now_us, Input::SnapshotInstalled(meta));
@@ -512,11 +510,12 @@ impl Node {
             .is_some_and(|(number, ..)| *number <= mutant!("send_one_write_early", self.persisted, self.persisted + 1))
         {
             let Some((_, envelope, cause)) = self.outbox.pop_front() else { break };
-            // A promise made in an old term is useless by now (T-44). So is a request for votes if the election is over, and
-            // the log may have changed since.
-            let asks = matches!(envelope.message, Message::RequestVote { .. } | Message::TransferVote { .. });
-            let over = asks && !self.raft.is_candidate();
-            if envelope.term >= term && !over && self.raft.halted().is_none() {
+            // Drop held messages from an old term, which are useless by now (T-44). Also drop vote
+            // requests once the election is over, since the log may have changed.
+            let is_vote_request =
+                matches!(envelope.message, Message::RequestVote { .. } | Message::TransferVote { .. });
+            let is_election_over = is_vote_request && !self.raft.is_candidate();
+            if envelope.term >= term && !is_election_over && self.raft.halted().is_none() {
                 self.send(now_us, envelope, cause, emit);
             }
         }
@@ -531,8 +530,8 @@ impl Node {
         emit(NodeOutput::Send(envelope));
     }
 
-    /// Carries out one round of effects.
-    fn carry_out(&mut self, now_us: u64, emit: &mut impl FnMut(NodeOutput)) {
+    /// Takes the core's pending effects and turns them into outputs.
+    fn emit_effects(&mut self, now_us: u64, emit: &mut impl FnMut(NodeOutput)) {
         let Effects { sends, persist, apply, replies, events, take_snapshot, read_chunks } = self.raft.take_effects();
         for event in events {
             self.meters.event(&event, now_us);
@@ -580,18 +579,20 @@ impl Node {
 
 // The state machine.
 impl Node {
-    /// Freezes the state for whoever needs it, if the machine is here.
-    fn freeze(&mut self, asked: Option<SnapshotRequest>, emit: &mut impl FnMut(NodeOutput)) {
-        self.is_snapshot_due |= asked.is_some();
+    /// Freezes the state for a due snapshot and for waiting clients, if the state machine is
+    /// available.
+    fn freeze(&mut self, requested: Option<SnapshotRequest>, emit: &mut impl FnMut(NodeOutput)) {
+        self.is_snapshot_due |= requested.is_some();
         let Some(machine) = &self.machine else { return };
         let frozen = |covers| {
             let state = machine.state();
-            let (digest, summary) = (Digest(state.digest()), state.machine().summary());
+            let digest = Digest(state.digest());
+            let summary = state.machine().summary();
             FrozenState { covers, digest, summary, body: state.snapshot() }
         };
-        // The machine may have come back since it was asked for, with a newer state.
-        let asked = asked.filter(|request| request.last.index == machine.applied());
-        let due = asked.or_else(|| self.is_snapshot_due.then(|| self.raft.snapshot_request()).flatten());
+        // The state machine may have applied more entries since the snapshot was requested.
+        let requested = requested.filter(|request| request.last.index == machine.applied());
+        let due = requested.or_else(|| self.is_snapshot_due.then(|| self.raft.snapshot_request()).flatten());
         if let Some(request) = due {
             self.is_snapshot_due = false;
             let FrozenState { covers: request, digest, body: frozen, .. } = frozen(request);
@@ -610,7 +611,8 @@ impl Node {
         }
     }
 
-    /// Lets the machine work here, or gives it away if there is no time. True if it has done something, so that more may follow.
+    /// Runs the state machine inline, or sends it to the background if there is no time. Returns
+    /// whether it made progress, in which case the core may have new effects.
     fn run_machine(
         &mut self,
         now_us: u64,
@@ -628,22 +630,23 @@ impl Node {
             self.machine.take().into_iter().for_each(|machine| emit(NodeOutput::Work(machine)));
             return false;
         }
-        self.machine_has_done(now_us, done, emit);
+        self.handle_machine_results(now_us, done, emit);
         true
     }
 
-    fn take_back(&mut self, now_us: u64, mut machine: Box<Applier>, emit: &mut impl FnMut(NodeOutput)) {
+    fn reclaim_machine(&mut self, now_us: u64, mut machine: Box<Applier>, emit: &mut impl FnMut(NodeOutput)) {
         let mut done = machine.take_done();
-        if machine.number == self.machine_number {
+        if machine.number == self.machine_generation {
             self.machine = Some(machine);
         } else {
-            // A snapshot covers what it has applied. Its answers are as good as when they were asked for.
+            // A snapshot has superseded the entries that this machine applied, but its query
+            // replies are still valid.
             done.applied.clear();
         }
-        self.machine_has_done(now_us, done, emit);
+        self.handle_machine_results(now_us, done, emit);
     }
 
-    fn machine_has_done(&mut self, now_us: u64, done: Done, emit: &mut impl FnMut(NodeOutput)) {
+    fn handle_machine_results(&mut self, now_us: u64, done: Done, emit: &mut impl FnMut(NodeOutput)) {
         let Done { answers, applied } = done;
         for (ticket, outcome) in answers {
             self.waiting.answered(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));

@@ -1,7 +1,5 @@
-//! The start of a node: its store is opened, and its state rebuilt from the newest snapshot.
-//!
-//! Kept true: a machine that differs from its snapshot is not used.
-//! Not here: what a store repairs when it is opened (`storage/`), the node's turns (`driver.rs`).
+//! Node startup: waits for the store to open, then rebuilds the state from the newest snapshot and
+//! verifies its digest.
 
 use std::sync::Arc;
 
@@ -13,7 +11,7 @@ use crate::machine::ReplicatedState;
 use crate::raft::{Options, Recovered, Remembered, SnapshotMeta};
 use crate::storage::{Loaded, Snapshots, StorageError};
 
-/// What an opened store gave back, with a state restored from its newest snapshot.
+/// The contents of an opened store, with the state restored from its newest snapshot.
 pub(super) struct Opened {
     pub(super) recovered: Recovered,
     pub(super) remembered: Remembered,
@@ -24,7 +22,7 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    /// Waits for the writer thread to open the store. An error says how the node stops instead.
+    /// Waits for the writer thread to open the store. On failure, returns how the node ended.
     pub(super) async fn wait_for(
         disk: &mut mpsc::UnboundedReceiver<DiskAnswer>,
         stopped: &mut oneshot::Receiver<Stop>,
@@ -77,7 +75,7 @@ fn halted_by(error: &StorageError) -> Ended {
     Ended::Halted { why: error.to_string(), trouble: Trouble::of(error) }
 }
 
-/// A new state restored from a snapshot, on a thread that may block on the disk.
+/// Restores a new state from a snapshot, on a blocking thread.
 pub(super) async fn rebuild(
     snapshots: Arc<dyn Snapshots>,
     meta: SnapshotMeta,
@@ -94,7 +92,7 @@ pub(super) async fn rebuild(
     }
 }
 
-/// Replaces `state` by that of a snapshot, and checks that it is the same.
+/// Restores `state` from a snapshot, and checks that its digest matches the snapshot's.
 pub(crate) fn restore(
     state: &mut ReplicatedState,
     snapshots: &dyn Snapshots,

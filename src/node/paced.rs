@@ -1,9 +1,9 @@
-//! A large snapshot is written with pauses, which leave disk and processor to the log (thesis §5.1.1).
+//! Throttles the writing of large snapshots, to leave disk and CPU time for the log (thesis
+//! §5.1.1).
 //!
-//! All nodes take their snapshots at about the same entry, so no majority could hide one that is busy.
-//!
-//! Kept true: a small snapshot never waits, nor does any while the log is not written; a large one takes at most five times as long.
-//! Not here: its file and its syncs (`storage/snapshots.rs`).
+//! All nodes take their snapshots at about the same entry, so a majority cannot mask a busy node. A
+//! large snapshot takes at most five times as long. Small snapshots are never throttled, nor are
+//! any while the log is idle.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 use crate::machine::Frozen;
 use crate::util::sync::lock;
 
-/// So much is written without a pause, and then between two pauses.
+/// The number of snapshot bytes written before each pause.
 const BURST_BYTES: usize = 512 << 10;
-/// The longest pause: a machine or a disk that is slow by itself needs no longer one.
+/// The longest pause. A state machine or disk that is already slow needs no further throttling.
 const PAUSE_MAX: Duration = Duration::from_millis(8);
-/// A log that was not written for so long needs no pauses.
+/// Snapshots are not throttled once the log has been idle for this long.
 const QUIET_AFTER: Duration = Duration::from_millis(200);
 
-/// When a node has written its log last. Clones share that.
+/// Throttles snapshots based on the time of the last log write, which all clones share.
 #[derive(Clone, Default)]
 pub(super) struct Pacer(Arc<Mutex<Option<Instant>>>);
 
@@ -28,7 +28,7 @@ impl Pacer {
         *lock(&self.0) = Some(now);
     }
 
-    /// The same body, written with pauses.
+    /// Wraps a snapshot's serializer so that it writes with pauses.
     pub(super) fn paced(&self, frozen: Frozen) -> Frozen {
         let pacer = self.clone();
         Box::new(move |body| frozen(&mut Paced { body, pacer, bytes: 0, since: Instant::now() }))
@@ -44,7 +44,7 @@ impl Pacer {
 struct Paced<'a> {
     body: &'a mut dyn Write,
     pacer: Pacer,
-    /// Written since the last pause.
+    /// The number of bytes written since the last pause.
     bytes: usize,
     since: Instant,
 }
@@ -53,7 +53,8 @@ impl Write for Paced<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.bytes >= BURST_BYTES {
             std::thread::sleep(self.pacer.pause(self.since, Instant::now()));
-            (self.bytes, self.since) = (0, Instant::now());
+            self.bytes = 0;
+            self.since = Instant::now();
         }
         let written = self.body.write(&bytes[..bytes.len().min(BURST_BYTES)])?;
         self.bytes += written;
@@ -70,8 +71,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_pauses_only_while_the_log_is_written() {
-        let (pacer, start, burst) = (Pacer::default(), Instant::now(), Duration::from_millis(1));
+    fn snapshot_pauses_only_while_log_is_busy() {
+        let pacer = Pacer::default();
+        let start = Instant::now();
+        let burst = Duration::from_millis(1);
         assert_eq!(pacer.pause(start, start + burst), Duration::ZERO);
         pacer.log_written(start);
         assert_eq!(pacer.pause(start, start + burst), 4 * burst);

@@ -1,26 +1,24 @@
-//! What a node did lately that explains what it does now: votes that it refused, terms that it led, entries that another
-//! leader replaced. Pure.
-//!
-//! Kept true: all lists are bounded; nothing changes while a cluster is at peace.
-//! Not here: counters and latencies (`meters.rs`), what follows from it (`insight/`).
+//! A node's recent history, for diagnosis: votes that it refused, terms that it led, and entries
+//! that another leader replaced. All lists are bounded, and none changes while the cluster is
+//! stable.
 
 use serde::{Deserialize, Serialize};
 
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term};
 
-/// Most candidates whose refusals are kept.
+/// The maximum number of candidates for which a refused vote is kept.
 const REFUSED_MAX: usize = 8;
-/// Most terms that are kept.
+/// The maximum number of leadership terms kept.
 const LED_MAX: usize = 4;
-/// Most runs of replaced entries that are kept.
+/// The maximum number of replaced entry ranges kept.
 const REPLACED_MAX: usize = 4;
 
-/// A vote or pre-vote that a node did not give.
+/// A vote or pre-vote that a node refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedVote {
     pub candidate: NodeId,
-    /// It was only asked whether the candidate could win.
+    /// Whether the request was a pre-vote rather than a real vote.
     pub pre_vote: bool,
     pub why: VoteRefusal,
 }
@@ -29,37 +27,37 @@ pub struct RefusedVote {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedTerm {
     pub term: Term,
-    /// Why it stopped leading; `None` while it leads.
+    /// The reason that the node stepped down, or `None` while it still leads.
     pub ended: Option<StepDownReason>,
 }
 
-/// Entries that a node had to remove for those of a leader.
+/// A range of entries that a node truncated because they conflicted with a leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplacedRun {
-    /// The first of them.
+    /// The first truncated index.
     pub from: Index,
-    /// The last of them.
+    /// The last truncated index.
     pub to: Index,
-    /// Who sent the others.
+    /// The leader that sent the conflicting entries.
     pub by: Option<NodeId>,
-    /// The term that it led.
+    /// The term in which the entries were truncated.
     pub term: Term,
 }
 
-/// What a node did lately.
+/// A node's recent elections, leadership terms and log truncations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recent {
-    /// What it refused since it knew a leader last: the newest for each candidate.
+    /// The newest refused vote for each candidate, since the node last knew a leader.
     pub refused: Vec<RefusedVote>,
-    /// In how many elections it stood since it knew a leader last.
+    /// The number of elections that the node has started since it last knew a leader.
     pub campaigns: u32,
-    /// Terms that it led, the oldest first.
+    /// The terms in which the node was the leader, oldest first.
     pub led: Vec<LedTerm>,
-    /// The oldest first.
+    /// The entry ranges that the node truncated, oldest first.
     pub replaced: Vec<ReplacedRun>,
-    /// Who is to lead, while it hands over.
+    /// The target of the leadership transfer in progress, if any.
     pub transfer: Option<NodeId>,
-    /// It refuses commands, as too many wait.
+    /// Whether the node is rejecting commands because too many are pending.
     pub is_busy: bool,
 }
 
@@ -71,7 +69,7 @@ fn push<T>(list: &mut Vec<T>, item: T, max: usize) {
 }
 
 impl Recent {
-    /// Takes in what happened.
+    /// Updates the history from a protocol event.
     pub(super) fn event(&mut self, event: &Event) {
         match event.kind {
             EventKind::VoteRefused { candidate, pre, why } => {
@@ -85,9 +83,9 @@ impl Recent {
                 self.refused.retain(|one| one.candidate != candidate);
             }
             EventKind::BecameCandidate => self.campaigns = self.campaigns.saturating_add(1),
-            EventKind::BecameFollower { leader: Some(_) } => self.has_leader(),
+            EventKind::BecameFollower { leader: Some(_) } => self.on_leader_known(),
             EventKind::BecameLeader => {
-                self.has_leader();
+                self.on_leader_known();
                 push(&mut self.led, LedTerm { term: event.term, ended: None }, LED_MAX);
             }
             EventKind::SteppedDown { why } => {
@@ -106,7 +104,7 @@ impl Recent {
         }
     }
 
-    fn has_leader(&mut self) {
+    fn on_leader_known(&mut self) {
         self.refused.clear();
         self.campaigns = 0;
     }

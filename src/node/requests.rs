@@ -1,6 +1,4 @@
-//! What clients and operators ask of a running node, and where the outcome goes.
-//!
-//! Not here: the queues that bring it (`driver.rs`), who waits for which entry (`waiting.rs`).
+//! The requests that clients and operators send to a running node.
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
@@ -18,7 +16,7 @@ pub enum ClientRequest {
     InSession(SessionRequest),
     /// Answer this query, linearizably.
     Read {
-        /// Passed to the machine as it is.
+        /// The query, which is passed unchanged to the state machine.
         query: Bytes,
         /// Whether a leader may rely on its lease instead of asking a majority.
         by_lease: bool,
@@ -27,17 +25,17 @@ pub enum ClientRequest {
     ChangeMembers {
         /// The changes, which take effect together.
         changes: Vec<MemberChange>,
-        /// Index of the configuration that they were decided on.
+        /// The index of the configuration that the changes are based on.
         decided_on: Index,
     },
     /// Answer this query from the applied state of this node, however stale.
     ReadLocal(Bytes),
-    /// Send the applied state of this node there; answered with its index.
+    /// Send a frozen copy of this node's applied state to the channel, and reply with its index.
     Freeze(mpsc::Sender<FrozenState>),
 }
 
 impl ClientRequest {
-    /// What the node gets, and who wants its frozen state.
+    /// Converts the request into a node input and, for `Freeze`, the channel for the frozen state.
     pub(crate) fn input(self, ticket: Ticket) -> (NodeInput, Option<mpsc::Sender<FrozenState>>) {
         let input = match self {
             Self::Submit(command) => NodeInput::Submit { ticket, command },
@@ -53,25 +51,25 @@ impl ClientRequest {
     }
 }
 
-/// Takes the outcome of a request, on the node's own task: it must not wait. Dropped without one, the node stopped first.
+/// Receives the outcome of a request. It runs on the node's task, so it must not block. If the node
+/// stops first, the receiver is dropped without an outcome.
 pub trait AnswerTo: Send + 'static {
-    /// Passes the outcome on.
+    /// Delivers the outcome to the client.
     fn answer(self, outcome: ClientOutcome);
 }
 
-/// A request, and where its outcome goes.
+/// A client's request, together with the receiver of its outcome.
 pub struct PendingRequest<A> {
-    /// What the client asks for.
     pub request: ClientRequest,
-    /// Is given exactly one outcome.
+    /// Receives the request's single outcome.
     pub asker: A,
 }
 
-/// An operator wants another node to lead.
+/// An operator's request to transfer leadership.
 #[derive(Debug)]
 pub struct PendingTransfer {
-    /// Who is to lead; `None`: whoever is best prepared.
+    /// The new leader, or `None` to pick the most up-to-date voter.
     pub to: Option<NodeId>,
-    /// Receives who leads now, or why this node did not hand over.
+    /// Receives the id of the new leader, or the reason that the transfer failed.
     pub answer: oneshot::Sender<Result<NodeId, TransferError>>,
 }

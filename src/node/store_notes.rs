@@ -1,11 +1,11 @@
-//! Tells the store what the core has learned about the log, apart from the writes themselves.
+//! Records the commit index and reported log losses in the store, alongside the regular writes.
 
 use super::Node;
 use super::writer::Job;
 use crate::raft::Index;
 
-/// The least cluster time between two records of the commit index, in microseconds.
-const COMMIT_EVERY_US: u64 = 100_000;
+/// The minimum cluster time between two records of the commit index, in microseconds.
+const COMMIT_RECORD_INTERVAL_US: u64 = 100_000;
 
 /// The last recorded commit index, and when the next may be recorded.
 #[derive(Debug, Default)]
@@ -15,14 +15,16 @@ pub(crate) struct StoreNotes {
 }
 
 impl StoreNotes {
-    /// To be called after each turn, before the writes of that turn are queued.
+    /// Queues any records that are due. Call this after each turn, before queuing that turn's
+    /// writes.
     pub(crate) fn after_turn(&mut self, now_us: u64, node: &mut Node, send: &mut impl FnMut(Job)) {
-        if let Some(had) = node.raft.take_reported_loss() {
-            let why = format!("its leader reports that the log once reached entry {had}; this may be an older copy");
-            send(Job::BeginQuarantine(why));
+        if let Some(lost_index) = node.raft.take_reported_loss() {
+            let reason =
+                format!("its leader reports that the log once reached entry {lost_index}; this may be an older copy");
+            send(Job::BeginQuarantine(reason));
         }
         if now_us >= self.next_at_us && self.record_commit(node, send) {
-            self.next_at_us = now_us + COMMIT_EVERY_US;
+            self.next_at_us = now_us + COMMIT_RECORD_INTERVAL_US;
         }
     }
 

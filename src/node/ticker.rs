@@ -1,27 +1,25 @@
-//! When a node ticks (paper §5.2, §5.6).
+//! Schedules a node's ticks (paper §5.2, §5.6).
 //!
-//! A busy node wakes for each tick. An idle one sleeps from heartbeat to heartbeat, and counts the ticks in between when it
-//! wakes: a wake-up costs far more than a tick.
-//!
-//! Kept true: the core gets the same ticks, at the same times and before the same inputs, as if the node had not slept.
-//! Not here: for how long nothing is due (`raft/clock.rs`), waiting (`driver.rs`).
+//! A busy node wakes for each tick. An idle node sleeps from heartbeat to heartbeat and replays the
+//! skipped ticks when it wakes, because a wake-up costs far more than a tick. The core receives the
+//! same ticks, with the same times and before the same inputs, as if the node had not slept.
 
 use crate::raft::{TICK_US, Ticks};
 
-/// A node is idle after so much cluster time with nothing but heartbeats, in microseconds.
+/// A node is idle after this many microseconds of cluster time with nothing but heartbeats.
 const IDLE_AFTER_US: u64 = 1_000_000;
-/// It sleeps through no more ticks than these, so that its reports stay fresh. With fewer, tokio would wake a follower between two
-/// heartbeats, to sort a timer that is less than 64 ms away.
+/// The most ticks that an idle node sleeps through, so that its reports stay fresh. With fewer,
+/// tokio would wake a follower between two heartbeats to sort a timer that is less than 64 ms away.
 const SLEEP_TICKS_MAX: Ticks = 12;
 
 /// The ticks of one node. All times are cluster time in microseconds.
 #[derive(Debug)]
 pub(super) struct Ticker {
     next_us: u64,
-    /// So many ticks, from the next one on, do not wake the node.
+    /// The number of upcoming ticks that the node will sleep through.
     asleep: Ticks,
     busy_at_us: u64,
-    /// The last second in which it woke while it was idle.
+    /// The last second in which the node woke while idle.
     idle_second: u64,
 }
 
@@ -30,7 +28,7 @@ impl Ticker {
         Self { next_us: now_us + TICK_US, asleep: 0, busy_at_us: now_us, idle_second: 0 }
     }
 
-    /// The node has done more than heartbeats.
+    /// Records that the node has done work other than heartbeats.
     pub(super) const fn was_busy(&mut self, now_us: u64) {
         self.busy_at_us = now_us;
     }
@@ -39,19 +37,20 @@ impl Ticker {
         self.next_us > self.busy_at_us + IDLE_AFTER_US
     }
 
-    /// Whether the node is idle, and this is asked for the first time in the present second.
+    /// Whether the node is idle and this is the first such call in the current second.
     pub(super) const fn begins_idle_second(&mut self, now_us: u64) -> bool {
         let second = now_us / 1_000_000;
         self.is_idle() && std::mem::replace(&mut self.idle_second, second) != second
     }
 
-    /// When the node has to wake, if nothing is due for `idle_ticks`.
+    /// Returns the time at which the node must wake, given that the core has nothing due for
+    /// `idle_ticks`.
     pub(super) fn wake_at_us(&mut self, idle_ticks: impl FnOnce() -> Ticks) -> u64 {
         self.asleep = if self.is_idle() { idle_ticks().min(SLEEP_TICKS_MAX) } else { 0 };
         self.next_us + self.asleep * TICK_US
     }
 
-    /// The time of the next tick that the node has slept through.
+    /// Consumes the next tick that the node has slept through, and returns its time.
     pub(super) const fn slept_through(&mut self, now_us: u64) -> Option<u64> {
         if self.asleep == 0 || self.next_us > now_us {
             return None;
@@ -61,7 +60,8 @@ impl Ticker {
         Some(self.next_us - TICK_US)
     }
 
-    /// How late the next tick is, if it is due. It stands for all that were missed: the core counts time itself.
+    /// Consumes the next tick if it is due, and returns how late it is. One tick replaces all
+    /// missed ones, because the core tracks elapsed time itself.
     pub(super) fn take_due(&mut self, now_us: u64) -> Option<u64> {
         let late_us = now_us.checked_sub(self.next_us)?;
         self.next_us += (late_us / TICK_US + 1) * TICK_US;
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_idle_node_begins_idle_seconds_and_each_once() {
+    fn idle_second_fires_once_per_second() {
         let mut ticker = Ticker::new(0);
         let mut begins = |now_us| {
             ticker.take_due(now_us);
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_idle_node_sleeps_and_a_pause_is_not_counted_as_sleep() {
+    fn idle_node_replays_only_slept_ticks() {
         let mut ticker = Ticker::new(0);
         assert_eq!(ticker.wake_at_us(|| 4), TICK_US);
         let at = |ticks| IDLE_AFTER_US + ticks * TICK_US;

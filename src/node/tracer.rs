@@ -1,11 +1,10 @@
 //! Writes the trace of a node while it runs.
 //!
-//! A [`Tracer`] sees the inputs and outputs of every turn from a node's start to its end. A vote is written when its
-//! write is durable, an entry when its write is requested, an applied entry when the core reports it.
+//! A [`Tracer`] sees the inputs and outputs of every turn. A vote is traced when its write is
+//! durable, an entry when its write is requested, and an applied entry when the core reports it.
 //!
-//! Kept true: a node never waits for its trace: lines that do not fit the queue are counted, and a gap comes before the
-//! next line; the lines of a node are numbered from 1 across restarts.
-//! Not here: the format of a line (`check/trace/`), the file (`cli/`).
+//! A node never waits for its trace. Lines that do not fit in the queue are counted, and a gap
+//! record precedes the next line. A node's lines are numbered from 1, across restarts.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +19,7 @@ use crate::raft::{
 };
 use crate::util::sync::lock;
 
-/// Number of the last line of a node, lines lost since then, and the time of the last attempt.
+/// A node's last trace sequence number, the lines lost since, and the time of the last attempt.
 #[derive(Debug, Default)]
 struct Counters {
     seq: AtomicU64,
@@ -54,7 +53,7 @@ impl TraceSink {
         lock(&self.nodes)
     }
 
-    /// Gaps at the very end, which no later line reports.
+    /// Returns gap records for lines lost at the end of each trace, which no later line reports.
     #[must_use]
     pub fn last_gaps(&self) -> Vec<TraceLine> {
         let gap = |(node, counters): (&NodeId, &Arc<Counters>)| {
@@ -76,7 +75,8 @@ pub struct NodeSink {
 }
 
 impl NodeSink {
-    /// Writes a line, or counts it as lost. A node has one tracer at a time, so there is no other writer.
+    /// Writes a line, or counts it as lost. A node has one tracer at a time, so there is no other
+    /// writer.
     fn write(&self, at_us: u64, record: TraceRecord) {
         self.counters.at_us.store(at_us, Ordering::Relaxed);
         let lost = self.counters.lost.load(Ordering::Relaxed);
@@ -98,9 +98,9 @@ impl NodeSink {
     }
 }
 
-/// A write that is not durable yet, and what its trace will say.
+/// A write that is not durable yet, with the data to trace once it is.
 #[derive(Debug)]
-struct Written {
+struct PendingWrite {
     number: u64,
     hard_state: Option<HardState>,
     snapshot: Option<SnapshotMeta>,
@@ -112,19 +112,19 @@ struct Written {
 pub struct Tracer {
     sink: NodeSink,
     members: Configuration,
-    leads: bool,
+    is_leader: bool,
     applied: Index,
-    /// Entries that are not applied yet: position and hash of the command.
+    /// The position and command hash of each entry that is not applied yet.
     stored: BTreeMap<Index, (LogPosition, Digest)>,
     /// Writes that are not durable yet.
-    writes: VecDeque<Written>,
+    writes: VecDeque<PendingWrite>,
     installing: Option<SnapshotMeta>,
     /// Newest known epoch of each peer.
     epochs: BTreeMap<NodeId, Epoch>,
 }
 
 impl Tracer {
-    /// Starts the trace with what the disk gave back.
+    /// Starts the trace with the state recovered from disk.
     #[must_use]
     pub fn boot(sink: NodeSink, at_us: u64, configuration: &Configuration, recovered: &Recovered) -> Self {
         let boot = TraceRecord::boot(recovered);
@@ -133,7 +133,7 @@ impl Tracer {
         let members = recovered.configuration(configuration);
         let mut tracer = Self {
             members,
-            leads: false,
+            is_leader: false,
             sink,
             applied,
             stored: BTreeMap::new(),
@@ -158,7 +158,7 @@ impl Tracer {
         self.sink.write(at_us, record);
     }
 
-    /// Traces the inputs of a turn, before it.
+    /// Traces the inputs of a turn. Call this before the turn runs.
     pub fn inputs(&mut self, at_us: u64, inputs: &[NodeInput]) {
         for input in inputs {
             match input {
@@ -191,10 +191,10 @@ impl Tracer {
         }
     }
 
-    /// All writes up to `number` are durable.
+    /// Traces the effects of all writes up to `number`, which are now durable.
     fn persisted(&mut self, at_us: u64, number: u64) {
-        while let Some(written) = self.writes.pop_front_if(|written| written.number <= number) {
-            match written.hard_state {
+        while let Some(pending) = self.writes.pop_front_if(|pending| pending.number <= number) {
+            match pending.hard_state {
                 Some(HardState { current_term: term, voted_for: Some(candidate) }) => {
                     self.write(at_us, TraceRecord::Vote { term, candidate });
                 }
@@ -203,20 +203,21 @@ impl Tracer {
                 }
                 None => {}
             }
-            if let Some(meta) = written.snapshot {
+            if let Some(meta) = pending.snapshot {
                 let record = TraceRecord::Snapshot { last: meta.last, digest: meta.digest, installed: false };
                 self.write(at_us, record);
             }
-            if let Some(to) = written.compact_to {
+            if let Some(to) = pending.compact_to {
                 self.write(at_us, TraceRecord::Compact { to });
             }
         }
     }
 
-    /// Traces the outputs of a turn. `causes_of_sends` has the cause of each sent message, in order.
+    /// Traces the outputs of a turn. `causes_of_sends` has the cause of each sent message, in
+    /// order.
     pub fn outputs(&mut self, at_us: u64, causes_of_sends: &[Cause], outputs: &[NodeOutput]) {
-        // The answers of the disk come first: messages that waited for them leave at once. A snapshot that takes the place of
-        // the log begins anew.
+        // Trace durability first, because messages that waited for it are sent immediately. Stop at
+        // an installed snapshot, since it replaces the log.
         let is_installed = |output: &NodeOutput| {
             matches!(output, NodeOutput::Event(Event { kind: EventKind::SnapshotInstalled { .. }, .. }))
         };
@@ -227,9 +228,9 @@ impl Tracer {
             }
         }
         let mut causes = causes_of_sends.iter();
-        // Entries of the next write that have their lines.
+        // The last index of the next write that has already been traced.
         let mut traced = Index::ZERO;
-        for (place, output) in outputs.iter().enumerate() {
+        for (output_index, output) in outputs.iter().enumerate() {
             match output {
                 NodeOutput::Send(envelope) => {
                     let cause = causes.next();
@@ -240,14 +241,15 @@ impl Tracer {
                     }
                 }
                 NodeOutput::Event(Event { term, kind, .. }) => match kind {
-                    EventKind::Durable { .. } if place < installed => {}
+                    EventKind::Durable { .. } if output_index < installed => {}
                     EventKind::Truncated { from, .. } => {
                         self.truncate(at_us, *term, *from);
                         traced = traced.min(from.previous());
                     }
-                    // The write comes after the events and messages of its round. The trace has its entries before them.
+                    // A write is output after the events and messages of its round, but its entries
+                    // must precede them in the trace.
                     EventKind::Appended { last, .. } => {
-                        let (until, persist) = write_after(&outputs[place + 1..]);
+                        let (until, persist) = write_after(&outputs[output_index + 1..]);
                         if let Some(persist) = persist {
                             self.trace_entries(at_us, *term, persist, traced, last.index.min(until));
                             traced = last.index.min(until);
@@ -277,7 +279,7 @@ impl Tracer {
         self.write(at_us, TraceRecord::Truncate { term, from });
     }
 
-    /// The entries of a write after `after` and up to `last`, which the node appended in `term`.
+    /// Traces the entries of a write in the index range `(after, last]` as appended in `term`.
     fn trace_entries(&mut self, at_us: u64, term: Term, persist: &Persist, after: Index, last: Index) {
         let entries = &persist.entries;
         let start = entries.partition_point(|entry| entry.index <= after);
@@ -289,14 +291,14 @@ impl Tracer {
 
     fn remember_write(&mut self, persist: &Persist) {
         let mut snapshot = None;
-        if let Some(named) = &persist.snapshot {
-            if named.discard_log {
-                self.installing = Some(named.meta.clone());
+        if let Some(info) = &persist.snapshot {
+            if info.discard_log {
+                self.installing = Some(info.meta.clone());
             } else {
-                snapshot = Some(named.meta.clone());
+                snapshot = Some(info.meta.clone());
             }
         }
-        self.writes.push_back(Written {
+        self.writes.push_back(PendingWrite {
             number: persist.point.number,
             hard_state: persist.hard_state,
             snapshot,
@@ -308,7 +310,7 @@ impl Tracer {
         match kind {
             EventKind::Durable { index } => self.write(at_us, TraceRecord::Durable { index: *index }),
             EventKind::BecameLeader => {
-                self.leads = true;
+                self.is_leader = true;
                 self.write(
                     at_us,
                     TraceRecord::Leader {
@@ -319,7 +321,7 @@ impl Tracer {
                 );
             }
             EventKind::MembersChanged { configuration } => self.members = configuration.clone(),
-            EventKind::SteppedDown { why } if std::mem::take(&mut self.leads) => {
+            EventKind::SteppedDown { why } if std::mem::take(&mut self.is_leader) => {
                 self.write(at_us, TraceRecord::StepDown { term, why: *why });
             }
             EventKind::Committed { index } => self.write(at_us, TraceRecord::Commit { term, index: *index }),
@@ -349,7 +351,7 @@ impl Tracer {
     }
 }
 
-/// The next write, and the last index of which nothing is removed before it.
+/// Returns the highest index that is not truncated before the next write, and that write.
 fn write_after(outputs: &[NodeOutput]) -> (Index, Option<&Persist>) {
     let mut until = Index(u64::MAX);
     for output in outputs {

@@ -1,12 +1,9 @@
-//! Why a node halted, as a class.
-//!
-//! Kept true: each class has one exit code (`cli/exit.rs`).
-//! Not here: the sentences for people (each error has its own).
+//! The categories of reasons for which a node halts.
 
 use crate::raft::{Index, NodeId};
 use crate::storage::StorageError;
 
-/// Why a node halted, as a class for exit codes.
+/// The category of a node's halt. Each category maps to one process exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// A read, write or sync failed.
@@ -15,30 +12,30 @@ pub enum Trouble {
     NoSpace,
     /// Data on the disk is damaged.
     Corrupt,
-    /// The folder is in use by another process.
+    /// The data directory is in use by another process.
     Locked,
     /// The store belongs to another cluster or node.
     WrongStore,
     /// The store has a newer format than this program knows.
     Newer,
-    /// The settings do not fit the store.
+    /// The configured members differ from those recorded in the store.
     Settings,
-    /// A rule of Raft was broken, or an assertion failed.
+    /// A Raft safety rule was violated, or an assertion failed.
     Violation,
-    /// The node is no member of its cluster any more.
+    /// The node was removed from its cluster.
     Removed,
     /// A fault that the operator injected.
     OnPurpose,
 }
 
 impl Trouble {
-    /// Whether somebody has asked for it.
+    /// Whether an operator caused the halt deliberately.
     #[must_use]
     pub const fn is_wished(self) -> bool {
         matches!(self, Self::OnPurpose | Self::Removed)
     }
 
-    /// The class of a storage error.
+    /// Classifies a storage error.
     #[must_use]
     pub fn of(error: &StorageError) -> Self {
         match error {
@@ -56,7 +53,7 @@ impl Trouble {
     }
 }
 
-/// What is said of a node that is no member any more.
+/// Returns the halt message of a node that was removed by the entry at index `by`.
 pub(super) fn removed(node: NodeId, by: Index) -> String {
     format!(
         "{node} was removed from its cluster by entry {by}: it has stopped permanently, and its data \
@@ -70,9 +67,9 @@ mod tests {
 
     use super::*;
 
-    /// The system, a quota and the check before each write say it in different words.
+    /// The file system, a quota and the free-space check each report a full disk differently.
     #[test]
-    fn a_full_disk_is_no_space_whoever_says_it() {
+    fn full_disk_errors_map_to_no_space() {
         let io = |kind: ErrorKind| StorageError::Io { doing: "writing", path: "fence".into(), source: kind.into() };
         for kind in [ErrorKind::StorageFull, ErrorKind::QuotaExceeded] {
             assert_eq!(Trouble::of(&io(kind)), Trouble::NoSpace);
@@ -80,7 +77,7 @@ mod tests {
         assert_eq!(Trouble::of(&io(ErrorKind::Other)), Trouble::Disk);
         let checked = StorageError::NoSpace { path: "n1".into(), free_bytes: 100 << 20, needed_bytes: 256 << 20 };
         assert_eq!(Trouble::of(&checked), Trouble::NoSpace);
-        let told = "the disk is full: 100.0 MiB are free for n1, but a node needs 256.0 MiB; free some space";
-        assert_eq!(checked.to_string(), told);
+        let expected = "the disk is full: 100.0 MiB are free for n1, but a node needs 256.0 MiB; free some space";
+        assert_eq!(checked.to_string(), expected);
     }
 }

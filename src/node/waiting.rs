@@ -1,10 +1,8 @@
-//! Clients that wait for an outcome (paper §8).
+//! Tracks the clients that are waiting for an outcome (paper §8). Each ticket gets exactly one.
 //!
-//! A command is applied, not applied, or its outcome is unknown. It is *not applied* when another entry was applied at
-//! its index. It is *unknown* when the client's time is up first, because the entry may still be committed later.
-//!
-//! Kept true: each ticket gets one outcome.
-//! Not here: finding the leader and retrying (`session/`).
+//! A command is applied, not applied, or its outcome is unknown. It is *not applied* if another
+//! entry was applied at its index. It is *unknown* if the request times out first, because the
+//! entry may still be committed later.
 
 use bytes::Bytes;
 
@@ -19,24 +17,25 @@ type Answer<'a> = &'a mut dyn FnMut(Ticket, ClientOutcome);
 enum Wait {
     /// A command, with its position once it is in the log.
     Command(Option<LogPosition>),
-    /// A read, with its query.
+    /// A read that is waiting for the leader's confirmation.
     Query(Bytes),
-    /// A read that the machine is to answer.
-    Asked,
+    /// A read that is waiting for the state machine.
+    Machine,
 }
 
 /// The waiting clients of one node.
 #[derive(Debug)]
 pub(super) struct WaitingClients {
     timeout_us: u64,
-    /// With the cluster time in microseconds until which each waits.
+    /// The deadline (in microseconds of cluster time) and state of each pending request.
     tickets: QueueMap<Ticket, (u64, Wait)>,
     /// Commands by index and term; several may wait for the same index.
     commands: QueueMap<(Index, crate::raft::Term), Ticket>,
 }
 
 impl WaitingClients {
-    /// No clients. Each waits for at most so many microseconds of cluster time.
+    /// Creates an empty set whose requests time out after `timeout_us` microseconds of cluster
+    /// time.
     #[must_use]
     pub(super) fn new(timeout_us: u64) -> Self {
         Self { timeout_us, tickets: QueueMap::default(), commands: QueueMap::default() }
@@ -63,12 +62,13 @@ impl WaitingClients {
         self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Query(query)));
     }
 
-    /// Adds a client whom the machine is to answer, as soon as it can.
+    /// Adds a client that only waits for the state machine.
     pub(super) fn asked(&mut self, now_us: u64, ticket: Ticket) {
-        self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Asked));
+        self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Machine));
     }
 
-    /// The core's answer to a request. Returns the query if the machine may answer it now.
+    /// Handles the core's reply to a request. Returns the query if the state machine may now answer
+    /// it.
     pub(super) fn replied(&mut self, ticket: Ticket, outcome: Outcome, answer: Answer<'_>) -> Option<Bytes> {
         let (_, wait) = self.tickets.get_mut(ticket)?;
         let client_outcome = match (outcome, &mut *wait) {
@@ -89,7 +89,7 @@ impl WaitingClients {
             (Outcome::Busy { uncommitted_bytes }, _) => ClientOutcome::Busy { uncommitted_bytes },
             (Outcome::ReadReady(_), Wait::Query(query)) => {
                 let query = std::mem::take(query);
-                *wait = Wait::Asked;
+                *wait = Wait::Machine;
                 return Some(query);
             }
             (Outcome::ReadAborted { .. }, Wait::Query(_)) => {
@@ -97,7 +97,7 @@ impl WaitingClients {
             }
             (Outcome::ReadReady(_), Wait::Command(_))
             | (Outcome::Appended(_), Wait::Query(_))
-            | (Outcome::Appended(_) | Outcome::ReadReady(_) | Outcome::ReadAborted { .. }, Wait::Asked)
+            | (Outcome::Appended(_) | Outcome::ReadReady(_) | Outcome::ReadAborted { .. }, Wait::Machine)
             | (Outcome::Transferred(_), _) => return None,
         };
         self.tickets.remove(ticket);
@@ -105,34 +105,34 @@ impl WaitingClients {
         None
     }
 
-    /// The machine has answered a query.
+    /// Delivers the state machine's reply to a query, if the client is still waiting.
     pub(super) fn answered(&mut self, ticket: Ticket, outcome: ClientOutcome, answer: Answer<'_>) {
         if self.tickets.remove(ticket).is_some() {
             answer(ticket, outcome);
         }
     }
 
-    /// The entry at `position` was applied: its client gets the outcome. Clients with another entry at this index, or an
-    /// earlier one, learn that theirs was not applied.
+    /// Delivers the outcome of the entry at `position` to its client. Clients waiting for a
+    /// different entry at this or an earlier index learn that theirs was not applied.
     pub(super) fn applied(&mut self, position: LogPosition, outcome: ClientOutcome, answer: Answer<'_>) {
         let mut outcome = Some(outcome);
         while let Some(((index, term), ticket)) = self.commands.pop_first_if(|(index, _), _| index <= position.index) {
             if self.tickets.remove(ticket).is_none() {
                 continue;
             }
-            let mine = mutant!(
+            let is_match = mutant!(
                 "match_command_by_index",
                 (index, term) == (position.index, position.term),
                 index == position.index
             );
-            match outcome.take_if(|_| mine) {
+            match outcome.take_if(|_| is_match) {
                 Some(outcome) => answer(ticket, outcome),
                 None => answer(ticket, ClientOutcome::NotApplied { why: FailureReason::Replaced }),
             }
         }
     }
 
-    /// A snapshot replaced the log up to `last`, so the outcome of the entries before it is unknown.
+    /// Fails the commands up to `last` with an unknown outcome, because a snapshot replaced them.
     pub(super) fn covered(&mut self, last: Index, answer: Answer<'_>) {
         while let Some((_, ticket)) = self.commands.pop_first_if(|(index, _), _| index <= last) {
             if self.tickets.remove(ticket).is_some() {
@@ -149,7 +149,8 @@ impl WaitingClients {
         }
     }
 
-    /// Answers those whose time is up. Deadlines rise with tickets, give or take a tick, so only the first is looked at.
+    /// Fails the requests that have timed out. Deadlines increase with tickets, give or take a
+    /// tick, so only the front of the queue is checked.
     pub(super) fn expire(&mut self, now_us: u64, answer: Answer<'_>) {
         while let Some((ticket, (_, wait))) = self.tickets.pop_first_if(|_, (until_us, _)| *until_us <= now_us) {
             let outcome = match wait {
@@ -168,7 +169,7 @@ impl WaitingClients {
                     )
                 }
                 Wait::Query(_) => ClientOutcome::ReadFailed { why: "no majority confirmed the leader in time".into() },
-                Wait::Asked => ClientOutcome::ReadFailed { why: "the state machine did not respond in time".into() },
+                Wait::Machine => ClientOutcome::ReadFailed { why: "the state machine did not respond in time".into() },
             };
             answer(ticket, outcome);
         }

@@ -1,10 +1,11 @@
-//! The writer thread of a node: group commit (thesis §10.2.1).
+//! A node's writer thread, which implements group commit (thesis §10.2.1).
 //!
-//! The thread opens the store. Then it writes all queued writes as one group with one sync and answers with the last
-//! sync point, again and again; under load the groups grow (`group.rs`). After an error it ends, and the node halts.
+//! The thread opens the store. It then repeatedly writes all queued writes as one group with one
+//! sync, and replies with the last sync point, so groups grow under load. After an error the thread
+//! exits, and the node halts.
 //!
-//! Kept true: only this thread uses the store; when it has ended, the store is closed and its lock is released.
-//! Not here: what a write is (`raft/`), how it is stored (`storage/`).
+//! Only this thread uses the store. Once it has exited, the store is closed and its lock is
+//! released.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +27,7 @@ pub type OpenStore = Box<dyn FnOnce(Sleep) -> Result<Box<dyn Storage>, StorageEr
 
 /// An answer from the writer thread.
 pub enum DiskAnswer {
-    /// The store is open: what it holds, its snapshots, and the last entry that it knows to be committed.
+    /// The store is open. Carries its contents, its snapshots, and its last known committed entry.
     Opened(Box<Loaded>, Arc<dyn Snapshots>, Option<Base>),
     /// A group of writes is durable.
     Persisted {
@@ -41,7 +42,7 @@ pub enum DiskAnswer {
 
 /// A request to the writer thread.
 pub enum Job {
-    /// Make this durable.
+    /// Make this write durable.
     Persist(Box<Persist>),
     /// Record that the log is committed up to this entry.
     Committed(Base),
@@ -85,7 +86,7 @@ impl Writer {
     /// Queues a job.
     pub(crate) fn send(&self, job: Job) {
         if let Some(queue) = &self.queue {
-            // A thread that has ended has reported why, so this write needs no answer.
+            // If the thread has exited, it has already reported the reason.
             let _ = queue.send(job);
         }
     }
@@ -93,7 +94,7 @@ impl Writer {
     /// Discards queued writes and returns the thread, to wait for its end.
     #[must_use]
     pub(crate) fn crash(mut self) -> Option<JoinHandle<()>> {
-        self.die();
+        self.mark_crashed();
         self.queue = None;
         self.thread.take()
     }
@@ -107,7 +108,7 @@ impl Writer {
 }
 
 impl Writer {
-    fn die(&self) {
+    fn mark_crashed(&self) {
         self.dead.store(true, Ordering::Relaxed);
         self.faults.abandon();
     }
@@ -116,12 +117,13 @@ impl Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         if self.queue.is_some() {
-            self.die();
+            self.mark_crashed();
         }
     }
 }
 
-/// The thread's work, from the opening of the store to its end.
+/// The body of the writer thread: opens the store, then executes jobs until the queue closes or the
+/// store fails.
 pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, answers: &UnboundedSender<DiskAnswer>) {
     let opened = open(sleep_while_alive(Arc::clone(dead))).and_then(|mut storage| {
         let loaded = storage.load()?;
@@ -138,7 +140,8 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
             return;
         }
     };
-    let (mut was_idle, mut pace) = (true, GroupPace::default());
+    let mut was_idle = true;
+    let mut pace = GroupPace::default();
     loop {
         let queued = jobs.try_recv().ok();
         let was_queued = queued.is_some();
@@ -185,7 +188,8 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
     }
 }
 
-/// Waits for the next job; `None`: there will be none. Lets the store sync the rest if none comes for a while.
+/// Waits for the next job, or returns `None` if the queue is closed. If no job arrives for a while,
+/// lets the store sync its deferred data.
 fn next_job(
     jobs: &mpsc::Receiver<Job>,
     storage: &mut dyn Storage,
@@ -203,10 +207,10 @@ fn next_job(
 
 /// Sleeps in small steps, so that a crash of the node ends the sleep.
 fn sleep_while_alive(dead: Arc<AtomicBool>) -> Sleep {
-    Arc::new(move |wanted: Duration| {
+    Arc::new(move |duration: Duration| {
         let started = Instant::now();
         while !dead.load(Ordering::Relaxed) {
-            let Some(left) = wanted.checked_sub(started.elapsed()).filter(|left| !left.is_zero()) else { return };
+            let Some(left) = duration.checked_sub(started.elapsed()).filter(|left| !left.is_zero()) else { return };
             std::thread::sleep(left.min(Duration::from_millis(5)));
         }
     })
@@ -217,7 +221,7 @@ mod tests {
     use super::*;
     use crate::raft::{Index, Term};
 
-    /// Tells when it is idle.
+    /// A store that signals each call to `idle`.
     struct Idle(mpsc::Sender<()>);
 
     impl Storage for Idle {
@@ -239,7 +243,7 @@ mod tests {
         }
 
         fn snapshots(&self) -> Arc<dyn Snapshots> {
-            crate::storage::memory::MemoryDisk::new().open(&identity()).expect("it is new").snapshots()
+            crate::storage::memory::MemoryDisk::new().open(&identity()).expect("the store should open").snapshots()
         }
     }
 
@@ -249,17 +253,23 @@ mod tests {
     }
 
     #[test]
-    fn a_store_catches_up_once_after_the_last_write() {
-        let (told, idle) = mpsc::channel();
+    fn store_idles_once_after_last_write() {
+        let (idle_sender, idle) = mpsc::channel();
         let (answers, _answers) = tokio::sync::mpsc::unbounded_channel();
-        let open: OpenStore = Box::new(|_| Ok(Box::new(Idle(told))));
-        let writer = Writer::start("writer".to_owned(), open, FaultHandle::new(1), answers).expect("a thread starts");
+        let open: OpenStore = Box::new(|_| Ok(Box::new(Idle(idle_sender))));
+        let writer = Writer::start("writer".to_owned(), open, FaultHandle::new(1), answers).unwrap();
         assert_eq!(idle.recv_timeout(3 * SYNC_EVERY), Err(RecvTimeoutError::Timeout), "nothing was written");
         let point = SyncPoint { number: 1, term: Term(0), index: Index(0) };
-        let (hard_state, truncate_from, snapshot, compact_to) = (None, None, None, None);
-        let (entries, pieces) = (Vec::new().into(), Vec::new());
-        writer.persist(Persist { point, hard_state, truncate_from, entries, snapshot, compact_to, pieces });
-        idle.recv().expect("the store is told that it is idle");
-        assert_eq!(idle.recv_timeout(3 * SYNC_EVERY), Err(RecvTimeoutError::Timeout), "all is synced");
+        writer.persist(Persist {
+            point,
+            hard_state: None,
+            truncate_from: None,
+            entries: Vec::new().into(),
+            snapshot: None,
+            compact_to: None,
+            pieces: Vec::new(),
+        });
+        idle.recv().expect("the writer should call `idle`");
+        assert_eq!(idle.recv_timeout(3 * SYNC_EVERY), Err(RecvTimeoutError::Timeout), "everything is already synced");
     }
 }

@@ -1,4 +1,4 @@
-//! A state machine that takes 100 ms for each command: the protocol does not wait for it.
+//! Tests that the protocol does not wait for a state machine that takes 100 ms per command.
 
 use std::collections::VecDeque;
 
@@ -13,23 +13,23 @@ use bytes::Bytes;
 use crate::raft::tests::forge::{append, piece, snapshot};
 use crate::support::second_machine::{Ledger, at};
 
-/// How long the machines take for a command or a query.
+/// The number of ticks that a state machine takes for one command or query.
 const COMMAND_TICKS: u64 = 10;
 
-/// Three nodes with perfect disks and links, whose machines work beside them.
-struct Slow {
+/// Three nodes with perfect disks and links, whose state machines run in the background.
+struct SlowCluster {
     nodes: Vec<Node>,
     wire: VecDeque<Envelope>,
-    /// With the tick at which they come back.
-    at_work: Vec<(usize, u64, Box<Applier>)>,
+    /// The state machines in the background, each with its node and the tick at which it returns.
+    in_background: Vec<(usize, u64, Box<Applier>)>,
     now: u64,
-    /// When the first node has sent a heartbeat to the second.
+    /// The ticks at which node 1 sent a heartbeat to node 2.
     heartbeats: Vec<u64>,
     answers: Vec<(Ticket, ClientOutcome)>,
     frozen: Vec<FrozenState>,
 }
 
-impl Slow {
+impl SlowCluster {
     fn new(change: impl Fn(&mut Options)) -> Self {
         let configuration = Configuration::first(3);
         let node = |id| {
@@ -39,23 +39,25 @@ impl Slow {
             Node::new(raft, ReplicatedState::new(Box::new(Ledger::default())), 10_000)
         };
         let nodes = (1..=3).map(node).collect();
-        let (wire, at_work, heartbeats, answers, frozen) = Default::default();
-        let mut slow = Self { nodes, wire, at_work, now: 0, heartbeats, answers, frozen };
-        while slow.nodes[0].status().role != Role::Leader {
-            slow.now += 1;
-            slow.turn(0, vec![NodeInput::Tick]);
+        let (wire, in_background, heartbeats, answers, frozen) = Default::default();
+        let mut cluster = Self { nodes, wire, in_background, now: 0, heartbeats, answers, frozen };
+        while cluster.nodes[0].status().role != Role::Leader {
+            cluster.now += 1;
+            cluster.turn(0, vec![NodeInput::Tick]);
         }
-        slow.ticks(COMMAND_TICKS + 1);
-        slow.heartbeats.clear();
-        slow
+        cluster.ticks(COMMAND_TICKS + 1);
+        cluster.heartbeats.clear();
+        cluster
     }
 
-    fn turn(&mut self, place: usize, inputs: Vec<NodeInput>) {
-        let mut todo = VecDeque::from([(place, inputs)]);
-        while let Some((place, inputs)) = todo.pop_front() {
+    fn turn(&mut self, node_index: usize, inputs: Vec<NodeInput>) {
+        let mut todo = VecDeque::from([(node_index, inputs)]);
+        while let Some((node_index, inputs)) = todo.pop_front() {
             let mut persisted = Vec::new();
-            let (now, mut outputs) = (self.now, Vec::new());
-            self.nodes[place].turn_within(now * TICK_US, inputs, &mut || false, &mut |output| outputs.push(output));
+            let now = self.now;
+            let mut outputs = Vec::new();
+            self.nodes[node_index]
+                .turn_within(now * TICK_US, inputs, &mut || false, &mut |output| outputs.push(output));
             for output in outputs {
                 match output {
                     NodeOutput::Send(envelope) => {
@@ -66,14 +68,14 @@ impl Slow {
                         self.wire.push_back(envelope);
                     }
                     NodeOutput::Persist(persist) => persisted.push(NodeInput::Persisted(persist.point)),
-                    NodeOutput::Work(machine) => self.at_work.push((place, now + COMMAND_TICKS, machine)),
+                    NodeOutput::Work(machine) => self.in_background.push((node_index, now + COMMAND_TICKS, machine)),
                     NodeOutput::Answer(ticket, outcome) => self.answers.push((ticket, outcome)),
                     NodeOutput::Frozen(_, state) => self.frozen.push(*state),
                     _ => {}
                 }
             }
             if !persisted.is_empty() {
-                todo.push_back((place, persisted));
+                todo.push_back((node_index, persisted));
             } else if let Some(envelope) = self.wire.pop_front() {
                 todo.push_back((envelope.to.0 as usize - 1, vec![NodeInput::Receive(envelope)]));
             }
@@ -84,14 +86,14 @@ impl Slow {
         for _ in 0..count {
             self.now += 1;
             let now = self.now;
-            for (place, _, mut machine) in
-                self.at_work.extract_if(.., |(_, back_at, _)| *back_at <= now).collect::<Vec<_>>()
+            for (node_index, _, mut machine) in
+                self.in_background.extract_if(.., |(_, back_at, _)| *back_at <= now).collect::<Vec<_>>()
             {
                 let mut is_first = true;
                 machine.work(&mut || std::mem::take(&mut is_first));
-                self.turn(place, vec![NodeInput::Worked(machine)]);
+                self.turn(node_index, vec![NodeInput::Worked(machine)]);
             }
-            (0..3).for_each(|place| self.turn(place, vec![NodeInput::Tick]));
+            (0..3).for_each(|node_index| self.turn(node_index, vec![NodeInput::Tick]));
         }
     }
 
@@ -101,13 +103,13 @@ impl Slow {
         self.turn(0, tickets.map(submit).collect());
     }
 
-    /// What the machine replied to this client.
+    /// Returns the index and value of the state machine's reply to a client.
     fn reply(&self, ticket: u64) -> Option<(Index, u64)> {
         let (_, outcome) = self.answers.iter().find(|(answered, _)| *answered == Ticket(ticket))?;
         match outcome {
             ClientOutcome::Applied { position: crate::raft::LogPosition { index, .. }, reply }
             | ClientOutcome::Value { index, reply } => {
-                Some((*index, u64::from_le_bytes(reply.as_ref().try_into().expect("a number"))))
+                Some((*index, u64::from_le_bytes(reply.as_ref().try_into().unwrap())))
             }
             other => panic!("{ticket} got {other:?}"),
         }
@@ -115,16 +117,16 @@ impl Slow {
 }
 
 #[test]
-fn heartbeats_keep_their_interval_while_commands_take_100_ms() {
-    let mut slow = Slow::new(|_| {});
-    let term = slow.nodes[0].status().hard_state.current_term;
-    slow.submit(1..11);
-    slow.ticks(10 * COMMAND_TICKS + 1);
-    let replies: Vec<_> = (1..11).filter_map(|ticket| slow.reply(ticket)).collect();
+fn slow_commands_do_not_delay_heartbeats() {
+    let mut cluster = SlowCluster::new(|_| {});
+    let term = cluster.nodes[0].status().hard_state.current_term;
+    cluster.submit(1..11);
+    cluster.ticks(10 * COMMAND_TICKS + 1);
+    let replies: Vec<_> = (1..11).filter_map(|ticket| cluster.reply(ticket)).collect();
     assert_eq!(replies, (1..11).map(|line| (Index(line + 1), line)).collect::<Vec<_>>(), "all, in order");
-    let gaps: Vec<_> = slow.heartbeats.windows(2).map(|two| two[1] - two[0]).collect();
+    let gaps: Vec<_> = cluster.heartbeats.windows(2).map(|two| two[1] - two[0]).collect();
     assert!(gaps.len() >= 19 && gaps.iter().all(|gap| *gap <= 5), "a heartbeat every 50 ms: {gaps:?}");
-    for node in &slow.nodes {
+    for node in &cluster.nodes {
         let status = node.status();
         assert_eq!((status.hard_state.current_term, status.leader), (term, Some(NodeId(1))), "no election");
         assert_eq!(status.applied, Index(11));
@@ -132,69 +134,77 @@ fn heartbeats_keep_their_interval_while_commands_take_100_ms() {
 }
 
 #[test]
-fn what_needs_the_state_gets_it_between_two_commands() {
-    let mut slow = Slow::new(|options| options.snapshot_entries = 4);
-    slow.submit(1..9);
+fn reads_and_freezes_run_between_commands() {
+    let mut cluster = SlowCluster::new(|options| options.snapshot_entries = 4);
+    cluster.submit(1..9);
     let query = Bytes::new();
-    slow.turn(
+    cluster.turn(
         0,
         vec![NodeInput::ReadLocal { ticket: Ticket(20), query: query.clone() }, NodeInput::Freeze(Ticket(21))],
     );
-    slow.ticks(2 * COMMAND_TICKS);
-    slow.turn(0, vec![NodeInput::Read { by_lease: false, ticket: Ticket(22), query }]);
-    slow.ticks(12 * COMMAND_TICKS);
-    // The balance is the number of commands. The first entry is the leader's own.
-    assert_eq!(slow.reply(20), Some((Index(2), 1)), "the command at which the machine was, no more");
-    assert_eq!(slow.reply(22), Some((Index(9), 8)), "all that was committed before");
-    assert_eq!(slow.reply(8), Some((Index(9), 8)));
-    let frozen = slow.frozen.pop().expect("it was frozen");
-    let (mut body, mut state) = (Vec::new(), ReplicatedState::new(Box::new(Ledger::default())));
-    (frozen.body)(&mut body).expect("it is written to memory");
-    state.restore(&mut body.as_slice()).expect("it was just written");
-    let balance = i64::from_le_bytes(state.machine().query(b"").as_ref().try_into().expect("a number"));
+    cluster.ticks(2 * COMMAND_TICKS);
+    cluster.turn(0, vec![NodeInput::Read { by_lease: false, ticket: Ticket(22), query }]);
+    cluster.ticks(12 * COMMAND_TICKS);
+    // The balance is the number of commands. The first entry is the leader's no-op.
+    assert_eq!(cluster.reply(20), Some((Index(2), 1)), "a local read waits only for the current command");
+    assert_eq!(cluster.reply(22), Some((Index(9), 8)), "a linearizable read sees all committed commands");
+    assert_eq!(cluster.reply(8), Some((Index(9), 8)));
+    let frozen = cluster.frozen.pop().unwrap();
+    let mut body = Vec::new();
+    let mut state = ReplicatedState::new(Box::new(Ledger::default()));
+    (frozen.body)(&mut body).unwrap();
+    state.restore(&mut body.as_slice()).unwrap();
+    let balance = i64::from_le_bytes(state.machine().query(b"").as_ref().try_into().unwrap());
     assert_eq!((balance as u64 + 1, state.digest()), (frozen.covers.last.index.0, frozen.digest.0));
 }
 
 #[test]
-fn a_leader_whose_machine_is_behind_is_busy_and_loses_nothing() {
-    let mut slow = Slow::new(|options| options.unapplied_entries_max = 3);
-    slow.submit(1..4);
-    slow.submit(4..6);
-    let busy = |slow: &Slow, ticket| {
-        slow.answers.iter().any(|(asked, outcome)| {
-            *asked == Ticket(ticket) && matches!(outcome, ClientOutcome::Busy { uncommitted_bytes: 1.. })
+fn lagging_machine_makes_leader_busy() {
+    let mut cluster = SlowCluster::new(|options| options.unapplied_entries_max = 3);
+    cluster.submit(1..4);
+    cluster.submit(4..6);
+    let busy = |cluster: &SlowCluster, ticket| {
+        cluster.answers.iter().any(|(answered, outcome)| {
+            *answered == Ticket(ticket) && matches!(outcome, ClientOutcome::Busy { uncommitted_bytes: 1.. })
         })
     };
-    assert!(busy(&slow, 4) && busy(&slow, 5), "{:?}", slow.answers);
-    slow.ticks(2 * COMMAND_TICKS);
-    slow.submit(6..7);
-    slow.ticks(4 * COMMAND_TICKS);
+    assert!(busy(&cluster, 4) && busy(&cluster, 5), "{:?}", cluster.answers);
+    cluster.ticks(2 * COMMAND_TICKS);
+    cluster.submit(6..7);
+    cluster.ticks(4 * COMMAND_TICKS);
     assert_eq!(
-        [1, 2, 3, 6].map(|ticket| slow.reply(ticket)),
+        [1, 2, 3, 6].map(|ticket| cluster.reply(ticket)),
         [2, 3, 4, 5].map(|index| Some((Index(index), index - 1)))
     );
 }
 
-/// A follower's machine is still busy with old entries when a newer state has arrived as a snapshot.
+/// A snapshot with a newer state arrives while a follower's state machine is applying old entries.
 #[test]
-fn a_machine_that_comes_back_too_late_is_put_away() {
+fn machine_superseded_by_snapshot_is_discarded() {
     let options = Options::new(NodeId(1), Configuration::first(3));
     let raft = Raft::new(options, Recovered { epoch: Epoch(1), ..Recovered::default() }, 1);
     let mut node = Node::new(raft, ReplicatedState::new(Box::new(Ledger::default())), 10_000);
-    let said = |message| {
-        let (from, to, epoch) = (NodeId(2), NodeId(1), Epoch(1));
-        NodeInput::Receive(Envelope { from, to, epoch, number: 0, term: Term(1), message })
+    let receive = |message| {
+        NodeInput::Receive(Envelope {
+            from: NodeId(2),
+            to: NodeId(1),
+            epoch: Epoch(1),
+            number: 0,
+            term: Term(1),
+            message,
+        })
     };
-    let (mut at_work, mut answers) = (Vec::new(), Vec::new());
+    let mut in_background = Vec::new();
+    let mut answers = Vec::new();
     let mut newer = ReplicatedState::new(Box::new(Ledger::default()));
     (1..=5).for_each(|index| drop(newer.apply(&9_i64.to_le_bytes(), at(index))));
     let mut newer = Some(newer);
     let snapshot = snapshot(&[1; 5], 3);
     let read = |ticket| NodeInput::ReadLocal { ticket: Ticket(ticket), query: Bytes::new() };
     let mut inputs = VecDeque::from([
-        said(Message::AppendEntries(append(&[1; 2], 0, 2, 2))),
+        receive(Message::AppendEntries(append(&[1; 2], 0, 2, 2))),
         read(1),
-        said(piece(&snapshot, 0, snapshot.1.len())),
+        receive(piece(&snapshot, 0, snapshot.1.len())),
     ]);
     while let Some(input) = inputs.pop_front() {
         node.turn_within(0, [input], &mut || false, &mut |output| match output {
@@ -202,17 +212,17 @@ fn a_machine_that_comes_back_too_late_is_put_away() {
             NodeOutput::Restore(meta) => {
                 inputs.extend(newer.take().map(|state| NodeInput::Restored { meta, state }));
             }
-            NodeOutput::Work(machine) => at_work.push(machine),
+            NodeOutput::Work(machine) => in_background.push(machine),
             NodeOutput::Answer(ticket, outcome) => answers.push((ticket, outcome)),
             _ => {}
         });
     }
-    // The old state has its entries to apply, the new one the query to answer.
-    assert_eq!((at_work.len(), node.applied()), (2, Index(5)));
-    for mut machine in at_work {
+    // The old state machine has entries to apply, and the new one has the query to answer.
+    assert_eq!((in_background.len(), node.applied()), (2, Index(5)));
+    for mut machine in in_background {
         machine.work(&mut || true);
         node.turn(0, [NodeInput::Worked(machine)], &mut |output| match output {
-            NodeOutput::Applied { .. } => panic!("a snapshot covers it"),
+            NodeOutput::Applied { .. } => panic!("an entry covered by the snapshot was reported as applied"),
             NodeOutput::Answer(ticket, outcome) => answers.push((ticket, outcome)),
             _ => {}
         });

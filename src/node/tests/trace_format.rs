@@ -1,4 +1,4 @@
-//! The lines of a trace, as other programs read them, and when a node writes them.
+//! Tests of the trace's JSON format, and of when a node writes each line.
 
 use std::sync::mpsc::{Receiver, sync_channel};
 
@@ -19,23 +19,23 @@ use bytes::Bytes;
 use crate::raft::tests::cores::n;
 
 fn text(json: &Json) -> String {
-    serde_json::to_string(json).expect("it can be written")
+    serde_json::to_string(json).unwrap()
 }
 
 fn line(record: TraceRecord) -> String {
     let text = text(&TraceLine { node: n(1), seq: 7, at_us: 1_500, record }.json());
-    let own = text.strip_prefix(r#"{"ev":""#).and_then(|rest| rest.split_once('"')).expect("`ev` comes first");
-    let rest = own.1.strip_prefix(r#","node":"n1","seq":7,"at_us":1500"#).expect("then who and when");
-    format!("{}{rest}", own.0)
+    let parts = text.strip_prefix(r#"{"ev":""#).and_then(|rest| rest.split_once('"')).expect("`ev` comes first");
+    let rest = parts.1.strip_prefix(r#","node":"n1","seq":7,"at_us":1500"#).expect("node, seq and time should follow");
+    format!("{}{rest}", parts.0)
 }
 
 #[test]
-fn every_record_has_its_form() {
+fn records_serialize_to_expected_json() {
     let at = LogPosition::new(10, 4);
     let hash = Digest(0xab);
     let h = "000000000000000000000000000000ab";
-    let said = Json::Object(vec![("id", "n1/1/1".into())]);
-    for (record, form) in [
+    let body = Json::Object(vec![("id", "n1/1/1".into())]);
+    for (record, expected) in [
         (TraceRecord::Term { term: Term(4) }, r#"term,"term":4}"#.to_owned()),
         (TraceRecord::Vote { term: Term(4), candidate: n(2) }, r#"vote,"term":4,"for":"n2"}"#.to_owned()),
         (
@@ -56,19 +56,19 @@ fn every_record_has_its_form() {
             format!(r#"snapshot,"i":10,"et":4,"h":"{h}","installed":true}}"#),
         ),
         (TraceRecord::Compact { to: at }, r#"compact,"i":10,"et":4}"#.to_owned()),
-        (TraceRecord::Send { to: n(2), message: said.clone() }, r#"send,"to":"n2","m":{"id":"n1/1/1"}}"#.to_owned()),
-        (TraceRecord::Recv { from: n(2), message: said }, r#"recv,"from":"n2","m":{"id":"n1/1/1"}}"#.to_owned()),
+        (TraceRecord::Send { to: n(2), message: body.clone() }, r#"send,"to":"n2","m":{"id":"n1/1/1"}}"#.to_owned()),
+        (TraceRecord::Recv { from: n(2), message: body }, r#"recv,"from":"n2","m":{"id":"n1/1/1"}}"#.to_owned()),
         (TraceRecord::Crash { why: None }, "crash}".to_owned()),
         (TraceRecord::Crash { why: Some("no disk".into()) }, r#"crash,"why":"no disk"}"#.to_owned()),
         (TraceRecord::Stop, "stop}".to_owned()),
         (TraceRecord::Gap { lost: 3 }, r#"gap,"lost":3}"#.to_owned()),
     ] {
-        assert_eq!(line(record), form);
+        assert_eq!(line(record), expected);
     }
 }
 
 #[test]
-fn a_boot_tells_what_the_disk_gave_back() {
+fn boot_record_describes_recovered_state() {
     let mut chain = Digest::default();
     let entries = [2, 2, 3].into_iter().zip(1..).map(|(term, index)| {
         let position = LogPosition::new(index, term);
@@ -89,7 +89,7 @@ fn a_boot_tells_what_the_disk_gave_back() {
 }
 
 #[test]
-fn messages_have_an_id_a_cause_and_their_fields() {
+fn messages_serialize_with_id_and_cause() {
     let envelope = |message| Envelope { from: n(1), to: n(2), epoch: Epoch(3), number: 9, term: Term(8), message };
     let entry = Entry::chained(Digest(1), LogPosition::new(5, 8), EntryKind::NoOp, 0, Bytes::new());
     let append = Message::AppendEntries(AppendEntries {
@@ -115,7 +115,7 @@ fn messages_have_an_id_a_cause_and_their_fields() {
 }
 
 #[test]
-fn values_are_written_as_promised() {
+fn large_numbers_and_bytes_encode_safely() {
     assert_eq!(text(&Json::Number(1 << 53)), "9007199254740992");
     assert_eq!(text(&Json::Number((1 << 53) + 1)), "\"9007199254740993\"");
     assert_eq!(text(&Json::bytes("ä\u{1b}\"".as_bytes())), "\"ä\\u001b\\\"\"");
@@ -129,22 +129,22 @@ fn values_are_written_as_promised() {
     }
 }
 
-/// A cluster of one, with a disk that answers when it is told to.
-struct One {
+/// A single-node cluster whose writes only complete when `sync` is called.
+struct SingleNode {
     node: Node,
     tracer: Tracer,
-    asked: Vec<SyncPoint>,
+    pending: Vec<SyncPoint>,
     now_us: u64,
 }
 
-impl One {
+impl SingleNode {
     fn new(sink: &TraceSink) -> Self {
         let configuration = Configuration::first(1);
         let recovered = Recovered { epoch: Epoch(1), ..Recovered::default() };
         let tracer = Tracer::boot(sink.of(n(1)), 0, &configuration, &recovered);
         let raft = Raft::new(Options::new(n(1), configuration), recovered, 1);
         let node = Node::new(raft, ReplicatedState::new(Box::new(KvStore::default())), 100);
-        Self { node, tracer, asked: Vec::new(), now_us: 0 }
+        Self { node, tracer, pending: Vec::new(), now_us: 0 }
     }
 
     fn turn(&mut self, inputs: Vec<NodeInput>) {
@@ -153,15 +153,15 @@ impl One {
         let mut outputs = Vec::new();
         self.node.turn(self.now_us, inputs, &mut |output| outputs.push(output));
         self.tracer.outputs(self.now_us, self.node.causes(), &outputs);
-        self.asked.extend(outputs.iter().filter_map(|output| match output {
+        self.pending.extend(outputs.iter().filter_map(|output| match output {
             NodeOutput::Persist(persist) => Some(persist.point),
             _ => None,
         }));
     }
 
     fn sync(&mut self) {
-        let asked = std::mem::take(&mut self.asked);
-        if let Some(point) = asked.last().copied() {
+        let pending = std::mem::take(&mut self.pending);
+        if let Some(point) = pending.last().copied() {
             self.turn(vec![NodeInput::Persisted(point)]);
         }
     }
@@ -182,46 +182,46 @@ fn names(lines: &Receiver<TraceLine>) -> Vec<String> {
 }
 
 #[test]
-fn a_vote_is_told_when_it_is_durable_and_an_entry_when_it_is_stored() {
+fn votes_trace_when_durable_entries_when_appended() {
     let (sender, lines) = sync_channel(1_000);
-    let mut one = One::new(&TraceSink::new(sender, false));
-    one.elect();
+    let mut single = SingleNode::new(&TraceSink::new(sender, false));
+    single.elect();
     assert_eq!(names(&lines), ["boot"], "nothing is durable yet");
-    one.sync();
+    single.sync();
     assert_eq!(names(&lines), ["vote", "leader", "append"]);
-    one.sync();
+    single.sync();
     assert_eq!(names(&lines), ["durable", "commit", "apply"]);
-    let command = kv::parse_command("SET a 1").expect("it is a command");
+    let command = kv::parse_command("SET a 1").unwrap();
     let hash = command_hash(&command);
-    one.turn(vec![NodeInput::Submit { ticket: Ticket(1), command }]);
+    single.turn(vec![NodeInput::Submit { ticket: Ticket(1), command }]);
     let stored: Vec<_> = lines.try_iter().map(|line| line.record).collect();
     assert_eq!(stored, [TraceRecord::Append { term: Term(1), at: LogPosition::new(2, 1), hash }]);
-    one.sync();
+    single.sync();
     let applied = lines.try_iter().last().map(|line| line.record);
     assert_eq!(applied, Some(TraceRecord::Apply { at: LogPosition::new(2, 1), hash }));
 }
 
 #[test]
-fn a_full_queue_is_a_gap_and_the_numbers_go_on() {
+fn full_queue_records_gap_and_keeps_numbering() {
     let (sender, lines) = sync_channel(2);
     let sink = TraceSink::new(sender, false);
-    let mut one = One::new(&sink);
-    one.elect();
-    one.sync();
-    one.sync();
-    // boot and vote found room; leader, append, durable, commit and apply did not.
-    let told: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
-    assert_eq!(told.len(), 2);
-    assert_eq!(told[1], (2, TraceRecord::Vote { term: Term(1), candidate: NodeId(1) }));
-    one.tracer.finish(7, TraceRecord::Crash { why: None });
-    let told: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
-    assert_eq!(told, [(3, TraceRecord::Gap { lost: 5 }), (4, TraceRecord::Crash { why: None })]);
+    let mut single = SingleNode::new(&sink);
+    single.elect();
+    single.sync();
+    single.sync();
+    // Boot and vote fit in the queue. Leader, append, durable, commit and apply did not.
+    let traced: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
+    assert_eq!(traced.len(), 2);
+    assert_eq!(traced[1], (2, TraceRecord::Vote { term: Term(1), candidate: NodeId(1) }));
+    single.tracer.finish(7, TraceRecord::Crash { why: None });
+    let traced: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
+    assert_eq!(traced, [(3, TraceRecord::Gap { lost: 5 }), (4, TraceRecord::Crash { why: None })]);
     assert_eq!(sink.last_gaps(), []);
-    // Another incarnation of the same node, and the end without anything after it.
-    drop(One::new(&sink));
-    let mut one = One::new(&sink);
-    one.elect();
-    one.sync();
+    // Restart the node, and end the trace with a gap that no later line reports.
+    drop(SingleNode::new(&sink));
+    let mut single = SingleNode::new(&sink);
+    single.elect();
+    single.sync();
     let last: Vec<_> = sink.last_gaps().into_iter().map(|line| (line.seq, line.record)).collect();
     assert_eq!(lines.try_iter().map(|line| line.seq).collect::<Vec<_>>(), [5, 6]);
     assert_eq!(last, [(7, TraceRecord::Gap { lost: 3 })]);
