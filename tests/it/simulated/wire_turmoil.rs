@@ -1,5 +1,6 @@
-//! The wire in virtual time: hosts that crash, networks that split, hold and let go, readers that do not read.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! Tests of the peer transport in turmoil's virtual time, with crashes, partitions, held traffic
+//! and stalled readers.
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,7 +22,7 @@ use crate::support::wire::{Memory, N1, N2, N3, envelope, greeted, hello, spec, s
 
 pub(super) const PORT: &str = "0.0.0.0:7000";
 
-/// The network of a simulation.
+/// A [`Net`] backed by turmoil's simulated network.
 pub(super) struct Simulated;
 
 impl Net for Simulated {
@@ -30,13 +31,13 @@ impl Net for Simulated {
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
-        Box::pin(async move { Ok(Box::new(Door(TcpListener::bind(address).await?)) as Box<dyn Listener>) })
+        Box::pin(async move { Ok(Box::new(SimulatedListener(TcpListener::bind(address).await?)) as Box<dyn Listener>) })
     }
 }
 
-struct Door(TcpListener);
+struct SimulatedListener(TcpListener);
 
-impl Listener for Door {
+impl Listener for SimulatedListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Wire, std::net::SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = self.0.accept().await?;
@@ -45,22 +46,22 @@ impl Listener for Door {
     }
 
     fn address(&self) -> std::net::SocketAddr {
-        self.0.local_addr().expect("it is bound")
+        self.0.local_addr().expect("the listener should be bound")
     }
 }
 
-/// What a host has seen, for the test outside.
+/// The observations of a simulated host, shared with the test.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct Observations {
     incarnations: AtomicU64,
-    /// Incarnation and number, in the order of arrival, by sender.
+    /// The epoch and number of each received message, by sender and in arrival order.
     pub(super) heard: Mutex<BTreeMap<NodeId, Vec<(Epoch, u64)>>>,
     view: Mutex<Vec<PeerView>>,
     alarms: Mutex<Vec<String>>,
     probed: Mutex<Vec<Probed>>,
 }
 
-impl Seen {
+impl Observations {
     fn count(&self, from: NodeId) -> usize {
         self.heard.lock().unwrap().get(&from).map_or(0, Vec::len)
     }
@@ -81,14 +82,14 @@ impl Seen {
         self.peer(id).is_some_and(|peer| peer.connected)
     }
 
-    fn alarmed(&self, words: &str) -> bool {
-        self.alarms.lock().unwrap().iter().any(|alarm| alarm.contains(words))
+    fn alarmed(&self, text: &str) -> bool {
+        self.alarms.lock().unwrap().iter().any(|alarm| alarm.contains(text))
     }
 
-    /// Whatever happened, each sender was heard in the order in which it spoke, and nothing twice.
+    /// Asserts that each sender's messages arrived in order and without duplicates.
     fn assert_in_order(&self) {
         for (from, heard) in self.heard.lock().unwrap().iter() {
-            assert!(heard.windows(2).all(|two| two[0] < two[1]), "{from} was heard out of order");
+            assert!(heard.windows(2).all(|two| two[0] < two[1]), "messages from {from} arrived out of order");
         }
     }
 }
@@ -103,13 +104,14 @@ pub(super) fn simulation(seed: u64) -> Sim<'static> {
         .build()
 }
 
-/// A node that speaks to all others, `each_ms` once; each start of the host is a new incarnation.
-pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, each_ms: u64) -> Arc<Seen> {
-    let seen = Arc::new(Seen::default());
+/// Adds a host that messages all nodes every `interval_ms`. Each restart is a new incarnation.
+pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Arc<Observations> {
+    let seen = Arc::new(Observations::default());
     let known = Arc::new(Memory::default());
-    let outside = Arc::clone(&seen);
+    let shared = Arc::clone(&seen);
     sim.host(node.to_string(), move || {
-        let (seen, known) = (Arc::clone(&seen), Arc::clone(&known));
+        let seen = Arc::clone(&seen);
+        let known = Arc::clone(&known);
         async move {
             let epoch = Epoch(seen.incarnations.fetch_add(1, Relaxed) + 1);
             let peers = [N1, N2, N3].map(|id| (id, format!("{id}:7000"))).into();
@@ -117,7 +119,7 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, each_ms: u64) -> Arc<Se
             let peers = open(TcpSpec { listen, peers, known, ..spec(Simulated, node) }).await?;
             let mut link = peers.attach(epoch, store(node));
             for number in 1.. {
-                sleep(Duration::from_millis(each_ms)).await;
+                sleep(Duration::from_millis(interval_ms)).await;
                 for to in [N1, N2, N3] {
                     link.send(envelope(node, to, epoch, number));
                 }
@@ -132,20 +134,20 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, each_ms: u64) -> Arc<Se
             Ok(())
         }
     });
-    outside
+    shared
 }
 
-/// Lets time pass until something holds; how much time it took.
+/// Runs the simulation until a condition holds, and returns the simulated time that this took.
 pub(super) fn until(sim: &mut Sim<'static>, seconds: u64, what: &str, mut holds: impl FnMut() -> bool) -> Duration {
-    let begun = sim.elapsed();
+    let started = sim.elapsed();
     while !holds() {
         sim.step().unwrap();
-        assert!(sim.elapsed().saturating_sub(begun) < Duration::from_secs(seconds), "{what}: not in {seconds} s");
+        assert!(sim.elapsed().saturating_sub(started) < Duration::from_secs(seconds), "{what}: not in {seconds} s");
     }
-    sim.elapsed().saturating_sub(begun)
+    sim.elapsed().saturating_sub(started)
 }
 
-pub(super) fn pass(sim: &mut Sim<'static>, seconds: u64) {
+pub(super) fn run_for(sim: &mut Sim<'static>, seconds: u64) {
     let end = sim.elapsed() + Duration::from_secs(seconds);
     while sim.elapsed() < end {
         sim.step().unwrap();
@@ -153,21 +155,21 @@ pub(super) fn pass(sim: &mut Sim<'static>, seconds: u64) {
 }
 
 #[test]
-fn a_host_that_crashed_is_greeted_again_in_its_next_incarnation() {
+fn crashed_host_reconnects_as_new_incarnation() {
     let mut sim = simulation(7);
-    let (one, two, three) = (node(&mut sim, N1, 20), node(&mut sim, N2, 20), node(&mut sim, N3, 20));
-    until(&mut sim, 5, "all hear all", || one.count(N2) > 0 && two.count(N1) > 0 && one.count(N3) > 0);
+    let [one, two, three] = [N1, N2, N3].map(|id| node(&mut sim, id, 20));
+    until(&mut sim, 5, "messages arrive", || one.count(N2) > 0 && two.count(N1) > 0 && one.count(N3) > 0);
     for incarnation in 2..5 {
         sim.crash("n2");
-        until(&mut sim, 7, "it is missed", || !one.is_connected(N2) && !three.is_connected(N2));
+        until(&mut sim, 7, "n2 is disconnected", || !one.is_connected(N2) && !three.is_connected(N2));
         let before = one.count(N3);
-        until(&mut sim, 2, "the others go on", || one.count(N3) > before + 20);
+        until(&mut sim, 2, "n3 still reaches n1", || one.count(N3) > before + 20);
         sim.bounce("n2");
-        let took = until(&mut sim, 10, "it is back", || {
+        let took = until(&mut sim, 10, "n2 reconnects", || {
             one.last(N2).is_some_and(|(epoch, _)| epoch == Epoch(incarnation)) && two.last(N1).is_some()
         });
         assert!(took < Duration::from_secs(7), "back-off is at most 5 s: {took:?}");
-        until(&mut sim, 10, "it hears too", || one.is_connected(N2));
+        until(&mut sim, 10, "n1 connects to n2", || one.is_connected(N2));
     }
     assert!(one.alarms.lock().unwrap().is_empty());
     one.assert_in_order();
@@ -175,42 +177,43 @@ fn a_host_that_crashed_is_greeted_again_in_its_next_incarnation() {
 }
 
 #[test]
-fn after_a_partition_connections_come_back_by_themselves() {
+fn connections_recover_after_partition() {
     let mut sim = simulation(7);
-    let (one, two, three) = (node(&mut sim, N1, 20), node(&mut sim, N2, 20), node(&mut sim, N3, 20));
-    until(&mut sim, 5, "all hear all", || one.count(N2) > 0 && two.count(N1) > 0 && three.count(N1) > 0);
+    let [one, two, three] = [N1, N2, N3].map(|id| node(&mut sim, id, 20));
+    until(&mut sim, 5, "messages arrive", || one.count(N2) > 0 && two.count(N1) > 0 && three.count(N1) > 0);
     sim.partition("n1", "n2");
     let took = until(&mut sim, 20, "both notice", || !one.is_connected(N2) && !two.is_connected(N1));
     assert!(took < Duration::from_secs(8), "{took:?}");
-    let (before, at_three) = (two.count(N1), three.count(N1));
-    pass(&mut sim, 10);
+    let before = two.count(N1);
+    let at_three = three.count(N1);
+    run_for(&mut sim, 10);
     assert_eq!(two.count(N1), before);
-    assert!(three.count(N1) > at_three + 400, "the third is not held up");
+    assert!(three.count(N1) > at_three + 400, "n3 should not be delayed");
     sim.repair("n1", "n2");
-    let took = until(&mut sim, 30, "they hear each other", || two.count(N1) > before && one.is_connected(N2));
+    let took = until(&mut sim, 30, "the link recovers", || two.count(N1) > before && one.is_connected(N2));
     assert!(took < Duration::from_secs(10), "{took:?}");
-    // What waited through the partition was not worth sending any more.
+    // Messages that were queued during the partition are dropped as stale.
     assert!(one.peer(N2).unwrap().dropped.by_age > 0);
     one.assert_in_order();
     two.assert_in_order();
 }
 
 #[test]
-fn a_connection_that_is_open_at_one_end_only_is_noticed_and_its_bytes_never_arrive() {
+fn silent_connection_is_closed_and_discarded() {
     let mut sim = simulation(7);
-    let (one, two, three) = (node(&mut sim, N1, 20), node(&mut sim, N2, 20), node(&mut sim, N3, 20));
-    until(&mut sim, 5, "all hear all", || one.count(N2) > 0 && two.count(N1) > 0);
+    let [one, two, three] = [N1, N2, N3].map(|id| node(&mut sim, id, 20));
+    until(&mut sim, 5, "messages arrive", || one.count(N2) > 0 && two.count(N1) > 0);
     sim.hold("n1", "n2");
     let took = until(&mut sim, 20, "the silence is noticed", || {
         !one.is_connected(N2) && !two.is_connected(N1) && !one.peer(N2).is_some_and(|peer| peer.inbound)
     });
     assert!(took > Duration::from_secs(3) && took < Duration::from_secs(8), "{took:?}");
     let before = two.count(N1);
-    pass(&mut sim, 3);
+    run_for(&mut sim, 3);
     assert_eq!(two.count(N1), before);
     sim.release("n1", "n2");
-    until(&mut sim, 20, "they hear each other", || two.count(N1) > before + 10 && one.is_connected(N2));
-    // What was held back in the network came from an old connection.
+    until(&mut sim, 20, "the link recovers", || two.count(N1) > before + 10 && one.is_connected(N2));
+    // The bytes held in the network belong to a closed connection, so they are never delivered.
     one.assert_in_order();
     two.assert_in_order();
     assert!(three.count(N1) > 100);
@@ -218,9 +221,10 @@ fn a_connection_that_is_open_at_one_end_only_is_noticed_and_its_bytes_never_arri
 
 #[test]
 #[ignore = "slow"]
-fn a_reader_that_does_not_read_is_bounded_and_hung_up_on() {
+fn stalled_reader_is_disconnected() {
     let mut sim = simulation(7);
-    let (one, three) = (node(&mut sim, N1, 1), node(&mut sim, N3, 20));
+    let one = node(&mut sim, N1, 1);
+    let three = node(&mut sim, N3, 20);
     let opened = Arc::new(AtomicU64::new(0));
     let count = Arc::clone(&opened);
     sim.host("n2", move || {
@@ -234,10 +238,10 @@ fn a_reader_that_does_not_read_is_bounded_and_hung_up_on() {
                 silent.spawn(async move {
                     let (mut reader, mut writer) = frames(Box::new(stream), HELLO_BYTES_MAX);
                     let ours = hello(N2, N2);
-                    let went = accept(&mut reader, &mut writer, ours, |_| Ok(()), async |_| Ok(())).await;
-                    let Ok(Negotiated { seed, .. }) = went else { return };
+                    let result = accept(&mut reader, &mut writer, ours, |_| Ok(()), async |_| Ok(())).await;
+                    let Ok(Negotiated { seed, .. }) = result else { return };
                     writer.set_seed(seed);
-                    // It gives signs of life, and takes nothing.
+                    // Keep sending pongs, but never read.
                     while writer.send(&Pong(0)).await.is_ok() {
                         sleep(Duration::from_secs(1)).await;
                     }
@@ -245,30 +249,31 @@ fn a_reader_that_does_not_read_is_bounded_and_hung_up_on() {
             }
         }
     });
-    until(&mut sim, 5, "it is connected", || one.is_connected(N2));
-    let took = until(&mut sim, 60, "it is hung up on", || !one.is_connected(N2));
+    until(&mut sim, 5, "n1 connects", || one.is_connected(N2));
+    let took = until(&mut sim, 60, "n1 disconnects", || !one.is_connected(N2));
     assert!(took > Duration::from_secs(4), "{took:?}");
-    let why = one.peer(N2).unwrap().connect_error.unwrap();
-    assert!(why.contains("write timed out"), "{why}");
-    pass(&mut sim, 30);
+    let error = one.peer(N2).unwrap().connect_error.unwrap();
+    assert!(error.contains("write timed out"), "{error}");
+    run_for(&mut sim, 30);
     let view = one.peer(N2).unwrap();
     assert!(view.queued <= QUEUE_MESSAGES_MAX);
-    assert!(view.dropped.by_queue > 0, "the queue overflows, and that is all");
-    assert!(opened.load(Relaxed) > 1, "it is dialled again");
+    assert!(view.dropped.by_queue > 0, "the full queue should drop messages");
+    assert!(opened.load(Relaxed) > 1, "n2 should be dialed again");
     let heard = three.count(N1);
-    assert!(heard > 1_000, "the third is not held up: {heard}");
+    assert!(heard > 1_000, "n3 should not be delayed: {heard}");
     three.assert_in_order();
 }
 
-/// Versions of which this program has none.
+/// A range of protocol versions that are all newer than this program supports.
 const NEWER: (u16, u16) = (VERSIONS.1 + 1, VERSIONS.1 + 7);
 
-/// A node that speaks these versions, greets node 1, and says one thing when it is let in; how it went.
+/// Adds a host that dials node 1 with these protocol versions and, if accepted, sends one message.
+/// Returns the result of its handshake.
 fn dialer(sim: &mut Sim<'static>, versions: (u16, u16)) -> Arc<Mutex<Option<Result<u16, String>>>> {
-    let went = Arc::new(Mutex::new(None));
-    let outside = Arc::clone(&went);
+    let result = Arc::new(Mutex::new(None));
+    let shared = Arc::clone(&result);
     sim.host("n2", move || {
-        let went = Arc::clone(&went);
+        let result = Arc::clone(&result);
         async move {
             let wire = loop {
                 match TcpStream::connect("n1:7000").await {
@@ -277,44 +282,44 @@ fn dialer(sim: &mut Sim<'static>, versions: (u16, u16)) -> Arc<Mutex<Option<Resu
                 }
             };
             let more = bytes::Bytes::from_static(b"what version 2 adds");
-            let greeting = greeted(wire, PeerHello { versions, more, ..hello(N2, N1) }).await;
-            match greeting {
-                Ok((_reader, mut writer, settled)) => {
-                    *went.lock().unwrap() = Some(Ok(settled.version));
+            let handshake = greeted(wire, PeerHello { versions, more, ..hello(N2, N1) }).await;
+            match handshake {
+                Ok((_reader, mut writer, negotiated)) => {
+                    *result.lock().unwrap() = Some(Ok(negotiated.version));
                     writer.send(&PeerFrame::Message(envelope(N2, N1, Epoch(1), 1))).await.map_err(io::Error::other)?;
                     sleep(Duration::from_mins(1)).await;
                 }
-                Err(error) => *went.lock().unwrap() = Some(Err(error.to_string())),
+                Err(error) => *result.lock().unwrap() = Some(Err(error.to_string())),
             }
             std::future::pending().await
         }
     });
-    outside
+    shared
 }
 
 #[test]
-fn the_newest_common_version_is_spoken_and_what_it_adds_is_passed_over() {
+fn newer_dialer_negotiates_common_version() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
-    let went = dialer(&mut sim, (1, 9));
-    until(&mut sim, 5, "it is heard", || one.count(N2) > 0);
-    assert_eq!(*went.lock().unwrap(), Some(Ok(VERSIONS.1)));
+    let result = dialer(&mut sim, (1, 9));
+    until(&mut sim, 5, "the message arrives", || one.count(N2) > 0);
+    assert_eq!(*result.lock().unwrap(), Some(Ok(VERSIONS.1)));
 }
 
 #[test]
-fn without_a_common_version_both_sides_say_so() {
+fn dialer_without_common_version_is_refused() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
-    let went = dialer(&mut sim, NEWER);
-    until(&mut sim, 5, "it is refused", || went.lock().unwrap().is_some());
+    let result = dialer(&mut sim, NEWER);
+    until(&mut sim, 5, "the handshake ends", || result.lock().unwrap().is_some());
     let refusal = PeerRefusal::Version { supported: VERSIONS };
-    assert_eq!(*went.lock().unwrap(), Some(Err(format!("refused by the peer: {refusal:?}"))));
-    until(&mut sim, 5, "it is named", || one.alarmed("run compatible releases"));
+    assert_eq!(*result.lock().unwrap(), Some(Err(format!("refused by the peer: {refusal:?}"))));
+    until(&mut sim, 5, "n1 raises an alarm", || one.alarmed("run compatible releases"));
     assert_eq!(one.count(N2), 0);
 }
 
 #[test]
-fn a_acceptor_without_a_common_version_is_left_and_named() {
+fn acceptor_without_common_version_raises_alarm() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
     sim.host("n2", || async {
@@ -323,55 +328,57 @@ fn a_acceptor_without_a_common_version_is_left_and_named() {
             let (stream, _) = listener.accept().await?;
             let (mut reader, mut writer) = frames(Box::new(stream), HELLO_BYTES_MAX);
             let ours = PeerHello { versions: NEWER, ..hello(N2, N2) };
-            let went = accept(&mut reader, &mut writer, ours, |_| Ok(()), async |_| Ok(())).await;
-            assert!(went.is_err());
+            let result = accept(&mut reader, &mut writer, ours, |_| Ok(()), async |_| Ok(())).await;
+            assert!(result.is_err());
         }
     });
-    let (theirs, ours) = (NEWER, VERSIONS);
+    let theirs = NEWER;
+    let ours = VERSIONS;
     let alarm = format!(
         "supports peer protocol versions {} to {}, but this node supports {} to {}",
         theirs.0, theirs.1, ours.0, ours.1
     );
-    until(&mut sim, 5, "it is named", || one.alarmed(&alarm));
+    until(&mut sim, 5, "n1 raises an alarm", || one.alarmed(&alarm));
     assert!(!one.is_connected(N2));
 }
 
 #[test]
-fn a_acceptor_that_says_nothing_is_left_in_time() {
+fn handshake_with_silent_acceptor_times_out() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
-    let left = Arc::new(Mutex::new(None));
-    let outside = Arc::clone(&left);
+    let closed = Arc::new(Mutex::new(None));
+    let shared = Arc::clone(&closed);
     sim.host("n2", move || {
-        let left = Arc::clone(&left);
+        let closed = Arc::clone(&closed);
         async move {
             let listener = TcpListener::bind(PORT).await?;
             let (mut stream, _) = listener.accept().await?;
-            let begun = Instant::now();
+            let started = Instant::now();
             let mut heard = Vec::new();
             let _ = tokio::io::AsyncReadExt::read_to_end(&mut stream, &mut heard).await;
-            *left.lock().unwrap() = Some((begun.elapsed(), heard.len()));
+            *closed.lock().unwrap() = Some((started.elapsed(), heard.len()));
             std::future::pending().await
         }
     });
-    until(&mut sim, 10, "it is left", || outside.lock().unwrap().is_some());
-    let (took, bytes) = outside.lock().unwrap().unwrap();
+    until(&mut sim, 10, "n1 closes the connection", || shared.lock().unwrap().is_some());
+    let (took, bytes) = shared.lock().unwrap().unwrap();
     assert!(took < Duration::from_millis(2_500) && bytes <= HELLO_BYTES_MAX + 4, "{took:?}, {bytes} bytes");
-    until(&mut sim, 5, "it is told", || one.peer(N2).is_some_and(|peer| peer.connect_error.is_some()));
+    until(&mut sim, 5, "n1 reports the error", || one.peer(N2).is_some_and(|peer| peer.connect_error.is_some()));
 }
 
 #[test]
-fn a_link_that_the_network_itself_breaks_falls_silent_and_others_do_not() {
+fn probes_detect_only_the_partitioned_link() {
     let mut sim = simulation(7);
     let [one, two, three] = [N1, N2, N3].map(|id| node(&mut sim, id, 50));
-    let lost = |seen: &Seen, peer| seen.probed(peer).map_or(0, |link| link.lost_from.lost);
-    let is_measured = |seen: &Seen| [N1, N2, N3].iter().filter_map(|id| seen.probed(*id)?.round_trip_us).count() == 2;
+    let lost = |seen: &Observations, peer| seen.probed(peer).map_or(0, |link| link.lost_from.lost);
+    let is_measured =
+        |seen: &Observations| [N1, N2, N3].iter().filter_map(|id| seen.probed(*id)?.round_trip_us).count() == 2;
     until(&mut sim, 30, "all are measured", || [&one, &two, &three].into_iter().all(|seen| is_measured(seen)));
     let before = (lost(&one, N3), lost(&two, N3));
     sim.partition("n1", "n2");
-    until(&mut sim, 30, "both miss the other", || lost(&one, N2) >= 5 && lost(&two, N1) >= 5);
+    until(&mut sim, 30, "both nodes see lost probes", || lost(&one, N2) >= 5 && lost(&two, N1) >= 5);
     assert_eq!((lost(&one, N3), lost(&two, N3)), before);
     sim.repair("n1", "n2");
-    let begun = one.probed(N2).unwrap().heard_at_us;
-    until(&mut sim, 30, "they hear each other again", || one.probed(N2).unwrap().heard_at_us > begun);
+    let last_seen_us = one.probed(N2).unwrap().heard_at_us;
+    until(&mut sim, 30, "the link recovers", || one.probed(N2).unwrap().heard_at_us > last_seen_us);
 }

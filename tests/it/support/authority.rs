@@ -1,5 +1,5 @@
 //! A certificate authority for tests.
-#![allow(clippy::unwrap_used, reason = "a test that cannot write its own files has failed")]
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -14,22 +14,22 @@ use tempfile::TempDir;
 
 use super::wire::{N1, N2};
 
-/// A CA of a test's own, which gives certificates any end.
+/// A temporary CA that issues certificates with any expiry time.
 pub struct Authority {
     pub folder: TempDir,
     issuer: Issuer<'static, KeyPair>,
 }
 
-fn params(name: &str, dns: &[String], ends: Duration) -> CertificateParams {
+fn params(name: &str, dns: &[String], expiry: Duration) -> CertificateParams {
     let mut params = CertificateParams::new(dns).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
-    params.not_after = date_time_ymd(1970, 1, 1) + ends;
+    params.not_after = date_time_ymd(1970, 1, 1) + expiry;
     params
 }
 
 impl Authority {
-    pub fn new(ends: Duration) -> Self {
-        let mut params = params("an authority", &[], ends);
+    pub fn new(expiry: Duration) -> Self {
+        let mut params = params("an authority", &[], expiry);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
         let folder = tempfile::tempdir().unwrap();
@@ -41,10 +41,11 @@ impl Authority {
         self.folder.path().join(name)
     }
 
-    /// A certificate of `node`, and its key, where `node`'s are.
-    pub fn sign(&self, node: NodeId, ends: Duration) {
+    /// Issues a certificate and key for `node`, overwriting its files. `expiry` counts from 1970.
+    pub fn sign(&self, node: NodeId, expiry: Duration) {
         let key = KeyPair::generate().unwrap();
-        let certificate = params("a node", &[format!("{node}.raft-tui")], ends).signed_by(&key, &self.issuer).unwrap();
+        let certificate =
+            params("a node", &[format!("{node}.raft-tui")], expiry).signed_by(&key, &self.issuer).unwrap();
         let file = self.file(&format!("{node}.key"));
         fs::write(&file, key.serialize_pem()).unwrap();
         fs::set_permissions(file, fs::Permissions::from_mode(0o600)).unwrap();
@@ -52,14 +53,14 @@ impl Authority {
     }
 
     pub fn load(&self, node: NodeId) -> Arc<Tls> {
-        let own = |ending| self.file(&format!("{node}.{ending}"));
-        Arc::new(Tls::load(&self.file("ca.pem"), &own("pem"), &own("key")).unwrap())
+        let path = |extension| self.file(&format!("{node}.{extension}"));
+        Arc::new(Tls::load(&self.file("ca.pem"), &path("pem"), &path("key")).unwrap())
     }
 
-    pub fn both(ends: Duration) -> Self {
-        let this = Self::new(ends);
-        this.sign(N1, ends);
-        this.sign(N2, ends);
-        this
+    pub fn both(expiry: Duration) -> Self {
+        let authority = Self::new(expiry);
+        authority.sign(N1, expiry);
+        authority.sign(N2, expiry);
+        authority
     }
 }

@@ -1,5 +1,5 @@
-//! Nodes' ends of a wire: transports without nodes behind them, and somebody who speaks by hand.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! Test helpers for the peer transport: endpoints with no node behind them, and manual handshakes.
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,32 +25,32 @@ pub const N2: NodeId = NodeId(2);
 pub const N3: NodeId = NodeId(3);
 pub const CLUSTER: u128 = 77;
 
-/// The store that a node has unless a test gives it another.
+/// Returns the default store id of a node in tests.
 pub fn store(node: NodeId) -> u128 {
     u128::from(node.0) * 1_000
 }
 
-/// TCP of this machine under names: `n1` is wherever node 1 listens now.
+/// Loopback TCP with a name table, in which `n1` maps to node 1's current address.
 #[derive(Clone, Default)]
 pub struct Book {
-    places: Arc<Mutex<BTreeMap<String, SocketAddr>>>,
+    addresses: Arc<Mutex<BTreeMap<String, SocketAddr>>>,
 }
 
 impl Book {
-    pub fn put(&self, name: &str, place: SocketAddr) {
-        self.places.lock().unwrap().insert(name.to_owned(), place);
+    pub fn put(&self, name: &str, socket_address: SocketAddr) {
+        self.addresses.lock().unwrap().insert(name.to_owned(), socket_address);
     }
 
     pub fn find(&self, name: &str) -> Option<SocketAddr> {
-        self.places.lock().unwrap().get(name).copied()
+        self.addresses.lock().unwrap().get(name).copied()
     }
 }
 
 impl Net for Book {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>> {
         Box::pin(async move {
-            let place = self.find(address).ok_or(io::ErrorKind::ConnectionRefused)?;
-            Tcp.dial(&place.to_string()).await
+            let socket_address = self.find(address).ok_or(io::ErrorKind::ConnectionRefused)?;
+            Tcp.dial(&socket_address.to_string()).await
         })
     }
 
@@ -59,7 +59,7 @@ impl Net for Book {
     }
 }
 
-/// Remembers peers as long as the test lasts.
+/// An in-memory record of known peers.
 #[derive(Debug, Default)]
 pub struct Memory {
     peers: Mutex<BTreeMap<NodeId, KnownPeer>>,
@@ -88,7 +88,7 @@ impl KnownPeers for Memory {
     }
 }
 
-/// A node of three in [`CLUSTER`], whose peers are dialled as `n1`, `n2`, `n3`.
+/// Returns the spec of one of three nodes in [`CLUSTER`], which are dialed as `n1`, `n2` and `n3`.
 pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
     raft_tui::util::open_files::raise_limit();
     TcpSpec {
@@ -111,7 +111,7 @@ pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
     }
 }
 
-/// An end of the wire, with what a node would hold of it.
+/// A node's transport and link, driven by a test instead of a Raft node.
 pub struct End {
     pub node: NodeId,
     pub epoch: Epoch,
@@ -121,32 +121,34 @@ pub struct End {
 }
 
 impl End {
-    /// Opens a transport, enters it into the book, and attaches its first incarnation.
+    /// Opens a transport, registers its address in `book`, and attaches its first incarnation.
     pub async fn open(book: &Book, spec: TcpSpec) -> Self {
         Self::start(book, spec, Epoch(1)).await
     }
 
-    /// The same in a later incarnation.
+    /// Like [`Self::open`], but attaches in the given epoch.
     pub async fn start(book: &Book, spec: TcpSpec, epoch: Epoch) -> Self {
-        let (node, store) = (spec.node, store(spec.node));
-        let peers = open(spec).await.expect("a free port");
+        let node = spec.node;
+        let store = store(node);
+        let peers = open(spec).await.expect("the transport should bind a free port");
         book.put(&node.to_string(), peers.address());
         let link = peers.attach(epoch, store);
         Self { node, epoch, peers, link, number: 0 }
     }
 
-    /// The same for a node that nothing is special about.
+    /// Opens an endpoint with the default spec.
     pub async fn plain(book: &Book, node: NodeId) -> Self {
         Self::open(book, spec(book.clone(), node)).await
     }
 
-    /// Another incarnation, perhaps on another store.
+    /// Attaches a new incarnation with the given epoch and store id.
     pub fn live(&mut self, epoch: u64, store: u128) {
         self.epoch = Epoch(epoch);
         self.link = self.peers.attach(self.epoch, store);
     }
 
-    /// Says something to `to`; what the queue does not take is lost, as for a node.
+    /// Sends a numbered message to `to`, and returns its number. The message is lost if the queue
+    /// is full.
     pub fn say(&mut self, to: NodeId) -> u64 {
         self.number += 1;
         let envelope = envelope(self.node, to, self.epoch, self.number);
@@ -154,7 +156,7 @@ impl End {
         self.number
     }
 
-    /// All that has arrived.
+    /// Drains and returns all received messages.
     pub fn heard(&mut self) -> Vec<Envelope> {
         std::iter::from_fn(|| self.link.incoming.try_recv().ok()).collect()
     }
@@ -163,8 +165,8 @@ impl End {
         self.peers.view().iter().any(|peer| peer.id == to && peer.connected)
     }
 
-    pub fn alarmed(&self, words: &str) -> bool {
-        self.peers.alarms().iter().any(|alarm| alarm.contains(words))
+    pub fn alarmed(&self, text: &str) -> bool {
+        self.peers.alarms().iter().any(|alarm| alarm.contains(text))
     }
 }
 
@@ -173,7 +175,7 @@ pub fn envelope(from: NodeId, to: NodeId, epoch: Epoch, number: u64) -> Envelope
     Envelope { from, to, epoch, number, term: Term(1), message }
 }
 
-/// Says things from one end to another until one arrives.
+/// Sends messages from one endpoint to another until one arrives.
 pub async fn until_heard(from: &mut End, to: &mut End) {
     let node = to.node;
     until_async("a message arrives", || {
@@ -183,7 +185,7 @@ pub async fn until_heard(from: &mut End, to: &mut End) {
     .await;
 }
 
-/// What a node says first.
+/// Returns a valid hello from `from` to `to`.
 pub fn hello(from: NodeId, to: NodeId) -> PeerHello {
     PeerHello {
         magic: MAGIC,
@@ -200,21 +202,21 @@ pub fn hello(from: NodeId, to: NodeId) -> PeerHello {
     }
 }
 
-/// Greets by hand, and is ready to say anything.
+/// Performs the dialer's handshake, and returns a connection on which a test can send any frame.
 pub async fn greeted(wire: Wire, hello: PeerHello) -> Result<(FrameReader, FrameWriter, Negotiated), HandshakeError> {
     let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
-    let settled = connect(&mut reader, &mut writer, hello, async |_| Ok(())).await?;
+    let negotiated = connect(&mut reader, &mut writer, hello, async |_| Ok(())).await?;
     reader.set_max_bytes(FRAME_BYTES_MAX);
     writer.set_max_bytes(FRAME_BYTES_MAX);
-    reader.set_seed(settled.seed);
-    writer.set_seed(settled.seed);
-    Ok((reader, writer, settled))
+    reader.set_seed(negotiated.seed);
+    writer.set_seed(negotiated.seed);
+    Ok((reader, writer, negotiated))
 }
 
-/// Both ends of a connection of this machine.
+/// Returns both ends of a loopback TCP connection.
 pub async fn pair() -> (Wire, Wire) {
-    let mut door = Tcp.listen("127.0.0.1:0").await.unwrap();
-    let address = door.address().to_string();
-    let (dialled, accepted) = tokio::join!(Tcp.dial(&address), door.accept());
+    let mut listener = Tcp.listen("127.0.0.1:0").await.unwrap();
+    let address = listener.address().to_string();
+    let (dialled, accepted) = tokio::join!(Tcp.dial(&address), listener.accept());
     (dialled.unwrap(), accepted.unwrap().0)
 }
