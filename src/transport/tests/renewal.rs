@@ -21,7 +21,7 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use crate::support::authority::Authority;
 use crate::support::scripted;
 use crate::support::wait::until_async;
-use crate::support::wire::{Book, End, N1, N2, pair, spec, store, until_heard};
+use crate::support::wire::{AddressBook, Endpoint, N1, N2, pair, spec, store, wait_for_delivery};
 
 const DAY: Duration = Duration::from_hours(24);
 /// An expiry time of 2130-01-02, far beyond the clock of any machine that runs these tests.
@@ -44,7 +44,7 @@ fn far_future() -> Duration {
     now() + 1_000 * DAY
 }
 
-fn tls_spec(book: &Book, node: NodeId, tls: &Arc<Tls>) -> TcpSpec {
+fn tls_spec(book: &AddressBook, node: NodeId, tls: &Arc<Tls>) -> TcpSpec {
     TcpSpec { tls: Some(Arc::clone(tls)), ..spec(book.clone(), node) }
 }
 
@@ -57,13 +57,13 @@ fn alarms(renewal: &Renewal, now: SystemTime) -> String {
 async fn renewal_keeps_connections_and_accepts_new_certificates() {
     let authority = Authority::both(far_future());
     let other = Authority::both(far_future());
-    let book = Book::default();
+    let book = AddressBook::default();
     let tls_one = authority.load(N1);
     let tls_two = authority.load(N2);
-    let mut one = End::open(&book, tls_spec(&book, N1, &tls_one)).await;
-    let mut two = End::open(&book, tls_spec(&book, N2, &tls_two)).await;
-    until_heard(&mut one, &mut two).await;
-    until_heard(&mut two, &mut one).await;
+    let mut one = Endpoint::open(&book, tls_spec(&book, N1, &tls_one)).await;
+    let mut two = Endpoint::open(&book, tls_spec(&book, N2, &tls_two)).await;
+    wait_for_delivery(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
     let old = authority.load(N2);
     let watched = [Renewal::new(Arc::clone(&tls_one), N1), Renewal::new(tls_two, N2)];
     for name in ["ca.pem", "n1.pem", "n1.key", "n2.pem", "n2.key"] {
@@ -71,14 +71,14 @@ async fn renewal_keeps_connections_and_accepts_new_certificates() {
     }
     assert!(watched.iter().all(|renewal| alarms(renewal, SystemTime::now()).is_empty()));
     assert!(one.is_connected(N2) && two.is_connected(N1));
-    until_heard(&mut one, &mut two).await;
+    wait_for_delivery(&mut one, &mut two).await;
 
     // Restart node 2 with the new files, while node 1 keeps running.
     drop(two);
-    let mut two = End::open(&book, tls_spec(&book, N2, &other.load(N2))).await;
-    two.live(2, store(N2));
-    until_heard(&mut one, &mut two).await;
-    until_heard(&mut two, &mut one).await;
+    let mut two = Endpoint::open(&book, tls_spec(&book, N2, &other.load(N2))).await;
+    two.reattach(2, store(N2));
+    wait_for_delivery(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
     // A peer that still uses the old certificate is refused.
     let (dialled, accepted) = pair().await;
     let (_, refused) = tokio::join!(old.connect(dialled), tls_one.accept_peer(accepted));
@@ -203,21 +203,21 @@ fn expiry_parses_only_from_valid_certificates() {
 #[tokio::test]
 async fn expired_peer_certificate_raises_alarm() {
     let authority = Authority::both(far_future());
-    let book = Book::default();
+    let book = AddressBook::default();
     authority.sign(N2, yesterday());
-    let mut one = End::open(&book, tls_spec(&book, N1, &authority.load(N1))).await;
-    let mut two = End::open(&book, tls_spec(&book, N2, &authority.load(N2))).await;
+    let mut one = Endpoint::open(&book, tls_spec(&book, N1, &authority.load(N1))).await;
+    let mut two = Endpoint::open(&book, tls_spec(&book, N2, &authority.load(N2))).await;
     until_async("n1 raises an alarm", || {
-        one.say(N2);
-        one.alarmed("the certificate of n2 at n2 has expired: renew it there")
+        one.send_to(N2);
+        one.has_alarm("the certificate of n2 at n2 has expired: renew it there")
     })
     .await;
     until_async("n2 raises an alarm", || {
-        two.say(N1);
-        two.alarmed("n1 at n1 does not accept the certificate of this node: it has expired")
+        two.send_to(N1);
+        two.has_alarm("n1 at n1 does not accept the certificate of this node: it has expired")
     })
     .await;
-    assert!(one.heard().is_empty() && two.heard().is_empty());
+    assert!(one.take_received().is_empty() && two.take_received().is_empty());
 }
 
 #[tokio::test]

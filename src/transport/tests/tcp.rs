@@ -22,19 +22,21 @@ use bytes::Bytes;
 use crate::support::folders::{copy, made};
 use crate::support::mutants;
 use crate::support::wait::until_async;
-use crate::support::wire::{Book, End, Memory, N1, N2, N3, envelope, greeted, hello, spec, store, until_heard};
+use crate::support::wire::{
+    AddressBook, Endpoint, MemoryPeers, N1, N2, N3, envelope, greeted, hello, spec, store, wait_for_delivery,
+};
 
 type Ids = Vec<(NodeId, u64)>;
 
-fn ids(heard: &[Envelope]) -> Ids {
-    heard.iter().map(|envelope| (envelope.from, envelope.number)).collect()
+fn ids(received: &[Envelope]) -> Ids {
+    received.iter().map(|envelope| (envelope.from, envelope.number)).collect()
 }
 
-async fn three() -> (Book, End, End, End) {
-    let book = Book::default();
-    let one = End::plain(&book, N1).await;
-    let two = End::plain(&book, N2).await;
-    let three = End::plain(&book, N3).await;
+async fn three() -> (AddressBook, Endpoint, Endpoint, Endpoint) {
+    let book = AddressBook::default();
+    let one = Endpoint::plain(&book, N1).await;
+    let two = Endpoint::plain(&book, N2).await;
+    let three = Endpoint::plain(&book, N3).await;
     for end in [&one, &two, &three] {
         until_async("all are connected", || end.peers.view().iter().all(|peer| peer.connected && peer.inbound)).await;
     }
@@ -45,24 +47,25 @@ async fn three() -> (Book, End, End, End) {
 async fn three_nodes_exchange_messages_in_order() {
     let (_book, mut one, mut two, mut three) = three().await;
     for _ in 0..100 {
-        one.say(N2);
-        three.say(N2);
-        two.say(N1);
+        one.send_to(N2);
+        three.send_to(N2);
+        two.send_to(N1);
     }
     let mut at_two = Vec::new();
     let mut at_one = Vec::new();
     until_async("all arrive", || {
-        at_two.extend(ids(&two.heard()));
-        at_one.extend(ids(&one.heard()));
+        at_two.extend(ids(&two.take_received()));
+        at_one.extend(ids(&one.take_received()));
         at_two.len() == 200 && at_one.len() == 100
     })
     .await;
-    let from = |node, heard: &Ids| heard.iter().filter(|(from, _)| *from == node).map(|(_, n)| *n).collect::<Vec<_>>();
+    let from =
+        |node, received: &Ids| received.iter().filter(|(from, _)| *from == node).map(|(_, n)| *n).collect::<Vec<_>>();
     let counted: Vec<_> = (1..=100).collect();
     assert_eq!(from(N1, &at_two), counted);
     assert_eq!(from(N3, &at_two), counted);
     assert_eq!(from(N2, &at_one), counted);
-    assert!(three.heard().is_empty());
+    assert!(three.take_received().is_empty());
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
     let view = one.peers.view();
     assert!(view.iter().all(|peer| peer.bytes_out > 0 && peer.bytes_in > 0));
@@ -76,8 +79,8 @@ async fn three_nodes_exchange_messages_in_order() {
 
 #[tokio::test]
 async fn no_handshake_completes_before_attach() {
-    let book = Book::default();
-    let mut one = End::plain(&book, N1).await;
+    let book = AddressBook::default();
+    let mut one = Endpoint::plain(&book, N1).await;
     let peers = open(spec(book.clone(), N2)).await.unwrap();
     book.put("n2", peers.address());
     until_async("a connection attempt times out", || {
@@ -86,8 +89,8 @@ async fn no_handshake_completes_before_attach() {
     .await;
     assert!(!one.is_connected(N2));
     let link = peers.attach(Epoch(1), store(N2));
-    let mut two = End { node: N2, epoch: Epoch(1), peers, link, number: 0 };
-    until_heard(&mut one, &mut two).await;
+    let mut two = Endpoint { node: N2, epoch: Epoch(1), peers, link, number: 0 };
+    wait_for_delivery(&mut one, &mut two).await;
 }
 
 #[tokio::test]
@@ -95,13 +98,13 @@ async fn restarted_peer_is_reconnected() {
     let (book, mut one, mut two, three) = three().await;
     drop(three);
     until_async("n3 is disconnected", || !one.is_connected(N3)).await;
-    until_heard(&mut one, &mut two).await;
+    wait_for_delivery(&mut one, &mut two).await;
     assert!(one.peers.alarms().is_empty(), "an absent peer should raise no alarm: {:?}", one.peers.alarms());
-    let mut again = End::plain(&book, N3).await;
+    let mut again = Endpoint::plain(&book, N3).await;
     assert!(one.peers.view().iter().any(|peer| peer.id == N3 && peer.connect_error.is_some()));
-    again.live(2, store(N3));
-    until_heard(&mut one, &mut again).await;
-    until_heard(&mut again, &mut one).await;
+    again.reattach(2, store(N3));
+    wait_for_delivery(&mut one, &mut again).await;
+    wait_for_delivery(&mut again, &mut one).await;
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
 }
 
@@ -114,25 +117,26 @@ async fn detach_closes_link_and_connections() {
     })
     .await;
     until_async("n2 is disconnected", || !one.is_connected(N2)).await;
-    let former = one.say(N2);
-    two.live(2, store(N2));
-    let mut heard = Vec::new();
+    let former = one.send_to(N2);
+    two.reattach(2, store(N2));
+    let mut received = Vec::new();
     until_async("the new incarnation receives a message", || {
-        one.say(N2);
-        heard.extend(two.heard());
-        !heard.is_empty()
+        one.send_to(N2);
+        received.extend(two.take_received());
+        !received.is_empty()
     })
     .await;
-    assert!(heard.iter().all(|envelope| envelope.number >= former));
+    assert!(received.iter().all(|envelope| envelope.number >= former));
 }
 
 #[tokio::test]
 async fn queue_to_absent_peer_is_bounded() {
-    let book = Book::default();
-    let mut one = End::plain(&book, N1).await;
-    let mut two = End::plain(&book, N2).await;
-    until_heard(&mut one, &mut two).await;
-    let queued = |end: &End| end.peers.view().iter().find(|peer| peer.id == N3).map(|peer| (peer.queued, peer.dropped));
+    let book = AddressBook::default();
+    let mut one = Endpoint::plain(&book, N1).await;
+    let mut two = Endpoint::plain(&book, N2).await;
+    wait_for_delivery(&mut one, &mut two).await;
+    let queued =
+        |end: &Endpoint| end.peers.view().iter().find(|peer| peer.id == N3).map(|peer| (peer.queued, peer.dropped));
     let sent = QUEUE_MESSAGES_MAX as u64 + 1_000;
     let started = Instant::now();
     for number in 0..sent {
@@ -144,14 +148,14 @@ async fn queue_to_absent_peer_is_bounded() {
     .await;
     assert_eq!(queued(&one).unwrap().0, QUEUE_MESSAGES_MAX);
     assert!(started.elapsed() < Duration::from_secs(20), "the node was held up");
-    two.heard();
-    until_heard(&mut one, &mut two).await;
+    two.take_received();
+    wait_for_delivery(&mut one, &mut two).await;
     // When the peer comes up, it receives new messages, and the stale ones are dropped.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
-    let mut three = End::plain(&book, N3).await;
+    let mut three = Endpoint::plain(&book, N3).await;
     until_async("n3 receives a message", || {
-        one.say(N3);
-        !three.heard().is_empty()
+        one.send_to(N3);
+        !three.take_received().is_empty()
     })
     .await;
     assert_eq!(queued(&one).unwrap().1.by_age, QUEUE_MESSAGES_MAX as u64);
@@ -159,8 +163,8 @@ async fn queue_to_absent_peer_is_bounded() {
 
 #[tokio::test]
 async fn queue_is_bounded_in_bytes() {
-    let book = Book::default();
-    let one = End::plain(&book, N1).await;
+    let book = AddressBook::default();
+    let one = Endpoint::plain(&book, N1).await;
     let last = LogPosition::new(1, 1);
     let chain = Digest(0);
     let digest = Digest(0);
@@ -180,40 +184,40 @@ async fn queue_is_bounded_in_bytes() {
 }
 
 /// Asserts that no message passes between two nodes, and that each raises the given alarm.
-async fn assert_refused(one: &mut End, here: &str, two: &mut End, there: &str) {
+async fn assert_refused(one: &mut Endpoint, here: &str, two: &mut Endpoint, there: &str) {
     let first = one.node;
     let second = two.node;
     until_async(here, || {
-        one.say(second);
-        one.alarmed(here)
+        one.send_to(second);
+        one.has_alarm(here)
     })
     .await;
     until_async(there, || {
-        two.say(first);
-        two.alarmed(there)
+        two.send_to(first);
+        two.has_alarm(there)
     })
     .await;
-    assert!(one.heard().is_empty() && two.heard().is_empty(), "a message got through");
+    assert!(one.take_received().is_empty() && two.take_received().is_empty(), "a message got through");
     assert!(!one.is_connected(second) && !two.is_connected(first));
 }
 
 #[tokio::test]
 async fn node_of_other_cluster_is_refused() {
     mutants::activate_from_env();
-    let book = Book::default();
-    let mut one = End::plain(&book, N1).await;
-    let mut two = End::open(&book, TcpSpec { cluster: 78, ..spec(book.clone(), N2) }).await;
+    let book = AddressBook::default();
+    let mut one = Endpoint::plain(&book, N1).await;
+    let mut two = Endpoint::open(&book, TcpSpec { cluster: 78, ..spec(book.clone(), N2) }).await;
     assert_refused(&mut one, "belongs to another cluster", &mut two, "belongs to another cluster").await;
 }
 
 #[tokio::test]
 async fn node_with_different_store_is_refused() {
     mutants::activate_from_env();
-    let book = Book::default();
-    let known = Arc::new(Memory::default());
+    let book = AddressBook::default();
+    let known = Arc::new(MemoryPeers::default());
     known.remember(&KnownPeer { node: N2, store: 5, control: String::new(), incarnation: None }).unwrap();
-    let mut one = End::open(&book, TcpSpec { known, ..spec(book.clone(), N1) }).await;
-    let mut two = End::plain(&book, N2).await;
+    let mut one = Endpoint::open(&book, TcpSpec { known, ..spec(book.clone(), N1) }).await;
+    let mut two = Endpoint::plain(&book, N2).await;
     assert_refused(
         &mut one,
         "has a different store than before",
@@ -221,33 +225,33 @@ async fn node_with_different_store_is_refused() {
         "has a different store on record for this node",
     )
     .await;
-    two.live(2, 5);
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
+    two.reattach(2, 5);
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
 }
 
 #[tokio::test]
 async fn known_peers_survive_restart() {
-    let book = Book::default();
+    let book = AddressBook::default();
     let dir = tempfile::tempdir().unwrap();
     let remembering = || {
         let known = Arc::new(KnownStores::open(dir.path()).unwrap());
         TcpSpec { known, ..spec(book.clone(), N1) }
     };
-    let mut two = End::plain(&book, N2).await;
-    let mut one = End::open(&book, remembering()).await;
-    until_heard(&mut one, &mut two).await;
+    let mut two = Endpoint::plain(&book, N2).await;
+    let mut one = Endpoint::open(&book, remembering()).await;
+    wait_for_delivery(&mut one, &mut two).await;
     drop(one);
     let mode = dir.path().join("peers").metadata().unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     drop(two);
 
-    let mut one = End::open(&book, remembering()).await;
+    let mut one = Endpoint::open(&book, remembering()).await;
     let control = one.peers.view().into_iter().find(|peer| peer.id == N2).unwrap().control;
     assert!(control.is_some_and(|control| control.ends_with(":7002")), "the address should be loaded from disk");
-    let mut two = End::plain(&book, N2).await;
-    two.live(2, 5);
+    let mut two = Endpoint::plain(&book, N2).await;
+    two.reattach(2, 5);
     assert_refused(
         &mut one,
         "has a different store than before",
@@ -259,13 +263,13 @@ async fn known_peers_survive_restart() {
 
 #[tokio::test]
 async fn wrong_node_at_address_is_refused() {
-    let book = Book::default();
-    let mut one = End::plain(&book, N1).await;
-    let three = End::plain(&book, N3).await;
+    let book = AddressBook::default();
+    let mut one = Endpoint::plain(&book, N1).await;
+    let three = Endpoint::plain(&book, N3).await;
     book.put("n2", three.peers.address());
     until_async("n1 raises an alarm", || {
-        one.say(N2);
-        one.alarmed("n3 is at n2, where n2 is expected")
+        one.send_to(N2);
+        one.has_alarm("n3 is at n2, where n2 is expected")
     })
     .await;
     assert!(!one.is_connected(N2));
@@ -273,75 +277,75 @@ async fn wrong_node_at_address_is_refused() {
 
 #[tokio::test]
 async fn non_member_is_refused_with_alarms() {
-    let book = Book::default();
+    let book = AddressBook::default();
     let n9 = NodeId(9);
-    let mut one = End::plain(&book, N1).await;
-    let mut nine = End::open(&book, spec(book.clone(), n9)).await;
-    until_async("n1 raises an alarm", || one.alarmed("n9 at 127.0.0.1")).await;
-    until_async("n9 raises an alarm", || nine.alarmed("does not recognize this node as a member")).await;
-    nine.say(N1);
-    assert!(one.heard().is_empty());
+    let mut one = Endpoint::plain(&book, N1).await;
+    let mut nine = Endpoint::open(&book, spec(book.clone(), n9)).await;
+    until_async("n1 raises an alarm", || one.has_alarm("n9 at 127.0.0.1")).await;
+    until_async("n9 raises an alarm", || nine.has_alarm("does not recognize this node as a member")).await;
+    nine.send_to(N1);
+    assert!(one.take_received().is_empty());
 }
 
 #[tokio::test]
 async fn duplicate_processes_are_refused_until_restart() {
-    let book = Book::default();
-    let mut one = End::plain(&book, N1).await;
-    let mut two = End::plain(&book, N2).await;
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
+    let book = AddressBook::default();
+    let mut one = Endpoint::plain(&book, N1).await;
+    let mut two = Endpoint::plain(&book, N2).await;
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
     // Start a copy of the data directory elsewhere, with the same store id and epoch.
-    let other_book = Book::default();
+    let other_book = AddressBook::default();
     other_book.put("n1", one.peers.address());
-    let mut copy = End::plain(&other_book, N2).await;
-    until_async("n1 raises an alarm", || one.alarmed("two processes are running as n2")).await;
-    one.heard();
+    let mut copy = Endpoint::plain(&other_book, N2).await;
+    until_async("n1 raises an alarm", || one.has_alarm("two processes are running as n2")).await;
+    one.take_received();
     until_async("n2 raises an alarm", || {
-        two.say(N1);
-        two.alarmed("two processes with the identity of this node")
+        two.send_to(N1);
+        two.has_alarm("two processes with the identity of this node")
     })
     .await;
     until_async("the copy raises an alarm", || {
-        copy.say(N1);
-        copy.alarmed("two processes with the identity of this node")
+        copy.send_to(N1);
+        copy.has_alarm("two processes with the identity of this node")
     })
     .await;
     until_async("n1 disconnects from n2", || !one.is_connected(N2)).await;
-    assert!(one.heard().is_empty());
+    assert!(one.take_received().is_empty());
 
-    two.live(2, store(N2));
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
-    assert!(!one.alarmed("two processes"));
-    copy.live(1, store(N2));
-    until_async("the copy is old", || copy.alarmed("has already seen epoch 2 of this node")).await;
-    until_async("n1 reports the old copy", || one.alarmed("an older copy of its data directory")).await;
-    copy.say(N1);
-    until_heard(&mut two, &mut one).await;
+    two.reattach(2, store(N2));
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
+    assert!(!one.has_alarm("two processes"));
+    copy.reattach(1, store(N2));
+    until_async("the copy is old", || copy.has_alarm("has already seen epoch 2 of this node")).await;
+    until_async("n1 reports the old copy", || one.has_alarm("an older copy of its data directory")).await;
+    copy.send_to(N1);
+    wait_for_delivery(&mut two, &mut one).await;
 }
 
 /// Starts the next incarnation of a node on the given data directory.
-async fn start_on_dir(book: &Book, dir: &Path, node: NodeId) -> End {
+async fn start_on_dir(book: &AddressBook, dir: &Path, node: NodeId) -> Endpoint {
     let known = KnownStores::open(dir).unwrap();
     let epoch = known.incarnations().last().map_or(Epoch(1), |incarnation| incarnation.epoch.next());
     known.begin(epoch).unwrap();
-    End::start(book, TcpSpec { known: Arc::new(known), ..spec(book.clone(), node) }, epoch).await
+    Endpoint::start(book, TcpSpec { known: Arc::new(known), ..spec(book.clone(), node) }, epoch).await
 }
 
 #[tokio::test]
 async fn restored_backup_stays_refused_across_restarts() {
-    let book = Book::default();
+    let book = AddressBook::default();
     let root = tempfile::tempdir().unwrap();
     let [first, second, backup] = ["one", "two", "backup"].map(|name| made(root.path().join(name)));
     let mut two = start_on_dir(&book, &second, N2).await;
     let mut one = start_on_dir(&book, &first, N1).await;
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
     drop(two);
     copy(&second, &backup);
     let mut two = start_on_dir(&book, &second, N2).await;
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
     drop(two);
 
     for start in 2..5 {
@@ -356,60 +360,62 @@ async fn restored_backup_stays_refused_across_restarts() {
             "has already seen epoch 2 of this node",
         )
         .await;
-        assert!(!one.alarmed("two processes"), "only one process is running: {:?}", one.peers.alarms());
+        assert!(!one.has_alarm("two processes"), "only one process is running: {:?}", one.peers.alarms());
     }
     // The original directory is accepted, although the backup has reached a higher epoch.
     let mut two = start_on_dir(&book, &second, N2).await;
     assert_eq!(two.epoch, Epoch(3));
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
 }
 
 #[tokio::test]
 async fn copied_directory_cannot_replace_running_node() {
-    let book = Book::default();
+    let book = AddressBook::default();
     let root = tempfile::tempdir().unwrap();
     let [first, second, copied] = ["one", "two", "copy"].map(|name| made(root.path().join(name)));
     let mut two = start_on_dir(&book, &second, N2).await;
     let mut one = start_on_dir(&book, &first, N1).await;
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
     copy(&second, &copied);
-    let other_book = Book::default();
+    let other_book = AddressBook::default();
     other_book.put("n1", one.peers.address());
     let clone = start_on_dir(&other_book, &copied, N2).await;
     assert_eq!(clone.epoch, Epoch(2));
     until_async("n1 reports the duplicate", || {
-        two.say(N1);
-        one.alarmed("two processes are running as n2")
+        two.send_to(N1);
+        one.has_alarm("two processes are running as n2")
     })
     .await;
     drop(clone);
     drop(two);
     let mut two = start_on_dir(&book, &second, N2).await;
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
-    assert!(!one.alarmed("two processes"));
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
+    assert!(!one.has_alarm("two processes"));
 }
 
 #[tokio::test]
 async fn setting_and_version_mismatches_raise_alarms() {
-    let book = Book::default();
+    let book = AddressBook::default();
     let settings_with_pace =
         |pace: &str| vec![("--pace".to_owned(), pace.to_owned()), ("--same".to_owned(), "1".to_owned())];
-    let mut one = End::open(&book, TcpSpec { settings: settings_with_pace("real"), ..spec(book.clone(), N1) }).await;
+    let mut one =
+        Endpoint::open(&book, TcpSpec { settings: settings_with_pace("real"), ..spec(book.clone(), N1) }).await;
     let program = "0.2.0".to_owned();
     let mut two =
-        End::open(&book, TcpSpec { settings: settings_with_pace("1/10"), program, ..spec(book.clone(), N2) }).await;
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
+        Endpoint::open(&book, TcpSpec { settings: settings_with_pace("1/10"), program, ..spec(book.clone(), N2) })
+            .await;
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
     let alarm = "n2 runs with --pace 1/10, this node with real: use the same value on all nodes";
     assert_eq!(one.peers.alarms(), [alarm]);
     tokio::time::pause();
     tokio::time::advance(Duration::from_hours(25)).await;
     tokio::time::resume();
     until_async("the upgrade takes too long", || {
-        one.alarmed("n2 has run version 0.2.0 for more than a day") && one.alarmed("finish the upgrade")
+        one.has_alarm("n2 has run version 0.2.0 for more than a day") && one.has_alarm("finish the upgrade")
     })
     .await;
 }
@@ -417,15 +423,15 @@ async fn setting_and_version_mismatches_raise_alarms() {
 #[tokio::test]
 async fn newer_incarnation_takes_over_immediately() {
     let (_book, mut one, mut two, _three) = three().await;
-    until_heard(&mut two, &mut one).await;
+    wait_for_delivery(&mut two, &mut one).await;
     let started = Instant::now();
-    two.live(2, store(N2));
+    two.reattach(2, store(N2));
     until_async("a message of the new incarnation arrives", || {
-        two.say(N1);
-        one.heard().iter().any(|envelope| envelope.epoch == Epoch(2))
+        two.send_to(N1);
+        one.take_received().iter().any(|envelope| envelope.epoch == Epoch(2))
     })
     .await;
-    until_heard(&mut one, &mut two).await;
+    wait_for_delivery(&mut one, &mut two).await;
     assert!(started.elapsed() < Duration::from_secs(20));
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
 }
@@ -445,7 +451,7 @@ async fn one_way_cut_leaves_other_direction() {
         let cut = if cut_at_the_receiver { &two } else { &one };
         cut.peers.set_rules(rules_with(ONE_TO_TWO, LinkRule::Cut { kind: None }));
         for _ in 0..10 {
-            one.say(N2);
+            one.send_to(N2);
         }
         let mut drops = 0;
         let cut_peers = if cut_at_the_receiver { two.peers.clone() } else { one.peers.clone() };
@@ -461,10 +467,10 @@ async fn one_way_cut_leaves_other_direction() {
             drops == 10
         })
         .await;
-        until_heard(&mut two, &mut one).await;
-        assert!(two.heard().is_empty());
+        wait_for_delivery(&mut two, &mut one).await;
+        assert!(two.take_received().is_empty());
         cut_peers.set_rules(Rules::new([N1, N2, N3], 0));
-        until_heard(&mut one, &mut two).await;
+        wait_for_delivery(&mut one, &mut two).await;
     }
 }
 
@@ -472,17 +478,17 @@ async fn one_way_cut_leaves_other_direction() {
 async fn cut_can_target_one_message_kind() {
     let (_book, mut one, mut two, _three) = three().await;
     one.peers.set_rules(rules_with(ONE_TO_TWO, LinkRule::Cut { kind: Some(MessageKind::RequestVote) }));
-    one.say(N2);
+    one.send_to(N2);
     let message = Message::RequestVoteReply { granted: true };
     let other = Envelope { message, ..envelope(N1, N2, Epoch(1), 500) };
     one.link.send(other);
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     until_async("the other kind arrives", || {
-        heard.extend(two.heard());
-        !heard.is_empty()
+        received.extend(two.take_received());
+        !received.is_empty()
     })
     .await;
-    assert_eq!(ids(&heard), [(N1, 500)]);
+    assert_eq!(ids(&received), [(N1, 500)]);
     assert_eq!(one.peers.take_drops(), [(N1, N2, MessageKind::RequestVote, 1)]);
 }
 
@@ -493,21 +499,21 @@ async fn delay_and_duplicate_rules_apply() {
     rules.set(ONE_TO_TWO, LinkRule::Duplicate { per_million: 1_000_000 });
     one.peers.set_rules(rules);
     let started = Instant::now();
-    one.say(N2);
-    let mut heard = Vec::new();
+    one.send_to(N2);
+    let mut received = Vec::new();
     until_async("both arrive", || {
-        heard.extend(two.heard());
-        heard.len() == 2
+        received.extend(two.take_received());
+        received.len() == 2
     })
     .await;
     assert!(started.elapsed() >= Duration::from_millis(300));
-    assert_eq!(ids(&heard), [(N1, 1), (N1, 1)]);
+    assert_eq!(ids(&received), [(N1, 1), (N1, 1)]);
 }
 
 #[tokio::test]
 async fn port_in_use_error_suggests_remedy() {
-    let book = Book::default();
-    let one = End::plain(&book, N1).await;
+    let book = AddressBook::default();
+    let one = Endpoint::plain(&book, N1).await;
     let listen = one.peers.address().to_string();
     let error = open(TcpSpec { listen, ..spec(book, N2) }).await.unwrap_err();
     assert!(error.to_string().contains("choose a free port with --listen"), "{error}");
@@ -526,8 +532,8 @@ fn add_four() -> MemberChange {
 }
 
 /// Starts a node with no `--peers`, as when it joins a cluster.
-async fn newcomer(book: &Book) -> End {
-    End::open(book, TcpSpec { peers: BTreeMap::new(), ..spec(book.clone(), N4) }).await
+async fn newcomer(book: &AddressBook) -> Endpoint {
+    Endpoint::open(book, TcpSpec { peers: BTreeMap::new(), ..spec(book.clone(), N4) }).await
 }
 
 #[tokio::test]
@@ -537,14 +543,14 @@ async fn added_node_connects_to_lagging_members() {
     let four_members = changed(7, &[add_four()]);
     // n1 is the leader and has the configuration entry, but n2 does not have it yet.
     one.peers.follow(&four_members);
-    until_heard(&mut one, &mut four).await;
-    until_heard(&mut four, &mut one).await;
+    wait_for_delivery(&mut one, &mut four).await;
+    wait_for_delivery(&mut four, &mut one).await;
     four.peers.follow(&four_members);
     // n4 has learned the address of n2 from n1.
-    until_heard(&mut four, &mut two).await;
-    until_heard(&mut two, &mut four).await;
+    wait_for_delivery(&mut four, &mut two).await;
+    wait_for_delivery(&mut two, &mut four).await;
     two.peers.follow(&four_members);
-    until_heard(&mut four, &mut two).await;
+    wait_for_delivery(&mut four, &mut two).await;
     assert!(one.peers.alarms().is_empty() && two.peers.alarms().is_empty(), "{:?}", two.peers.alarms());
 }
 
@@ -552,14 +558,14 @@ async fn added_node_connects_to_lagging_members() {
 async fn node_outside_configuration_is_refused() {
     let (book, mut one, _two, _three) = three().await;
     one.peers.follow(&Configuration::first(3));
-    let mut stranger = End::open(&book, spec(book.clone(), N4)).await;
+    let mut stranger = Endpoint::open(&book, spec(book.clone(), N4)).await;
     stranger.peers.follow(&Configuration::first(3));
     until_async("n1 raises an alarm", || {
-        stranger.say(N1);
-        one.alarmed("n4 at") && one.alarmed("is not a member")
+        stranger.send_to(N1);
+        one.has_alarm("n4 at") && one.has_alarm("is not a member")
     })
     .await;
-    assert!(one.heard().iter().all(|envelope| envelope.from != N4));
+    assert!(one.take_received().iter().all(|envelope| envelope.from != N4));
 }
 
 #[tokio::test]
@@ -569,22 +575,22 @@ async fn removed_node_can_still_connect() {
     for configuration_of_removed in [Configuration::first(3), left.clone()] {
         let (book, mut one, two, mut three) = three().await;
         one.peers.follow(&left);
-        until_heard(&mut one, &mut three).await;
+        wait_for_delivery(&mut one, &mut three).await;
         drop((one, two));
         // Restart n1 without n3 among its peers, as if it had long since forgotten n3.
         let peers = [N1, N2].map(|id| (id, id.to_string())).into();
-        let mut one = End::start(&book, TcpSpec { peers, ..spec(book.clone(), N1) }, Epoch(2)).await;
+        let mut one = Endpoint::start(&book, TcpSpec { peers, ..spec(book.clone(), N1) }, Epoch(2)).await;
         one.peers.follow(&left);
         three.peers.follow(&configuration_of_removed);
-        until_heard(&mut three, &mut one).await;
-        until_heard(&mut one, &mut three).await;
+        wait_for_delivery(&mut three, &mut one).await;
+        wait_for_delivery(&mut one, &mut three).await;
     }
 }
 
 #[tokio::test]
 async fn peer_version_is_known_while_connected() {
-    let book = Book::default();
-    let one = End::plain(&book, N1).await;
+    let book = AddressBook::default();
+    let one = Endpoint::plain(&book, N1).await;
     assert_eq!(one.peers.versions(), BTreeMap::new());
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let old = greeted(wire, PeerHello { versions: (1, 3), ..hello(N2, N1) }).await.unwrap();
@@ -595,8 +601,8 @@ async fn peer_version_is_known_while_connected() {
 
 #[tokio::test]
 async fn peer_too_old_for_log_is_refused() {
-    let book = Book::default();
-    let one = End::plain(&book, N1).await;
+    let book = AddressBook::default();
+    let one = Endpoint::plain(&book, N1).await;
     let address = one.peers.address().to_string();
     let connect = async |newest| {
         let wire = Tcp.dial(&address).await.unwrap();
@@ -619,17 +625,17 @@ async fn moved_node_is_dialed_at_new_address() {
     let moved = open(spec(book.clone(), N3)).await.unwrap();
     book.put("elsewhere", moved.address());
     let link = moved.attach(Epoch(2), store(N3));
-    let mut three = End { node: N3, epoch: Epoch(2), peers: moved, link, number: 0 };
+    let mut three = Endpoint { node: N3, epoch: Epoch(2), peers: moved, link, number: 0 };
     one.peers.follow(&changed(5, &[MemberChange::Move { node: N3, address: "elsewhere".to_owned() }]));
     until_async("n3 is reached at its new address", || one.peers.address_of(N3).as_deref() == Some("elsewhere")).await;
-    until_heard(&mut one, &mut three).await;
+    wait_for_delivery(&mut one, &mut three).await;
 }
 
 #[tokio::test]
 async fn probes_detect_cuts_and_skip_old_peers() {
     let (_book, one, two, three) = three().await;
-    let link = |end: &End, peer| end.peers.probed().into_iter().find(|link| link.peer == peer);
-    let knows = |end: &End, peer| link(end, peer).is_some_and(|link| link.round_trip_us.is_some());
+    let link = |end: &Endpoint, peer| end.peers.probed().into_iter().find(|link| link.peer == peer);
+    let knows = |end: &Endpoint, peer| link(end, peer).is_some_and(|link| link.round_trip_us.is_some());
     until_async("all are measured", || knows(&one, N2) && knows(&two, N1) && knows(&three, N1)).await;
     let clock = link(&one, N2).unwrap().clock.unwrap();
     assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "both nodes share one clock: {clock:?}");

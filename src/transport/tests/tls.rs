@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::support::wait::until_async;
-use crate::support::wire::{Book, End, N1, N2, pair, spec, until_heard};
+use crate::support::wire::{AddressBook, Endpoint, N1, N2, pair, spec, wait_for_delivery};
 
 fn generate_certs() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
@@ -36,80 +36,80 @@ fn load(dir: &TempDir, name: &str) -> Tls {
     Tls::load(&file(dir, "ca.pem"), &path("pem"), &path("key")).unwrap()
 }
 
-fn tls_spec(book: &Book, node: crate::raft::NodeId, tls: Tls) -> TcpSpec {
+fn tls_spec(book: &AddressBook, node: crate::raft::NodeId, tls: Tls) -> TcpSpec {
     TcpSpec { tls: Some(Arc::new(tls)), ..spec(book.clone(), node) }
 }
 
 #[tokio::test]
 async fn nodes_communicate_over_tls() {
     let dir = generate_certs();
-    let book = Book::default();
-    let mut one = End::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
-    let mut two = End::open(&book, tls_spec(&book, N2, load(&dir, "n2"))).await;
-    until_heard(&mut one, &mut two).await;
-    until_heard(&mut two, &mut one).await;
+    let book = AddressBook::default();
+    let mut one = Endpoint::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
+    let mut two = Endpoint::open(&book, tls_spec(&book, N2, load(&dir, "n2"))).await;
+    wait_for_delivery(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
 }
 
 #[tokio::test]
 async fn certificate_of_other_node_is_refused() {
     let dir = generate_certs();
-    let book = Book::default();
-    let mut one = End::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
-    let mut two = End::open(&book, tls_spec(&book, N2, load(&dir, "n3"))).await;
+    let book = AddressBook::default();
+    let mut one = Endpoint::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
+    let mut two = Endpoint::open(&book, tls_spec(&book, N2, load(&dir, "n3"))).await;
     until_async("n1 raises an alarm", || {
-        one.say(N2);
-        one.alarmed("does not belong to n2")
+        one.send_to(N2);
+        one.has_alarm("does not belong to n2")
     })
     .await;
     until_async("n2 raises an alarm", || {
-        two.say(N1);
-        two.alarmed("does not accept the certificate of this node")
+        two.send_to(N1);
+        two.has_alarm("does not accept the certificate of this node")
     })
     .await;
-    assert!(one.heard().is_empty() && two.heard().is_empty());
+    assert!(one.take_received().is_empty() && two.take_received().is_empty());
 }
 
 #[tokio::test]
 async fn peer_port_rejects_foreign_certificates() {
     let dir = generate_certs();
     let other = generate_certs();
-    let book = Book::default();
-    let mut one = End::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
-    let mut stranger = End::open(&book, tls_spec(&book, N2, load(&other, "n2"))).await;
+    let book = AddressBook::default();
+    let mut one = Endpoint::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
+    let mut stranger = Endpoint::open(&book, tls_spec(&book, N2, load(&other, "n2"))).await;
     until_async("the stranger fails to connect", || {
-        stranger.say(N1);
+        stranger.send_to(N1);
         stranger.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("not signed by a CA"))
     })
     .await;
     until_async("n1 fails to connect", || one.peers.view()[0].connect_error.is_some()).await;
-    until_async("n1 raises an alarm", || one.alarmed("not signed by a CA trusted")).await;
+    until_async("n1 raises an alarm", || one.has_alarm("not signed by a CA trusted")).await;
     until_async("the failed handshake is counted", || one.peers.listener().malformed > 0).await;
-    assert!(one.heard().is_empty() && !one.is_connected(N2) && !stranger.is_connected(N1));
+    assert!(one.take_received().is_empty() && !one.is_connected(N2) && !stranger.is_connected(N1));
     drop(stranger);
-    let mut third = End::open(&book, tls_spec(&book, N2, load(&dir, "n3"))).await;
+    let mut third = Endpoint::open(&book, tls_spec(&book, N2, load(&dir, "n3"))).await;
     until_async("the certificate of n3 is refused", || {
-        third.say(N1);
-        third.alarmed("does not accept the certificate") || third.peers.view()[0].connect_error.is_some()
+        third.send_to(N1);
+        third.has_alarm("does not accept the certificate") || third.peers.view()[0].connect_error.is_some()
     })
     .await;
-    assert!(one.heard().is_empty() && !third.is_connected(N1));
+    assert!(one.take_received().is_empty() && !third.is_connected(N1));
 }
 
 #[tokio::test]
 async fn tls_mismatch_raises_alarm_on_both_sides() {
     let dir = generate_certs();
-    let book = Book::default();
-    let mut one = End::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
-    let mut two = End::plain(&book, N2).await;
+    let book = AddressBook::default();
+    let mut one = Endpoint::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
+    let mut two = Endpoint::plain(&book, N2).await;
     until_async("both nodes raise an alarm", || {
-        two.say(N1);
-        one.say(N2);
-        two.alarmed("n1 at n1 uses TLS, but this node does not")
-            && one.alarmed("n2 at n2 does not use TLS, but this node does")
+        two.send_to(N1);
+        one.send_to(N2);
+        two.has_alarm("n1 at n1 uses TLS, but this node does not")
+            && one.has_alarm("n2 at n2 does not use TLS, but this node does")
     })
     .await;
-    assert!(one.heard().is_empty() && !two.is_connected(N1));
+    assert!(one.take_received().is_empty() && !two.is_connected(N1));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use turmoil::Sim;
 
 use super::wire_turmoil::{Observations, PORT, Simulated, node, run_for, simulation};
-use crate::support::wire::{Memory, N1, N2, N3, envelope, spec};
+use crate::support::wire::{MemoryPeers, N1, N2, N3, envelope, spec};
 
 /// Each start gets this many message numbers, so that a message's number identifies its start.
 const MESSAGES_PER_START: u64 = 1_000_000;
@@ -47,7 +47,7 @@ impl Disk {
 
 /// An in-memory record of known peers, with a fixed list of the node's own incarnations.
 struct KnownWithStarts {
-    peers: Memory,
+    peers: MemoryPeers,
     starts: Vec<Incarnation>,
 }
 
@@ -75,7 +75,7 @@ fn on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
             let DataDir { store, starts } = disk.lock().unwrap().dir.clone();
             let epoch = starts.last().unwrap().epoch;
             let peers = [N1, N2, N3].map(|id| (id, format!("{id}:7000"))).into();
-            let known = Arc::new(KnownWithStarts { peers: Memory::default(), starts });
+            let known = Arc::new(KnownWithStarts { peers: MemoryPeers::default(), starts });
             let peers = open(TcpSpec { listen: PORT.to_owned(), peers, known, ..spec(Simulated, N2) }).await?;
             let link = peers.attach(epoch, store);
             for number in 1.. {
@@ -90,10 +90,10 @@ fn on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
 }
 
 /// Returns the starts of node 2 from which messages were received, in order.
-fn heard(seen: &Observations) -> Vec<u64> {
-    let heard = seen.heard.lock().unwrap();
+fn received(seen: &Observations) -> Vec<u64> {
+    let received = seen.received.lock().unwrap();
     let mut starts: Vec<u64> =
-        heard.get(&N2).into_iter().flatten().map(|(_, number)| number / MESSAGES_PER_START).collect();
+        received.get(&N2).into_iter().flatten().map(|(_, number)| number / MESSAGES_PER_START).collect();
     starts.dedup();
     starts
 }
@@ -116,10 +116,10 @@ fn run(seed: u64, tally: &mut Tally) {
     for _ in 0..12 {
         run_for(&mut sim, 1 + rng.below(8));
         for (end, name) in ends.iter().zip(["n1", "n3"]) {
-            let starts = heard(end);
+            let starts = received(end);
             let known = disk.lock().unwrap().known.clone();
             for two in starts.windows(2) {
-                assert!(known[&two[1]].contains(&two[0]), "seed {seed}: {name} heard {starts:?} of {known:?}");
+                assert!(known[&two[1]].contains(&two[0]), "seed {seed}: {name} received {starts:?} of {known:?}");
             }
             tally.refused +=
                 usize::from(starts.last().is_some_and(|last| !known.last_key_value().unwrap().1.contains(last)));
@@ -146,7 +146,7 @@ fn run(seed: u64, tally: &mut Tally) {
         drop(disk);
         sim.bounce("n2");
     }
-    tally.accepted += ends.iter().map(|end| heard(end).len().saturating_sub(1)).sum::<usize>();
+    tally.accepted += ends.iter().map(|end| received(end).len().saturating_sub(1)).sum::<usize>();
 }
 
 #[test]

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use turmoil::net::{TcpListener, TcpStream};
 use turmoil::{Builder, Sim};
 
-use crate::support::wire::{Memory, N1, N2, N3, envelope, greeted, hello, spec, store};
+use crate::support::wire::{MemoryPeers, N1, N2, N3, envelope, greeted, hello, spec, store};
 
 pub(super) const PORT: &str = "0.0.0.0:7000";
 
@@ -55,7 +55,7 @@ impl Listener for SimulatedListener {
 pub(super) struct Observations {
     incarnations: AtomicU64,
     /// The epoch and number of each received message, by sender and in arrival order.
-    pub(super) heard: Mutex<BTreeMap<NodeId, Vec<(Epoch, u64)>>>,
+    pub(super) received: Mutex<BTreeMap<NodeId, Vec<(Epoch, u64)>>>,
     view: Mutex<Vec<PeerView>>,
     alarms: Mutex<Vec<String>>,
     probed: Mutex<Vec<Probed>>,
@@ -63,11 +63,11 @@ pub(super) struct Observations {
 
 impl Observations {
     fn count(&self, from: NodeId) -> usize {
-        self.heard.lock().unwrap().get(&from).map_or(0, Vec::len)
+        self.received.lock().unwrap().get(&from).map_or(0, Vec::len)
     }
 
     fn last(&self, from: NodeId) -> Option<(Epoch, u64)> {
-        self.heard.lock().unwrap().get(&from).and_then(|heard| heard.last().copied())
+        self.received.lock().unwrap().get(&from).and_then(|received| received.last().copied())
     }
 
     fn peer(&self, id: NodeId) -> Option<PeerView> {
@@ -82,14 +82,14 @@ impl Observations {
         self.peer(id).is_some_and(|peer| peer.connected)
     }
 
-    fn alarmed(&self, text: &str) -> bool {
+    fn has_alarm(&self, text: &str) -> bool {
         self.alarms.lock().unwrap().iter().any(|alarm| alarm.contains(text))
     }
 
     /// Asserts that each sender's messages arrived in order and without duplicates.
     fn assert_in_order(&self) {
-        for (from, heard) in self.heard.lock().unwrap().iter() {
-            assert!(heard.windows(2).all(|two| two[0] < two[1]), "messages from {from} arrived out of order");
+        for (from, received) in self.received.lock().unwrap().iter() {
+            assert!(received.windows(2).all(|two| two[0] < two[1]), "messages from {from} arrived out of order");
         }
     }
 }
@@ -107,7 +107,7 @@ pub(super) fn simulation(seed: u64) -> Sim<'static> {
 /// Adds a host that messages all nodes every `interval_ms`. Each restart is a new incarnation.
 pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Arc<Observations> {
     let seen = Arc::new(Observations::default());
-    let known = Arc::new(Memory::default());
+    let known = Arc::new(MemoryPeers::default());
     let shared = Arc::clone(&seen);
     sim.host(node.to_string(), move || {
         let seen = Arc::clone(&seen);
@@ -124,8 +124,8 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Ar
                     link.send(envelope(node, to, epoch, number));
                 }
                 while let Ok(envelope) = link.incoming.try_recv() {
-                    let mut heard = seen.heard.lock().unwrap();
-                    heard.entry(envelope.from).or_default().push((envelope.epoch, envelope.number));
+                    let mut received = seen.received.lock().unwrap();
+                    received.entry(envelope.from).or_default().push((envelope.epoch, envelope.number));
                 }
                 *seen.view.lock().unwrap() = peers.view();
                 *seen.alarms.lock().unwrap() = peers.alarms();
@@ -259,8 +259,8 @@ fn stalled_reader_is_disconnected() {
     assert!(view.queued <= QUEUE_MESSAGES_MAX);
     assert!(view.dropped.by_queue > 0, "the full queue should drop messages");
     assert!(opened.load(Relaxed) > 1, "n2 should be dialed again");
-    let heard = three.count(N1);
-    assert!(heard > 1_000, "n3 should not be delayed: {heard}");
+    let received = three.count(N1);
+    assert!(received > 1_000, "n3 should not be delayed: {received}");
     three.assert_in_order();
 }
 
@@ -314,7 +314,7 @@ fn dialer_without_common_version_is_refused() {
     until(&mut sim, 5, "the handshake ends", || result.lock().unwrap().is_some());
     let refusal = PeerRefusal::Version { supported: VERSIONS };
     assert_eq!(*result.lock().unwrap(), Some(Err(format!("refused by the peer: {refusal:?}"))));
-    until(&mut sim, 5, "n1 raises an alarm", || one.alarmed("run compatible releases"));
+    until(&mut sim, 5, "n1 raises an alarm", || one.has_alarm("run compatible releases"));
     assert_eq!(one.count(N2), 0);
 }
 
@@ -338,7 +338,7 @@ fn acceptor_without_common_version_raises_alarm() {
         "supports peer protocol versions {} to {}, but this node supports {} to {}",
         theirs.0, theirs.1, ours.0, ours.1
     );
-    until(&mut sim, 5, "n1 raises an alarm", || one.alarmed(&alarm));
+    until(&mut sim, 5, "n1 raises an alarm", || one.has_alarm(&alarm));
     assert!(!one.is_connected(N2));
 }
 
@@ -354,9 +354,9 @@ fn handshake_with_silent_acceptor_times_out() {
             let listener = TcpListener::bind(PORT).await?;
             let (mut stream, _) = listener.accept().await?;
             let started = Instant::now();
-            let mut heard = Vec::new();
-            let _ = tokio::io::AsyncReadExt::read_to_end(&mut stream, &mut heard).await;
-            *closed.lock().unwrap() = Some((started.elapsed(), heard.len()));
+            let mut received = Vec::new();
+            let _ = tokio::io::AsyncReadExt::read_to_end(&mut stream, &mut received).await;
+            *closed.lock().unwrap() = Some((started.elapsed(), received.len()));
             std::future::pending().await
         }
     });

@@ -32,11 +32,11 @@ pub fn store(node: NodeId) -> u128 {
 
 /// Loopback TCP with a name table, in which `n1` maps to node 1's current address.
 #[derive(Clone, Default)]
-pub struct Book {
+pub struct AddressBook {
     addresses: Arc<Mutex<BTreeMap<String, SocketAddr>>>,
 }
 
-impl Book {
+impl AddressBook {
     pub fn put(&self, name: &str, socket_address: SocketAddr) {
         self.addresses.lock().unwrap().insert(name.to_owned(), socket_address);
     }
@@ -46,7 +46,7 @@ impl Book {
     }
 }
 
-impl Net for Book {
+impl Net for AddressBook {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>> {
         Box::pin(async move {
             let socket_address = self.find(address).ok_or(io::ErrorKind::ConnectionRefused)?;
@@ -61,11 +61,11 @@ impl Net for Book {
 
 /// An in-memory record of known peers.
 #[derive(Debug, Default)]
-pub struct Memory {
+pub struct MemoryPeers {
     peers: Mutex<BTreeMap<NodeId, KnownPeer>>,
 }
 
-impl KnownPeers for Memory {
+impl KnownPeers for MemoryPeers {
     fn remember(&self, peer: &KnownPeer) -> Result<(), KnownPeerError> {
         let mut peers = self.peers.lock().unwrap();
         match peers.get(&peer.node) {
@@ -102,7 +102,7 @@ pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
         seed: 1,
         rules: Rules::new([N1, N2, N3], 0),
         tls: None,
-        known: Arc::new(Memory::default()),
+        known: Arc::new(MemoryPeers::default()),
         heard: BTreeMap::new(),
         seeds: Vec::new(),
         settings: Vec::new(),
@@ -112,7 +112,7 @@ pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
 }
 
 /// A node's transport and link, driven by a test instead of a Raft node.
-pub struct End {
+pub struct Endpoint {
     pub node: NodeId,
     pub epoch: Epoch,
     pub peers: Peers,
@@ -120,14 +120,14 @@ pub struct End {
     pub number: u64,
 }
 
-impl End {
+impl Endpoint {
     /// Opens a transport, registers its address in `book`, and attaches its first incarnation.
-    pub async fn open(book: &Book, spec: TcpSpec) -> Self {
+    pub async fn open(book: &AddressBook, spec: TcpSpec) -> Self {
         Self::start(book, spec, Epoch(1)).await
     }
 
     /// Like [`Self::open`], but attaches in the given epoch.
-    pub async fn start(book: &Book, spec: TcpSpec, epoch: Epoch) -> Self {
+    pub async fn start(book: &AddressBook, spec: TcpSpec, epoch: Epoch) -> Self {
         let node = spec.node;
         let store = store(node);
         let peers = open(spec).await.expect("the transport should bind a free port");
@@ -137,19 +137,19 @@ impl End {
     }
 
     /// Opens an endpoint with the default spec.
-    pub async fn plain(book: &Book, node: NodeId) -> Self {
+    pub async fn plain(book: &AddressBook, node: NodeId) -> Self {
         Self::open(book, spec(book.clone(), node)).await
     }
 
     /// Attaches a new incarnation with the given epoch and store id.
-    pub fn live(&mut self, epoch: u64, store: u128) {
+    pub fn reattach(&mut self, epoch: u64, store: u128) {
         self.epoch = Epoch(epoch);
         self.link = self.peers.attach(self.epoch, store);
     }
 
     /// Sends a numbered message to `to`, and returns its number. The message is lost if the queue
     /// is full.
-    pub fn say(&mut self, to: NodeId) -> u64 {
+    pub fn send_to(&mut self, to: NodeId) -> u64 {
         self.number += 1;
         let envelope = envelope(self.node, to, self.epoch, self.number);
         self.link.send(envelope);
@@ -157,7 +157,7 @@ impl End {
     }
 
     /// Drains and returns all received messages.
-    pub fn heard(&mut self) -> Vec<Envelope> {
+    pub fn take_received(&mut self) -> Vec<Envelope> {
         std::iter::from_fn(|| self.link.incoming.try_recv().ok()).collect()
     }
 
@@ -165,7 +165,7 @@ impl End {
         self.peers.view().iter().any(|peer| peer.id == to && peer.connected)
     }
 
-    pub fn alarmed(&self, text: &str) -> bool {
+    pub fn has_alarm(&self, text: &str) -> bool {
         self.peers.alarms().iter().any(|alarm| alarm.contains(text))
     }
 }
@@ -176,11 +176,11 @@ pub fn envelope(from: NodeId, to: NodeId, epoch: Epoch, number: u64) -> Envelope
 }
 
 /// Sends messages from one endpoint to another until one arrives.
-pub async fn until_heard(from: &mut End, to: &mut End) {
+pub async fn wait_for_delivery(from: &mut Endpoint, to: &mut Endpoint) {
     let node = to.node;
     until_async("a message arrives", || {
-        from.say(node);
-        to.heard().iter().any(|envelope| envelope.from == from.node)
+        from.send_to(node);
+        to.take_received().iter().any(|envelope| envelope.from == from.node)
     })
     .await;
 }

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use crate::support::mutants;
 use crate::support::require::{Need, require};
 use crate::support::wait::until_async;
-use crate::support::wire::{Book, End, N1, N2, N3, envelope, greeted, hello, spec, until_heard};
+use crate::support::wire::{AddressBook, Endpoint, N1, N2, N3, envelope, greeted, hello, spec, wait_for_delivery};
 
 /// Messages that must be rejected are numbered from here, far above any legitimate message.
 const BAD: u64 = 1 << 40;
@@ -26,39 +26,40 @@ const BAD: u64 = 1 << 40;
 /// The timeout for a connection to close. It is generous because the machine may be busy.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn dial(end: &End) -> TcpStream {
+async fn dial(end: &Endpoint) -> TcpStream {
     TcpStream::connect(end.peers.address()).await.unwrap()
 }
 
 /// Waits for the other side to close the connection, and returns how long that took.
 async fn wait_for_close(stream: &mut (impl AsyncRead + Unpin)) -> Duration {
     let started = Instant::now();
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     // A reset also counts as closing the connection.
-    let _ = timeout(CLOSE_TIMEOUT, stream.read_to_end(&mut heard)).await.expect("the node should close the connection");
+    let _ =
+        timeout(CLOSE_TIMEOUT, stream.read_to_end(&mut received)).await.expect("the node should close the connection");
     started.elapsed()
 }
 
 /// Returns two nodes that are connected in both directions.
-async fn pair() -> (End, End) {
-    let book = Book::default();
-    let mut one = End::plain(&book, N1).await;
-    let mut two = End::plain(&book, N2).await;
-    until_heard(&mut one, &mut two).await;
-    until_heard(&mut two, &mut one).await;
-    one.heard();
+async fn pair() -> (Endpoint, Endpoint) {
+    let book = AddressBook::default();
+    let mut one = Endpoint::plain(&book, N1).await;
+    let mut two = Endpoint::plain(&book, N2).await;
+    wait_for_delivery(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
+    one.take_received();
     (one, two)
 }
 
-fn nothing_bad(end: &mut End) -> bool {
-    end.heard().iter().all(|envelope| envelope.number < BAD)
+fn nothing_bad(end: &mut Endpoint) -> bool {
+    end.take_received().iter().all(|envelope| envelope.number < BAD)
 }
 
 /// Asserts that no invalid message was delivered, and that the two nodes still communicate.
-async fn assert_unharmed(mut one: End, mut two: End) {
+async fn assert_unharmed(mut one: Endpoint, mut two: Endpoint) {
     assert!(nothing_bad(&mut one), "an invalid message was delivered");
-    until_heard(&mut two, &mut one).await;
-    until_heard(&mut one, &mut two).await;
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
 }
 
 #[tokio::test]
@@ -193,7 +194,7 @@ async fn replayed_traffic_is_rejected() {
         wait_for_close(&mut stream).await;
     }
     assert!(nothing_bad(&mut one));
-    until_async("n1 raises an alarm", || one.alarmed("replayed an old handshake of n3")).await;
+    until_async("n1 raises an alarm", || one.has_alarm("replayed an old handshake of n3")).await;
 
     // Frames of an earlier connection are also rejected after a valid handshake.
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
@@ -219,7 +220,7 @@ async fn distinct_refusals_raise_one_alarm_each() {
         }
     }
     let both =
-        || one.alarmed("belongs to another cluster") && one.alarmed("supports none of the peer protocol versions");
+        || one.has_alarm("belongs to another cluster") && one.has_alarm("supports none of the peer protocol versions");
     until_async("both alarms are raised", both).await;
     assert_eq!(one.peers.alarms().len(), 2, "{:?}", one.peers.alarms());
     assert_unharmed(one, two).await;
@@ -232,10 +233,10 @@ async fn new_connection_replaces_old_one() {
     let (mut old_reader, mut old, _) = greeted(wire().await, hello(N3, N1)).await.unwrap();
     let (_reader, mut new, _) = greeted(wire().await, hello(N3, N1)).await.unwrap();
     new.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), 10))).await.unwrap();
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     until_async("the new connection delivers a message", || {
-        heard.extend(one.heard().into_iter().filter(|envelope| envelope.from == N3));
-        !heard.is_empty()
+        received.extend(one.take_received().into_iter().filter(|envelope| envelope.from == N3));
+        !received.is_empty()
     })
     .await;
     let _ = old.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD))).await;
@@ -243,7 +244,7 @@ async fn new_connection_replaces_old_one() {
         timeout(CLOSE_TIMEOUT, old_reader.next::<PeerFrame>()).await.expect("the node should close the connection"),
         Ok(Some(_))
     ));
-    assert_eq!(heard.iter().map(|envelope| envelope.number).collect::<Vec<_>>(), [10]);
+    assert_eq!(received.iter().map(|envelope| envelope.number).collect::<Vec<_>>(), [10]);
     assert_unharmed(one, two).await;
 }
 
@@ -264,12 +265,12 @@ async fn connection_flood_does_not_block_peers() {
     if !require(&[Need::OpenFiles(2_048), Need::LoopbackRange]) {
         return;
     }
-    let book = Book::default();
+    let book = AddressBook::default();
     let one = open(spec(book.clone(), N1)).await.unwrap();
     let address = one.address();
     book.put("n1", address);
     let link = one.attach(Epoch(1), 1_000);
-    let mut one = End { node: N1, epoch: Epoch(1), peers: one, link, number: 0 };
+    let mut one = Endpoint { node: N1, epoch: Epoch(1), peers: one, link, number: 0 };
     // Connect from twenty loopback addresses, always keeping some connections open.
     let flood = tokio::spawn(async move {
         let mut streams = std::collections::VecDeque::new();
@@ -288,11 +289,11 @@ async fn connection_flood_does_not_block_peers() {
     });
     let mut peak = 0;
     until_async("handshakes are evicted", || one.peers.listener().turned_away > 50).await;
-    let mut two = End::plain(&book, N2).await;
+    let mut two = Endpoint::plain(&book, N2).await;
     until_async("a node gets through", || {
-        two.say(N1);
+        two.send_to(N1);
         peak = peak.max(one.peers.listener().handshakes);
-        one.heard().iter().any(|envelope| envelope.from == N2)
+        one.take_received().iter().any(|envelope| envelope.from == N2)
     })
     .await;
     until_async("the flood ends", || {
@@ -305,7 +306,7 @@ async fn connection_flood_does_not_block_peers() {
     assert!(peak > HANDSHAKE_LIMITS.per_address, "too few concurrent handshakes: {peak}");
     until_async("all handshakes end", || one.peers.listener().handshakes == 0).await;
     drop(streams);
-    until_heard(&mut two, &mut one).await;
+    wait_for_delivery(&mut two, &mut one).await;
 }
 
 #[tokio::test]
@@ -324,7 +325,7 @@ async fn handshakes_are_limited_per_address() {
 }
 
 /// Records the bytes of a valid handshake by `from`, followed by one message.
-async fn recorded(end: &mut End, from: NodeId) -> Vec<u8> {
+async fn recorded(end: &mut Endpoint, from: NodeId) -> Vec<u8> {
     let wire = Tcp.dial(&end.peers.address().to_string()).await.unwrap();
     let (tap, tapped) = tap(wire);
     let (reader, mut writer, _) = greeted(tapped, hello(from, N1)).await.unwrap();
