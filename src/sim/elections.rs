@@ -66,7 +66,7 @@ impl ElectionSetting {
             return Err("election timeouts must be multiples of a tick: set a smaller tick with --tick".into());
         }
         if timeout_us.0 < 2 * tick_us {
-            return Err("the shortest election timeout must be at min two ticks, because the heartbeat interval is \
+            return Err("the shortest election timeout must be at least two ticks, because the heartbeat interval is \
              half of it"
                 .into());
         }
