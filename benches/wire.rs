@@ -402,7 +402,7 @@ async fn console_bytes(nodes: &Nodes) -> u64 {
             tls: None,
             detail: FollowDetail::States { every_ms: 60_000 },
         });
-        let mut heard = line.heard();
+        let mut heard = line.snapshot();
         let picture = timeout(TIMEOUT, heard.wait_for(|heard| heard.node_state.is_some())).await;
         let picture = picture.expect("it answers").expect("the line lasts").node_state.clone();
         sum += picture.expect("it was waited for").console_bytes;

@@ -63,6 +63,7 @@ pub mod model;
 #[doc(hidden)]
 pub mod server;
 
+#[cfg(feature = "console")]
 #[doc(hidden)]
 pub mod sim;
 

@@ -7,10 +7,10 @@ pub(crate) mod authority;
 pub(crate) mod board;
 #[path = "../tests/it/support/consoles.rs"]
 pub(crate) mod consoles;
-#[path = "../tests/it/support/folders.rs"]
-pub(crate) mod folders;
 #[path = "../tests/it/support/mutants.rs"]
 pub(crate) mod mutants;
+#[path = "../tests/it/support/node_dirs.rs"]
+pub(crate) mod node_dirs;
 #[path = "../tests/it/support/scripted.rs"]
 pub(crate) mod scripted;
 #[path = "../tests/it/support/second_machine.rs"]

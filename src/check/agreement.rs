@@ -15,13 +15,13 @@ pub(super) struct Agreement<K, V, N> {
 
 impl<K, V, N> Default for Agreement<K, V, N> {
     fn default() -> Self {
-        Self::at_most(usize::MAX)
+        Self::bounded(usize::MAX)
     }
 }
 
 impl<K, V, N> Agreement<K, V, N> {
     /// Creates a map that keeps only the `capacity` highest keys.
-    pub(super) const fn at_most(capacity: usize) -> Self {
+    pub(super) const fn bounded(capacity: usize) -> Self {
         Self { facts: BTreeMap::new(), capacity }
     }
 }
@@ -29,7 +29,7 @@ impl<K, V, N> Agreement<K, V, N> {
 impl<K: Ord, V, N> Agreement<K, V, N> {
     /// Records that `reporter` reported `value` for `key`. If that conflicts with the first report,
     /// returns the first value and its reporter.
-    pub(super) fn told(
+    pub(super) fn record(
         &mut self,
         key: K,
         value: V,

@@ -36,7 +36,7 @@ pub struct Summary {
     /// The number of keys whose operations are linearizable.
     pub linearizable: u64,
     /// The keys for which the search reached its step limit without a result.
-    pub too_hard: Vec<Bytes>,
+    pub undecided: Vec<Bytes>,
 }
 
 /// How an operation ended. `at` is the position of its completion record in the history.
@@ -63,12 +63,12 @@ fn malformed(evidence: String) -> Violation {
 /// Checks a history. Fails with [`Property::Outcomes`] if the history is malformed, or with
 /// [`Property::Linearizability`] if a key's operations are not linearizable. The evidence lists the
 /// operations involved.
-pub fn judge(records: &[HistoryRecord]) -> Result<Summary, Violation> {
-    judge_within(records, STEPS_MAX)
+pub fn check_history(records: &[HistoryRecord]) -> Result<Summary, Violation> {
+    check_history_with_limit(records, STEPS_MAX)
 }
 
 /// Like [`check_history`], but with at most `steps_max` search steps per key.
-pub fn judge_within(records: &[HistoryRecord], steps_max: usize) -> Result<Summary, Violation> {
+pub fn check_history_with_limit(records: &[HistoryRecord], steps_max: usize) -> Result<Summary, Violation> {
     let operations = pair(records)?;
     let mut summary = Summary { operations: operations.len() as u64, ..Summary::default() };
     let mut keys: BTreeMap<&Bytes, Vec<&Operation>> = BTreeMap::new();
@@ -90,7 +90,7 @@ pub fn judge_within(records: &[HistoryRecord], steps_max: usize) -> Result<Summa
             .collect();
         match wing_gong::search(&key_operations, steps_max) {
             SearchResult::Linearizable => summary.linearizable += 1,
-            SearchResult::Undecided => summary.too_hard.push(key.clone()),
+            SearchResult::Undecided => summary.undecided.push(key.clone()),
             SearchResult::Impossible(stuck) => {
                 let evidence = evidence(key, &on_key, &stuck);
                 return Err(Violation { property: Property::Linearizability, evidence });
@@ -172,7 +172,7 @@ pub(super) struct WrongResult;
 pub(super) fn effect(call: &Call, result: Option<&CallResult>) -> Result<Option<KeyEffect>, WrongResult> {
     let flag = |result: Option<&CallResult>| match result {
         None => Ok(None),
-        Some(CallResult::Yes(flag)) => Ok(Some(*flag)),
+        Some(CallResult::Bool(flag)) => Ok(Some(*flag)),
         Some(CallResult::Done | CallResult::Value(_) | CallResult::Number(_)) => Err(WrongResult),
     };
     Ok(Some(match (call, result) {
@@ -210,7 +210,7 @@ fn describe(operation: &Operation) -> String {
     let ended = match &operation.end {
         Some(End::Ok { result: CallResult::Done, .. }) => "ok".to_owned(),
         Some(End::Ok { result: CallResult::Value(value), .. }) => format!("ok {}", format_value(value.as_ref())),
-        Some(End::Ok { result: CallResult::Yes(yes), .. }) => format!("ok {yes}"),
+        Some(End::Ok { result: CallResult::Bool(yes), .. }) => format!("ok {yes}"),
         Some(End::Ok { result: CallResult::Number(number), .. }) => format!("ok {number}"),
         Some(End::Fail) => "fail".to_owned(),
         Some(End::Unknown) | None => "unknown".to_owned(),

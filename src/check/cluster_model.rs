@@ -33,7 +33,7 @@ pub(super) struct NodeModel {
     pub(super) committed_before: BTreeMap<Term, Index>,
     /// For a quarantined node, the last index that it had before losing data, if it knows that
     /// index.
-    pub(super) knows_promised: Option<Index>,
+    pub(super) known_last_index: Option<Index>,
     /// Whether the quarantine is recorded on the node's disk.
     pub(super) quarantine_on_disk: bool,
     /// The last index that was synced, or loaded at startup. An unsynced entry that happens to
@@ -42,7 +42,7 @@ pub(super) struct NodeModel {
     /// Whether the node's disk was damaged beyond what a crash can cause.
     pub(super) damaged: bool,
     /// The node's term, if it is the leader.
-    pub(super) leads: Option<Term>,
+    pub(super) leader_term: Option<Term>,
     pub(super) commit: Index,
     pub(super) applied: Index,
     /// The last index of a received snapshot that is not installed yet.

@@ -10,7 +10,7 @@ use crate::raft::{Epoch, Index, NodeId, Status, Term, names};
 
 /// Checks the commit of `index` by `node`, which is the first node to commit that index.
 pub(super) fn check(cluster: &ClusterModel, node: NodeId, term: Term, index: Index) -> CheckResult {
-    if cluster.node(node).leads != Some(term) {
+    if cluster.node(node).leader_term != Some(term) {
         return broken(Property::CommitOnQuorum, || {
             format!("{node} commits {index} in term {term}, which no leader has committed")
         });
@@ -37,7 +37,7 @@ pub(super) fn check(cluster: &ClusterModel, node: NodeId, term: Term, index: Ind
 
 /// Checks that a leader that has noticed a peer's restart no longer counts entries that the peer
 /// lost.
-pub(super) fn counts_what_is_there(
+pub(super) fn check_peer_restart(
     cluster: &ClusterModel,
     leader: NodeId,
     peer: NodeId,

@@ -22,7 +22,7 @@ pub(super) fn check(cluster: &ClusterModel, acknowledged: Index) -> CheckResult 
 }
 
 /// Checks that a node either recovered everything that it had synced, or starts in quarantine.
-pub(super) fn recovered(node: &NodeModel, id: NodeId, recovered: &Recovered) -> CheckResult {
+pub(super) fn check_recovery(node: &NodeModel, id: NodeId, recovered: &Recovered) -> CheckResult {
     let log = LogModel::recovered(recovered);
     let is_complete = log.last() == node.durable.last() && log.base() == node.durable.base();
     // Disk damage may remove entries that survived a crash but were never synced.
@@ -69,10 +69,10 @@ pub(super) fn recovered(node: &NodeModel, id: NodeId, recovered: &Recovered) -> 
 /// Checks that a node leaving quarantine has every entry that the leaders of `term` and earlier
 /// terms had committed before its incarnation started, since it may have acknowledged any of them.
 /// A node that knows where its log ended only needs the entries up to there.
-pub(super) fn whole_again(cluster: &ClusterModel, id: NodeId, term: Term) -> CheckResult {
+pub(super) fn check_quarantine_exit(cluster: &ClusterModel, id: NodeId, term: Term) -> CheckResult {
     let node = cluster.node(id);
     let mut needed = node.committed_before.range(..=term).map(|(_, index)| *index).max().unwrap_or_default();
-    if let (Some(lost), Some(promised)) = (&node.lost, node.knows_promised) {
+    if let (Some(lost), Some(promised)) = (&node.lost, node.known_last_index) {
         needed = needed.min(promised);
         while needed > Index::ZERO && cluster.committed_at(needed).is_some_and(|entry| !lost.covers(needed, entry)) {
             needed = needed.previous();

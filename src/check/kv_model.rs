@@ -69,7 +69,7 @@ impl KvModel {
 }
 
 /// Returns whether a reply matches the expected one. Any two errors match.
-pub(super) fn agrees(expected: &KvReply, actual: &KvReply) -> bool {
+pub(super) fn replies_match(expected: &KvReply, actual: &KvReply) -> bool {
     match (expected, actual) {
         (KvReply::Error(_), KvReply::Error(_)) => true,
         (expected, actual) => expected == actual,

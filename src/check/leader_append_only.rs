@@ -11,7 +11,7 @@ use crate::raft::{LogPosition, NodeId, Role, Status, Term};
 pub(super) fn check(node: &NodeModel, id: NodeId, led_before: bool, status: &Status) -> CheckResult {
     let Some(from) = node.truncated else { return Ok(()) };
     // The node led this term both before and after the turn, so it truncated its log as leader.
-    if led_before && status.role == Role::Leader && node.leads == Some(status.hard_state.current_term) {
+    if led_before && status.role == Role::Leader && node.leader_term == Some(status.hard_state.current_term) {
         return broken(Property::LeaderAppendOnly, || {
             format!("{id} leads term {} and truncates its log starting at {from}", status.hard_state.current_term)
         });
@@ -21,7 +21,12 @@ pub(super) fn check(node: &NodeModel, id: NodeId, led_before: bool, status: &Sta
 
 /// Checks that a leader still has `before`, its last entry at an earlier time in the same term.
 /// `current_term` is the term of the entry now at that index, or `None` if a snapshot covers it.
-pub(super) fn kept(id: NodeId, before: LogPosition, last: LogPosition, current_term: Option<Term>) -> CheckResult {
+pub(super) fn check_reports(
+    id: NodeId,
+    before: LogPosition,
+    last: LogPosition,
+    current_term: Option<Term>,
+) -> CheckResult {
     if last.index >= before.index && current_term.is_none_or(|term| term == before.term) {
         return Ok(());
     }

@@ -22,7 +22,7 @@ pub(super) fn elected(cluster: &ClusterModel, node: NodeId, term: Term) -> Check
 /// Checks that the leaders of all terms after `term` have the entry just committed at `index`.
 pub(super) fn committed(cluster: &ClusterModel, index: Index, term: Term) -> CheckResult {
     for (id, node) in cluster.nodes() {
-        if let Some(leads) = node.leads.filter(|leads| *leads > term && node.up) {
+        if let Some(leads) = node.leader_term.filter(|leads| *leads > term && node.up) {
             has_committed(cluster, id, leads, index)?;
         }
     }
@@ -47,15 +47,15 @@ fn has_committed(cluster: &ClusterModel, node: NodeId, term: Term, index: Index)
 /// Tracks the lowest term in which any node knew each index to be committed. Knowing that an index
 /// is committed implies the same for all earlier indexes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CommittedIn {
+pub(super) struct CommitTerms {
     /// The commit term for selected indexes. Terms increase strictly with the index.
     terms: BTreeMap<Index, Term>,
 }
 
-impl CommittedIn {
+impl CommitTerms {
     /// Records that a node in `term` knows that `index` is committed.
-    pub(super) fn told(&mut self, index: Index, term: Term) {
-        if self.of(index).is_some_and(|known| known <= term) {
+    pub(super) fn record(&mut self, index: Index, term: Term) {
+        if self.term_of(index).is_some_and(|known| known <= term) {
             return;
         }
         while let Some((before, _)) = self.terms.range(..=index).next_back().filter(|(_, known)| **known >= term) {
@@ -73,7 +73,7 @@ impl CommittedIn {
     }
 
     /// Returns the lowest term in which `index` was known to be committed.
-    pub(super) fn of(&self, index: Index) -> Option<Term> {
+    pub(super) fn term_of(&self, index: Index) -> Option<Term> {
         self.terms.range(index..).next().map(|(_, term)| *term)
     }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use super::cluster_model::ClusterModel;
-use super::kv_model::{KvModel, agrees};
+use super::kv_model::{KvModel, replies_match};
 use super::{CheckResult, Property, Violation, broken};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::raft::{Index, LogPosition};
@@ -155,7 +155,7 @@ pub(super) fn reads_after(label: impl Display, floor: Index, index: Index) -> Ch
 
 fn compare(operation: u64, index: Index, expected: Option<&KvReply>, reply: &[u8]) -> CheckResult {
     match (expected, KvReply::decode(reply)) {
-        (Some(expected), Ok(actual)) if agrees(expected, &actual) => Ok(()),
+        (Some(expected), Ok(actual)) if replies_match(expected, &actual) => Ok(()),
         (expected, actual) => broken(Property::Linearizability, || {
             format!("operation {operation} at {index} returned {actual:?}, expected {expected:?}")
         }),

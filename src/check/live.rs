@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::agreement::Agreement;
 use super::election_safety::Elections;
 use super::history::{EncodedCall, HistoryEvent};
-use super::leader_completeness::CommittedIn;
+use super::leader_completeness::CommitTerms;
 use super::monotonic::LastStatus;
 use super::window::{ClientWindow, OpenOperation};
 use super::{
@@ -138,7 +138,7 @@ pub enum SafetyVerdict {
     Unknown {
         /// A short description of the missing data.
         #[serde(rename = "why")]
-        why: String,
+        reason: String,
     },
 }
 
@@ -185,11 +185,11 @@ impl SafetyView {
     pub fn verdict(&self) -> SafetyVerdict {
         let violated = self.violations().next().map(|line| line.verdict.clone());
         let unknown = || {
-            let why = self
+            let reason = self
                 .missing
                 .clone()
                 .or_else(|| (self.checks() == 0).then(|| "no node has reported its term".to_owned()));
-            why.map(|why| SafetyVerdict::Unknown { why })
+            reason.map(|reason| SafetyVerdict::Unknown { reason })
         };
         violated.or_else(unknown).unwrap_or(SafetyVerdict::Ok)
     }
@@ -258,7 +258,7 @@ pub struct Invocation {
 
 /// The outcome of an operation, as seen by its client.
 #[derive(Clone, Copy, Debug)]
-pub enum ClientEnd<'a> {
+pub enum OperationEnd<'a> {
     Wrote { entry: LogPosition, reply: &'a [u8] },
     Read { index: Index, reply: &'a [u8] },
     NoEffect,
@@ -267,7 +267,7 @@ pub enum ClientEnd<'a> {
 
 /// Describes how much of the cluster the current reports cover.
 #[derive(Clone, Debug, Default)]
-pub struct Silence {
+pub struct ReportCoverage {
     /// A short description of the missing reports, if any.
     pub missing: Option<String>,
     pub covered: usize,
@@ -276,19 +276,19 @@ pub struct Silence {
 
 /// Checks the safety rules on one running cluster.
 #[derive(Clone, Debug)]
-pub struct LiveJudge {
+pub struct LiveChecker {
     nodes: BTreeMap<NodeId, LastReport>,
     positions: BTreeMap<NodeId, PolledPosition>,
     elections: Elections,
     /// The log's hash chain up to each entry, keyed by the entry's index and term.
     chains: Agreement<(Index, Term), Digest, NodeId>,
     committed: Agreement<Index, (Term, Digest), NodeId>,
-    committed_in: CommittedIn,
+    committed_in: CommitTerms,
     digests: Agreement<Index, Digest, NodeId>,
     /// The log positions of the writes acknowledged to clients.
     promised: QueueMap<Index, Term>,
     /// The highest index returned to any client.
-    returned: Index,
+    highest_returned: Index,
     missed: u64,
     missed_at_us: Option<u64>,
     /// The number of times that the cluster has been recreated.
@@ -301,18 +301,18 @@ pub struct LiveJudge {
     now_us: u64,
 }
 
-impl Default for LiveJudge {
+impl Default for LiveChecker {
     fn default() -> Self {
         Self {
             nodes: BTreeMap::new(),
             positions: BTreeMap::new(),
             elections: Elections::default(),
-            chains: Agreement::at_most(FACTS_MAX),
-            committed: Agreement::at_most(FACTS_MAX),
-            committed_in: CommittedIn::default(),
-            digests: Agreement::at_most(FACTS_MAX),
+            chains: Agreement::bounded(FACTS_MAX),
+            committed: Agreement::bounded(FACTS_MAX),
+            committed_in: CommitTerms::default(),
+            digests: Agreement::bounded(FACTS_MAX),
             promised: QueueMap::default(),
-            returned: Index::ZERO,
+            highest_returned: Index::ZERO,
             missed: 0,
             missed_at_us: None,
             generation: 0,
@@ -334,7 +334,7 @@ pub fn term_at(status: &Status, index: Index) -> Option<Term> {
     run.checked_sub(1).map(|run| status.terms[run].term)
 }
 
-impl LiveJudge {
+impl LiveChecker {
     /// Sets the current cluster time, in microseconds.
     pub fn set_now(&mut self, now_us: u64) {
         self.now_us = now_us;
@@ -386,7 +386,7 @@ impl LiveJudge {
         // A quarantined node has lost data, so its log is no evidence of what was written.
         if !status.quarantined {
             self.check_log(report);
-            self.committed_in.told(status.commit, status.hard_state.current_term);
+            self.committed_in.record(status.commit, status.hard_state.current_term);
             self.committed_in.keep_newest(TERMS_MAX);
         }
         self.nodes.insert(id, last);
@@ -480,7 +480,7 @@ impl LiveJudge {
             self.record_check(
                 SafetyRule::LeaderAppendOnly,
                 id,
-                leader_append_only::kept(id, before, status.last, here),
+                leader_append_only::check_reports(id, before, status.last, here),
             );
         }
         last.led = Some((term, status.last));
@@ -509,7 +509,7 @@ impl LiveJudge {
         let status = report.status;
         let id = status.id;
         for (entry, chain) in report.marks {
-            let other = self.chains.told((entry.index, entry.term), *chain, id, Digest::eq);
+            let other = self.chains.record((entry.index, entry.term), *chain, id, Digest::eq);
             let result = other.map_or(Ok(()), |(_, other)| {
                 broken(Property::LogMatching, || {
                     format!("{id} and {other} both have the entry {entry}, but their logs differ before it (§5.3)")
@@ -519,7 +519,7 @@ impl LiveJudge {
         }
         for (entry, chain) in report.marks.iter().filter(|(entry, _)| entry.index <= status.commit) {
             let this = (entry.term, *chain);
-            let known = self.committed.told(entry.index, this, id, PartialEq::eq).map(|(known, _)| *known);
+            let known = self.committed.record(entry.index, this, id, PartialEq::eq).map(|(known, _)| *known);
             let result = state_machine_safety::committed(id, entry.index, this, known.unwrap_or(this));
             self.record_check(SafetyRule::StateMachineSafety, id, result);
         }
@@ -532,7 +532,7 @@ impl LiveJudge {
             self.record_check(SafetyRule::StateMachineSafety, id, Err(violation));
         }
         if status.applied > Index::ZERO && status.halted.is_none() {
-            let other = self.digests.told(status.applied, status.digest, id, Digest::eq);
+            let other = self.digests.record(status.applied, status.digest, id, Digest::eq);
             let result = other.map_or(Ok(()), |(_, other)| states_differ(id, *other, status.applied));
             self.record_check(SafetyRule::EqualStates, id, result);
         }
@@ -587,18 +587,18 @@ impl LiveJudge {
                 });
                 self.record_check(SafetyRule::EqualStates, node, differs);
             }
-            EventKind::Violated { evidence } => self.stopped_itself(node, evidence),
+            EventKind::Violated { evidence } => self.record_halt(node, evidence),
             _ => {}
         }
     }
 
     /// Records that a node detected a safety violation and halted.
-    pub fn stopped_itself(&mut self, node: NodeId, evidence: &str) {
+    pub fn record_halt(&mut self, node: NodeId, evidence: &str) {
         self.record_check(SafetyRule::OwnChecks, node, halted(node, evidence));
     }
 
     /// Records that `count` node events were missed. They may have included an election or a vote.
-    pub const fn miss(&mut self, count: u64) {
+    pub const fn record_missed(&mut self, count: u64) {
         if count > 0 {
             self.missed = self.missed.saturating_add(count);
             self.missed_at_us = Some(self.now_us);
@@ -608,37 +608,39 @@ impl LiveJudge {
     /// Returns the highest index returned to any client so far. A caller that invokes an operation
     /// saves this as the operation's floor.
     #[must_use]
-    pub const fn returned(&self) -> Index {
-        self.returned
+    pub const fn highest_returned(&self) -> Index {
+        self.highest_returned
     }
 
     /// Enables checking the values that clients see. This is only valid if the cluster runs the
     /// built-in key-value store and has no other writers.
-    pub fn knows_all_clients(&mut self) {
+    pub fn enable_value_checks(&mut self) {
         self.window.get_or_insert_default();
     }
 
     /// Records that a client has invoked an operation.
     pub fn invoked(&mut self, call: &EncodedCall) -> Invocation {
         let open = self.window.as_mut().and_then(|window| window.invoked(call));
-        Invocation { floor: self.returned, generation: self.generation, open }
+        Invocation { floor: self.highest_returned, generation: self.generation, open }
     }
 
     /// Checks the outcome of an operation that was answered through `node`.
-    pub fn ended(&mut self, invocation: Invocation, outcome: &ClientEnd<'_>, node: Option<NodeId>) {
+    pub fn ended(&mut self, invocation: Invocation, outcome: &OperationEnd<'_>, node: Option<NodeId>) {
         let Invocation { floor, generation, open } = invocation;
         if generation != self.generation {
             return;
         }
         match *outcome {
-            ClientEnd::Wrote { entry, .. } => self.wrote(floor, entry, node),
-            ClientEnd::Read { index, .. } => self.read(floor, index, node),
-            ClientEnd::NoEffect | ClientEnd::Unknown => {}
+            OperationEnd::Wrote { entry, .. } => self.wrote(floor, entry, node),
+            OperationEnd::Read { index, .. } => self.read(floor, index, node),
+            OperationEnd::NoEffect | OperationEnd::Unknown => {}
         }
         let event = || match *outcome {
-            ClientEnd::Wrote { reply, .. } | ClientEnd::Read { reply, .. } => HistoryEvent::of_reply(reply, None, None),
-            ClientEnd::NoEffect => HistoryEvent::Fail { why: String::new() },
-            ClientEnd::Unknown => HistoryEvent::Info { why: String::new() },
+            OperationEnd::Wrote { reply, .. } | OperationEnd::Read { reply, .. } => {
+                HistoryEvent::from_encoded_reply(reply, None, None)
+            }
+            OperationEnd::NoEffect => HistoryEvent::Fail { reason: String::new() },
+            OperationEnd::Unknown => HistoryEvent::Info { reason: String::new() },
         };
         let result = open.zip(self.window.as_mut()).and_then(|(open, window)| window.ended(open, &event()));
         if let Some(result) = result {
@@ -649,16 +651,16 @@ impl LiveJudge {
     /// Checks a write that `node` acknowledged at `entry`. `floor` is the highest index that had
     /// been returned to any client when the write was invoked.
     pub fn wrote(&mut self, floor: Index, entry: LogPosition, node: Option<NodeId>) {
-        self.returned = self.returned.max(entry.index);
+        self.highest_returned = self.highest_returned.max(entry.index);
         self.promised.insert(entry.index, entry.term);
-        let is_full = self.promised.len() > FACTS_MAX;
-        self.promised.pop_first_if(|_, _| is_full);
+        let mark_window_full = self.promised.len() > FACTS_MAX;
+        self.promised.pop_first_if(|_, _| mark_window_full);
         self.record_check(SafetyRule::Linearizability, node, linearizable::writes_after("a write", floor, entry.index));
     }
 
     /// Checks a read that `node` answered from the state after `index`.
     pub fn read(&mut self, floor: Index, index: Index, node: Option<NodeId>) {
-        self.returned = self.returned.max(index);
+        self.highest_returned = self.highest_returned.max(index);
         let label = fmt::from_fn(|f| match node {
             Some(node) => write!(f, "a read through {node}"),
             None => f.write_str("a read"),
@@ -668,8 +670,8 @@ impl LiveJudge {
 
     /// Returns the safety board, given how much of the cluster the reports cover.
     #[must_use]
-    pub fn view(&self, coverage: Silence) -> SafetyView {
-        let Silence { missing, covered, members } = coverage;
+    pub fn view(&self, coverage: ReportCoverage) -> SafetyView {
+        let ReportCoverage { missing, covered, members } = coverage;
         let is_recent = |at_us: &u64| self.now_us.saturating_sub(*at_us) < MISSED_NOTICE_US;
         let missed_notice = self.missed_at_us.filter(is_recent).map(|_| format!("{} events were missed", self.missed));
         let is_polled = self.nodes.is_empty() && !self.positions.is_empty();
@@ -677,18 +679,20 @@ impl LiveJudge {
             let RuleState { checks, violated } = self.rule_states.get(&rule).cloned().unwrap_or_default();
             let verdict = match (violated, &missing) {
                 (Some(violated), _) => violated,
-                (None, Some(why)) if rule.needs_reports() => SafetyVerdict::Unknown { why: why.clone() },
+                (None, Some(why)) if rule.needs_reports() => SafetyVerdict::Unknown { reason: why.clone() },
                 (None, None) if rule == SafetyRule::ElectionSafety && missed_notice.is_some() => {
-                    SafetyVerdict::Unknown { why: missed_notice.clone().unwrap_or_default() }
+                    SafetyVerdict::Unknown { reason: missed_notice.clone().unwrap_or_default() }
                 }
                 (None, _)
                     if checks == 0
                         && is_polled
                         && !matches!(rule, SafetyRule::ElectionSafety | SafetyRule::Monotonic) =>
                 {
-                    SafetyVerdict::Unknown { why: "these members do not report enough data to check this".to_owned() }
+                    SafetyVerdict::Unknown {
+                        reason: "these members do not report enough data to check this".to_owned(),
+                    }
                 }
-                (None, _) if checks == 0 => SafetyVerdict::Unknown { why: no_data_reason(rule).to_owned() },
+                (None, _) if checks == 0 => SafetyVerdict::Unknown { reason: no_data_reason(rule).to_owned() },
                 (None, _) => SafetyVerdict::Ok,
             };
             RuleView { rule, verdict, checks }
@@ -730,7 +734,7 @@ impl fmt::Display for SafetyVerdict {
         match self {
             Self::Ok => f.write_str("ok"),
             Self::Violated { evidence, .. } => write!(f, "VIOLATED: {evidence}"),
-            Self::Unknown { why } => write!(f, "unknown: {why}"),
+            Self::Unknown { reason } => write!(f, "unknown: {reason}"),
         }
     }
 }

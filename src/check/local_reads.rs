@@ -6,7 +6,7 @@
 //! compared with the checker's reference model at the moment the node produces it.
 
 use super::cluster_model::ClusterModel;
-use super::kv_model::agrees;
+use super::kv_model::replies_match;
 use super::linearizable::Witness;
 use super::{CheckResult, Property, broken};
 use crate::machine::kv::{KvQuery, KvReply};
@@ -34,7 +34,7 @@ pub(super) fn check(
     }
     let expected = witness.expected_reply(index, query);
     match KvReply::decode(reply) {
-        Ok(actual) if agrees(&expected, &actual) => Ok(()),
+        Ok(actual) if replies_match(&expected, &actual) => Ok(()),
         actual => broken(Property::LocalReads, || format!("{id} reads {actual:?} at {index}, expected {expected:?}")),
     }
 }

@@ -43,7 +43,7 @@ pub(super) fn check(cluster: &mut ClusterModel, id: NodeId, mut before: LogPosit
                 let proposed_at_us = entry.proposed_at_us;
                 let passed_us = is_first.then(|| now_us - stamped_us).filter(|_| before_us > 0 && now_us > 0);
                 check_time(id, entry, before_us, passed_us)?;
-                cluster.configurations.note(entry);
+                cluster.configurations.record(entry);
                 at_index.push(KnownEntry {
                     term: entry.term,
                     chain: entry.chain,

@@ -28,7 +28,7 @@ impl Configurations {
     }
 
     /// Records a newly created entry if it is a configuration.
-    pub(super) fn note(&mut self, entry: &Entry) {
+    pub(super) fn record(&mut self, entry: &Entry) {
         if let Some(configuration) = Configuration::of(entry) {
             self.written.insert((entry.index, entry.term), configuration);
             self.new.push(entry.position());
@@ -135,7 +135,7 @@ pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
 }
 
 /// Checks that a node uses the newest configuration in its log.
-pub(super) fn in_force(cluster: &ClusterModel, id: NodeId, status: &Status) -> CheckResult {
+pub(super) fn check_active(cluster: &ClusterModel, id: NodeId, status: &Status) -> CheckResult {
     let node = cluster.node(id);
     let newest = cluster.members_at(&node.log, status.last.index);
     // A joining node receives the log from the start, but the initial membership is not in the log.
@@ -149,7 +149,7 @@ pub(super) fn in_force(cluster: &ClusterModel, id: NodeId, status: &Status) -> C
 }
 
 /// Checks that a snapshot contains the configuration in effect at its last entry.
-pub(super) fn in_snapshot(cluster: &ClusterModel, id: NodeId, last: Index, found: &Configuration) -> CheckResult {
+pub(super) fn check_snapshot(cluster: &ClusterModel, id: NodeId, last: Index, found: &Configuration) -> CheckResult {
     let expected = cluster.members_at(&cluster.node(id).log, last);
     if found == expected {
         return Ok(());
@@ -160,7 +160,7 @@ pub(super) fn in_snapshot(cluster: &ClusterModel, id: NodeId, last: Index, found
 }
 
 /// Checks that a node that is treated as removed, by itself or by a peer, really has been removed.
-pub(super) fn was_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
+pub(super) fn check_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
     let members = cluster.committed_members();
     if id < members.next_id() && !members.is_member(id) {
         return Ok(());

@@ -67,7 +67,7 @@ use monotonic::LastStatus;
 use outcomes::Outcomes;
 pub use property::Property;
 use sessions::SessionModel;
-pub use sessions::SessionsSeen;
+pub use sessions::SessionStats;
 
 /// A violated property and the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,7 +88,7 @@ pub fn broken(property: Property, evidence: impl FnOnce() -> String) -> CheckRes
 
 /// Checks the safety properties during one simulated run of a cluster.
 #[derive(Clone, Debug)]
-pub struct Judge {
+pub struct Checker {
     cluster: ClusterModel,
     elections: Elections,
     last_status: Vec<LastStatus>,
@@ -111,7 +111,7 @@ pub struct Judge {
     log_versions: BTreeMap<NodeId, u16>,
 }
 
-impl Judge {
+impl Checker {
     /// Creates a checker for a new cluster. If `disks_may_die` is set, acknowledged writes are not
     /// required to survive.
     #[must_use]
@@ -157,13 +157,13 @@ impl Judge {
 
     /// Returns statistics about client sessions.
     #[must_use]
-    pub fn sessions_seen(&self) -> SessionsSeen {
+    pub fn session_stats(&self) -> SessionStats {
         self.sessions.stats()
     }
 
     /// Overrides the resource bounds of one node. Has no effect before
     /// [`with_bounds`](Self::with_bounds).
-    pub(crate) fn bound(&mut self, options: &Options, limits: FixedLimits) {
+    pub(crate) fn set_node_bounds(&mut self, options: &Options, limits: FixedLimits) {
         if let Some(bounds) = self.bounds.get_mut(options.id.0 as usize - 1) {
             *bounds = Bounds::of(options, limits);
         }
@@ -247,7 +247,7 @@ impl Judge {
         let node = self.cluster.node(id);
         let reached = node.hard_state.current_term.max(recovered.hard_state.current_term);
         self.last_status[id.0 as usize - 1].booted(node, id, recovered.hard_state, recovered.epoch)?;
-        durability::recovered(node, id, recovered)?;
+        durability::check_recovery(node, id, recovered)?;
         let snapshot = recovered.snapshot.as_ref();
         if let Some(SnapshotMeta { last, chain, digest, .. }) = snapshot {
             snapshots::check(&mut self.cluster, id, *last, *chain, *digest)?;
@@ -273,10 +273,10 @@ impl Judge {
         node.start_moves.clear();
         node.quarantined = recovered.quarantine.is_some();
         node.quarantine_on_disk = node.quarantined;
-        node.knows_promised = recovered.promised.map(|last| last.index);
+        node.known_last_index = recovered.promised.map(|last| last.index);
         node.promised = node.durable.last_index();
         node.damaged = false;
-        node.leads = None;
+        node.leader_term = None;
         node.commit = covered;
         node.applied = covered;
         node.installing = None;
@@ -284,7 +284,7 @@ impl Judge {
     }
 
     /// Records that the node runs a release that supports log entries up to `version`.
-    pub fn runs(&mut self, id: NodeId, version: u16) {
+    pub fn set_log_version(&mut self, id: NodeId, version: u16) {
         self.log_versions.insert(id, version);
     }
 
@@ -328,12 +328,12 @@ impl Judge {
         self.usage(id).event(event);
         match &event.kind {
             EventKind::BecameLeader => {
-                self.cluster.node_mut(id).leads = Some(event.term);
+                self.cluster.node_mut(id).leader_term = Some(event.term);
                 self.elections.claimed(&self.cluster, id, event.term)?;
                 leader_completeness::elected(&self.cluster, id, event.term)
             }
             EventKind::BecameFollower { .. } | EventKind::SteppedDown { .. } => {
-                self.cluster.node_mut(id).leads = None;
+                self.cluster.node_mut(id).leader_term = None;
                 Ok(())
             }
             EventKind::Committed { index } => self.committed(id, *index),
@@ -349,7 +349,7 @@ impl Judge {
             EventKind::QuarantineLeft => {
                 let node = self.cluster.node_mut(id);
                 node.quarantined = false;
-                durability::whole_again(&self.cluster, id, event.term)?;
+                durability::check_quarantine_exit(&self.cluster, id, event.term)?;
                 self.cluster.node_mut(id).lost = None;
                 // The entries that the node lost no longer count as copies, so check durability
                 // again.
@@ -359,7 +359,7 @@ impl Judge {
                 self.restarted.push((*peer, *epoch));
                 Ok(())
             }
-            EventKind::Removed { .. } => members::was_removed(&self.cluster, id),
+            EventKind::Removed { .. } => members::check_removed(&self.cluster, id),
             EventKind::Violated { evidence } => broken(Property::Evidence, || format!("{id}: {evidence}")),
             EventKind::Started { .. }
             | EventKind::ElectionTimeout { .. }
@@ -412,7 +412,7 @@ impl Judge {
         if index <= old {
             return broken(Property::Monotonic, || format!("{id} commits {index} after {old}"));
         }
-        let leads = node.leads.unwrap_or_default();
+        let leads = node.leader_term.unwrap_or_default();
         let frontier = self.cluster.frontier();
         let mut at = old.next();
         while at <= index {
@@ -471,7 +471,7 @@ impl Judge {
 
     /// Checks the state that a node has frozen for a snapshot or a backup.
     pub(crate) fn state_frozen(&mut self, id: NodeId, request: &SnapshotRequest, digest: Digest) -> CheckResult {
-        members::in_snapshot(&self.cluster, id, request.last.index, &request.configuration)?;
+        members::check_snapshot(&self.cluster, id, request.last.index, &request.configuration)?;
         snapshots::check(&mut self.cluster, id, request.last, request.chain, digest)?;
         state_machine_safety::digest(&mut self.cluster, id, request.last.index, digest)
     }
@@ -487,10 +487,10 @@ impl Judge {
             }
         }
         for (peer, epoch) in std::mem::take(&mut self.restarted) {
-            commit_quorum::counts_what_is_there(&self.cluster, id, peer, epoch, status)?;
+            commit_quorum::check_peer_restart(&self.cluster, id, peer, epoch, status)?;
         }
         members::check_new(&mut self.cluster, id)?;
-        members::in_force(&self.cluster, id, status)?;
+        members::check_active(&self.cluster, id, status)?;
         let node = self.cluster.node(id);
         order::check(node, id, status)?;
         leader_append_only::check(node, id, led_before, status)?;
@@ -564,7 +564,7 @@ impl Judge {
         let vote = node.pending.front().and_then(|write| write.hard_state).filter(|_| torn);
         node.pending.clear();
         node.up = false;
-        node.leads = None;
+        node.leader_term = None;
         if let Some(hard_state) = vote {
             self.persist_hard_state(id, hard_state)?;
         }
@@ -608,7 +608,7 @@ impl Judge {
 
     /// Checks that every reply to a session command, including replies to retries, is the same.
     pub fn replied_in_session(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
-        self.sessions.told(operation, position, reply)
+        self.sessions.check_reply(operation, position, reply)
     }
 
     /// Checks the result of a client's read.

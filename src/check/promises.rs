@@ -23,7 +23,7 @@ pub(super) fn check(cluster: &ClusterModel, envelope: &Envelope) -> CheckResult 
         return not_durable(envelope, "the disk has no record of the quarantine");
     }
     match message {
-        Message::Removed { .. } => super::members::was_removed(cluster, to),
+        Message::Removed { .. } => super::members::check_removed(cluster, to),
         Message::RequestVote { last } | Message::TransferVote { last } => {
             if node.hard_state.current_term == term && node.hard_state.voted_for != Some(from) {
                 return not_durable(envelope, &format!("the disk has the vote {:?}", node.hard_state.voted_for));
@@ -90,7 +90,7 @@ fn log_is_durable(cluster: &ClusterModel, envelope: &Envelope, index: Index) -> 
 }
 
 fn leader_of(cluster: &ClusterModel, id: NodeId, term: Term) -> Option<&super::cluster_model::NodeModel> {
-    Some(cluster.node(id)).filter(|node| node.up && node.leads == Some(term))
+    Some(cluster.node(id)).filter(|node| node.up && node.leader_term == Some(term))
 }
 
 /// Checks that a node has not acknowledged entries beyond its `durable` index.

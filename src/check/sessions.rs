@@ -32,7 +32,7 @@ struct Session {
 pub(crate) struct SessionModel {
     limits: SessionLimits,
     open: BTreeMap<u64, Session>,
-    stats: SessionsSeen,
+    stats: SessionStats,
     /// The command in the newest entry, if it takes effect and its reply has not been recorded yet.
     pending_reply: Option<Stamp>,
     /// The first reply that a client received for each operation.
@@ -41,7 +41,7 @@ pub(crate) struct SessionModel {
 
 /// Statistics about a cluster's client sessions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SessionsSeen {
+pub struct SessionStats {
     /// The number of duplicate commands that were committed but not applied.
     pub repeated: u64,
     /// The number of sessions that expired because they were idle.
@@ -55,13 +55,13 @@ impl SessionModel {
         Self {
             limits,
             open: BTreeMap::new(),
-            stats: SessionsSeen::default(),
+            stats: SessionStats::default(),
             pending_reply: None,
             first_replies: BTreeMap::new(),
         }
     }
 
-    pub(super) fn stats(&self) -> SessionsSeen {
+    pub(super) fn stats(&self) -> SessionStats {
         self.stats
     }
 
@@ -143,7 +143,7 @@ impl SessionModel {
     }
 
     /// Checks that a reply matches any earlier reply to the same operation.
-    pub(super) fn told(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
+    pub(super) fn check_reply(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
         let actual = (position, reply.clone());
         let first = self.first_replies.entry(operation).or_insert_with(|| actual.clone());
         if *first == actual {

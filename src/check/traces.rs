@@ -13,11 +13,11 @@ use imbl::OrdMap;
 
 use super::agreement::Agreement;
 use super::election_safety::Elections;
-use super::leader_completeness::CommittedIn;
+use super::leader_completeness::CommitTerms;
 use super::trace::line::ReadLine;
 use super::{CheckResult, Property, broken, promises};
 use crate::raft::{Index, Term};
-use crate::util::codec::no_object;
+use crate::util::codec::describe_json_error;
 use crate::util::text::sanitize_str;
 
 /// A log entry's term, and the hash of its command if a trace line included it.
@@ -111,7 +111,7 @@ pub struct TraceCounts {
 
 /// Checks the traces of one cluster, line by line.
 #[derive(Debug, Default)]
-pub struct TraceJudge {
+pub struct TraceChecker {
     nodes: BTreeMap<String, Node>,
     elections: Elections<String>,
     elected: Vec<Elected>,
@@ -120,11 +120,11 @@ pub struct TraceJudge {
     applied: Agreement<u64, Entry, String>,
     /// The state machine's digest at each index where a snapshot was taken.
     digests: Agreement<u64, String, String>,
-    committed: CommittedIn,
+    committed: CommitTerms,
     counts: TraceCounts,
 }
 
-impl TraceJudge {
+impl TraceChecker {
     /// Starts a new file, in which each node's sequence numbers restart at 1.
     pub fn begin_file(&mut self) {
         for node in self.nodes.values_mut() {
@@ -138,7 +138,7 @@ impl TraceJudge {
         let incomplete = || "a field is missing or has the wrong type".to_owned();
         let line: ReadLine = serde_json::from_str(text).map_err(|error| {
             let is_incomplete = error.is_data() && text.trim_start().starts_with('{');
-            UnreadableLine::Format(if is_incomplete { incomplete() } else { no_object(&error) })
+            UnreadableLine::Format(if is_incomplete { incomplete() } else { describe_json_error(&error) })
         })?;
         let seq = line.seq.ok_or_else(|| UnreadableLine::Format(incomplete()))?;
         let name = sanitize_str(&line.node);
@@ -204,7 +204,8 @@ impl TraceJudge {
             node.check_apply(name, line.i, &entry)?;
         }
         let term = entry.term;
-        let Some((first, other)) = self.applied.told(line.i, entry, name.to_owned(), Entry::is_consistent_with) else {
+        let Some((first, other)) = self.applied.record(line.i, entry, name.to_owned(), Entry::is_consistent_with)
+        else {
             return Ok(());
         };
         broken(Property::StateMachineSafety, || {
@@ -218,7 +219,7 @@ impl TraceJudge {
     /// Checks the facts in a line that must be the same on all nodes.
     fn check_agreement(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         match (line.ev.as_str(), &line.h) {
-            ("append", Some(hash)) if self.hashes.told((line.i, line.et), hash.clone(), (), String::eq).is_some() => {
+            ("append", Some(hash)) if self.hashes.record((line.i, line.et), hash.clone(), (), String::eq).is_some() => {
                 return broken(Property::LogMatching, || {
                     format!(
                         "on {name}, entry {} of term {} differs from the same entry on other nodes (§5.3)",
@@ -227,13 +228,13 @@ impl TraceJudge {
                 });
             }
             ("snapshot", Some(digest)) => {
-                if let Some((_, other)) = self.digests.told(line.i, digest.clone(), name.to_owned(), String::eq) {
+                if let Some((_, other)) = self.digests.record(line.i, digest.clone(), name.to_owned(), String::eq) {
                     return broken(Property::StateMachineSafety, || {
                         format!("after entry {} the state of {name} differs from that of {other} (§5.4.3)", line.i)
                     });
                 }
             }
-            ("commit", _) => self.committed.told(Index(line.i), Term(line.term)),
+            ("commit", _) => self.committed.record(Index(line.i), Term(line.term)),
             _ => {}
         }
         Ok(())
@@ -243,7 +244,7 @@ impl TraceJudge {
     pub fn finish(self) -> Result<TraceCounts, Box<super::Violation>> {
         for leader in &self.elected {
             for (index, (entry, _)) in self.applied.range(leader.first..) {
-                let is_older = self.committed.of(Index(*index)).is_some_and(|term| term.0 < leader.term);
+                let is_older = self.committed.term_of(Index(*index)).is_some_and(|term| term.0 < leader.term);
                 if is_older && !leader.log.get(index).is_some_and(|known| known.is_consistent_with(entry)) {
                     broken(Property::LeaderCompleteness, || {
                         let node = &leader.node;

@@ -26,10 +26,10 @@ use serde::{Deserialize, Deserializer};
 
 use super::errors::ConfigError;
 use crate::raft::NodeId;
-use crate::server::host::holds_node;
+use crate::server::host::has_node_data;
 use crate::transport::address::{self, Purpose};
 use crate::util::input;
-use crate::util::settings::{mistake, resolve_path_unless};
+use crate::util::settings::{describe_toml_error, resolve_path_unless};
 use crate::util::text::sanitize_str;
 
 /// A node, as a number or a text; judged when it is used, like a flag.
@@ -164,7 +164,7 @@ impl Config {
                 return Err(config.wrong(key, "the path is empty: set a path or remove the line".to_owned()));
             }
             // A node must keep the data and the credentials that it has been running with.
-            let is_in_use = if key == "data-dir" { holds_node(written) } else { written.is_file() };
+            let is_in_use = if key == "data-dir" { has_node_data(written) } else { written.is_file() };
             let resolved = resolve_path_unless(path, written, |_| is_in_use);
             config.warnings.extend(resolved.warning);
             *written = resolved.path;
@@ -179,7 +179,7 @@ impl Config {
             return Err(ConfigError::Line { path: path.to_owned(), line, why });
         }
         let node = toml::from_str(&text).map_err(|error: toml::de::Error| {
-            let (line, why) = mistake(&text, &error, example);
+            let (line, why) = describe_toml_error(&text, &error, example);
             ConfigError::Line { path: path.to_owned(), line, why }
         })?;
         Ok(Self { node, warnings: Vec::new(), path: path.to_owned(), text })

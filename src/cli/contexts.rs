@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use crate::drill::hooks::{Hook, HookKind, HookMembers};
 use crate::model::Access;
 use crate::util::input;
-use crate::util::settings::{mistake, resolve_path};
+use crate::util::settings::{describe_toml_error, resolve_path};
 use crate::util::text::sanitize_str;
 use clap::ValueEnum;
 
@@ -209,7 +209,7 @@ impl Settings {
     /// Where the file is, whether or not it exists.
     pub fn path() -> Result<PathBuf, TargetError> {
         let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let file = || Some(crate::util::settings::config_folder(|name| env::var(name).ok())?.join("contexts.toml"));
+        let file = || Some(crate::util::settings::config_dir(|name| env::var(name).ok())?.join("contexts.toml"));
         set("RAFT_TUI_CONFIG").or_else(file).ok_or(TargetError::NoPlace)
     }
 
@@ -221,7 +221,7 @@ impl Settings {
             Err(error) => return Err(anyhow::Error::new(error).context(format!("reading {}", path.display()))),
         };
         Ok(toml::from_str(&text).map_err(|error| {
-            let (line, why) = mistake(&text, &error, example);
+            let (line, why) = describe_toml_error(&text, &error, example);
             TargetError::File { file: path.display().to_string(), line, why }
         })?)
     }

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::Exit;
 use super::headless::{Output, OutputArguments};
 use crate::model::values;
-use crate::sim::{ElectionSetting, ElectionTrial};
+use crate::sim::{ElectionSettings, ElectionTrial};
 use crate::util::sync::lock;
 use crate::util::units::{counted, latency};
 
@@ -143,7 +143,7 @@ struct Document<'a> {
 }
 
 /// All trials in their order, on all processors.
-fn run_all(setting: &ElectionSetting, trials: u64) -> Vec<ElectionTrial> {
+fn run_all(setting: &ElectionSettings, trials: u64) -> Vec<ElectionTrial> {
     let next = AtomicU64::new(0);
     let done = Mutex::new(Vec::new());
     let work = || {
@@ -171,7 +171,7 @@ fn run_all(setting: &ElectionSetting, trials: u64) -> Vec<ElectionTrial> {
 pub fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let ElectionsArguments { trials, nodes, failed, latency: latency_us, timeout, tick, prevote, seed, output } =
         arguments;
-    let setting = ElectionSetting {
+    let setting = ElectionSettings {
         seed: *seed,
         nodes: *nodes,
         failed: *failed,

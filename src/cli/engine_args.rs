@@ -11,7 +11,7 @@ use crate::engine::kind::{Credentials, EngineKind, EngineOptions, Scheme};
 use crate::engine::polled::tls::ClientTls;
 use crate::model::values;
 use crate::transport::address::{self, Purpose};
-use crate::util::secrets::{self, Unusable};
+use crate::util::secrets::{self, SecretFileError};
 use crate::util::units::exact_duration;
 
 /// Where systems keep the public CAs.
@@ -243,8 +243,8 @@ pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec
 /// The first line of a file that only its owner can read.
 fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
     let unusable = |error| match error {
-        Unusable::Io(error) => TargetError::Password(format!("cannot read {}: {error}", path.display())),
-        Unusable::Open(why) => TargetError::Password(format!("the {kind} file {} {why}", path.display())),
+        SecretFileError::Io(error) => TargetError::Password(format!("cannot read {}: {error}", path.display())),
+        SecretFileError::Insecure(why) => TargetError::Password(format!("the {kind} file {} {why}", path.display())),
     };
     let bytes = secrets::read(path).map_err(unusable)?;
     Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use super::contexts::TargetError;
 use super::errors::{ConfigError, NotAllowed, NotReached, UsageError};
 use crate::model::grammar::GrammarError;
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::recording::file::RecordingError;
 use crate::server::control::tokens::TokenError;
 use crate::server::host::HostError;
@@ -79,7 +79,7 @@ impl Exit {
             let theme = || cause.downcast_ref::<ThemeError>().map(|_| Self::Configuration);
             let host = || cause.downcast_ref::<HostError>().and_then(Self::of_host);
             let token = || match cause.downcast_ref::<TokenError>() {
-                Some(TokenError::Open { .. }) => Some(Self::Refused),
+                Some(TokenError::Unsafe { .. }) => Some(Self::Refused),
                 Some(_) => Some(Self::Configuration),
                 None => None,
             };
@@ -101,16 +101,16 @@ impl Exit {
 
     /// The exit code for the worst trouble of any node.
     #[must_use]
-    pub const fn of_trouble(trouble: Trouble) -> Self {
+    pub const fn of_trouble(trouble: HaltReason) -> Self {
         match trouble {
-            Trouble::Disk => Self::Io,
-            Trouble::NoSpace => Self::NoSpace,
-            Trouble::Corrupt => Self::CorruptData,
-            Trouble::Locked => Self::NoDataFolder,
-            Trouble::WrongStore | Trouble::Removed => Self::WrongIdentity,
-            Trouble::Newer | Trouble::Settings => Self::Configuration,
-            Trouble::Violation => Self::Broken,
-            Trouble::OnPurpose => Self::Fine,
+            HaltReason::Disk => Self::Io,
+            HaltReason::NoSpace => Self::NoSpace,
+            HaltReason::Corrupt => Self::CorruptData,
+            HaltReason::Locked => Self::NoDataFolder,
+            HaltReason::WrongStore | HaltReason::Removed => Self::WrongIdentity,
+            HaltReason::Newer | HaltReason::Settings => Self::Configuration,
+            HaltReason::Violation => Self::Broken,
+            HaltReason::OnPurpose => Self::Fine,
         }
     }
 
@@ -130,7 +130,7 @@ impl Exit {
             });
         }
         if let Some(error) = cause.downcast_ref::<TokenError>() {
-            return Some(if matches!(error, TokenError::Open { .. }) { Self::Refused } else { Self::Configuration });
+            return Some(if matches!(error, TokenError::Unsafe { .. }) { Self::Refused } else { Self::Configuration });
         }
         if cause.is::<TlsError>() {
             return Some(Self::Configuration);
@@ -143,19 +143,19 @@ impl Exit {
     /// `None`: the next cause decides.
     fn of_host(error: &HostError) -> Option<Self> {
         match error {
-            HostError::Tokens(TokenError::Open { .. }) => Some(Self::Refused),
-            HostError::Tls(error) if error.is_open_key() => Some(Self::Refused),
+            HostError::Tokens(TokenError::Unsafe { .. }) => Some(Self::Refused),
+            HostError::Tls(error) if error.is_insecure_key() => Some(Self::Refused),
             HostError::Members(_)
-            | HostError::Open { .. }
+            | HostError::Exposed { .. }
             | HostError::NoChaos { .. }
             | HostError::Tokens(_)
             | HostError::Tls(_) => Some(Self::Configuration),
-            HostError::NobodyToJoin { .. } => Some(Self::NotReached),
-            HostError::Folder { .. } => Some(Self::NoDataFolder),
+            HostError::JoinUnreachable { .. } => Some(Self::NotReached),
+            HostError::DataDir { .. } => Some(Self::NoDataFolder),
             HostError::NotBootstrapped { .. } | HostError::DataLost { .. } | HostError::OtherCluster { .. } => {
                 Some(Self::WrongIdentity)
             }
-            HostError::Halted { trouble, .. } => Some(Self::of_trouble(*trouble)),
+            HostError::Halted { reason, .. } => Some(Self::of_trouble(*reason)),
             HostError::Peers(_) | HostError::Listen { .. } | HostError::Audit { .. } => None,
         }
     }
@@ -188,7 +188,7 @@ impl Exit {
             ClusterError::NotOurs { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::WrongIdentity,
-            ClusterError::Stores(error) => Self::of_trouble(Trouble::of(error)),
+            ClusterError::Stores(error) => Self::of_trouble(HaltReason::of(error)),
             ClusterError::Unreadable { .. } => Self::CorruptData,
             ClusterError::Io { source, .. } => Self::of_io(source),
         }

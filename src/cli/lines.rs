@@ -359,7 +359,7 @@ impl Answered {
         }
         self.swapped = commands.swapped(reply);
         (self.index, self.reply, self.took_us) =
-            (index.of_entry(), Some(commands.describe_reply(reply)), Some(took_us));
+            (index.non_zero(), Some(commands.describe_reply(reply)), Some(took_us));
     }
 
     fn new(command: String, line: u64, ok: bool, kind: &'static str, text: String) -> Self {

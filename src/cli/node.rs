@@ -34,7 +34,7 @@ use crate::machine::DefaultMachine;
 use crate::model::{Pace, values};
 use crate::raft::NodeId;
 use crate::server::Timing;
-use crate::server::host::{self, Ended, Host, HostError, HostSpec, Monitoring, TlsFiles, Trouble};
+use crate::server::host::{self, Ended, HaltReason, Host, HostError, HostSpec, Monitoring, TlsFiles};
 use crate::transport::address::{self, Purpose};
 use crate::transport::tcp::handshake::VERSIONS;
 use crate::util::signals::{self, Signals};
@@ -531,11 +531,11 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
         };
         anyhow::Ok(match ended {
             Ended::Stopped => Exit::Fine,
-            Ended::Halted { why, trouble } => {
-                let is_removed = trouble == Trouble::Removed;
+            Ended::Halted { message: why, reason: trouble } => {
+                let is_removed = trouble == HaltReason::Removed;
                 say(&if is_removed { format!("raft-tui: {why}") } else { format!("raft-tui: {id} halted: {why}") });
                 // For a process a disk that failed on purpose is a disk that failed.
-                if trouble == Trouble::OnPurpose { Exit::Io } else { Exit::of_trouble(trouble) }
+                if trouble == HaltReason::OnPurpose { Exit::Io } else { Exit::of_trouble(trouble) }
             }
         })
     });
@@ -562,7 +562,7 @@ fn tell_warnings(host: &Host) {
         say(&format!("raft-tui: {warning}"));
         tracing::warn!("{warning}");
     }
-    if let Some(to_do) = host.to_be_added() {
+    if let Some(to_do) = host.join_instructions() {
         tracing::info!("{to_do}");
         // Nobody is left to tell when standard output is closed.
         let _ = writeln!(io::stdout(), "{to_do}");
@@ -596,7 +596,7 @@ enum Urged {
 
 /// Listens to what asks the node to end. Must be called within a tokio runtime.
 fn urged_to_end(die_with_parent: bool) -> anyhow::Result<watch::Receiver<Urged>> {
-    let mut signals = Signals::listen(signals::ENDING_SERVICE).context("installing signal handlers")?;
+    let mut signals = Signals::listen(signals::SERVICE_TERMINATION_SIGNALS).context("installing signal handlers")?;
     let orphaned = die_with_parent.then(orphaned).transpose().context("watching standard input")?;
     let (urge, urged) = watch::channel(Urged::Never);
     tokio::spawn(async move {

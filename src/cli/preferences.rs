@@ -48,7 +48,7 @@ const KEYS_FILE: &str = "keys.toml";
 
 /// Where the files are, whether they exist or not.
 pub(super) fn usual_files() -> Vec<PathBuf> {
-    let folder = crate::util::settings::config_folder(|name| std::env::var(name).ok());
+    let folder = crate::util::settings::config_dir(|name| std::env::var(name).ok());
     folder.iter().flat_map(|folder| [folder.join("config.toml"), folder.join(KEYS_FILE)]).collect()
 }
 
@@ -79,7 +79,8 @@ impl Preferences {
             ConfigError::Line { path: path.to_owned(), line, why }
         };
         let mut table: Table = toml::from_str(text).map_err(|error| {
-            let (line, why) = crate::util::settings::mistake(text, &error, |_| Some(String::from("theme = \"nord\"")));
+            let (line, why) =
+                crate::util::settings::describe_toml_error(text, &error, |_| Some(String::from("theme = \"nord\"")));
             ConfigError::Line { path: path.to_owned(), line, why }
         })?;
         if path.ends_with(KEYS_FILE) && !table.contains_key("keys") {

@@ -14,7 +14,7 @@ use super::headless::status::write_status;
 use super::lines::Form;
 use super::run::LookArguments;
 use super::{Exit, trace_check};
-use crate::check::traces::TraceJudge;
+use crate::check::traces::TraceChecker;
 use crate::model::grammar::Grammar;
 use crate::model::values::{self, ValueError};
 use crate::recording::Recording;
@@ -78,7 +78,7 @@ pub(super) fn open(file: &Path) -> anyhow::Result<Recording> {
 
 /// Reads traces, and holds them against the rules of Raft: the first line that breaks one says so.
 fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
-    let (mut traces, mut judge) = (Traces::default(), Some(TraceJudge::default()));
+    let (mut traces, mut judge) = (Traces::default(), Some(TraceChecker::default()));
     let mut unjudged = None;
     for path in trace_check::files(paths)? {
         let name = sanitize_str(&path.display().to_string());
@@ -104,7 +104,7 @@ fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
             return Err(trace_check::not_a_trace(wrong).into());
         }
     }
-    if let Some(Err(violation)) = judge.map(TraceJudge::finish) {
+    if let Some(Err(violation)) = judge.map(TraceChecker::finish) {
         traces.broke(violation.to_string());
     }
     if let Some(why) = unjudged {

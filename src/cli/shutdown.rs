@@ -10,7 +10,7 @@ pub(super) const LEFTOVERS: Duration = Duration::from_millis(50);
 
 /// Ready when a signal asks the program to end.
 pub(super) fn end_signal() -> io::Result<impl Future<Output = ()>> {
-    let mut signals = Signals::listen(signals::ENDING)?;
+    let mut signals = Signals::listen(signals::TERMINATION_SIGNALS)?;
     Ok(async move {
         signals.next().await;
     })

@@ -379,7 +379,7 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
         let took = started.elapsed().as_secs_f64();
         let as_named = found.as_ref().is_some_and(|(_, violation)| mutant.may_be_found_by(violation.property));
         missed += u64::from(!as_named);
-        let (name, what) = (mutant.id, mutant.what);
+        let (name, what) = (mutant.id, mutant.description);
         let verdict = match (&found, as_named) {
             (None, _) => "NOT FOUND".to_owned(),
             (Some((seed, violation)), named) => {

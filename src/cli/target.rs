@@ -25,7 +25,7 @@ use super::errors::NotAllowed;
 use crate::engine::AttachSpec;
 use crate::engine::kind::{EngineKind, EngineOptions};
 use crate::model::Access;
-use crate::server::control::tokens::{Tokens, is_name};
+use crate::server::control::tokens::{Tokens, is_valid_name};
 use crate::session::member::READ_ONLY;
 use crate::transport::address;
 use crate::transport::address::Purpose;
@@ -96,7 +96,11 @@ impl<P: TypedValueParser> TypedValueParser for Trimmed<P> {
 /// Parses the name of a console.
 pub fn name(text: &str) -> Result<String, String> {
     let text = text.trim();
-    if is_name(text) { Ok(text.to_owned()) } else { Err("must be 1 to 64 letters, digits, `.`, `_` or `-`".into()) }
+    if is_valid_name(text) {
+        Ok(text.to_owned())
+    } else {
+        Err("must be 1 to 64 letters, digits, `.`, `_` or `-`".into())
+    }
 }
 
 /// What the environment says about the cluster. Empty variables count as unset.

@@ -165,7 +165,7 @@ impl Telemetry {
         if file == default_file(None) {
             // Its name can be guessed, and others may write to the folder: a link there is not ours.
             options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
-            sweep(&durable::temporary());
+            sweep(&durable::temp_dir());
         }
         // Under systemd, standard error is a socket, which cannot be opened by its name.
         let opened = if is_stderr(file) {
@@ -224,7 +224,7 @@ pub fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
 pub fn default_file(data_dir: Option<&Path>) -> PathBuf {
     match data_dir {
         Some(folder) => folder.join(DEFAULT_NAME),
-        None => temporary_file(&durable::temporary(), geteuid().as_raw()),
+        None => temporary_file(&durable::temp_dir(), geteuid().as_raw()),
     }
 }
 
@@ -311,7 +311,7 @@ impl<S: Subscriber> Layer<S> for DatabaseErrors {
         if *event.metadata().level() == Level::ERROR {
             let mut fields = Fields::default();
             event.record(&mut fields);
-            worker_failure::note(fields.log_target.as_deref().unwrap_or_default(), &fields.message);
+            worker_failure::record(fields.log_target.as_deref().unwrap_or_default(), &fields.message);
         }
     }
 }

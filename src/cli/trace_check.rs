@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
 use super::Exit;
-use crate::check::traces::TraceJudge;
+use crate::check::traces::TraceChecker;
 use crate::util::input::{self, TRACE_LINE};
 use crate::util::text::sanitize_str;
 
@@ -60,7 +60,7 @@ pub(super) fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
         let entries = fs::read_dir(path).with_context(|| format!("reading {}", path.display()))?;
         for entry in entries {
             let path = entry.with_context(|| format!("reading {}", path.display()))?.path();
-            if path.is_file() && !path.file_name().is_some_and(crate::util::durable::is_litter) {
+            if path.is_file() && !path.file_name().is_some_and(crate::util::durable::is_junk_file) {
                 files.push(path);
             }
         }
@@ -101,7 +101,7 @@ pub(super) fn each_line<T>(
 }
 
 /// Reads one file. `Some`: how the program ends, because of what was found and printed.
-fn read(judge: &mut TraceJudge, path: &Path, out: &mut dyn Write) -> anyhow::Result<Option<Exit>> {
+fn read(judge: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow::Result<Option<Exit>> {
     let name = sanitize_str(&path.display().to_string());
     judge.begin_file();
     each_line(path, |number, line, is_complete| match judge.line(line) {
@@ -122,7 +122,7 @@ fn read(judge: &mut TraceJudge, path: &Path, out: &mut dyn Write) -> anyhow::Res
 /// Reads the traces and says what they show.
 pub fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let TraceCommand::Check { paths } = &arguments.command;
-    let mut judge = TraceJudge::default();
+    let mut judge = TraceChecker::default();
     for path in files(paths)? {
         if let Some(exit) = read(&mut judge, &path, out)? {
             return Ok(exit);

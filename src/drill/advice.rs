@@ -32,7 +32,7 @@ use super::watch::Ruling;
 use crate::insight::{self, Upkeep, UpkeepLimits};
 use crate::model::{ClusterView, impact};
 use crate::raft::TICK_US;
-use crate::util::units::{counted, duration, known, size};
+use crate::util::units::{counted, duration, or_dash, size};
 
 /// The longest election timeout that nobody needs to think about, in microseconds.
 const LONG_TIMEOUT_US: u64 = 1_000_000;
@@ -179,7 +179,7 @@ fn of_voters(before: &ClusterView) -> Vec<Advice> {
         all.push(advice("even-voters", evidence, what));
     }
     if voters > 2 && insight::spare(before) == 0 {
-        let evidence = format!("before the first fault {} of {voters} nodes were up", known(insight::up(before)));
+        let evidence = format!("before the first fault {} of {voters} nodes were up", or_dash(insight::up(before)));
         all.push(advice("no-spare-node", evidence, "bring the missing nodes back: one more failure stops writes"));
     }
     all
@@ -298,7 +298,7 @@ fn of_clients(report: &DrillReport) -> Vec<Advice> {
 
 /// The view `now`, without the probes that were lost before `start`. The fault of an earlier drill may have dropped those.
 pub(super) fn without_earlier_losses(start: &ClusterView, now: &ClusterView) -> ClusterView {
-    let lost = |link: &crate::model::Probed| link.counts.sent.saturating_sub(link.counts.arrived);
+    let lost = |link: &crate::model::LinkMeasurements| link.counts.sent.saturating_sub(link.counts.arrived);
     let mut now = now.clone();
     for node in &mut now.nodes {
         for link in &mut node.surroundings.links {

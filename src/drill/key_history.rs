@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::check::Violation;
-use crate::check::clients::judge;
+use crate::check::clients::check_history;
 use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord};
 use crate::util::codec;
 
@@ -81,8 +81,8 @@ impl StoredEvent {
             Self::Read { value } => ok(CallResult::Value(Some(text(value)))),
             Self::Invoke { client, call } => invoke(client, call),
             Self::Ok(result) => ok(result),
-            Self::Fail => HistoryEvent::Fail { why: String::new() },
-            Self::Unknown => HistoryEvent::Info { why: String::new() },
+            Self::Fail => HistoryEvent::Fail { reason: String::new() },
+            Self::Unknown => HistoryEvent::Info { reason: String::new() },
         }
     }
 }
@@ -133,7 +133,7 @@ impl KeyHistory {
 
 /// Checks all keys. Returns the number of keys for which the search reached its bound.
 pub fn check_all(histories: impl IntoIterator<Item = (Bytes, KeyHistory)>) -> Result<usize, Violation> {
-    histories.into_iter().map(|(key, history)| Ok(judge(&history.records(&key))?.too_hard.len())).sum()
+    histories.into_iter().map(|(key, history)| Ok(check_history(&history.records(&key))?.undecided.len())).sum()
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ use serde::Serialize;
 
 use super::fault::StepFault;
 use crate::model::{
-    ClockRate, ClusterView, LinkRule, Links, NodeView, Operation, ProbeCounts, Probed, RunState, Target,
+    ClockRate, ClusterView, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState, Target,
 };
 use crate::raft::{Epoch, NodeId};
 use crate::transport::faults::Rules;
@@ -173,7 +173,7 @@ pub(super) struct ProbedLink {
     pub(super) is_heard: bool,
 }
 
-fn probed(link: &Probed, now_us: u64) -> ProbedLink {
+fn probed(link: &LinkMeasurements, now_us: u64) -> ProbedLink {
     let is_heard = link.heard_at_us.is_some_and(|at_us| now_us.saturating_sub(at_us) < PROBE_DUE_US);
     ProbedLink { counts: link.counts, round_trip_us: link.round_trip_us, is_heard }
 }
@@ -252,7 +252,7 @@ impl FaultClaim {
             Operation::SlowDisk { node, delay_us } if *delay_us > 0 => {
                 nodes(node).map(|nodes| Self::SlowDisk(nodes, *delay_us))
             }
-            Operation::SkewClock { node, rate } if *rate != ClockRate::USUAL => {
+            Operation::SkewClock { node, rate } if *rate != ClockRate::NORMAL => {
                 nodes(node).map(|nodes| Self::Clock(nodes, *rate))
             }
             Operation::FlipByte { node, .. } => Ok(Self::Damaged(vec![*node])),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::error::for_builders;
+use super::error::flags_to_methods;
 use crate::engine::{AttachSpec, attach};
 use crate::machine::PlainText;
 use crate::model::{Access, Answer, Level, Operation, RefusalCode, narrate};
@@ -227,7 +227,7 @@ impl ClientBuilder {
     }
 
     pub(super) async fn connect_on(self, net: Arc<dyn Net>) -> Result<Client, ConnectError> {
-        let connect_error = |error: &dyn std::error::Error| ConnectError(for_builders(&error.to_string()));
+        let connect_error = |error: &dyn std::error::Error| ConnectError(flags_to_methods(&error.to_string()));
         let mut spec = AttachSpec {
             requires_one_cluster: true,
             follow_events: false,

@@ -3,7 +3,7 @@
 //! Messages from lower layers suggest command-line flags. This module replaces each flag with the
 //! corresponding builder method.
 
-use crate::server::host::{HostError, Trouble};
+use crate::server::host::{HaltReason, HostError};
 use crate::session::ClusterError;
 
 /// An error returned when a node fails to start or halts.
@@ -29,7 +29,7 @@ pub enum NodeError {
 
 impl From<ClusterError> for NodeError {
     fn from(error: ClusterError) -> Self {
-        let text = for_builders(&error.to_string());
+        let text = flags_to_methods(&error.to_string());
         match error {
             ClusterError::Nodes { .. } | ClusterError::OtherMembers { .. } | ClusterError::MemoryProcesses => {
                 Self::Settings(text)
@@ -52,18 +52,18 @@ impl From<ClusterError> for NodeError {
 
 impl From<HostError> for NodeError {
     fn from(error: HostError) -> Self {
-        let text = for_builders(&error.to_string());
+        let text = flags_to_methods(&error.to_string());
         match error {
             HostError::Members(_)
-            | HostError::Open { .. }
+            | HostError::Exposed { .. }
             | HostError::NotBootstrapped { .. }
             | HostError::OtherCluster { .. }
             | HostError::NoChaos { .. }
             | HostError::Tokens(_)
             | HostError::Tls(_)
-            | HostError::Halted { trouble: Trouble::Settings, .. } => Self::Settings(text),
-            HostError::Peers(_) | HostError::Listen { .. } | HostError::NobodyToJoin { .. } => Self::Address(text),
-            HostError::Folder { .. } | HostError::DataLost { .. } | HostError::Audit { .. } => Self::Folder(text),
+            | HostError::Halted { reason: HaltReason::Settings, .. } => Self::Settings(text),
+            HostError::Peers(_) | HostError::Listen { .. } | HostError::JoinUnreachable { .. } => Self::Address(text),
+            HostError::DataDir { .. } | HostError::DataLost { .. } | HostError::Audit { .. } => Self::Folder(text),
             HostError::Halted { .. } => Self::Halted(text),
         }
     }
@@ -71,7 +71,7 @@ impl From<HostError> for NodeError {
 
 /// Replaces each command-line flag in `text` with its builder method, so that `--data-dir` becomes
 /// `data_dir()`.
-pub(super) fn for_builders(text: &str) -> String {
+pub(super) fn flags_to_methods(text: &str) -> String {
     let mut parts = text.split("--");
     let mut output = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -97,13 +97,13 @@ pub(super) fn for_builders(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::for_builders;
+    use super::flags_to_methods;
 
     #[test]
     fn errors_name_methods_in_place_of_flags() {
         let flags = "give --tls-ca, --tls-cert, --tls-key and --token-file, or listen on 127.0.0.1";
-        assert_eq!(for_builders(flags), "give tls() and token_file(), or listen on 127.0.0.1");
-        assert_eq!(for_builders("choose another --data-dir"), "choose another data_dir()");
-        assert_eq!(for_builders("no flag"), "no flag");
+        assert_eq!(flags_to_methods(flags), "give tls() and token_file(), or listen on 127.0.0.1");
+        assert_eq!(flags_to_methods("choose another --data-dir"), "choose another data_dir()");
+        assert_eq!(flags_to_methods("no flag"), "no flag");
     }
 }

@@ -16,7 +16,7 @@ use crate::model::Pace;
 use crate::node::driver::MachineFactory;
 use crate::raft::NodeId;
 use crate::server::Timing;
-use crate::server::host::rescue::{self, Restoration};
+use crate::server::host::rescue::{self, RestoreOptions};
 use crate::server::host::{self, Ended, Host, HostSpec, StorageFactory, TlsFiles};
 use crate::storage::{Identity, Storage, StorageError};
 use crate::transport::address::{self, Purpose};
@@ -138,7 +138,7 @@ impl Server {
         };
         match self.host.run(stop, std::future::pending()).await {
             Ended::Stopped => Ok(()),
-            Ended::Halted { why, .. } => Err(NodeError::Halted(why)),
+            Ended::Halted { message, .. } => Err(NodeError::Halted(message)),
         }
     }
 }
@@ -358,7 +358,7 @@ impl ServerBuilder {
         if storage.is_some() || peers.is_empty() {
             return Err(NodeError::Settings("restore() needs peers() and the built-in store".to_owned()));
         }
-        let options = Restoration { data_dir, id, members: peers.into_keys().collect(), cluster: Some(cluster) };
+        let options = RestoreOptions { data_dir, id, members: peers.into_keys().collect(), cluster: Some(cluster) };
         rescue::restore(&rescue::read_backup(backup.as_ref())?, &options)?;
         Ok(())
     }
@@ -377,7 +377,7 @@ impl ServerBuilder {
             .map(|time| Some(u64::try_from(time?.as_micros()).unwrap_or(u64::MAX)));
         let timing = Timing::PROCESS
             .with(timeout_us, heartbeat_us)
-            .map_err(|message| NodeError::Settings(super::error::for_builders(&message)))?;
+            .map_err(|message| NodeError::Settings(super::error::flags_to_methods(&message)))?;
         if self.peers.is_empty() && self.listen.is_none() && (has_joined || !self.join.is_empty()) {
             return Err(missing("listen"));
         }

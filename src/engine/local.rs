@@ -171,7 +171,7 @@ pub fn start(server: &'static dyn LocalServer, spec: LocalSpec) -> Result<(Sessi
     }
     launch(server, spec).map_err(|source| ClusterError::Io {
         doing: "starting the servers in",
-        path: durable::temporary(),
+        path: durable::temp_dir(),
         source,
     })
 }
@@ -219,7 +219,7 @@ fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Sess
         group: ProcessGroup::new()?,
         directory: tempfile::Builder::new()
             .prefix(&format!("raft-tui-{}-", server.program()))
-            .tempdir_in(durable::temporary())?,
+            .tempdir_in(durable::temp_dir())?,
         spec,
         processes,
         relay,

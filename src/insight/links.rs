@@ -8,7 +8,7 @@ use super::evidence::{Evidence, age_us};
 use super::indirect::is_confirmed_by_peers;
 use super::reason::{Hold, Reason};
 use super::words::list;
-use crate::model::{AlarmKind, ClusterView, NodeView, ProbeLoss, Probed, RunState};
+use crate::model::{AlarmKind, ClusterView, LinkMeasurements, NodeView, ProbeLoss, RunState};
 use crate::raft::{NodeId, Role};
 
 /// A link on which no probe has come for so long passes nothing, in microseconds of cluster time: four in a row are lost.
@@ -53,8 +53,8 @@ pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
     let seen = Evidence::of(view);
     let round_trip_us = [(from, to), (to, from)].into_iter().find_map(|(one, other)| {
         let (probed, now_us) = seen.probed(view.node(one)?, other)?;
-        let heard_us = now_us.saturating_sub(probed.heard_at_us?);
-        probed.round_trip_us.filter(|_| heard_us < SILENT_US)
+        let silent_since_us = now_us.saturating_sub(probed.heard_at_us?);
+        probed.round_trip_us.filter(|_| silent_since_us < SILENT_US)
     });
     MeasuredLink { reachability: seen.reachability(from, to), round_trip_us, is_broken: seen.is_broken(from, to) }
 }
@@ -84,7 +84,7 @@ pub fn broken_links(view: &ClusterView) -> String {
 
 impl Evidence<'_> {
     /// What a node measured of its links with a peer, and its time now: of the same clock.
-    fn probed<'b>(&self, node: &'b NodeView, peer: NodeId) -> Option<(&'b Probed, u64)> {
+    fn probed<'b>(&self, node: &'b NodeView, peer: NodeId) -> Option<(&'b LinkMeasurements, u64)> {
         let probed = node.surroundings.links.iter().find(|link| link.peer == peer)?;
         self.reports(node).then(|| (probed, node.reported_us.saturating_add(self.behind_cluster_us(node))))
     }
@@ -92,9 +92,9 @@ impl Evidence<'_> {
     /// Whether a node sends: it says so itself, or a node other than `but` hears it.
     fn is_there(&self, node: &NodeView, but: NodeId) -> bool {
         let hears = |other: &NodeView| {
-            let heard_us =
+            let silent_since_us =
                 self.probed(other, node.id).and_then(|(it, now_us)| Some(now_us - it.heard_at_us?.min(now_us)));
-            other.id != but && heard_us.is_some_and(|us| us < SILENT_US)
+            other.id != but && silent_since_us.is_some_and(|us| us < SILENT_US)
         };
         !self.presence(node).is_gone() && (self.reports(node) || self.view.nodes.iter().any(hears))
     }
@@ -199,7 +199,7 @@ impl Evidence<'_> {
         }
         // The receiver does not report here, but may have told the sender.
         match self.probed(sender, to) {
-            Some((Probed { heard_at_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
+            Some((LinkMeasurements { heard_at_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
                 if lost.lost < lost.of && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
             {
                 Reachability::Open { lost: *lost }

@@ -83,7 +83,7 @@ pub use words::stepped_down;
 
 use crate::model::narrate::who_leads;
 use crate::model::{ClusterView, Pace, SafetyVerdict};
-use crate::util::units::{counted, known};
+use crate::util::units::{counted, or_dash};
 
 /// `3 voters`, or `2 voters and 1 learner`.
 #[must_use]
@@ -125,7 +125,7 @@ pub fn standing(view: &ClusterView) -> String {
     let verdict = verdict(view);
     let word = if verdict.is_good() { "good" } else { verdict.name() };
     let reason = explain(view).map_or("", |why| why.reason.name());
-    format!("{}, {} up, {word} {reason}", who_leads(view), known(up(view)))
+    format!("{}, {} up, {word} {reason}", who_leads(view), or_dash(up(view)))
 }
 
 /// Whether the cluster is quiet and runs at real pace.

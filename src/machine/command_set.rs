@@ -12,7 +12,7 @@ use std::fmt::{self, Write as _};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::util::text::{cut_mark, safe};
+use crate::util::text::{safe, truncation_marker};
 
 /// The maximum number of bytes shown in a one-line preview of a command, query or reply.
 const PREVIEW_BYTES: usize = 100;
@@ -81,7 +81,7 @@ pub trait CommandSet: Send + Sync + 'static {
     /// Redacts user data in the output of [`CommandSet::describe_command`]. Unrecognized text is
     /// redacted entirely.
     fn mask_values(&self, described: &str) -> String {
-        hidden(described.len())
+        redacted(described.len())
     }
 
     /// Returns a command for the load generator. `number` starts at 0.
@@ -160,10 +160,10 @@ fn describe(bytes: &[u8]) -> String {
     }
     let end = str::from_utf8(bytes).map_or(PREVIEW_BYTES, |text| text.floor_char_boundary(PREVIEW_BYTES));
     let (shown, cut) = bytes.split_at(end);
-    print(shown) + &cut_mark(cut.len())
+    print(shown) + &truncation_marker(cut.len())
 }
 
 /// Returns the placeholder for a redacted value of the given length.
-pub(super) fn hidden(bytes: usize) -> String {
+pub(super) fn redacted(bytes: usize) -> String {
     if bytes == 1 { "‹1 byte›".to_owned() } else { format!("‹{bytes} bytes›") }
 }

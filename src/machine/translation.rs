@@ -29,7 +29,7 @@ pub enum Translation {
 
 impl Translation {
     /// Performs the translation using `commands`. Returns the parse error if the text is invalid.
-    pub fn answer(&self, commands: &dyn CommandSet) -> Result<Bytes, String> {
+    pub fn translate(&self, commands: &dyn CommandSet) -> Result<Bytes, String> {
         match self {
             Self::Command(text) => commands.parse_command(text),
             Self::Query(text) => commands.parse_query(text),

@@ -16,7 +16,7 @@ use super::target::Target;
 use crate::raft::{Configuration, NodeId, TICK_US, Ticks, names};
 use crate::transport::clock::ClockRate;
 use crate::transport::faults::Rules;
-use crate::util::units::known;
+use crate::util::units::or_dash;
 
 /// Nothing passes.
 pub const CUT: LinkRule = LinkRule::Cut { kind: None };
@@ -202,9 +202,9 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
 pub const fn ends_with_session(operation: &Operation) -> bool {
     match operation {
         Operation::Isolate(_) | Operation::Partition(_) | Operation::FillDisk(_) => true,
-        Operation::Link { rule, .. } => !rule.is_nothing(),
+        Operation::Link { rule, .. } => !rule.is_noop(),
         Operation::SlowDisk { delay_us, .. } => *delay_us > 0,
-        Operation::SkewClock { rate, .. } => !rate.is_usual(),
+        Operation::SkewClock { rate, .. } => !rate.is_normal(),
         Operation::Load { duration_us, .. } => duration_us.is_none(),
         Operation::Submit { .. }
         | Operation::Read { .. }
@@ -275,7 +275,7 @@ pub fn undo_alone(operation: &Operation) -> Vec<Operation> {
         Operation::Link { links, .. } => vec![Operation::HealLinks(*links)],
         Operation::Isolate(Target::Node(node)) => vec![Operation::HealLinks(Links::Of(*node))],
         Operation::SlowDisk { node, .. } => vec![Operation::SlowDisk { node: *node, delay_us: 0 }],
-        Operation::SkewClock { node, .. } => vec![Operation::SkewClock { node: *node, rate: ClockRate::USUAL }],
+        Operation::SkewClock { node, .. } => vec![Operation::SkewClock { node: *node, rate: ClockRate::NORMAL }],
         _ => undo_all(operation),
     }
 }
@@ -306,9 +306,9 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     };
     let taken = before.iter().filter(|id| !left.contains(id)).count();
     let object = match (then.hit.as_slice(), lost) {
-        ([], Some(leader)) => format!("links of {}, which leads term {}", leader.id, known(leader.term)),
+        ([], Some(leader)) => format!("links of {}, which leads term {}", leader.id, or_dash(leader.term)),
         ([], None) => links(&then),
-        ([one], Some(leader)) if *one == leader.id => format!("{one}, which leads term {}", known(leader.term)),
+        ([one], Some(leader)) if *one == leader.id => format!("{one}, which leads term {}", or_dash(leader.term)),
         (hit, _) if then.cut.is_empty() => names(hit),
         (hit, _) => format!("{}: {}", names(hit), links(&then)),
     };
@@ -368,10 +368,10 @@ fn links(then: &After<'_>) -> String {
 /// Whether no node could reach a majority over links that pass everything in both directions, with `new` rules on top of
 /// those in force.
 #[must_use]
-pub fn leaves_no_majority(members: &Configuration, in_force: &[LinkState], new: &[(Links, LinkRule)]) -> bool {
+pub fn leaves_no_majority(members: &Configuration, check_active: &[LinkState], new: &[(Links, LinkRule)]) -> bool {
     let mut rules = Rules::new(members.members(), 0);
-    let in_force = in_force.iter().map(|state| (state.links, state.rule));
-    for (links, rule) in in_force.chain(new.iter().copied()) {
+    let check_active = check_active.iter().map(|state| (state.links, state.rule));
+    for (links, rule) in check_active.chain(new.iter().copied()) {
         rules.set(links, rule);
     }
     let open = |node: NodeId, other: NodeId| other == node || !(rules.is_cut(node, other) || rules.is_cut(other, node));

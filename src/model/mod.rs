@@ -38,7 +38,7 @@ pub use crate::node::meters::{Latency, LogFacts, Metrics};
 pub use crate::node::recent::{LedTerm, Recent, RefusedVote, ReplacedRun};
 pub use crate::transport::Dropped;
 pub use crate::transport::alarm::{AlarmKind, Cause};
-pub use crate::transport::probes::{ClockOffset, ProbeCounts, ProbeLoss, Probed};
+pub use crate::transport::probes::{ClockOffset, LinkMeasurements, ProbeCounts, ProbeLoss};
 pub use crate::transport::sent::SentMessage;
 pub use answer::{Answer, Observation};
 pub use engine_info::{EngineInfo, Procedure, Repair};

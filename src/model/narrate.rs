@@ -258,13 +258,13 @@ fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, c
     match outcome {
         ClientOutcome::Applied { position, reply } => {
             let reply = commands.describe_reply(reply);
-            let entry = position.index.of_entry().map(|index| format!("entry {index} of ")).unwrap_or_default();
+            let entry = position.index.non_zero().map(|index| format!("entry {index} of ")).unwrap_or_default();
             format!("{reply} ({entry}term {}, after {took})", position.term)
         }
         ClientOutcome::Value { index, reply } => {
             let (reply, from) =
                 (commands.describe_reply(reply), node.map_or_else(String::new, |node| format!(" from {node}")));
-            let entry = index.of_entry().map(|index| format!(" at entry {index}")).unwrap_or_default();
+            let entry = index.non_zero().map(|index| format!(" at entry {index}")).unwrap_or_default();
             format!("{reply} (read{from}{entry}, after {took})")
         }
         ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why } => {

@@ -248,7 +248,7 @@ pub enum Operation {
     FillDisk(Target),
     /// Make the next write of a node's disk fail: the node halts.
     FailDisk(Target),
-    /// Let the clock of a node run faster or slower than those of the others; [`ClockRate::USUAL`] takes the fault away.
+    /// Let the clock of a node run faster or slower than those of the others; [`ClockRate::NORMAL`] takes the fault away.
     SkewClock {
         node: Target,
         rate: ClockRate,

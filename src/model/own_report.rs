@@ -6,7 +6,7 @@ use crate::node::meters::{LogFacts, Metrics};
 use crate::raft::status::Status;
 use crate::raft::{NodeId, Ticks};
 use crate::transport::Dropped;
-use crate::transport::probes::Probed;
+use crate::transport::probes::LinkMeasurements;
 
 /// Whether a node runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +80,7 @@ pub struct OwnReport {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Surroundings {
     /// The links between it and each peer; none where the network or the peer has no probes.
-    pub links: Vec<Probed>,
+    pub links: Vec<LinkMeasurements>,
     pub disk: Option<DiskSpace>,
     /// Days until the first of its certificates ends, its CA's too; negative afterwards. `None` without TLS.
     pub certificate_days: Option<i64>,

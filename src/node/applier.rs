@@ -22,23 +22,23 @@ const RESERVED_MAX: usize = 1_024;
 pub struct Applier {
     state: ReplicatedState,
     /// The generation of the state, which increases when a snapshot from the leader replaces it.
-    pub(super) number: u64,
+    pub(super) generation: u64,
     /// The index of the last applied entry.
     applied: Index,
     queries: VecDeque<(Ticket, Bytes)>,
     /// Committed entries waiting to be applied. No batch is empty.
     batches: VecDeque<Batch>,
-    done: Done,
+    done: MachineResults,
 }
 
 /// The query replies and applied entries that the state machine has produced.
 #[derive(Default)]
-pub(super) struct Done {
+pub(super) struct MachineResults {
     pub(super) answers: Vec<(Ticket, ClientOutcome)>,
     pub(super) applied: Vec<AppliedEntry>,
 }
 
-impl Done {
+impl MachineResults {
     pub(super) fn is_empty(&self) -> bool {
         self.answers.is_empty() && self.applied.is_empty()
     }
@@ -56,8 +56,15 @@ pub(super) struct AppliedEntry {
 }
 
 impl Applier {
-    pub(super) fn new(state: ReplicatedState, number: u64, applied: Index) -> Self {
-        Self { state, number, applied, queries: VecDeque::new(), batches: VecDeque::new(), done: Done::default() }
+    pub(super) fn new(state: ReplicatedState, generation: u64, applied: Index) -> Self {
+        Self {
+            state,
+            generation,
+            applied,
+            queries: VecDeque::new(),
+            batches: VecDeque::new(),
+            done: MachineResults::default(),
+        }
     }
 
     pub(super) fn state(&self) -> &ReplicatedState {
@@ -73,7 +80,11 @@ impl Applier {
     }
 
     /// Appends queries and entry batches to the pending work. No batch may be empty.
-    pub(super) fn ask(&mut self, queries: impl Iterator<Item = (Ticket, Bytes)>, batches: impl Iterator<Item = Batch>) {
+    pub(super) fn enqueue(
+        &mut self,
+        queries: impl Iterator<Item = (Ticket, Bytes)>,
+        batches: impl Iterator<Item = Batch>,
+    ) {
         self.queries.extend(queries);
         self.batches.extend(batches);
     }
@@ -101,7 +112,7 @@ impl Applier {
         }
     }
 
-    pub(super) fn take_done(&mut self) -> Done {
+    pub(super) fn take_results(&mut self) -> MachineResults {
         std::mem::take(&mut self.done)
     }
 

@@ -154,14 +154,14 @@ fn work(mut machine: Box<Applier>, is_stopping: &AtomicBool, done: &mpsc::Unboun
     };
     let job = match catch_unwind(AssertUnwindSafe(|| machine.work(has_time))) {
         Ok(()) => Job::Input(NodeInput::Worked(machine)),
-        Err(panic) => Job::Panicked(words_of(&*panic).to_owned()),
+        Err(panic) => Job::Panicked(panic_message(&*panic).to_owned()),
     };
     let has_panicked = matches!(job, Job::Panicked(_));
     done.send(job).is_ok() && !has_panicked
 }
 
 /// Extracts the message from a panic payload.
-pub(super) fn words_of(panic: &(dyn Any + Send)) -> &str {
+pub(super) fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message")
 }

@@ -38,12 +38,12 @@ impl DiskWatch {
     }
 
     /// Records that write `number` was submitted to the disk.
-    pub(crate) fn asked(&mut self, number: u64, now: Instant) {
+    pub(crate) fn record_submitted(&mut self, number: u64, now: Instant) {
         self.pending.push_back((number, now));
     }
 
     /// Records that write `number` and all earlier writes are durable.
-    pub(crate) fn answered(&mut self, number: u64) {
+    pub(crate) fn record_durable(&mut self, number: u64) {
         while self.pending.front().is_some_and(|(pending, _)| *pending <= number) {
             self.pending.pop_front();
         }
@@ -83,11 +83,11 @@ mod tests {
         let mut watch = DiskWatch::new(now);
         assert!(!steps(&mut watch, &mut now, 1_000), "no write is pending");
         for number in 1..10 {
-            watch.asked(number, now);
-            watch.asked(number + 1, now);
+            watch.record_submitted(number, now);
+            watch.record_submitted(number + 1, now);
             assert!(!steps(&mut watch, &mut now, 190), "a write completes every 19 s");
             assert!(watch.oldest(now) >= Some(190 * STEP));
-            watch.answered(number);
+            watch.record_durable(number);
         }
         assert!(!steps(&mut watch, &mut now, 199));
         assert!(steps(&mut watch, &mut now, 1));
@@ -97,7 +97,7 @@ mod tests {
     fn process_pause_does_not_count_as_stall() {
         let mut now = Instant::now();
         let mut watch = DiskWatch::new(now);
-        watch.asked(1, now);
+        watch.record_submitted(1, now);
         now += Duration::from_hours(1);
         assert!(!watch.is_dead(now));
         assert!(!steps(&mut watch, &mut now, 194));

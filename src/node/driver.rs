@@ -16,18 +16,18 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Sleep};
 
-use super::background::{Background, Job, join, words_of};
+use super::background::{Background, Job, join, panic_message};
 use super::commit_notices::CommitNotices;
 pub(crate) use super::disk_watch::{DiskWatch, slow_disk};
+pub use super::halt_reason::HaltReason;
 pub use super::handle::{Ended, Handle, Observed, Report, Stop};
 use super::meters::Metrics;
 use super::opening::Opened;
-pub use super::requests::{AnswerTo, ClientRequest, PendingRequest, PendingTransfer};
+pub use super::requests::{ClientRequest, PendingRequest, PendingTransfer, Responder};
 use super::store_notes::StoreNotes;
 use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
-pub use super::trouble::Trouble;
-use super::writer::{self, DiskAnswer, OpenStore, Writer};
+use super::writer::{self, DiskReply, OpenStore, Writer};
 use super::{FrozenState, Node, NodeInput, NodeOutput};
 use crate::check::trace::TraceRecord;
 use crate::machine::StateMachine;
@@ -64,7 +64,7 @@ const SLOW_WRITE_US: u64 = 250_000;
 const SLOW_WRITE_REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The real time between two status reports of a node.
-pub(crate) const REPORT_EVERY: Duration = Duration::from_millis(33);
+pub(crate) const REPORT_INTERVAL: Duration = Duration::from_millis(33);
 
 /// Creates an empty state machine.
 pub type MachineFactory = Arc<dyn Fn() -> Box<dyn StateMachine> + Send + Sync>;
@@ -110,7 +110,7 @@ pub struct NodeSpec {
 }
 
 /// Starts a node.
-pub fn start<A: AnswerTo>(spec: NodeSpec) -> Handle<A> {
+pub fn start<A: Responder>(spec: NodeSpec) -> Handle<A> {
     let (requests, incoming) = mpsc::channel(4096);
     let (transfers, transfer_requests) = mpsc::channel(16);
     let (report, reports) = watch::channel(None);
@@ -119,7 +119,7 @@ pub fn start<A: AnswerTo>(spec: NodeSpec) -> Handle<A> {
     Handle { requests, transfers, report: reports, ended, stop: Some(stop) }
 }
 
-async fn run_node<A: AnswerTo>(
+async fn run_node<A: Responder>(
     spec: NodeSpec,
     (requests, transfers): (mpsc::Receiver<PendingRequest<A>>, mpsc::Receiver<PendingTransfer>),
     report: watch::Sender<Option<Arc<Report>>>,
@@ -130,7 +130,10 @@ async fn run_node<A: AnswerTo>(
     let writer = match Writer::start(name, spec.open, spec.disk_faults, answers) {
         Ok(writer) => writer,
         Err(error) => {
-            return Ended::Halted { why: format!("cannot start the disk thread: {error}"), trouble: Trouble::Disk };
+            return Ended::Halted {
+                message: format!("cannot start the disk thread: {error}"),
+                reason: HaltReason::Disk,
+            };
         }
     };
     let opened = match Opened::wait_for(&mut disk, &mut stopped, &spec.options, spec.remembered, &spec.machine).await {
@@ -193,7 +196,7 @@ async fn run_node<A: AnswerTo>(
 
 enum ExitReason {
     Requested(Stop),
-    Halted(String, Trouble),
+    Halted(String, HaltReason),
     /// The disk is hung, so the writer thread will not exit either.
     DiskDead,
 }
@@ -201,7 +204,7 @@ enum ExitReason {
 fn done_input(job: Job) -> Result<NodeInput, ExitReason> {
     match job {
         Job::Input(input) => Ok(input),
-        Job::Failed(error) => Err(ExitReason::Halted(error.to_string(), Trouble::of(&error))),
+        Job::Failed(error) => Err(ExitReason::Halted(error.to_string(), HaltReason::of(&error))),
         Job::Panicked(message) => Err(failed_assertion(&message)),
     }
 }
@@ -210,7 +213,7 @@ fn done_input(job: Job) -> Result<NodeInput, ExitReason> {
 pub(crate) const FAILED_ASSERTION: &str = "an assertion of this node failed";
 
 fn failed_assertion(message: &str) -> ExitReason {
-    ExitReason::Halted(format!("{FAILED_ASSERTION}: {message}"), Trouble::Violation)
+    ExitReason::Halted(format!("{FAILED_ASSERTION}: {message}"), HaltReason::Violation)
 }
 
 struct Driver<A> {
@@ -227,7 +230,7 @@ struct Driver<A> {
     background: Background,
     writer: Writer,
     store_notes: StoreNotes,
-    disk: mpsc::UnboundedReceiver<DiskAnswer>,
+    disk: mpsc::UnboundedReceiver<DiskReply>,
     requests: mpsc::Receiver<PendingRequest<A>>,
     transfers: mpsc::Receiver<PendingTransfer>,
     jobs: mpsc::UnboundedReceiver<Job>,
@@ -256,7 +259,7 @@ struct Driver<A> {
     versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
 }
 
-impl<A: AnswerTo> Driver<A> {
+impl<A: Responder> Driver<A> {
     async fn run(&mut self, idle_timer: &Timer, stopped: &mut oneshot::Receiver<Stop>) -> ExitReason {
         let mut inputs = Vec::new();
         // The first turn reports what was found on disk.
@@ -269,9 +272,9 @@ impl<A: AnswerTo> Driver<A> {
         let busy_timer = Timer::default();
         let sleep = |is_idle, at_us| clock.sleep_on(if is_idle { idle_timer } else { &busy_timer }, at_us);
         let mut tick_due = pin!(sleep(false, wake_at_us));
-        let mut report_due = pin!(tokio::time::sleep(REPORT_EVERY));
+        let mut report_due = pin!(tokio::time::sleep(REPORT_INTERVAL));
         loop {
-            if self.unreported && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
+            if self.unreported && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 self.publish();
             }
             if clock.is_stopped() {
@@ -333,7 +336,7 @@ impl<A: AnswerTo> Driver<A> {
         if !self.unreported || (self.ticker.is_idle() && self.clock.real_us(TICK_US) <= VISIBLE_TICK_US) {
             return false;
         }
-        if let Some(due) = self.reported_at.map(|at| at + REPORT_EVERY).filter(|due| *due != timer.deadline()) {
+        if let Some(due) = self.reported_at.map(|at| at + REPORT_INTERVAL).filter(|due| *due != timer.deadline()) {
             timer.reset(due);
         }
         true
@@ -347,7 +350,7 @@ impl<A: AnswerTo> Driver<A> {
         }
         let now_us = self.clock.now_us();
         if self.ticker.begins_idle_second(now_us) {
-            self.clock.tell_idle_second();
+            self.clock.notify_idle_second();
         }
         while let Some(at_us) = self.ticker.slept_through(now_us) {
             self.turn(at_us, &mut self.tick().collect())?;
@@ -389,11 +392,11 @@ impl<A: AnswerTo> Driver<A> {
         Ok(())
     }
 
-    fn disk_input(&mut self, answer: DiskAnswer) -> Result<NodeInput, ExitReason> {
+    fn disk_input(&mut self, answer: DiskReply) -> Result<NodeInput, ExitReason> {
         match answer {
-            DiskAnswer::Persisted { point, took_us } => {
+            DiskReply::Persisted { point, took_us } => {
                 self.node.meters().sync.add(took_us);
-                self.disk_watch.answered(point.number);
+                self.disk_watch.record_durable(point.number);
                 let may_report =
                     || self.slow_write_reported_at.is_none_or(|at| at.elapsed() >= SLOW_WRITE_REPORT_INTERVAL);
                 if took_us >= SLOW_WRITE_US && may_report() {
@@ -402,18 +405,20 @@ impl<A: AnswerTo> Driver<A> {
                 }
                 Ok(NodeInput::Persisted(point))
             }
-            DiskAnswer::Failed(error) => Err(ExitReason::Halted(error.to_string(), Trouble::of(&error))),
-            DiskAnswer::Opened(..) => Err(ExitReason::Halted("the store was opened twice".into(), Trouble::Violation)),
+            DiskReply::Failed(error) => Err(ExitReason::Halted(error.to_string(), HaltReason::of(&error))),
+            DiskReply::Opened(..) => {
+                Err(ExitReason::Halted("the store was opened twice".into(), HaltReason::Violation))
+            }
         }
     }
 
     fn accept(&mut self, pending: PendingRequest<A>) -> Option<NodeInput> {
-        let PendingRequest { request, asker } = pending;
+        let PendingRequest { request, responder } = pending;
         let ticket = Ticket(self.tickets + 1);
         if let ClientRequest::ReadLocal(query) = &request
             && let Some(outcome) = self.is_quick.then(|| self.node.read_local(query)).flatten()
         {
-            asker.answer(outcome);
+            responder.answer(outcome);
             return None;
         }
         let (input, frozen) = request.input(ticket);
@@ -422,7 +427,7 @@ impl<A: AnswerTo> Driver<A> {
             self.backups.push((ticket, to));
         }
         self.tickets += 1;
-        self.clients.insert(ticket, asker);
+        self.clients.insert(ticket, responder);
         Some(input)
     }
 
@@ -457,7 +462,7 @@ impl<A: AnswerTo> Driver<A> {
             self.publish();
         }
         if !outputs.iter().all(|output| matches!(output, NodeOutput::Send(_))) {
-            self.ticker.was_busy(now_us);
+            self.ticker.mark_busy(now_us);
         }
         if result.is_ok() {
             self.store_notes.after_turn(now_us, &mut self.node, &mut |job| self.writer.send(job));
@@ -465,7 +470,7 @@ impl<A: AnswerTo> Driver<A> {
         outputs.drain(..).for_each(|output| self.handle_output(now_us, output));
         self.outputs = outputs;
         if let Err(panic) = result {
-            return Err(failed_assertion(words_of(&*panic)));
+            return Err(failed_assertion(panic_message(&*panic)));
         }
         if let Some((why, trouble)) = self.node.ended() {
             return Err(ExitReason::Halted(why, trouble));
@@ -479,7 +484,7 @@ impl<A: AnswerTo> Driver<A> {
             NodeOutput::Send(envelope) => self.notices.pass(envelope, |envelope| self.link.send(envelope)),
             NodeOutput::Persist(persist) => {
                 let now = Instant::now();
-                self.disk_watch.asked(persist.point.number, now);
+                self.disk_watch.record_submitted(persist.point.number, now);
                 self.background.pacer.log_written(now.into_std());
                 self.writer.persist(persist);
             }
@@ -545,15 +550,17 @@ impl<A: AnswerTo> Driver<A> {
         let (thread, last, ended) = match end {
             ExitReason::Requested(Stop::Shutdown) => (self.writer.finish(), TraceRecord::Stop, Ended::Stopped),
             ExitReason::Requested(Stop::Crash) => {
-                (self.writer.crash(), TraceRecord::Crash { why: None }, Ended::Stopped)
+                (self.writer.crash(), TraceRecord::Crash { reason: None }, Ended::Stopped)
             }
-            ExitReason::Halted(why, trouble) => {
-                (self.writer.crash(), TraceRecord::Crash { why: Some(why.clone()) }, Ended::Halted { why, trouble })
-            }
+            ExitReason::Halted(message, reason) => (
+                self.writer.crash(),
+                TraceRecord::Crash { reason: Some(message.clone()) },
+                Ended::Halted { message, reason },
+            ),
             ExitReason::DiskDead => {
-                let why = "its disk has not responded for 20 s; check the disk, then restart the node".to_owned();
-                let record = TraceRecord::Crash { why: Some(why.clone()) };
-                (self.writer.crash(), record, Ended::Halted { why, trouble: Trouble::Disk })
+                let message = "its disk has not responded for 20 s; check the disk, then restart the node".to_owned();
+                let record = TraceRecord::Crash { reason: Some(message.clone()) };
+                (self.writer.crash(), record, Ended::Halted { message, reason: HaltReason::Disk })
             }
         };
         // A thread that is stuck in a system call may never exit.
@@ -585,7 +592,7 @@ impl<A: AnswerTo> Driver<A> {
     /// that the core detects itself.
     fn publish_last(&mut self, end: &ExitReason) {
         let violation = match end {
-            ExitReason::Halted(why, Trouble::Violation) => Some(why.clone()),
+            ExitReason::Halted(why, HaltReason::Violation) => Some(why.clone()),
             ExitReason::Halted(..) | ExitReason::Requested(_) | ExitReason::DiskDead => None,
         };
         self.publish_with(violation);

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use super::halt_reason::HaltReason;
 use super::meters::{Histograms, LogFacts, Metrics};
 use super::requests::{PendingRequest, PendingTransfer};
-use super::trouble::Trouble;
 use crate::raft::{Entry, Event, Index, NodeId, Status};
 
 /// A notification that a node sends to its observer.
@@ -62,9 +62,9 @@ pub enum Ended {
     /// The node stopped because of a failure.
     Halted {
         /// A message that gives the cause of the halt and its remedy.
-        why: String,
+        message: String,
         /// The category of the failure, which determines the exit code.
-        trouble: Trouble,
+        reason: HaltReason,
     },
 }
 

@@ -18,7 +18,7 @@ pub(crate) struct Histogram {
 impl Histogram {
     /// Adds a sample in microseconds.
     pub(crate) fn add(&mut self, us: u64) {
-        self.counts[BOUNDS_US.partition_point(|bound_us| *bound_us < us)] += 1;
+        self.counts[BOUNDS_US.partition_point(|recovery_timeout_us| *recovery_timeout_us < us)] += 1;
         self.sum_us = self.sum_us.saturating_add(us);
     }
 

@@ -6,7 +6,7 @@ use crate::raft::Index;
 
 /// The lengths of the collections in a node that its status does not show.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Held {
+pub(crate) struct CollectionSizes {
     /// Clients that wait for an outcome.
     pub(crate) clients: usize,
     /// The number of log positions that clients are waiting for.
@@ -21,9 +21,9 @@ pub(crate) struct Held {
 }
 
 impl Node {
-    pub(crate) fn held(&self) -> Held {
+    pub(crate) fn collection_sizes(&self) -> CollectionSizes {
         let (positions, first_position) = self.waiting.positions();
-        Held {
+        CollectionSizes {
             clients: self.waiting.len(),
             positions,
             first_position,

@@ -88,7 +88,7 @@ pub struct LogFacts {
 impl LogFacts {
     /// Returns the indexes to fingerprint: the last index, the commit index, and round numbers just
     /// below the commit index, which nodes at slightly different positions have in common.
-    pub(crate) fn places(last: Index, commit: Index) -> impl Iterator<Item = Index> {
+    pub(crate) fn mark_indexes(last: Index, commit: Index) -> impl Iterator<Item = Index> {
         let round = |to: u64| Index(commit.0 / to * to);
         let mut places = vec![last, commit, round(32), round(1_024)];
         places.dedup();
@@ -314,7 +314,7 @@ impl Meters {
     }
 
     /// Records that a command was rejected because too many are pending.
-    pub(crate) fn busy(&mut self, now_us: u64) {
+    pub(crate) fn record_busy(&mut self, now_us: u64) {
         self.busy_at_us = Some(now_us);
     }
 
@@ -352,8 +352,8 @@ impl Meters {
         match kind {
             // Only the oldest time matters, so at the limit new entries share the newest record.
             EventKind::Appended { last, .. } => {
-                let is_full = self.uncommitted.len() >= MARKS_MAX;
-                match self.uncommitted.back_mut().filter(|_| is_full) {
+                let mark_window_full = self.uncommitted.len() >= MARKS_MAX;
+                match self.uncommitted.back_mut().filter(|_| mark_window_full) {
                     Some((index, _)) => *index = last.index,
                     None => self.uncommitted.push_back((last.index, now_us)),
                 }

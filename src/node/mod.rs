@@ -17,6 +17,7 @@ mod disk_watch;
 pub mod driver;
 mod failure;
 pub(crate) mod group;
+mod halt_reason;
 mod handle;
 pub(crate) mod histogram;
 pub(crate) mod inspection;
@@ -31,7 +32,6 @@ pub(crate) mod store_notes;
 mod tests;
 mod ticker;
 pub mod tracer;
-mod trouble;
 mod waiting;
 #[doc(hidden)]
 pub mod writer;
@@ -51,10 +51,10 @@ use crate::raft::{
 use crate::storage::Snapshots;
 use crate::util::mutants::mutant;
 pub use applier::Applier;
-use applier::{AppliedEntry, Done};
+use applier::{AppliedEntry, MachineResults};
 pub use failure::FailureReason;
+use halt_reason::HaltReason;
 use meters::{LogFacts, Meters};
-use trouble::Trouble;
 use waiting::WaitingClients;
 
 /// Small session commands share allocations of about this size. Log compaction frees them together.
@@ -317,10 +317,10 @@ impl Node {
     /// Returns the reason that the node must stop, if its core has halted or it was removed from
     /// the cluster.
     #[must_use]
-    pub fn ended(&self) -> Option<(String, Trouble)> {
-        let halted = self.raft.halted().map(|evidence| (evidence.to_owned(), Trouble::Violation));
+    pub fn ended(&self) -> Option<(String, HaltReason)> {
+        let halted = self.raft.halted().map(|evidence| (evidence.to_owned(), HaltReason::Violation));
         let id = self.raft.id();
-        halted.or_else(|| Some((trouble::removed(id, self.removed_by?), Trouble::Removed)))
+        halted.or_else(|| Some((halt_reason::removed(id, self.removed_by?), HaltReason::Removed)))
     }
 
     /// Sets whether a peer refuses this node's store. The next turn reports the effects.
@@ -336,7 +336,7 @@ impl Node {
 
     /// Returns the log fingerprints to report along with `status`.
     pub(crate) fn log_facts(&self, status: &Status) -> LogFacts {
-        let places = LogFacts::places(status.last.index, status.commit);
+        let places = LogFacts::mark_indexes(status.last.index, status.commit);
         let entries = places.filter_map(|index| self.raft.entry(index));
         let marks = entries.map(|entry| (entry.position(), entry.chain)).collect();
         LogFacts { marks, acknowledged: self.meters.acknowledged }
@@ -455,20 +455,20 @@ impl Node {
                 self.propose(now_us, ticket, EntryKind::Session, command);
             }
             NodeInput::ChangeMembers { ticket, changes, decided_on } => {
-                self.waiting.submitted(now_us, ticket);
+                self.waiting.add_command(now_us, ticket);
                 self.raft.step(now_us, Input::ChangeMembers(ChangeMembers { ticket, changes, decided_on }));
             }
             NodeInput::Read { by_lease, ticket, query } => {
-                self.waiting.queried(now_us, ticket, query);
+                self.waiting.add_query(now_us, ticket, query);
                 let read = if by_lease { Input::LeaseRead(ticket) } else { Input::Read(ticket) };
                 self.raft.step(now_us, read);
             }
             NodeInput::ReadLocal { ticket, query } => {
-                self.waiting.asked(now_us, ticket);
+                self.waiting.add_local_read(now_us, ticket);
                 self.queries.push((ticket, query));
             }
             NodeInput::Freeze(ticket) => {
-                self.waiting.asked(now_us, ticket);
+                self.waiting.add_local_read(now_us, ticket);
                 self.freezes.push(ticket);
             }
             NodeInput::Worked(machine) => self.reclaim_machine(now_us, machine, emit),
@@ -484,7 +484,8 @@ impl Node {
                 self.unapplied.clear();
                 self.is_snapshot_due = false;
                 self.raft.step(now_us, Input::SnapshotInstalled(meta));
-                self.waiting.covered(last, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
+                self.waiting
+                    .on_snapshot_installed(last, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
             }
             NodeInput::SnapshotDamaged(last) => self.raft.step(now_us, Input::SnapshotDamaged { last }),
             NodeInput::ChunkRead { request, chunk } => {
@@ -495,7 +496,7 @@ impl Node {
     }
 
     fn propose(&mut self, now_us: u64, ticket: Ticket, kind: EntryKind, command: Bytes) {
-        self.waiting.submitted(now_us, ticket);
+        self.waiting.add_command(now_us, ticket);
         self.raft.step(now_us, Input::Propose(Proposal { ticket, kind, command, proposed_at_us: now_us }));
     }
 
@@ -559,10 +560,11 @@ impl Node {
                 continue;
             }
             if let Outcome::Busy { .. } = outcome {
-                self.meters.busy(now_us);
+                self.meters.record_busy(now_us);
             }
-            let query =
-                self.waiting.replied(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
+            let query = self
+                .waiting
+                .on_core_reply(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
             self.queries.extend(query.map(|query| (ticket, query)));
         }
         for request in read_chunks {
@@ -607,7 +609,8 @@ impl Node {
                 }
                 None => ClientOutcome::ReadFailed { why: "the state of this node is being replaced".into() },
             };
-            self.waiting.answered(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
+            self.waiting
+                .on_query_reply(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
         }
     }
 
@@ -620,12 +623,12 @@ impl Node {
         emit: &mut impl FnMut(NodeOutput),
     ) -> bool {
         let Some(machine) = &mut self.machine else { return false };
-        machine.ask(self.queries.drain(..), self.unapplied.drain(..));
+        machine.enqueue(self.queries.drain(..), self.unapplied.drain(..));
         if machine.is_idle() {
             return false;
         }
         machine.work(has_time);
-        let done = machine.take_done();
+        let done = machine.take_results();
         if done.is_empty() {
             self.machine.take().into_iter().for_each(|machine| emit(NodeOutput::Work(machine)));
             return false;
@@ -635,8 +638,8 @@ impl Node {
     }
 
     fn reclaim_machine(&mut self, now_us: u64, mut machine: Box<Applier>, emit: &mut impl FnMut(NodeOutput)) {
-        let mut done = machine.take_done();
-        if machine.number == self.machine_generation {
+        let mut done = machine.take_results();
+        if machine.generation == self.machine_generation {
             self.machine = Some(machine);
         } else {
             // A snapshot has superseded the entries that this machine applied, but its query
@@ -646,10 +649,11 @@ impl Node {
         self.handle_machine_results(now_us, done, emit);
     }
 
-    fn handle_machine_results(&mut self, now_us: u64, done: Done, emit: &mut impl FnMut(NodeOutput)) {
-        let Done { answers, applied } = done;
+    fn handle_machine_results(&mut self, now_us: u64, done: MachineResults, emit: &mut impl FnMut(NodeOutput)) {
+        let MachineResults { answers, applied } = done;
         for (ticket, outcome) in answers {
-            self.waiting.answered(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
+            self.waiting
+                .on_query_reply(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
         }
         if applied.is_empty() {
             return;
@@ -657,7 +661,8 @@ impl Node {
         let digests = applied.iter().map(|entry| (entry.position.index, entry.digest)).collect();
         for AppliedEntry { position, outcome, command, .. } in applied {
             self.meters.applied(position.index, now_us);
-            self.waiting.applied(position, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
+            self.waiting
+                .on_applied(position, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
             if let Some(command) = command {
                 emit(NodeOutput::Applied { index: position.index, command });
             }

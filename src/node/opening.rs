@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 
-use super::driver::{Ended, MachineFactory, Stop, Trouble};
-use super::writer::DiskAnswer;
+use super::driver::{Ended, HaltReason, MachineFactory, Stop};
+use super::writer::DiskReply;
 use crate::machine::ReplicatedState;
 use crate::raft::{Options, Recovered, Remembered, SnapshotMeta};
 use crate::storage::{Loaded, Snapshots, StorageError};
@@ -24,7 +24,7 @@ pub(super) struct Opened {
 impl Opened {
     /// Waits for the writer thread to open the store. On failure, returns how the node ended.
     pub(super) async fn wait_for(
-        disk: &mut mpsc::UnboundedReceiver<DiskAnswer>,
+        disk: &mut mpsc::UnboundedReceiver<DiskReply>,
         stopped: &mut oneshot::Receiver<Stop>,
         options: &Options,
         remembered: Remembered,
@@ -35,21 +35,24 @@ impl Opened {
             answer = disk.recv() => answer,
         };
         let (loaded, snapshots, committed) = match answer {
-            Some(DiskAnswer::Opened(loaded, snapshots, committed)) => (loaded, snapshots, committed),
-            Some(DiskAnswer::Failed(error)) => return Err(halted_by(&error)),
-            Some(DiskAnswer::Persisted { .. }) | None => {
-                return Err(Ended::Halted { why: "the writer thread exited".into(), trouble: Trouble::Violation });
+            Some(DiskReply::Opened(loaded, snapshots, committed)) => (loaded, snapshots, committed),
+            Some(DiskReply::Failed(error)) => return Err(halted_by(&error)),
+            Some(DiskReply::Persisted { .. }) | None => {
+                return Err(Ended::Halted {
+                    message: "the writer thread exited".into(),
+                    reason: HaltReason::Violation,
+                });
             }
         };
         let Loaded { recovered, mut notes, store } = *loaded;
         if let Some(why) = &recovered.quarantine {
             if recovered.configuration(&options.configuration).voters() == [options.id] && !remembered.has_met_peers {
                 return Err(Ended::Halted {
-                    why: format!(
+                    message: format!(
                         "{why}; in a single-node cluster, no other node can restore the log: restore a backup or a copy \
                          of the data directory"
                     ),
-                    trouble: Trouble::Corrupt,
+                    reason: HaltReason::Corrupt,
                 });
             }
             notes.push(why.clone());
@@ -72,7 +75,7 @@ impl Opened {
 }
 
 fn halted_by(error: &StorageError) -> Ended {
-    Ended::Halted { why: error.to_string(), trouble: Trouble::of(error) }
+    Ended::Halted { message: error.to_string(), reason: HaltReason::of(error) }
 }
 
 /// Restores a new state from a snapshot, on a blocking thread.

@@ -53,7 +53,7 @@ impl ClientRequest {
 
 /// Receives the outcome of a request. It runs on the node's task, so it must not block. If the node
 /// stops first, the receiver is dropped without an outcome.
-pub trait AnswerTo: Send + 'static {
+pub trait Responder: Send + 'static {
     /// Delivers the outcome to the client.
     fn answer(self, outcome: ClientOutcome);
 }
@@ -62,7 +62,7 @@ pub trait AnswerTo: Send + 'static {
 pub struct PendingRequest<A> {
     pub request: ClientRequest,
     /// Receives the request's single outcome.
-    pub asker: A,
+    pub responder: A,
 }
 
 /// An operator's request to transfer leadership.

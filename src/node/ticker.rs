@@ -29,7 +29,7 @@ impl Ticker {
     }
 
     /// Records that the node has done work other than heartbeats.
-    pub(super) const fn was_busy(&mut self, now_us: u64) {
+    pub(super) const fn mark_busy(&mut self, now_us: u64) {
         self.busy_at_us = now_us;
     }
 
@@ -81,7 +81,7 @@ mod tests {
             ticker.begins_idle_second(now_us)
         };
         assert_eq!([1_000_000, 1_050_000, 1_990_000, 2_040_000].map(&mut begins), [true, false, false, true]);
-        ticker.was_busy(2_900_000);
+        ticker.mark_busy(2_900_000);
         assert!(!ticker.begins_idle_second(3_000_000));
     }
 
@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(ticker.wake_at_us(|| 2), at(5));
         assert_eq!(slept(&mut ticker, at(100)), [at(3), at(4)], "the process was paused");
         assert_eq!(ticker.take_due(at(100)), Some(95 * TICK_US));
-        ticker.was_busy(at(100));
+        ticker.mark_busy(at(100));
         assert_eq!(ticker.wake_at_us(|| 4), at(101));
     }
 }

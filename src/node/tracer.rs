@@ -322,7 +322,7 @@ impl Tracer {
             }
             EventKind::MembersChanged { configuration } => self.members = configuration.clone(),
             EventKind::SteppedDown { why } if std::mem::take(&mut self.is_leader) => {
-                self.write(at_us, TraceRecord::StepDown { term, why: *why });
+                self.write(at_us, TraceRecord::StepDown { term, reason: *why });
             }
             EventKind::Committed { index } => self.write(at_us, TraceRecord::Commit { term, index: *index }),
             EventKind::Applied { index } => {

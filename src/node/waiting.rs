@@ -53,23 +53,23 @@ impl WaitingClients {
     }
 
     /// Adds a client with a command.
-    pub(super) fn submitted(&mut self, now_us: u64, ticket: Ticket) {
+    pub(super) fn add_command(&mut self, now_us: u64, ticket: Ticket) {
         self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Command(None)));
     }
 
     /// Adds a client with a query.
-    pub(super) fn queried(&mut self, now_us: u64, ticket: Ticket, query: Bytes) {
+    pub(super) fn add_query(&mut self, now_us: u64, ticket: Ticket, query: Bytes) {
         self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Query(query)));
     }
 
     /// Adds a client that only waits for the state machine.
-    pub(super) fn asked(&mut self, now_us: u64, ticket: Ticket) {
+    pub(super) fn add_local_read(&mut self, now_us: u64, ticket: Ticket) {
         self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Machine));
     }
 
     /// Handles the core's reply to a request. Returns the query if the state machine may now answer
     /// it.
-    pub(super) fn replied(&mut self, ticket: Ticket, outcome: Outcome, answer: Answer<'_>) -> Option<Bytes> {
+    pub(super) fn on_core_reply(&mut self, ticket: Ticket, outcome: Outcome, answer: Answer<'_>) -> Option<Bytes> {
         let (_, wait) = self.tickets.get_mut(ticket)?;
         let client_outcome = match (outcome, &mut *wait) {
             (Outcome::Appended(position), Wait::Command(at)) => {
@@ -106,7 +106,7 @@ impl WaitingClients {
     }
 
     /// Delivers the state machine's reply to a query, if the client is still waiting.
-    pub(super) fn answered(&mut self, ticket: Ticket, outcome: ClientOutcome, answer: Answer<'_>) {
+    pub(super) fn on_query_reply(&mut self, ticket: Ticket, outcome: ClientOutcome, answer: Answer<'_>) {
         if self.tickets.remove(ticket).is_some() {
             answer(ticket, outcome);
         }
@@ -114,7 +114,7 @@ impl WaitingClients {
 
     /// Delivers the outcome of the entry at `position` to its client. Clients waiting for a
     /// different entry at this or an earlier index learn that theirs was not applied.
-    pub(super) fn applied(&mut self, position: LogPosition, outcome: ClientOutcome, answer: Answer<'_>) {
+    pub(super) fn on_applied(&mut self, position: LogPosition, outcome: ClientOutcome, answer: Answer<'_>) {
         let mut outcome = Some(outcome);
         while let Some(((index, term), ticket)) = self.commands.pop_first_if(|(index, _), _| index <= position.index) {
             if self.tickets.remove(ticket).is_none() {
@@ -133,7 +133,7 @@ impl WaitingClients {
     }
 
     /// Fails the commands up to `last` with an unknown outcome, because a snapshot replaced them.
-    pub(super) fn covered(&mut self, last: Index, answer: Answer<'_>) {
+    pub(super) fn on_snapshot_installed(&mut self, last: Index, answer: Answer<'_>) {
         while let Some((_, ticket)) = self.commands.pop_first_if(|(index, _), _| index <= last) {
             if self.tickets.remove(ticket).is_some() {
                 let why = "a snapshot from the leader replaced the log in the meantime".into();

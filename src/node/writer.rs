@@ -18,7 +18,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use super::group::{Group, GroupPace};
 use crate::raft::{Base, Persist, SyncPoint};
 use crate::storage::faulty::{FaultHandle, Sleep};
-use crate::storage::mark::SYNC_EVERY;
+use crate::storage::mark::SYNC_INTERVAL;
 use crate::storage::{Loaded, Snapshots, Storage, StorageError};
 use crate::util::mutants::mutant;
 
@@ -26,7 +26,7 @@ use crate::util::mutants::mutant;
 pub type OpenStore = Box<dyn FnOnce(Sleep) -> Result<Box<dyn Storage>, StorageError> + Send>;
 
 /// An answer from the writer thread.
-pub enum DiskAnswer {
+pub enum DiskReply {
     /// The store is open. Carries its contents, its snapshots, and its last known committed entry.
     Opened(Box<Loaded>, Arc<dyn Snapshots>, Option<Base>),
     /// A group of writes is durable.
@@ -66,7 +66,7 @@ impl Writer {
         name: String,
         open: OpenStore,
         faults: FaultHandle,
-        answers: UnboundedSender<DiskAnswer>,
+        answers: UnboundedSender<DiskReply>,
     ) -> std::io::Result<Self> {
         faults.revive();
         let (queue, jobs) = mpsc::channel();
@@ -124,7 +124,7 @@ impl Drop for Writer {
 
 /// The body of the writer thread: opens the store, then executes jobs until the queue closes or the
 /// store fails.
-pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, answers: &UnboundedSender<DiskAnswer>) {
+pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, answers: &UnboundedSender<DiskReply>) {
     let opened = open(sleep_while_alive(Arc::clone(dead))).and_then(|mut storage| {
         let loaded = storage.load()?;
         Ok((storage, loaded))
@@ -132,11 +132,11 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
     let mut storage = match opened {
         Ok((storage, loaded)) => {
             let snapshots = storage.snapshots();
-            let _ = answers.send(DiskAnswer::Opened(Box::new(loaded), snapshots, storage.committed()));
+            let _ = answers.send(DiskReply::Opened(Box::new(loaded), snapshots, storage.committed()));
             storage
         }
         Err(error) => {
-            let _ = answers.send(DiskAnswer::Failed(error));
+            let _ = answers.send(DiskReply::Failed(error));
             return;
         }
     };
@@ -150,7 +150,7 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
             Ok(Some(first)) => first,
             Ok(None) => return,
             Err(error) => {
-                let _ = answers.send(DiskAnswer::Failed(error));
+                let _ = answers.send(DiskReply::Failed(error));
                 return;
             }
         };
@@ -160,7 +160,7 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
         let started = Instant::now();
         mutant!("ack_before_write", (), {
             if let Some(last) = group.writes.last() {
-                let _ = answers.send(DiskAnswer::Persisted { point: last.point, took_us: 0 });
+                let _ = answers.send(DiskReply::Persisted { point: last.point, took_us: 0 });
             }
         });
         let result = group.store(&mut *storage);
@@ -173,15 +173,15 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
         match (result, group.writes.last()) {
             (Ok(()), Some(last)) => {
                 let took_us = started.elapsed().as_micros() as u64;
-                let _ = answers.send(DiskAnswer::Persisted { point: last.point, took_us });
+                let _ = answers.send(DiskReply::Persisted { point: last.point, took_us });
                 if let Err(error) = storage.settle() {
-                    let _ = answers.send(DiskAnswer::Failed(error));
+                    let _ = answers.send(DiskReply::Failed(error));
                     return;
                 }
             }
             (Ok(()), None) => {}
             (Err(error), _) => {
-                let _ = answers.send(DiskAnswer::Failed(error));
+                let _ = answers.send(DiskReply::Failed(error));
                 return;
             }
         }
@@ -196,7 +196,7 @@ fn next_job(
     was_idle: bool,
 ) -> Result<Option<Job>, StorageError> {
     if !was_idle {
-        match jobs.recv_timeout(SYNC_EVERY) {
+        match jobs.recv_timeout(SYNC_INTERVAL) {
             Ok(job) => return Ok(Some(job)),
             Err(RecvTimeoutError::Disconnected) => return Ok(None),
             Err(RecvTimeoutError::Timeout) => storage.idle()?,
@@ -258,7 +258,7 @@ mod tests {
         let (answers, _answers) = tokio::sync::mpsc::unbounded_channel();
         let open: OpenStore = Box::new(|_| Ok(Box::new(Idle(idle_sender))));
         let writer = Writer::start("writer".to_owned(), open, FaultHandle::new(1), answers).unwrap();
-        assert_eq!(idle.recv_timeout(3 * SYNC_EVERY), Err(RecvTimeoutError::Timeout), "nothing was written");
+        assert_eq!(idle.recv_timeout(3 * SYNC_INTERVAL), Err(RecvTimeoutError::Timeout), "nothing was written");
         let point = SyncPoint { number: 1, term: Term(0), index: Index(0) };
         writer.persist(Persist {
             point,
@@ -270,6 +270,10 @@ mod tests {
             pieces: Vec::new(),
         });
         idle.recv().expect("the writer should call `idle`");
-        assert_eq!(idle.recv_timeout(3 * SYNC_EVERY), Err(RecvTimeoutError::Timeout), "everything is already synced");
+        assert_eq!(
+            idle.recv_timeout(3 * SYNC_INTERVAL),
+            Err(RecvTimeoutError::Timeout),
+            "everything is already synced"
+        );
     }
 }

@@ -50,7 +50,7 @@ impl Batch {
 
     /// Extends this batch with `next` if the two are adjacent slices of the same allocation.
     /// Returns whether the batch was extended.
-    pub(super) fn rejoin(&mut self, next: &Self) -> bool {
+    pub(super) fn try_extend(&mut self, next: &Self) -> bool {
         let is_same = self.shared.as_ref().zip(next.shared.as_ref()).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
         let is_adjacent = is_same && self.range.end == next.range.start;
         if is_adjacent {

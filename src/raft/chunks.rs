@@ -18,7 +18,7 @@ use super::types::{Digest, Ticks};
 
 /// The leader's state for sending a snapshot to one follower.
 #[derive(Clone, Debug)]
-pub(super) struct Sending {
+pub(super) struct SnapshotSender {
     pub(super) meta: SnapshotMeta,
     /// The number of snapshot bytes that the follower has acknowledged.
     pub(super) acked: u64,
@@ -36,10 +36,10 @@ pub(super) struct Sending {
     active_at: Ticks,
     /// The heartbeat round at `active_at`. Once the follower acknowledges a later round, no chunk
     /// can still be in flight.
-    active_in: u64,
+    active_round: u64,
 }
 
-impl Sending {
+impl SnapshotSender {
     pub(super) const fn new(meta: SnapshotMeta) -> Self {
         Self {
             meta,
@@ -50,7 +50,7 @@ impl Sending {
             is_probing: true,
             in_flight: VecDeque::new(),
             active_at: 0,
-            active_in: 0,
+            active_round: 0,
         }
     }
 
@@ -73,7 +73,7 @@ impl Sending {
 
     /// Records that the chunk at `offset` was read from disk. Returns `false` if the chunk is no
     /// longer needed.
-    pub(super) fn was_read(&mut self, offset: u64) -> bool {
+    pub(super) fn finish_read(&mut self, offset: u64) -> bool {
         self.reading.take_if(|reading| *reading == offset && offset == self.next_offset).is_some()
     }
 
@@ -83,7 +83,7 @@ impl Sending {
     }
 
     /// Records that the next chunk was sent with the given stream number.
-    pub(super) fn sent(&mut self, stream: u64, length: u64) {
+    pub(super) fn on_sent(&mut self, stream: u64, length: u64) {
         self.in_flight.push_back((stream, self.next_offset));
         self.next_offset += length;
         self.is_all_sent = self.next_offset >= self.meta.size_bytes;
@@ -91,11 +91,11 @@ impl Sending {
 
     /// Handles the reply to chunk `stream`, in which the follower reports having all bytes before
     /// `next_offset`. Returns `false` if the reply carries no new information.
-    pub(super) fn answered(&mut self, stream: u64, next_offset: u64) -> bool {
+    pub(super) fn on_reply(&mut self, stream: u64, next_offset: u64) -> bool {
         let position = self.in_flight.iter().position(|(sent, _)| *sent == stream);
         let acked_chunk = position.and_then(|position| self.in_flight.drain(..=position).next_back());
         if acked_chunk.is_some_and(|(_, offset)| next_offset < offset) {
-            self.go_back(next_offset);
+            self.rewind(next_offset);
             return true;
         }
         let advanced = next_offset > self.acked;
@@ -111,7 +111,7 @@ impl Sending {
     }
 
     /// Restarts sending at `offset`, treating all later chunks as lost.
-    pub(super) fn go_back(&mut self, offset: u64) {
+    pub(super) fn rewind(&mut self, offset: u64) {
         self.acked = offset;
         self.next_offset = offset;
         self.reading = None;
@@ -120,15 +120,15 @@ impl Sending {
         self.in_flight.clear();
     }
 
-    pub(super) const fn is_active(&mut self, now: Ticks, round: u64) {
+    pub(super) const fn mark_active(&mut self, now: Ticks, round: u64) {
         self.active_at = now;
-        self.active_in = round;
+        self.active_round = round;
     }
 
     /// Returns whether a chunk's reply is overdue. `acked_round` is the latest heartbeat round that
     /// the follower has acknowledged.
     pub(super) fn is_overdue(&self, now: Ticks, timeout: Ticks, acked_round: u64) -> bool {
-        self.reading.is_none() && now - self.active_at >= timeout && acked_round > self.active_in
+        self.reading.is_none() && now - self.active_at >= timeout && acked_round > self.active_round
     }
 }
 
@@ -145,22 +145,22 @@ pub(super) enum NextRead {
 /// A partially received snapshot. The received bytes are in the snapshot file or in pending disk
 /// writes.
 #[derive(Clone, Debug)]
-pub(super) struct Receiving {
+pub(super) struct SnapshotReceiver {
     pub(super) meta: SnapshotMeta,
     /// The number of bytes received so far.
     pub(super) next_offset: u64,
     hash: BodyHash,
     /// The number of the disk write that contains the latest chunk.
-    pub(super) written_by: u64,
+    pub(super) last_write: u64,
 }
 
-impl Receiving {
+impl SnapshotReceiver {
     pub(super) fn new(meta: SnapshotMeta) -> Self {
-        Self { meta, next_offset: 0, hash: BodyHash::default(), written_by: 0 }
+        Self { meta, next_offset: 0, hash: BodyHash::default(), last_write: 0 }
     }
 
     /// Accepts a chunk if it starts at the expected offset. Returns whether it was accepted.
-    pub(super) fn take(&mut self, offset: u64, chunk: &[u8], write: u64) -> bool {
+    pub(super) fn accept(&mut self, offset: u64, chunk: &[u8], write: u64) -> bool {
         let length = chunk.len() as u64;
         let size_bytes = self.meta.size_bytes;
         let is_next = offset == self.next_offset && length <= size_bytes - self.next_offset;
@@ -169,7 +169,7 @@ impl Receiving {
         if accepted {
             self.hash.update(chunk);
             self.next_offset += length;
-            self.written_by = write;
+            self.last_write = write;
         }
         accepted
     }

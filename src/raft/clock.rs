@@ -22,7 +22,7 @@ pub(super) struct Clock {
 
 impl Clock {
     /// Advances the clock to `now_us`, the time of the current input.
-    pub(super) fn read(&mut self, now_us: u64) {
+    pub(super) fn advance(&mut self, now_us: u64) {
         let awake_us = now_us.saturating_sub(self.now_us).min(TICK_US);
         self.now_us = mutant!("lease_survives_suspension", self.now_us.max(now_us), self.now_us + awake_us);
     }

@@ -50,21 +50,21 @@ impl Raft {
         // A partly received snapshot is useless once its entries have arrived.
         self.receiving.take_if(|receiving| receiving.meta.last.index <= index);
         self.emit(EventKind::Committed { index });
-        self.notice_removal();
+        self.check_removal();
     }
 
     /// Passes committed, durable entries to the state machine, one batch at a time.
-    pub(super) fn hand_out(&mut self) {
+    pub(super) fn dispatch_committed(&mut self) {
         let limit = self.commit.min(self.log.durable());
-        let must_wait = self.installing.is_some() || self.quarantine.stops_applying(self.handed);
-        if self.handed != self.applied || self.handed >= limit || must_wait {
+        let must_wait = self.installing.is_some() || self.quarantine.stops_applying(self.dispatched);
+        if self.dispatched != self.applied || self.dispatched >= limit || must_wait {
             return;
         }
-        let count = (limit.0 - self.handed.0) as usize;
-        let batch = self.log.slice(self.handed.next(), count, self.options.apply_bytes_max);
+        let count = (limit.0 - self.dispatched.0) as usize;
+        let batch = self.log.slice(self.dispatched.next(), count, self.options.apply_bytes_max);
         if let Some(last) = batch.last() {
             self.machine.bytes_since_snapshot += batch.iter().map(super::Entry::cost_bytes).sum::<u64>();
-            self.handed = last.index;
+            self.dispatched = last.index;
             self.has_version(version_of(&batch));
             self.effects.apply = batch;
         }

@@ -20,7 +20,7 @@ const DISPUTE_TIMEOUTS: Ticks = 10;
 
 /// Two different state machine digests for the same applied index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Difference {
+pub(super) struct DigestMismatch {
     pub(super) index: Index,
     pub(super) ours: Digest,
     pub(super) theirs: Digest,
@@ -29,7 +29,7 @@ pub(super) struct Difference {
 /// A follower's disagreement with the leader of a term.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Dispute {
-    difference: Difference,
+    difference: DigestMismatch,
     leader: NodeId,
     term: Term,
     since: Ticks,
@@ -37,7 +37,7 @@ pub(super) struct Dispute {
 
 // Follower side.
 impl Raft {
-    pub(super) fn start_dispute(&mut self, difference: Difference) {
+    pub(super) fn start_dispute(&mut self, difference: DigestMismatch) {
         let (None, Some(leader)) = (self.current_dispute(), self.leader) else { return };
         self.emit(EventKind::StateDisputed { index: difference.index });
         let old_delay = self.campaign_delay();
@@ -63,9 +63,9 @@ impl Raft {
 
     /// Returns the reply outcome for accepted entries, which includes this node's digest during a
     /// dispute.
-    pub(super) fn accepted(&self, match_index: Index) -> AppendOutcome {
+    pub(super) fn accepted_outcome(&self, match_index: Index) -> AppendOutcome {
         match self.current_dispute() {
-            Some(Dispute { difference: Difference { index, ours, .. }, .. }) => {
+            Some(Dispute { difference: DigestMismatch { index, ours, .. }, .. }) => {
                 AppendOutcome::Disputed { match_index, index, digest: ours }
             }
             None => AppendOutcome::Accepted { match_index },
@@ -74,7 +74,7 @@ impl Raft {
 
     /// Clears the dispute if the leader has changed, or halts this node if the dispute has timed
     /// out.
-    pub(super) fn end_dispute(&mut self) {
+    pub(super) fn tick_dispute(&mut self) {
         // The dispute stays open through an election.
         if self.dispute.is_none() || self.leader.is_none() {
             return;
@@ -87,8 +87,8 @@ impl Raft {
         // A silent leader may have halted because its own state was wrong, so do not halt yet.
         let leader_is_active = self.election_elapsed() < self.options.election_timeout_ticks;
         if leader_is_active && self.now - since >= DISPUTE_TIMEOUTS * self.options.election_timeout_ticks {
-            let Difference { index, ours, theirs } = difference;
-            self.violate(format!(
+            let DigestMismatch { index, ours, theirs } = difference;
+            self.halt_on_violation(format!(
                 "State Machine Safety (§5.4.3): after entry {index} the state machine has digest {ours}, but the leader's has {theirs}, and no majority contradicts the leader"
             ));
         }
@@ -105,7 +105,7 @@ impl Raft {
         let Some(index) = differs_at else { return };
         let disputes = |voter: NodeId| leader.progress.get(&voter).is_some_and(|progress| progress.disputes);
         if self.members.current().is_majority(disputes) {
-            self.violate(format!(
+            self.halt_on_violation(format!(
                 "State Machine Safety (§5.4.3): after entry {index} the state machine of this leader differs from those of a majority"
             ));
         }

@@ -30,7 +30,7 @@ pub(super) struct CampaignTimes {
     /// The number of ticks from `began_at` to `voted_at`.
     took_ticks: Ticks,
     /// The tick at which vote or pre-vote requests were last sent.
-    asked_at: Ticks,
+    requested_at: Ticks,
     /// Whether a leadership transfer triggered the campaign.
     by_transfer: bool,
 }
@@ -76,7 +76,7 @@ impl Raft {
         if mutant!("restart_forgets_lease", self.now < self.votes_from, false) {
             return Some(VoteRefusal::JustStarted);
         }
-        let (leader, heard_at) = self.heard_leader?;
+        let (leader, heard_at) = self.last_leader_contact?;
         let is_recent = self.now - heard_at < self.options.election_timeout_ticks;
         (is_recent && leader != candidate).then_some(VoteRefusal::HearsLeader(leader))
     }
@@ -90,14 +90,14 @@ impl Raft {
         // `votes_from` is spent on the pre-vote.
         let can_campaign = self.can_campaign() && self.now + 1 >= self.votes_from;
         self.reset_election_timer();
-        if mutant!("removal_ignored_in_quarantine", self.quarantine.is_on(), false) {
-            self.ask_whether_removed();
+        if mutant!("removal_ignored_in_quarantine", self.quarantine.is_active(), false) {
+            self.probe_for_removal();
         }
         if !can_campaign {
             return;
         }
         if mutant!("learner_campaigns", !self.members.may_lead(self.options.id, self.commit), false) {
-            return self.ask_whether_removed();
+            return self.probe_for_removal();
         }
         self.emit(EventKind::ElectionTimeout { waited_ticks });
         // A pre-candidate is retrying the same campaign, so keep its start time.
@@ -110,7 +110,7 @@ impl Raft {
     /// Resends vote requests to voters that have not replied within the minimum election timeout
     /// (§5.5). Otherwise a single lost message would fail an election that needs every live node.
     fn resend_vote_requests(&mut self) {
-        if self.now - self.campaign.asked_at < self.options.election_timeout_ticks {
+        if self.now - self.campaign.requested_at < self.options.election_timeout_ticks {
             return;
         }
         let last = self.log.last();
@@ -122,7 +122,7 @@ impl Raft {
             (RoleState::Candidate, Some(votes)) if votes.contains_key(&self.options.id) => silent(votes),
             _ => return,
         };
-        self.campaign.asked_at = self.now;
+        self.campaign.requested_at = self.now;
         let is_pre = matches!(self.role, RoleState::PreCandidate(_));
         for voter in silent {
             if is_pre {
@@ -139,8 +139,8 @@ impl Raft {
     pub(super) fn can_campaign(&self) -> bool {
         // A disk that has been stuck for an election timeout would not persist a new term either.
         let disk_stuck =
-            self.unsynced.front().is_some_and(|(_, asked_at)| self.now - asked_at >= self.election_timeout);
-        !self.quarantine.is_on()
+            self.unsynced.front().is_some_and(|(_, requested_at)| self.now - requested_at >= self.election_timeout);
+        !self.quarantine.is_active()
             && self.installing.is_none()
             && !self.wait_for_disk
             && !disk_stuck
@@ -155,7 +155,7 @@ impl Raft {
         self.leader = None;
         self.role = RoleState::PreCandidate(Votes::from([(self.options.id, true)]));
         self.emit(EventKind::BecamePreCandidate { campaign_term: term });
-        self.campaign.asked_at = self.now;
+        self.campaign.requested_at = self.now;
         let last = self.log.last();
         for voter in self.other_voters() {
             self.send_after(voter, term, Message::PreVote { last }, None);
@@ -194,7 +194,7 @@ impl Raft {
 
     /// Returns whether this node has cast a vote in this term that is not durable yet.
     fn is_vote_pending(&self) -> bool {
-        self.hard_state.voted_for.is_some() && self.promise().is_some()
+        self.hard_state.voted_for.is_some() && self.hard_state_barrier().is_some()
     }
 
     /// Handles this node's vote becoming durable. Messages that depend on the vote are only sent
@@ -205,7 +205,7 @@ impl Raft {
         }
         if self.votes.is_some() {
             self.campaign.voted_at = self.now;
-            self.campaign.asked_at = self.now;
+            self.campaign.requested_at = self.now;
             self.campaign.took_ticks = self.now - self.campaign.began_at;
         }
         self.reset_election_timer();
@@ -244,7 +244,7 @@ impl Raft {
             Some(why) => self.emit(EventKind::VoteRefused { candidate, pre: true, why }),
         }
         let (term, after) =
-            if granted { (campaign_term, None) } else { (self.hard_state.current_term, self.promise()) };
+            if granted { (campaign_term, None) } else { (self.hard_state.current_term, self.hard_state_barrier()) };
         self.send_after(candidate, term, Message::PreVoteReply { campaign_term, granted }, after);
     }
 
@@ -289,7 +289,7 @@ impl Raft {
             self.emit(EventKind::Voted { candidate });
         }
         self.reset_election_timer();
-        let after = mutant!("vote_before_sync", self.promise(), None);
+        let after = mutant!("vote_before_sync", self.hard_state_barrier(), None);
         self.send_after(candidate, self.hard_state.current_term, Message::RequestVoteReply { granted: true }, after);
     }
 
@@ -388,7 +388,7 @@ impl Raft {
             return self.step_down(StepDownReason::LostQuorum, None);
         }
         let stalled_after = self.options.disk_stall_ticks.max(2 * self.options.election_timeout_ticks);
-        let stalled = self.unsynced.front().is_some_and(|(_, asked_at)| self.now - asked_at > stalled_after);
+        let stalled = self.unsynced.front().is_some_and(|(_, requested_at)| self.now - requested_at > stalled_after);
         let durable: Index = self.log.durable();
         let others_progress = self
             .members

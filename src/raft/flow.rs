@@ -38,19 +38,19 @@ impl Flow {
     }
 
     /// Records that the window blocked a send, which allows the window to grow.
-    pub(super) const fn is_full(&mut self) {
+    pub(super) const fn mark_window_full(&mut self) {
         self.was_full = true;
     }
 
     /// Starts timing a heartbeat, unless one is already being timed.
-    pub(super) fn sent(&mut self, round: u64, now: Ticks) {
+    pub(super) fn on_heartbeat_sent(&mut self, round: u64, now: Ticks) {
         self.measured.get_or_insert((round, now));
     }
 
     /// Adjusts the window when the follower acknowledges a heartbeat round. The window shrinks if
     /// the heartbeat was queued for more than `queued_max` ticks, and grows to at most `window_max`
     /// bytes.
-    pub(super) fn answered(&mut self, round: u64, now: Ticks, queued_max: Ticks, window_max: u64) {
+    pub(super) fn on_heartbeat_reply(&mut self, round: u64, now: Ticks, queued_max: Ticks, window_max: u64) {
         let Some((_, sent_at)) = self.measured.take_if(|(measured, _)| *measured <= round) else { return };
         let round_trip = now - sent_at;
         let shortest = self.shortest_ticks.map_or(round_trip, |shortest| shortest.min(round_trip));

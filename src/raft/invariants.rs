@@ -43,15 +43,15 @@ pub(super) fn check(raft: &Raft, before: &Before) {
     assert!(last.term <= term, "the log's last entry {last} is above the term {term}");
     assert!(raft.commit <= last.index, "commit index {} is beyond the log's end {last}", raft.commit);
     assert!(
-        raft.applied <= raft.handed,
+        raft.applied <= raft.dispatched,
         "applied index {} is beyond what was handed out, {}",
         raft.applied,
-        raft.handed
+        raft.dispatched
     );
     assert!(
-        raft.handed <= raft.commit,
+        raft.dispatched <= raft.commit,
         "entries up to {} were handed out, but only {} is committed",
-        raft.handed,
+        raft.dispatched,
         raft.commit
     );
     assert!(raft.log.durable() <= last.index, "durable index {} is beyond the log's end {last}", raft.log.durable());
@@ -63,11 +63,11 @@ pub(super) fn check(raft: &Raft, before: &Before) {
         raft.log.first_index()
     );
     let RoleState::Leader(leader) = &raft.role else { return };
-    assert!(!raft.quarantine.is_on(), "this node leads term {term} in quarantine");
+    assert!(!raft.quarantine.is_active(), "this node leads term {term} in quarantine");
     if let Some((led, end)) = before.led
         && led == term
     {
-        assert!(raft.log.has(end), "a leader removed or changed its own entry {end} (Leader Append-Only)");
+        assert!(raft.log.contains(end), "a leader removed or changed its own entry {end} (Leader Append-Only)");
     }
     for (peer, progress) in &leader.progress {
         let matched = progress.match_index;

@@ -93,8 +93,9 @@ impl Raft {
 
     /// Serves a read from the leader's lease, or falls back to ReadIndex if there is no lease.
     pub(super) fn on_lease_read(&mut self, ticket: Ticket) {
-        let is_full = mutant!("unbounded_lease_reads", self.pending_reads() >= self.limits.reads_waiting, false);
-        if is_full
+        let mark_window_full =
+            mutant!("unbounded_lease_reads", self.pending_reads() >= self.limits.reads_waiting, false);
+        if mark_window_full
             || self.lease_until_us().is_none()
             || mutant!("lease_read_before_noop", !self.has_committed_own_term(), false)
         {

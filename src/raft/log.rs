@@ -197,7 +197,7 @@ impl Log {
     }
 
     /// Returns whether the log contains an entry with the given index and term.
-    pub(super) fn has(&self, position: LogPosition) -> bool {
+    pub(super) fn contains(&self, position: LogPosition) -> bool {
         self.term_at(position.index) == Some(position.term)
     }
 
@@ -222,7 +222,7 @@ impl Log {
 
     /// Returns the last entry before the first break in the hash chain, or `None` if the chain is
     /// unbroken.
-    pub(super) fn last_sound(&self) -> Option<LogPosition> {
+    pub(super) fn last_intact(&self) -> Option<LogPosition> {
         let mut last = self.base;
         for entry in self.entries_from(Index::ZERO) {
             if !entry.continues(last.chain) {
@@ -235,8 +235,8 @@ impl Log {
 
     /// Overwrites the in-memory copy of `entry`, provided that its index and term match and it
     /// extends the hash chain.
-    pub(super) fn mend(&mut self, entry: &Entry) {
-        let fits = self.has(entry.position())
+    pub(super) fn repair(&mut self, entry: &Entry) {
+        let fits = self.contains(entry.position())
             && self.chain_at(entry.index.previous()).is_some_and(|before| entry.continues(before));
         if fits {
             self.change(entry.index, |ours| *ours = entry.clone());
@@ -244,7 +244,7 @@ impl Log {
     }
 
     /// Overwrites the chain hash of the in-memory entry at `index`.
-    pub(super) fn mend_chain(&mut self, index: Index, chain: Digest) {
+    pub(super) fn repair_chain(&mut self, index: Index, chain: Digest) {
         self.change(index, |entry| entry.chain = chain);
     }
 
@@ -329,7 +329,7 @@ impl Log {
         self.free(batch.len());
         // With an in-process transport, a follower receives slices of the leader's batches, which
         // can be joined again.
-        if !self.batches.back_mut().is_some_and(|(_, newest)| newest.rejoin(&batch)) {
+        if !self.batches.back_mut().is_some_and(|(_, newest)| newest.try_extend(&batch)) {
             self.batches.push_back((first, batch));
         }
     }
@@ -517,7 +517,7 @@ mod tests {
             }
             (3, Some(index)) => {
                 let shared = log.slice(index, 1, 0);
-                log.mend_chain(index, Digest(5));
+                log.repair_chain(index, Digest(5));
                 assert_eq!(shared[0], list[slot], "an existing slice should not change");
                 list[slot].chain = Digest(5);
             }

@@ -69,7 +69,7 @@ impl CatchUp {
 // All roles.
 impl Raft {
     /// Activates the configuration of a newly appended entry, without waiting for it to commit.
-    pub(super) fn take_up(&mut self, configuration: Configuration) {
+    pub(super) fn activate_configuration(&mut self, configuration: Configuration) {
         self.emit(EventKind::MembersChanged { configuration: configuration.clone() });
         self.members.append(configuration);
         self.on_members_changed();
@@ -102,7 +102,7 @@ impl Raft {
     }
 
     /// Marks this node as removed if a committed configuration has removed it.
-    pub(super) fn notice_removal(&mut self) {
+    pub(super) fn check_removal(&mut self) {
         let configuration = self.members.current();
         let index = configuration.index();
         if !self.removed && index <= self.commit && configuration.has_removed(self.options.id) {
@@ -113,8 +113,8 @@ impl Raft {
 
     /// Sends `Removed` to a candidate whose removal is committed. Returns `true` in that case, and
     /// the caller must not grant a vote.
-    pub(super) fn tells_removed(&mut self, from: NodeId) -> bool {
-        let is_removed = self.is_removed_for_good(from);
+    pub(super) fn notify_if_removed(&mut self, from: NodeId) -> bool {
+        let is_removed = self.is_removal_committed(from);
         if is_removed {
             self.send(from, Message::Removed { index: self.members.current().index() });
         }
@@ -123,7 +123,7 @@ impl Raft {
 
     /// Returns whether the removal of `node` is committed. Node IDs are never reused, so the
     /// removal is permanent.
-    pub(super) fn is_removed_for_good(&self, node: NodeId) -> bool {
+    pub(super) fn is_removal_committed(&self, node: NodeId) -> bool {
         let configuration = self.members.current();
         mutant!(
             "removed_node_not_notified",
@@ -144,7 +144,7 @@ impl Raft {
     /// Sends pre-votes only to find out whether this node was removed, and never campaigns on the
     /// replies. Used by leaderless nodes that may not campaign: learners, quarantined nodes, and
     /// nodes whose own log removes them.
-    pub(super) fn ask_whether_removed(&mut self) {
+    pub(super) fn probe_for_removal(&mut self) {
         let configuration = self.members.current();
         let id = self.options.id;
         if self.removed
@@ -240,7 +240,7 @@ impl Raft {
         {
             ChangeRefusal::UnderWay
         } else {
-            match current.changed(changes).and_then(|next| self.readable(next)) {
+            match current.changed(changes).and_then(|next| self.ensure_readable(next)) {
                 Ok(next) => return Ok(next),
                 Err(refusal) => refusal,
             }
@@ -255,7 +255,7 @@ impl Raft {
     }
 
     /// Advances the catch-up rounds, and promotes the learners once they have caught up.
-    pub(super) fn go_on_catching_up(&mut self) {
+    pub(super) fn advance_catch_up(&mut self) {
         let last = self.log.last().index;
         let now = self.now;
         let timeout = self.options.longest_election_timeout_ticks();
@@ -319,7 +319,7 @@ impl Raft {
 
     /// Steps down once a configuration in which this leader is not a voter has committed (thesis
     /// 4.2.2).
-    pub(super) fn leave_office(&mut self) {
+    pub(super) fn step_down_if_not_voter(&mut self) {
         let configuration = self.members.current();
         let is_non_voter = configuration.index() <= self.commit && !configuration.is_voter(self.options.id);
         if !self.is_leader() || !is_non_voter {

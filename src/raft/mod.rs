@@ -205,7 +205,7 @@ pub struct Raft {
     log: Log,
     commit: Index,
     /// The last index passed to the state machine.
-    handed: Index,
+    dispatched: Index,
     /// Last index that the state machine has applied.
     applied: Index,
     snapshot: Option<SnapshotMeta>,
@@ -224,7 +224,7 @@ pub struct Raft {
     timer_reset_at: Ticks,
     election_timeout: Ticks,
     /// The sender and arrival tick of the last message from a leader.
-    heard_leader: Option<(NodeId, Ticks)>,
+    last_leader_contact: Option<(NodeId, Ticks)>,
     /// The first tick at which this node may vote. Until then, a lease that it granted before
     /// restarting may still be valid.
     votes_from: Ticks,
@@ -236,9 +236,9 @@ pub struct Raft {
     /// Whether the disk has stalled. The node does not campaign until a write completes.
     wait_for_disk: bool,
     epochs: BTreeMap<NodeId, Epoch>,
-    receiving: Option<chunks::Receiving>,
+    receiving: Option<chunks::SnapshotReceiver>,
     installing: Option<SnapshotMeta>,
-    reads: read::FollowerReads,
+    reads: read::LocalReads,
     quarantine: quarantine::Quarantine,
     dispute: Option<dispute::Dispute>,
     transfer: Option<transfer::Transfer>,
@@ -313,7 +313,7 @@ impl Raft {
         let mut log = Log::recovered(base, entries);
         let mut commit = Index::ZERO;
         if let Some(meta) = &snapshot {
-            if !log.has(meta.last) {
+            if !log.contains(meta.last) {
                 log.reset(Base { position: meta.last, chain: meta.chain });
                 members = Members::recovered(&options.configuration, snapshot.as_ref(), &[]);
             }
@@ -332,7 +332,7 @@ impl Raft {
             hard_state_changed: false,
             hard_state_write: None,
             commit,
-            handed: commit,
+            dispatched: commit,
             applied: commit,
             machine: snapshot::MachineState::new(snapshot.as_ref()),
             snapshot,
@@ -345,7 +345,7 @@ impl Raft {
             now: 0,
             timer_reset_at: 0,
             election_timeout: options.election_timeout_ticks,
-            heard_leader: None,
+            last_leader_contact: None,
             votes_from: lease::votes_from(&options, hard_state, remembered),
             writes: 0,
             unsynced: VecDeque::new(),
@@ -354,7 +354,7 @@ impl Raft {
             epochs: BTreeMap::new(),
             receiving: None,
             installing: None,
-            reads: read::FollowerReads::default(),
+            reads: read::LocalReads::default(),
             quarantine,
             dispute: None,
             transfer: None,
@@ -373,12 +373,14 @@ impl Raft {
     }
 
     fn emit_started(&mut self) {
-        let quarantined = self.quarantine.is_on();
+        let quarantined = self.quarantine.is_active();
         self.emit(EventKind::Started { epoch: self.epoch, last: self.log.last(), snapshot: self.commit, quarantined });
         if quarantined {
             self.emit(EventKind::Quarantined);
             if self.members.current().voters() == [self.options.id] && !self.remembered.has_met_peers {
-                self.violate("the only voter has lost a part of its log, and no other node can restore it".to_owned());
+                self.halt_on_violation(
+                    "the only voter has lost a part of its log, and no other node can restore it".to_owned(),
+                );
             }
         }
     }
@@ -393,7 +395,7 @@ impl Raft {
         }
         let before = invariants::Before::of(self);
         self.cause = cause_of(&input);
-        self.clock.read(now_us);
+        self.clock.advance(now_us);
         match input {
             Input::Tick => {
                 self.now += self.clock.count_ticks(self.options.heartbeat_ticks);
@@ -422,7 +424,7 @@ impl Raft {
         if self.halted.is_none() {
             self.flush_leader();
             self.take_write();
-            self.hand_out();
+            self.dispatch_committed();
         }
         std::mem::take(&mut self.effects)
     }
@@ -447,18 +449,18 @@ impl Raft {
 
     /// Returns the write that must complete for the current term and vote to be durable, if any.
     /// Outgoing messages wait for this write.
-    fn promise(&self) -> Option<u64> {
+    fn hard_state_barrier(&self) -> Option<u64> {
         if self.hard_state_changed { Some(self.writes + 1) } else { self.hard_state_write }
     }
 
     /// Returns the write that a message must wait for if it acknowledges the log up to `index`.
-    fn promise_log(&self, index: Index) -> Option<u64> {
+    fn log_barrier(&self, index: Index) -> Option<u64> {
         let log = if index <= self.log.durable() {
             None
         } else {
             Some(self.log.durable_after(index).unwrap_or(self.writes + 1))
         };
-        log.max(self.promise())
+        log.max(self.hard_state_barrier())
     }
 
     fn on_persisted(&mut self, point: SyncPoint) {
@@ -478,7 +480,7 @@ impl Raft {
         if self.log.durable() > durable {
             self.emit(EventKind::Durable { index: self.log.durable() });
         }
-        self.leave_quarantine_if_whole();
+        self.leave_quarantine_if_repaired();
         if is_hard_state_durable && self.hard_state.voted_for.is_some() && !self.hard_state_changed {
             self.on_vote_durable();
         }
@@ -494,7 +496,7 @@ impl Raft {
     }
 
     /// Reports a safety violation and halts this node.
-    fn violate(&mut self, evidence: String) {
+    fn halt_on_violation(&mut self, evidence: String) {
         self.emit(EventKind::Violated { evidence: evidence.clone() });
         self.effects.sends.clear();
         self.halted = Some(evidence);
@@ -509,7 +511,7 @@ impl Raft {
     /// Sends a message in the current term. The message waits for the term and vote to be durable,
     /// but not for log entries.
     fn send(&mut self, to: NodeId, message: Message) {
-        let after = self.promise();
+        let after = self.hard_state_barrier();
         self.send_after(to, self.hard_state.current_term, message, after);
     }
 
@@ -566,7 +568,7 @@ impl Raft {
         }
         self.expire_follower_reads();
         self.expire_transfer();
-        self.end_dispute();
+        self.tick_dispute();
         self.log.free_some();
     }
 
@@ -575,7 +577,7 @@ impl Raft {
         if bytes > COMMAND_BYTES_MAX {
             return self.effects.replies.push((proposal.ticket, Outcome::TooLong { bytes }));
         }
-        let Some(proposal) = self.hold_back(proposal) else { return };
+        let Some(proposal) = self.queue_during_transfer(proposal) else { return };
         let leader_id = self.leader;
         let RoleState::Leader(leader) = &self.role else {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: leader_id }));
@@ -592,8 +594,8 @@ impl Raft {
         // Entries that are not yet durable locally are waiting for the disk, so they do not count
         // as apply backlog.
         let unapplied = self.commit.min(self.log.durable()).0.saturating_sub(self.applied.0);
-        let is_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
-        if mutant!("unbounded_proposals", is_full, false) || unapplied >= self.options.unapplied_entries_max {
+        let mark_window_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
+        if mutant!("unbounded_proposals", mark_window_full, false) || unapplied >= self.options.unapplied_entries_max {
             return self.effects.replies.push((proposal.ticket, Outcome::Busy { uncommitted_bytes }));
         }
         let position = self.append(proposal.kind, proposal.proposed_at_us, proposal.command);

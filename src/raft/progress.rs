@@ -10,7 +10,7 @@
 
 use std::collections::VecDeque;
 
-use super::chunks::Sending;
+use super::chunks::SnapshotSender;
 use super::event::ProgressMode;
 use super::flow::Flow;
 use super::limits::FixedLimits;
@@ -44,7 +44,7 @@ pub(super) struct Progress {
     pub(super) sent_commit: Index,
     /// Whether the follower's log counts towards a commit. False while the follower is quarantined.
     pub(super) counted: bool,
-    pub(super) sending: Option<Sending>,
+    pub(super) sending: Option<SnapshotSender>,
     pub(super) flow: Flow,
 }
 
@@ -96,12 +96,12 @@ impl Progress {
 
     pub(super) fn send_snapshot(&mut self, meta: SnapshotMeta) {
         self.set_mode(ProgressMode::Snapshot);
-        self.sending = Some(Sending::new(meta));
+        self.sending = Some(SnapshotSender::new(meta));
     }
 
     /// Resets the progress after the follower restarts. Its earlier acknowledgements no longer
     /// count.
-    pub(super) fn restarted(&mut self, epoch: Epoch) {
+    pub(super) fn on_restart(&mut self, epoch: Epoch) {
         self.epoch = epoch;
         self.former_match = self.former_match.max(self.match_index).max(self.lost);
         self.lost = Index::ZERO;
@@ -115,7 +115,7 @@ impl Progress {
 
     /// Records that the follower's log matches and is durable up to `index`. Returns whether
     /// `match_index` advanced.
-    pub(super) fn matched(&mut self, index: Index) -> bool {
+    pub(super) fn advance_match(&mut self, index: Index) -> bool {
         if index <= self.match_index {
             return false;
         }
@@ -131,7 +131,7 @@ impl Progress {
         true
     }
 
-    pub(super) fn sent(&mut self, last: Index, bytes: u64) {
+    pub(super) fn on_sent(&mut self, last: Index, bytes: u64) {
         self.in_flight.push_back((last, bytes));
         self.in_flight_bytes += bytes;
         self.next_index = last.next();
@@ -141,7 +141,7 @@ impl Progress {
         let bytes_max = self.flow.bytes_max().min(bytes);
         let has_room = self.in_flight.len() < messages && self.in_flight_bytes < bytes_max;
         if !has_room {
-            self.flow.is_full();
+            self.flow.mark_window_full();
         }
         mutant!("unbounded_window", has_room, true)
     }

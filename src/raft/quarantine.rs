@@ -37,12 +37,12 @@ impl Quarantine {
         Self { has_lost: recovered.quarantine.is_some(), promised: recovered.promised, ..Self::default() }
     }
 
-    pub(super) const fn is_on(&self) -> bool {
-        self.has_lost || self.is_rotten()
+    pub(super) const fn is_active(&self) -> bool {
+        self.has_lost || self.has_corrupt_entries()
     }
 
     /// Returns whether any entry is corrupt in memory.
-    pub(super) const fn is_rotten(&self) -> bool {
+    pub(super) const fn has_corrupt_entries(&self) -> bool {
         self.last_intact.is_some()
     }
 
@@ -55,7 +55,7 @@ impl Quarantine {
     /// Returns whether this node might have refused a candidate whose log ends at `last`, had its
     /// own log been intact.
     pub(super) fn forbids_vote(&self, last: LogPosition) -> bool {
-        self.is_rotten()
+        self.has_corrupt_entries()
             || (self.has_lost
                 && self.promised.is_none_or(|promised| mutant!("quarantine_vote_ignores_mark", last < promised, false)))
     }
@@ -63,7 +63,7 @@ impl Quarantine {
 
 impl Raft {
     fn enter_quarantine(&mut self, change: impl FnOnce(&mut Quarantine)) {
-        let was_on = self.quarantine.is_on();
+        let was_on = self.quarantine.is_active();
         change(&mut self.quarantine);
         if !was_on {
             self.emit(EventKind::Quarantined);
@@ -99,7 +99,7 @@ impl Raft {
 
     /// Checks whether an accepted AppendEntries repairs the loss. The log is known to match the
     /// leader's up to `verified`.
-    pub(super) fn heal(&mut self, append: &AppendEntries, verified: Index) {
+    pub(super) fn check_loss_repaired(&mut self, append: &AppendEntries, verified: Index) {
         if !self.quarantine.has_lost {
             return;
         }
@@ -119,17 +119,17 @@ impl Raft {
         } else if has_all_promised {
             self.quarantine.ends_at.get_or_insert(verified);
         }
-        self.leave_quarantine_if_whole();
+        self.leave_quarantine_if_repaired();
     }
 
-    pub(super) fn leave_quarantine_if_whole(&mut self) {
+    pub(super) fn leave_quarantine_if_repaired(&mut self) {
         if self
             .quarantine
             .ends_at
             .is_some_and(|index| mutant!("leave_quarantine_before_sync", index <= self.log.durable(), true))
         {
             self.quarantine = Quarantine { last_intact: self.quarantine.last_intact, ..Quarantine::default() };
-            if !self.quarantine.is_on() {
+            if !self.quarantine.is_active() {
                 self.emit(EventKind::QuarantineLeft);
             }
         }
@@ -138,18 +138,18 @@ impl Raft {
     /// Looks for in-memory corruption after a hash chain mismatch with the leader. If there is any,
     /// enters quarantine and returns the last intact entry. `None` means that the mismatch is a
     /// safety violation.
-    pub(super) fn find_rot(&mut self) -> Option<LogPosition> {
-        let last_intact = self.log.last_sound()?;
+    pub(super) fn find_corruption(&mut self) -> Option<LogPosition> {
+        let last_intact = self.log.last_intact()?;
         self.enter_quarantine(|quarantine| quarantine.last_intact = Some(last_intact));
         Some(last_intact)
     }
 
     /// Replaces entries that are corrupt in memory with the leader's copies. An index and term
     /// identify one entry (Log Matching), so the copies equal the originals on disk.
-    pub(super) fn mend(&mut self, entries: &[Entry]) {
-        if self.quarantine.is_rotten() {
+    pub(super) fn repair_entries(&mut self, entries: &[Entry]) {
+        if self.quarantine.has_corrupt_entries() {
             for entry in entries {
-                self.log.mend(entry);
+                self.log.repair(entry);
             }
             self.recheck_corruption();
         }
@@ -157,16 +157,16 @@ impl Raft {
 
     /// Repairs the hash chain from a snapshot that ends within this log. The leader sends a
     /// snapshot if it has compacted the entries needed for the repair.
-    pub(super) fn mend_by_snapshot(&mut self, meta: &SnapshotMeta) {
-        if self.quarantine.is_rotten() && self.log.has(meta.last) {
-            self.log.mend_chain(meta.last.index, meta.chain);
+    pub(super) fn repair_from_snapshot(&mut self, meta: &SnapshotMeta) {
+        if self.quarantine.has_corrupt_entries() && self.log.contains(meta.last) {
+            self.log.repair_chain(meta.last.index, meta.chain);
             self.recheck_corruption();
         }
     }
 
     fn recheck_corruption(&mut self) {
-        self.quarantine.last_intact = self.log.last_sound();
-        if !self.quarantine.is_on() {
+        self.quarantine.last_intact = self.log.last_intact();
+        if !self.quarantine.is_active() {
             self.emit(EventKind::QuarantineLeft);
         }
     }

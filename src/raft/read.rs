@@ -37,7 +37,7 @@ pub(super) struct LeaderReads {
     rounds: VecDeque<(u64, Index, Vec<WaitingRead>)>,
 }
 
-impl FollowerReads {
+impl LocalReads {
     /// Queues a confirmed read, to be answered once `index` is applied.
     pub(super) fn wait_for(&mut self, index: Index, ticket: Ticket) {
         self.ready.insert((index, ticket));
@@ -52,7 +52,7 @@ impl LeaderReads {
 
 /// Pending reads from this node's own clients.
 #[derive(Clone, Debug, Default)]
-pub(super) struct FollowerReads {
+pub(super) struct LocalReads {
     /// Reads forwarded to the leader and the tick at which each was sent, oldest first.
     forwarded: VecDeque<(Ticket, Ticks)>,
     /// Confirmed reads that are waiting for their index to be applied.

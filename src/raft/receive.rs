@@ -29,7 +29,7 @@ impl Raft {
             envelope.message,
             Message::PreVote { .. } | Message::RequestVote { .. } | Message::TransferVote { .. }
         );
-        if is_vote_request && self.tells_removed(envelope.from) {
+        if is_vote_request && self.notify_if_removed(envelope.from) {
             return self.ignore(&envelope, IgnoreReason::NotAMember);
         }
         // A pre-vote carries a term that its sender has not entered yet, so it is handled before
@@ -68,7 +68,7 @@ impl Raft {
             }
             // A removed node may have campaigned before learning of its removal. Its higher term
             // must not depose the leader.
-            if self.is_removed_for_good(envelope.from) {
+            if self.is_removal_committed(envelope.from) {
                 return self.ignore(&envelope, IgnoreReason::NotAMember);
             }
             // A vote refusal that arrives after the election must not depose the leader either. The
@@ -77,7 +77,7 @@ impl Raft {
             if is_vote && mutant!("late_rejection_deposes_leader", self.leader.is_some(), false) {
                 return self.ignore(&envelope, IgnoreReason::LateAnswer);
             }
-            let why = self.reason_of_higher_term(envelope.from);
+            let why = self.step_down_reason(envelope.from);
             self.adopt_term(envelope.term);
             self.step_down(why, None);
         } else if mutant!("count_stale_reply", envelope.term < term, envelope.term < term && !is_reply) {
@@ -158,7 +158,7 @@ impl Raft {
                 if let RoleState::Leader(leader) = &mut self.role
                     && let Some(progress) = leader.progress.get_mut(&from)
                 {
-                    progress.restarted(epoch);
+                    progress.on_restart(epoch);
                 }
             }
             Some(_) => {}

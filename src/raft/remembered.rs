@@ -36,8 +36,9 @@ impl Raft {
 
     /// Returns the highest index known to be committed, from this run or an earlier one.
     pub(super) fn known_commit(&self) -> Index {
-        let is_in_log =
-            |known: &Base| self.log.has(known.position) && self.log.chain_at(known.position.index) == Some(known.chain);
+        let is_in_log = |known: &Base| {
+            self.log.contains(known.position) && self.log.chain_at(known.position.index) == Some(known.chain)
+        };
         let earlier = mutant!("restart_forgets_commit", self.remembered.committed, None);
         let earlier = earlier.filter(|known| known.position.index > self.commit).filter(is_in_log);
         earlier.map_or(self.commit, |known| known.position.index)
@@ -50,7 +51,7 @@ impl Raft {
     /// and later terms, so a node that restarted in an earlier term could halt on a legitimate
     /// leader (Figure 8).
     pub(crate) fn durable_commit(&self) -> Option<Base> {
-        if mutant!("record_commit_before_term", self.promise().is_some(), false) {
+        if mutant!("record_commit_before_term", self.hard_state_barrier().is_some(), false) {
             return None;
         }
         self.log.base_at(self.commit.min(self.log.durable()))

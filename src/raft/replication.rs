@@ -36,7 +36,7 @@ impl Raft {
         self.log.append(entry);
         self.emit(EventKind::Appended { first: position, last: position });
         if let Some(configuration) = configuration {
-            self.take_up(configuration);
+            self.activate_configuration(configuration);
         }
         position
     }
@@ -44,7 +44,7 @@ impl Raft {
     pub(super) fn tick_leader(&mut self) {
         self.check_quorum();
         self.forget_removed();
-        self.go_on_catching_up();
+        self.advance_catch_up();
         self.raise_log_version();
         let now = self.now;
         let timeout = self.options.election_timeout_ticks;
@@ -87,7 +87,7 @@ impl Raft {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
         let prev = progress.next_index.previous();
-        progress.flow.sent(leader.round, self.now);
+        progress.flow.on_heartbeat_sent(leader.round, self.now);
         match progress.mode {
             ProgressMode::Snapshot => {
                 self.send_keep_alive(peer);
@@ -169,7 +169,7 @@ impl Raft {
             let entries = self.log.slice(next, self.options.append_entries_max, bytes_max);
             match (progress.mode, entries.last()) {
                 (ProgressMode::Replicate, Some(last)) => {
-                    progress.sent(last.index, entries.iter().map(Entry::cost_bytes).sum());
+                    progress.on_sent(last.index, entries.iter().map(Entry::cost_bytes).sum());
                 }
                 (ProgressMode::Replicate | ProgressMode::Probe | ProgressMode::Snapshot, _) => progress.probing = true,
             }
@@ -190,7 +190,7 @@ impl Raft {
             self.send_commit(peer);
         }
         self.advance_transfer();
-        self.leave_office();
+        self.step_down_if_not_voter();
     }
 
     /// Sends a new commit index to an idle follower. Busy followers get it with their next entries.
@@ -222,7 +222,12 @@ impl Raft {
             progress.lost = Index::ZERO;
         }
         progress.round = progress.round.max(reply.round);
-        progress.flow.answered(reply.round, now, self.options.election_timeout_ticks / 3, self.options.window_bytes);
+        progress.flow.on_heartbeat_reply(
+            reply.round,
+            now,
+            self.options.election_timeout_ticks / 3,
+            self.options.window_bytes,
+        );
         match reply.outcome {
             AppendOutcome::NotChecked => {}
             AppendOutcome::Accepted { match_index } | AppendOutcome::Disputed { match_index, .. }
@@ -240,14 +245,14 @@ impl Raft {
             }
             AppendOutcome::Rejected { prev, hint } => self.on_rejected(envelope, reply.stream, prev, hint),
         }
-        self.go_on_catching_up();
+        self.advance_catch_up();
         self.confirm_reads();
     }
 
     fn on_accepted(&mut self, peer: NodeId, stream: u64, match_index: Index) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
-        progress.matched(mutant!("ack_covers_all_sent", match_index, {
+        progress.advance_match(mutant!("ack_covers_all_sent", match_index, {
             if stream == progress.stream { progress.next_index.previous() } else { match_index }
         }));
         // An accepted probe shows that the logs match, even if the follower's copy is not fully
@@ -331,7 +336,12 @@ impl Raft {
     }
 
     fn append_reply(&self, stream: u64, round: u64, outcome: AppendOutcome) -> Message {
-        Message::AppendEntriesReply(AppendEntriesReply { stream, round, counted: !self.quarantine.is_on(), outcome })
+        Message::AppendEntriesReply(AppendEntriesReply {
+            stream,
+            round,
+            counted: !self.quarantine.is_active(),
+            outcome,
+        })
     }
 
     /// Accepts `leader` as the leader of the current term (§5.2). Halts and returns `false` if the
@@ -340,14 +350,16 @@ impl Raft {
         match (&self.role, self.leader) {
             (RoleState::Leader(_), _) => {
                 let term = self.hard_state.current_term;
-                self.violate(format!(
+                self.halt_on_violation(format!(
                     "Election Safety (§5.2): {leader} claims to lead term {term}, but this node leads it"
                 ));
                 return false;
             }
             (_, Some(other)) if other != leader => {
                 let term = self.hard_state.current_term;
-                self.violate(format!("Election Safety (§5.2): {other} and {leader} both claim to lead term {term}"));
+                self.halt_on_violation(format!(
+                    "Election Safety (§5.2): {other} and {leader} both claim to lead term {term}"
+                ));
                 return false;
             }
             (RoleState::Candidate | RoleState::PreCandidate(_), _) => {
@@ -362,7 +374,7 @@ impl Raft {
         self.votes = None;
         self.terms_without_leader = 0;
         self.reset_election_timer();
-        self.heard_leader = Some((leader, self.now));
+        self.last_leader_contact = Some((leader, self.now));
         if self.options.leases {
             // The lease granted to this leader starts now. Ticks missed earlier must not shorten
             // it.
@@ -404,7 +416,7 @@ impl Raft {
                     why: IgnoreReason::Corrupt,
                 });
             }
-            Err(AppendError::Violated(evidence)) => self.violate(evidence),
+            Err(AppendError::Violated(evidence)) => self.halt_on_violation(evidence),
         }
     }
 
@@ -424,15 +436,18 @@ impl Raft {
         {
             self.start_dispute(evidence);
         }
-        self.heal(append, verified);
+        self.check_loss_repaired(append, verified);
         let verified = mutant!("ack_whole_log", verified, self.log.last().index);
         let (match_index, after) = if heartbeat {
             // The reply to a heartbeat does not wait for entries; it reports what is durable now.
-            (mutant!("heartbeat_acks_before_sync", verified.min(self.log.durable()), verified), self.promise())
+            (
+                mutant!("heartbeat_acks_before_sync", verified.min(self.log.durable()), verified),
+                self.hard_state_barrier(),
+            )
         } else {
-            (verified, mutant!("ack_before_sync", self.promise_log(verified), None))
+            (verified, mutant!("ack_before_sync", self.log_barrier(verified), None))
         };
-        let message = self.append_reply(append.stream, append.round, self.accepted(match_index));
+        let message = self.append_reply(append.stream, append.round, self.accepted_outcome(match_index));
         self.send_after(from, self.hard_state.current_term, message, after);
     }
 
@@ -441,7 +456,7 @@ impl Raft {
     fn store_entries(&mut self, append: &AppendEntries, mut entries: Batch) -> Result<Index, AppendError> {
         self.check_previous(append)?;
         let verified = entries.last().map_or(append.prev.index, |entry| entry.index);
-        self.mend(&entries);
+        self.repair_entries(&entries);
         let new = self.first_new(&entries)?;
         mutant!("truncate_after_message", (), {
             if verified < self.log.last().index && verified >= self.commit {
@@ -532,7 +547,7 @@ impl Raft {
         }
         self.log.append_batch(entries);
         for configuration in configurations {
-            self.take_up(configuration);
+            self.activate_configuration(configuration);
         }
         Ok(())
     }
@@ -540,7 +555,7 @@ impl Raft {
     /// Classifies an entry that has the leader's index and term but a different hash chain. Either
     /// this log is corrupt in memory, or Log Matching was violated.
     fn broken_chain(&mut self, at: LogPosition) -> AppendError {
-        match self.find_rot() {
+        match self.find_corruption() {
             Some(last_intact) => AppendError::CorruptInMemory { last_intact },
             None => AppendError::Violated(format!(
                 "Log Matching (§5.3): the logs differ before entry {at}, which both have, and this log is undamaged"

@@ -16,8 +16,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::chunks::{NextRead, Receiving, Sending};
-use super::dispute::Difference;
+use super::chunks::{NextRead, SnapshotReceiver, SnapshotSender};
+use super::dispute::DigestMismatch;
 use super::event::{EventKind, IgnoreReason, ProgressMode};
 use super::interface::{Base, ChunkRequest, PersistSnapshot, SnapshotPiece, SnapshotRequest};
 use super::members::Members;
@@ -58,7 +58,7 @@ impl MachineState {
 
     /// Compares the leader's digest at `index` with this node's, and returns the mismatch, if any.
     /// If `index` is not applied yet, the comparison is deferred until it is.
-    pub(super) fn expect_digest(&mut self, index: Index, digest: Digest) -> Option<Difference> {
+    pub(super) fn expect_digest(&mut self, index: Index, digest: Digest) -> Option<DigestMismatch> {
         match self.digests.binary_search_by_key(&index, |(at, _)| *at) {
             Ok(found) => differing(index, self.digests[found].1, digest),
             Err(position) if position == self.digests.len() => {
@@ -69,7 +69,7 @@ impl MachineState {
         }
     }
 
-    fn applied(&mut self, applied: &[(Index, Digest)], digests_max: usize) -> Option<Difference> {
+    fn applied(&mut self, applied: &[(Index, Digest)], digests_max: usize) -> Option<DigestMismatch> {
         let reached = self.expected.take_if(|(index, _)| applied.last().is_some_and(|(last, _)| last >= index));
         self.digests.extend(applied);
         let excess = self.digests.len().saturating_sub(digests_max);
@@ -80,15 +80,18 @@ impl MachineState {
     }
 }
 
-fn differing(index: Index, ours: Digest, theirs: Digest) -> Option<Difference> {
-    (ours != theirs).then_some(Difference { index, ours, theirs })
+fn differing(index: Index, ours: Digest, theirs: Digest) -> Option<DigestMismatch> {
+    (ours != theirs).then_some(DigestMismatch { index, ours, theirs })
 }
 
 // Taking snapshots.
 impl Raft {
     pub(super) fn on_applied(&mut self, applied: &[(Index, Digest)]) {
         let Some((index, _)) = applied.last().copied() else { return };
-        assert!(index > self.applied && index <= self.handed, "the state machine applies what it was handed, in order");
+        assert!(
+            index > self.applied && index <= self.dispatched,
+            "the state machine applies what it was handed, in order"
+        );
         let bytes = self.log.bytes_between(self.applied, index);
         self.machine.unapplied_bytes = self.machine.unapplied_bytes.saturating_sub(bytes);
         self.applied = index;
@@ -110,7 +113,7 @@ impl Raft {
     /// any follower lacks, even an unresponsive one.
     fn evict(&mut self) {
         let bytes_max = self.options.keep_in_memory_bytes;
-        if self.snapshot.as_ref().is_none_or(|meta| meta.size_bytes / 4 <= bytes_max) || self.quarantine.is_on() {
+        if self.snapshot.as_ref().is_none_or(|meta| meta.size_bytes / 4 <= bytes_max) || self.quarantine.is_active() {
             return;
         }
         // The next snapshot needs the last applied entry.
@@ -278,15 +281,15 @@ impl Raft {
         let Some(sending) = &mut progress.sending else { return };
         // Start over if there is a newer snapshot, because the old snapshot's file is deleted.
         if sending.meta != newest {
-            *sending = Sending::new(newest);
+            *sending = SnapshotSender::new(newest);
         }
         match sending.next_read(length, window_bytes) {
             NextRead::At(offset) => {
-                sending.is_active(now, round);
+                sending.mark_active(now, round);
                 let request = ChunkRequest { meta: sending.meta.clone(), to: peer, offset, length: length as usize };
                 self.effects.read_chunks.push(request);
             }
-            NextRead::WindowIsFull => progress.flow.is_full(),
+            NextRead::WindowIsFull => progress.flow.mark_window_full(),
             NextRead::Nothing => {}
         }
     }
@@ -299,7 +302,7 @@ impl Raft {
         let acked_round = progress.round;
         let Some(sending) = &mut progress.sending else { return };
         if sending.is_overdue(now, timeout, acked_round) {
-            sending.go_back(sending.acked);
+            sending.rewind(sending.acked);
             self.request_chunk(peer);
         }
     }
@@ -324,7 +327,7 @@ impl Raft {
     fn restart_snapshot_transfers(&mut self) {
         for &peer in &*self.peers() {
             if let Some(sending) = self.progress_of(peer).and_then(|progress| progress.sending.as_mut()) {
-                sending.go_back(0);
+                sending.rewind(0);
                 self.request_chunk(peer);
             }
         }
@@ -337,7 +340,7 @@ impl Raft {
         let Some(progress) = leader.progress.get_mut(&to) else { return };
         let your_epoch = progress.epoch;
         let Some(sending) = &mut progress.sending else { return };
-        if sending.meta.last != last || !sending.was_read(offset) {
+        if sending.meta.last != last || !sending.finish_read(offset) {
             return;
         }
         let meta = sending.meta.clone();
@@ -347,8 +350,8 @@ impl Raft {
         // Each chunk gets its own stream number, which identifies the chunk in the reply.
         progress.stream += 1;
         let stream = progress.stream;
-        sending.sent(stream, chunk.len() as u64);
-        sending.is_active(now, round);
+        sending.on_sent(stream, chunk.len() as u64);
+        sending.mark_active(now, round);
         self.send(to, Message::InstallSnapshot(InstallSnapshot { meta, offset, chunk, stream, round, your_epoch }));
         self.request_chunk(to);
     }
@@ -374,7 +377,7 @@ impl Raft {
             }
             (SnapshotOutcome::Installed { match_index }, sending) => {
                 let done = sending.as_ref().is_some_and(|sending| match_index >= sending.meta.last.index);
-                progress.matched(match_index);
+                progress.advance_match(match_index);
                 if done {
                     let next = progress.match_index.next();
                     progress.probe(next);
@@ -386,18 +389,18 @@ impl Raft {
             (SnapshotOutcome::Continue { next_offset }, Some(sending))
                 if reply.last == sending.meta.last && next_offset < sending.meta.size_bytes =>
             {
-                if !sending.answered(reply.stream, next_offset) {
+                if !sending.on_reply(reply.stream, next_offset) {
                     return self.ignore(envelope, IgnoreReason::LateAnswer);
                 }
-                sending.is_active(now, newest_round);
+                sending.mark_active(now, newest_round);
                 self.request_chunk(peer);
             }
             (SnapshotOutcome::Installing, Some(sending)) if reply.last == sending.meta.last => {
-                sending.is_active(now, newest_round);
+                sending.mark_active(now, newest_round);
             }
             (SnapshotOutcome::Corrupt, Some(sending)) if reply.last == sending.meta.last => {
                 // Restarting at offset zero makes the leader verify its snapshot file again.
-                sending.go_back(0);
+                sending.rewind(0);
                 self.request_chunk(peer);
             }
             (SnapshotOutcome::Continue { .. } | SnapshotOutcome::Installing | SnapshotOutcome::Corrupt, _) => {
@@ -425,36 +428,36 @@ impl Raft {
                 why: IgnoreReason::Malformed,
             });
         }
-        self.mend_by_snapshot(&piece.meta);
+        self.repair_from_snapshot(&piece.meta);
         if let Some(committed) = self.contradicted_by(last) {
-            return self.violate(format!(
+            return self.halt_on_violation(format!(
                 "Leader Completeness (§5.4): entry {committed} is committed here, but the leader's snapshot ends at {last}"
             ));
         }
         if mutant!("install_older_snapshot", last.index <= self.commit, false) {
             let match_index = self.commit.min(self.log.durable());
             let outcome = SnapshotOutcome::Installed { match_index };
-            return self.reply_to_chunk(from, piece, outcome, self.promise());
+            return self.reply_to_chunk(from, piece, outcome, self.hard_state_barrier());
         }
         // Figure 13, rule 6: the log has everything that the snapshot covers, and keeps the entries
         // after it.
         let is_in_log = mutant!(
             "keep_log_of_snapshot_length",
-            self.log.has(last)
-                && (self.quarantine.is_rotten() || self.log.chain_at(last.index) == Some(piece.meta.chain)),
+            self.log.contains(last)
+                && (self.quarantine.has_corrupt_entries() || self.log.chain_at(last.index) == Some(piece.meta.chain)),
             self.log.last().index >= last.index
         );
         if mutant!("install_older_snapshot", is_in_log, false) {
             self.commit_to(last.index);
             let outcome = SnapshotOutcome::Installed { match_index: last.index };
-            return self.reply_to_chunk(from, piece, outcome, self.promise_log(last.index));
+            return self.reply_to_chunk(from, piece, outcome, self.log_barrier(last.index));
         }
         if !self.store_chunk(piece) {
-            let (next_offset, written_by) =
-                self.receiving.as_ref().map_or((0, 0), |receiving| (receiving.next_offset, receiving.written_by));
+            let (next_offset, last_write) =
+                self.receiving.as_ref().map_or((0, 0), |receiving| (receiving.next_offset, receiving.last_write));
             // Reply only once the chunk is written, so that the follower buffers at most one window
             // of chunks.
-            return self.reply_to_chunk(from, piece, SnapshotOutcome::Continue { next_offset }, Some(written_by));
+            return self.reply_to_chunk(from, piece, SnapshotOutcome::Continue { next_offset }, Some(last_write));
         }
         let Some(receiving) = self.receiving.take() else { return };
         if mutant!("mix_snapshot_chunks", receiving.checksum() != receiving.meta.checksum, false) {
@@ -488,10 +491,10 @@ impl Raft {
             .as_ref()
             .is_none_or(|receiving| mutant!("mix_snapshot_chunks", receiving.meta != piece.meta, false))
         {
-            self.receiving = Some(Receiving::new(piece.meta.clone()));
+            self.receiving = Some(SnapshotReceiver::new(piece.meta.clone()));
         }
         let Some(receiving) = &mut self.receiving else { return false };
-        if receiving.take(piece.offset, &piece.chunk, write) {
+        if receiving.accept(piece.offset, &piece.chunk, write) {
             self.pending_write.pieces.push(SnapshotPiece {
                 last: receiving.meta.last,
                 offset: piece.offset,
@@ -506,10 +509,10 @@ impl Raft {
             last: piece.meta.last,
             stream: piece.stream,
             round: piece.round,
-            counted: !self.quarantine.is_on(),
+            counted: !self.quarantine.is_active(),
             outcome,
         });
-        let after = after.max(self.promise());
+        let after = after.max(self.hard_state_barrier());
         self.send_after(to, self.hard_state.current_term, message, after);
     }
 
@@ -523,7 +526,7 @@ impl Raft {
         self.installing = None;
         mutant!("install_keeps_log", self.log.reset(Base { position: last, chain: meta.chain }));
         self.commit = last.index;
-        self.handed = last.index;
+        self.dispatched = last.index;
         self.applied = last.index;
         self.recount_version();
         self.has_version(meta.configuration.version());
@@ -533,14 +536,14 @@ impl Raft {
         self.dispute = None;
         self.clock.note_command();
         self.emit(EventKind::SnapshotInstalled { last });
-        self.notice_removal();
+        self.check_removal();
         self.answer_ready_reads();
         if let Some(leader) = self.leader {
             let message = Message::InstallSnapshotReply(InstallSnapshotReply {
                 last,
                 stream: 0,
                 round: 0,
-                counted: !self.quarantine.is_on(),
+                counted: !self.quarantine.is_active(),
                 outcome: SnapshotOutcome::Installed { match_index: last.index },
             });
             self.send(leader, message);

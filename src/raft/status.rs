@@ -216,7 +216,7 @@ impl Raft {
             heartbeat_in: leader.map_or(0, |leader| leader.heartbeat_at.saturating_sub(self.now)),
             digest: self.machine.latest_digest().map_or_else(Digest::default, |(_, digest)| digest),
             terms: self.log.terms().to_vec(),
-            quarantined: self.quarantine.is_on(),
+            quarantined: self.quarantine.is_active(),
             receiving: self.receiving.as_ref().map(|part| (part.next_offset, part.meta.size_bytes)),
             halted: self.halted.clone(),
             peers: leader.map_or_else(Vec::new, |leader| {

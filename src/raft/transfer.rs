@@ -143,7 +143,7 @@ impl Raft {
 
     /// Queues a proposal during a transfer, or rejects it if the queue is full. Returns the
     /// proposal if no transfer is in progress.
-    pub(super) fn hold_back(&mut self, proposal: Proposal) -> Option<Proposal> {
+    pub(super) fn queue_during_transfer(&mut self, proposal: Proposal) -> Option<Proposal> {
         let uncommitted_bytes = match &self.role {
             RoleState::Leader(leader) => leader.uncommitted_bytes,
             RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate => 0,
@@ -178,7 +178,7 @@ impl Raft {
     }
 
     /// Returns the step-down reason to report for a higher term received from `from`.
-    pub(super) fn reason_of_higher_term(&self, from: NodeId) -> StepDownReason {
+    pub(super) fn step_down_reason(&self, from: NodeId) -> StepDownReason {
         let is_handed_over = |transfer: &Transfer| transfer.to == from && transfer.timeout_now_sent_at.is_some();
         if self.is_leader() && self.transfer.as_ref().is_some_and(is_handed_over) {
             StepDownReason::HandedOver

@@ -190,7 +190,7 @@ impl fmt::Display for Digest {
 
 impl Index {
     /// Returns the index as a number, or `None` for zero, which is not the index of any entry.
-    pub(crate) fn of_entry(self) -> Option<u64> {
+    pub(crate) fn non_zero(self) -> Option<u64> {
         (self != Self::ZERO).then_some(self.0)
     }
 }

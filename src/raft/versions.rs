@@ -178,7 +178,7 @@ impl Raft {
     /// Checks that the members can read configuration `next`. If the log version predates
     /// membership changes, `next` also raises the log version. Members that `next` removes need not
     /// support the new version.
-    pub(super) fn readable(&self, next: Configuration) -> Result<Configuration, ChangeRefusal> {
+    pub(super) fn ensure_readable(&self, next: Configuration) -> Result<Configuration, ChangeRefusal> {
         if self.log_version() >= MEMBERS_SINCE {
             return Ok(next);
         }

@@ -50,7 +50,7 @@ impl Traces {
     /// Takes a line. An error says why it is none.
     pub fn line(&mut self, text: &str) -> Result<(), String> {
         let line: ReadLine = serde_json::from_str(text).map_err(|error| {
-if error.is_data() { String::from("a field is missing or has the wrong type; a line looks like {\"ev\":\"boot\",\"node\":\"n1\",\"at_us\":0}") } else { crate::util::codec::no_object(&error) }
+if error.is_data() { String::from("a field is missing or has the wrong type; a line looks like {\"ev\":\"boot\",\"node\":\"n1\",\"at_us\":0}") } else { crate::util::codec::describe_json_error(&error) }
 })?;
         if line.node.parse::<NodeId>().is_err() {
             return Err("invalid node name: expected n1, n2 and so on".to_owned());

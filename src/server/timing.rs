@@ -55,7 +55,7 @@ impl Timing {
 
     /// Extracts the timing settings from Raft options.
     #[must_use]
-    pub const fn of(options: &Options) -> Self {
+    pub const fn from_options(options: &Options) -> Self {
         Self {
             election_timeout_ticks: options.election_timeout_ticks,
             heartbeat_ticks: options.heartbeat_ticks,

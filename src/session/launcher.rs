@@ -9,7 +9,7 @@ use super::clock::SessionClock;
 use super::member::Dial;
 use crate::machine::CommandSet;
 use crate::model::{Can, Capabilities, EngineInfo, Hosting, NodeView, Pace, RunState, StoredFile};
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::net::BoxFuture;
 
@@ -137,7 +137,7 @@ pub trait Launcher: Send + 'static {
     fn end(&mut self) -> BoxFuture<'_, String>;
 
     /// The worst that made a node stop by itself.
-    fn worst(&self) -> Option<Trouble> {
+    fn worst(&self) -> Option<HaltReason> {
         None
     }
 }

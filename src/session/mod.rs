@@ -23,7 +23,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::machine::{CommandSet, default_commands};
 use crate::model::{Answer, Capabilities, ClusterView, Observation, Operation, OperationId, Request};
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::storage::StorageError;
 pub use handle::SessionHandle;
 pub use hub::FaultsLast;
@@ -83,18 +83,18 @@ impl Session {
 
 /// Ends with the session; tells whether a node stopped on a broken rule.
 pub struct Guard {
-    hub: tokio::task::JoinHandle<Option<Trouble>>,
+    hub: tokio::task::JoinHandle<Option<HaltReason>>,
 }
 
 impl Guard {
-    pub(crate) const fn new(hub: tokio::task::JoinHandle<Option<Trouble>>) -> Self {
+    pub(crate) const fn new(hub: tokio::task::JoinHandle<Option<HaltReason>>) -> Self {
         Self { hub }
     }
 
     /// Waits until all that the session held has ended: nodes have stopped, stores and connections are closed. Gives the
     /// worst trouble of any node.
-    pub async fn ended(self) -> Option<Trouble> {
-        self.hub.await.unwrap_or(Some(Trouble::Violation))
+    pub async fn ended(self) -> Option<HaltReason> {
+        self.hub.await.unwrap_or(Some(HaltReason::Violation))
     }
 }
 

@@ -96,9 +96,9 @@ impl OperationOutcome {
     #[must_use]
     pub fn what(&self) -> HistoryEvent {
         match self {
-            Self::Ok { reply, term, index, .. } => HistoryEvent::of_reply(reply, *term, Some(*index)),
-            Self::Fail { why, .. } => HistoryEvent::Fail { why: why.clone() },
-            Self::Info { why, .. } => HistoryEvent::Info { why: why.clone() },
+            Self::Ok { reply, term, index, .. } => HistoryEvent::from_encoded_reply(reply, *term, Some(*index)),
+            Self::Fail { why, .. } => HistoryEvent::Fail { reason: why.clone() },
+            Self::Info { why, .. } => HistoryEvent::Info { reason: why.clone() },
         }
     }
 }

@@ -19,7 +19,7 @@ const DIAL_INTERVAL_US: u64 = 500_000;
 
 /// The listen address of each host, and the peer addresses that each host knows.
 pub(super) struct Addresses {
-    listen_addresses: Vec<String>,
+    listening: Vec<String>,
     /// The `--peers` flag of each host.
     peer_flags: Vec<BTreeMap<NodeId, String>>,
     directories: Vec<Directory>,
@@ -32,19 +32,19 @@ impl Addresses {
     /// Returns the initial addresses, or `None` if the plan never changes an address.
     pub(super) fn new(plan: &RunPlan) -> Option<Self> {
         let hosts = plan.all_nodes() as usize;
-        let listen_addresses: Vec<_> = (0..hosts).map(|host| format!("{}:7000", World::id(host))).collect();
+        let listening: Vec<_> = (0..hosts).map(|host| format!("{}:7000", World::id(host))).collect();
         plan.moves.then(|| Self {
-            peer_flags: vec![by_id(&listen_addresses); hosts],
+            peer_flags: vec![by_id(&listening); hosts],
             directories: vec![Directory::default(); hosts],
             connections: vec![vec![None; hosts]; hosts],
             moves: 0,
-            listen_addresses,
+            listening,
         })
     }
 }
 
-fn by_id(listen_addresses: &[String]) -> BTreeMap<NodeId, String> {
-    listen_addresses.iter().enumerate().map(|(host, address)| (World::id(host), address.clone())).collect()
+fn by_id(listening: &[String]) -> BTreeMap<NodeId, String> {
+    listening.iter().enumerate().map(|(host, address)| (World::id(host), address.clone())).collect()
 }
 
 impl World<'_> {
@@ -52,12 +52,12 @@ impl World<'_> {
     pub(super) fn address_of(&self, node: NodeId) -> String {
         self.addresses
             .as_ref()
-            .and_then(|addresses| addresses.listen_addresses.get(node.0 as usize - 1).cloned())
+            .and_then(|addresses| addresses.listening.get(node.0 as usize - 1).cloned())
             .unwrap_or_default()
     }
 
     /// Resets a starting node's address directory to its `--peers` flag.
-    pub(super) fn read_peers(&mut self, host: usize) {
+    pub(super) fn reset_peer_directory(&mut self, host: usize) {
         if let Some(addresses) = &mut self.addresses {
             addresses.directories[host] = Directory::new(addresses.peer_flags[host].clone(), BTreeMap::new());
         }
@@ -68,10 +68,10 @@ impl World<'_> {
         let Some(addresses) = &mut self.addresses else { return Ok(()) };
         addresses.moves += 1;
         for host in hosts {
-            addresses.listen_addresses[*host] = format!("{}:{}", Self::id(*host), 7000 + addresses.moves);
+            addresses.listening[*host] = format!("{}:{}", Self::id(*host), 7000 + addresses.moves);
         }
         for host in hosts {
-            addresses.peer_flags[*host] = by_id(&addresses.listen_addresses);
+            addresses.peer_flags[*host] = by_id(&addresses.listening);
         }
         self.coverage.hit_if(Situation::AllMoved, hosts.len() == self.hosts.len() && hosts.len() > 1);
         hosts.iter().try_for_each(|host| self.crash_for(*host, false, Some(down_us)))
@@ -79,7 +79,7 @@ impl World<'_> {
 
     pub(super) fn schedule_dialing(&mut self) {
         if self.addresses.is_some() {
-            self.after(DIAL_INTERVAL_US, SimEvent::Dial);
+            self.schedule(DIAL_INTERVAL_US, SimEvent::Dial);
         }
     }
 
@@ -87,12 +87,12 @@ impl World<'_> {
     pub(super) fn dial_all(&mut self) {
         self.schedule_dialing();
         for (from, to) in self.pairs(|_, _| true) {
-            self.reaches(from, to);
+            self.try_connect(from, to);
         }
     }
 
     /// Returns whether `from` is connected to `to`, connecting first if possible.
-    pub(super) fn reaches(&mut self, from: NodeId, to: NodeId) -> bool {
+    pub(super) fn try_connect(&mut self, from: NodeId, to: NodeId) -> bool {
         let Some(addresses) = &mut self.addresses else { return true };
         let sender = from.0 as usize - 1;
         let receiver = to.0 as usize - 1;
@@ -103,15 +103,14 @@ impl World<'_> {
         let is_open = self.hosts[receiver].is_up() && !self.net.rules().is_cut(from, to);
         let Some(members) = self.hosts[sender].members().filter(|_| is_open) else { return false };
         let candidates = addresses.directories[sender].route(members, to).candidates(None, None);
-        let Some(position) = candidates.iter().position(|address| *address == addresses.listen_addresses[receiver])
-        else {
+        let Some(position) = candidates.iter().position(|address| *address == addresses.listening[receiver]) else {
             return false;
         };
         self.coverage.hit_if(Situation::ReachedAtFallback, position > 0);
         addresses.connections[sender][receiver] = incarnations;
         // In the handshake, each side learns the other side's listen address.
-        addresses.directories[receiver].hear_claim(from, vec![addresses.listen_addresses[sender].clone()]);
-        addresses.directories[sender].hear_claim(to, vec![addresses.listen_addresses[receiver].clone()]);
+        addresses.directories[receiver].record_announced(from, vec![addresses.listening[sender].clone()]);
+        addresses.directories[sender].record_announced(to, vec![addresses.listening[receiver].clone()]);
         true
     }
 }

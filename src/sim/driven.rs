@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::climate::Baseline;
-use super::custody::HeldMessages;
+use super::baseline::Baseline;
+use super::held_messages::HeldMessages;
 use super::plan::RunPlan;
 use super::world::World;
 use crate::check::{CheckResult, Violation};
 use crate::machine::kv::{KvCommand, KvQuery};
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::node::meters::{Histograms, LogFacts, Metrics};
 use crate::node::{ClientOutcome, FrozenState, NodeInput, NodeOutput};
 use crate::raft::{
@@ -26,7 +26,7 @@ use crate::raft::{
 };
 use crate::storage::faults::{DiskRules, TornTail};
 use crate::transport::faults::Rules;
-use crate::transport::sent::{REMEMBERED_US, SentMessage};
+use crate::transport::sent::{SENT_RETENTION_US, SentMessage};
 
 /// The minimum latency and the maximum jitter of a healthy write or sync, in microseconds.
 const DISK_US: (u64, u64) = (200, 600);
@@ -56,7 +56,7 @@ pub struct HostEvent {
     pub node: NodeId,
     /// Virtual time in microseconds.
     pub at_us: u64,
-    pub what: HostEventKind,
+    pub kind: HostEventKind,
 }
 
 /// The kinds of event that a simulated host reports to the driver.
@@ -68,7 +68,7 @@ pub enum HostEventKind {
     /// The run's plan injected the fault that this text describes.
     Planned(String),
     /// The node stopped itself for the given reason.
-    Halted(String, Trouble),
+    Halted(String, HaltReason),
     Event(Event),
     /// The node applied a client's command.
     Applied(Index, Bytes),
@@ -108,7 +108,7 @@ pub struct DrivenReport {
     /// The store's notes about what it found on disk when the node started.
     pub notes: Arc<[String]>,
     /// The reason why the node cannot continue, if it has stopped itself.
-    pub ended: Option<(String, Trouble)>,
+    pub ended: Option<(String, HaltReason)>,
 }
 
 /// An unanswered request, kept so that the safety checker can verify the answer.
@@ -136,8 +136,8 @@ pub struct Received {
 
 /// The extra state of a world that has an external driver.
 #[derive(Default)]
-pub(super) struct Driven {
-    pub(super) happened: Vec<HostEvent>,
+pub(super) struct DriverState {
+    pub(super) events: Vec<HostEvent>,
     /// The newest message of each kind on each link.
     sent: BTreeMap<(NodeId, NodeId, MessageKind), SentMessage>,
     /// The counts of delivered messages, by sender and receiver.
@@ -157,7 +157,7 @@ pub(super) struct Driven {
     pub(super) held_messages: HeldMessages,
 }
 
-impl Driven {
+impl DriverState {
     fn new_operation(&mut self) -> u64 {
         self.operations += 1;
         self.operations
@@ -202,8 +202,8 @@ impl DrivenPlan {
             apply_us: 0,
             replays: false,
             upgrades: false,
-            copies: false,
-            operates: false,
+            replaces_dir: false,
+            has_operator: false,
             moves: false,
             beyond_model: false,
             faults: Vec::new(),
@@ -220,18 +220,18 @@ impl DrivenWorld {
     #[must_use]
     pub fn new(plan: &DrivenPlan) -> Self {
         let mut world = World::new(plan.run_plan(), None);
-        world.driven = Some(Driven::default());
+        world.driven = Some(DriverState::default());
         Self { world, violation: None }
     }
 
     /// Creates a cluster that follows a seeded plan, with its clients and faults. Unless the driver
     /// intervenes, the run is identical to [`World::run`] of that plan.
     #[must_use]
-    pub fn of_plan(plan: RunPlan) -> Self {
+    pub fn from_plan(plan: RunPlan) -> Self {
         let mut world = World::new(plan, None);
         // Number the driver's operations far above those of the plan's clients, because the safety
         // checker identifies operations by number.
-        world.driven = Some(Driven { follows_plan: true, operations: 1 << 40, ..Driven::default() });
+        world.driven = Some(DriverState { follows_plan: true, operations: 1 << 40, ..DriverState::default() });
         world.schedule_plan();
         Self { world, violation: None }
     }
@@ -294,8 +294,8 @@ impl DrivenWorld {
     }
 
     /// Returns the events since the last call.
-    pub fn take_happened(&mut self) -> Vec<HostEvent> {
-        self.world.driven.as_mut().map(|driven| std::mem::take(&mut driven.happened)).unwrap_or_default()
+    pub fn take_events(&mut self) -> Vec<HostEvent> {
+        self.world.driven.as_mut().map(|driven| std::mem::take(&mut driven.events)).unwrap_or_default()
     }
 
     #[must_use]
@@ -310,7 +310,7 @@ impl DrivenWorld {
         let of_node = all.filter(|((from, ..), _)| *from == node).map(|(_, message)| *message);
         // A delayed message is remembered until it has arrived.
         of_node
-            .filter(|message| message.due_us.unwrap_or(message.sent_us) + REMEMBERED_US >= self.world.now_us)
+            .filter(|message| message.due_us.unwrap_or(message.sent_us) + SENT_RETENTION_US >= self.world.now_us)
             .collect()
     }
 
@@ -328,7 +328,7 @@ impl DrivenWorld {
 
     /// Sends a request to a node, which `input` builds from a new ticket. Returns the ticket, or
     /// `None` if the node is not running or a violation has stopped the cluster.
-    pub fn ask(&mut self, node: NodeId, input: impl FnOnce(Ticket) -> NodeInput) -> Option<Ticket> {
+    pub fn request(&mut self, node: NodeId, input: impl FnOnce(Ticket) -> NodeInput) -> Option<Ticket> {
         let host = host_index(node);
         if self.violation.is_some() || !self.world.hosts[host].is_up() {
             return None;
@@ -341,12 +341,12 @@ impl DrivenWorld {
         {
             // Reject the command here, because the safety checker could not model it.
             let why = format!("it is not a valid command for the simulated state machine: {why}").into();
-            self.world.tell_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { why }));
+            self.world.notify_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { why }));
             return Some(ticket);
         }
         self.change(|world| {
             world.record_request(host, ticket, &input);
-            world.give(host, input)
+            world.send_input(host, input)
         });
         Some(ticket)
     }
@@ -404,13 +404,13 @@ impl DrivenWorld {
 
     /// Corrupts a byte in the log or snapshot of a stopped node, and returns a description of the
     /// location.
-    pub fn flip_byte(&mut self, node: NodeId, in_snapshot: bool) -> Result<String, String> {
+    pub fn flip_byte(&mut self, node: NodeId, check_snapshot: bool) -> Result<String, String> {
         let host = host_index(node);
         if !self.world.may_damage(host) {
             return Err("the cluster cannot tolerate another damaged disk".to_owned());
         }
         let disk = self.world.hosts[host].disk.clone();
-        let flipped = if in_snapshot { disk.flip_snapshot_byte()? } else { disk.flip_log_byte()? };
+        let flipped = if check_snapshot { disk.flip_snapshot_byte()? } else { disk.flip_log_byte()? };
         self.world.checker.damaged(node);
         self.world.hosts[host].damaged = true;
         Ok(flipped)
@@ -431,11 +431,11 @@ impl DrivenWorld {
 
 // Hooks that report the world's activity to an external driver.
 impl World<'_> {
-    pub(super) fn tell_driver(&mut self, host: usize, event_kind: HostEventKind) {
+    pub(super) fn notify_driver(&mut self, host: usize, event_kind: HostEventKind) {
         let node = Self::id(host);
         let at_us = self.now_us;
         if let Some(driven) = &mut self.driven {
-            driven.happened.push(HostEvent { node, at_us, what: event_kind });
+            driven.events.push(HostEvent { node, at_us, kind: event_kind });
         }
     }
 
@@ -445,20 +445,20 @@ impl World<'_> {
     }
 
     /// Reports an event caused by the seeded plan, if a driver is observing that plan.
-    pub(super) fn note_planned(&mut self, host: usize, event: impl FnOnce() -> HostEventKind) {
+    pub(super) fn report_planned(&mut self, host: usize, event: impl FnOnce() -> HostEventKind) {
         if self.driven.as_ref().is_some_and(|driven| driven.follows_plan) {
-            self.tell_driver(host, event());
+            self.notify_driver(host, event());
         }
     }
 
-    pub(super) fn note_stepped(&mut self, host: usize) {
+    pub(super) fn record_turn(&mut self, host: usize) {
         if let Some(driven) = &mut self.driven {
             driven.last_host = host;
         }
     }
 
-    pub(super) fn note_received(&mut self, envelope: &Envelope) {
-        self.note_arrived(envelope);
+    pub(super) fn record_received(&mut self, envelope: &Envelope) {
+        self.record_delivery(envelope);
         let Envelope { from, to, message, .. } = envelope;
         if let Some(driven) = &mut self.driven {
             let received = driven.received.entry((*from, *to)).or_default();
@@ -467,35 +467,35 @@ impl World<'_> {
         }
     }
 
-    pub(super) fn note_sent(&mut self, envelope: &Envelope, due_us: Option<u64>) {
+    pub(super) fn record_sent(&mut self, envelope: &Envelope, due_us: Option<u64>) {
         if let Some(driven) = &mut self.driven {
             let sent = SentMessage::new(envelope, self.now_us, due_us);
             driven.sent.insert((envelope.from, sent.to, sent.kind), sent);
         }
     }
 
-    pub(super) fn note_damaged(&mut self, to: NodeId) {
+    pub(super) fn record_damaged(&mut self, to: NodeId) {
         if let Some(driven) = &mut self.driven {
             *driven.damaged.entry(to).or_default() += 1;
         }
     }
 
-    pub(super) fn note_dropped(&mut self, from: NodeId, to: NodeId, kind: MessageKind) {
+    pub(super) fn record_dropped(&mut self, from: NodeId, to: NodeId, kind: MessageKind) {
         if let Some(driven) = &mut self.driven {
             *driven.dropped.entry((from, to, kind)).or_default() += 1;
         }
     }
 
-    pub(super) fn note_started(&mut self, host: usize) {
-        self.tell_driver(host, HostEventKind::Started);
+    pub(super) fn report_started(&mut self, host: usize) {
+        self.notify_driver(host, HostEventKind::Started);
     }
 
-    pub(super) fn note_halted(&mut self, host: usize, reason: &str, halt_reason: Trouble) {
-        self.tell_driver(host, HostEventKind::Halted(reason.to_owned(), halt_reason));
+    pub(super) fn report_halted(&mut self, host: usize, reason: &str, halt_reason: HaltReason) {
+        self.notify_driver(host, HostEventKind::Halted(reason.to_owned(), halt_reason));
     }
 
     /// Discards the driver's pending requests to a node that has crashed.
-    pub(super) fn forget_asked(&mut self, host: usize) {
+    pub(super) fn drop_pending_requests(&mut self, host: usize) {
         if let Some(driven) = &mut self.driven {
             driven.pending.retain(|(owner, _), _| *owner != host);
         }
@@ -579,7 +579,11 @@ impl World<'_> {
     }
 
     /// Reports an output to the driver, and returns it if the world must still carry it out.
-    pub(super) fn for_driver(&mut self, host: usize, output: NodeOutput) -> Result<Option<NodeOutput>, Box<Violation>> {
+    pub(super) fn route_to_driver(
+        &mut self,
+        host: usize,
+        output: NodeOutput,
+    ) -> Result<Option<NodeOutput>, Box<Violation>> {
         let Some(driven) = &self.driven else { return Ok(Some(output)) };
         if driven.follows_plan
             && let NodeOutput::Answer(ticket, _) | NodeOutput::Frozen(ticket, _) | NodeOutput::Transferred(ticket, _) =
@@ -597,16 +601,16 @@ impl World<'_> {
             NodeOutput::Frozen(ticket, state) => HostEventKind::Frozen(ticket, state),
             NodeOutput::Transferred(ticket, outcome) => HostEventKind::Transferred(ticket, outcome),
             NodeOutput::Event(event) => {
-                self.tell_driver(host, HostEventKind::Event(event.clone()));
+                self.notify_driver(host, HostEventKind::Event(event.clone()));
                 return Ok(Some(NodeOutput::Event(event)));
             }
             NodeOutput::Applied { index, command } => {
-                self.tell_driver(host, HostEventKind::Applied(index, command.clone()));
+                self.notify_driver(host, HostEventKind::Applied(index, command.clone()));
                 return Ok(Some(NodeOutput::Applied { index, command }));
             }
             output => return Ok(Some(output)),
         };
-        self.tell_driver(host, kind);
+        self.notify_driver(host, kind);
         Ok(None)
     }
 }

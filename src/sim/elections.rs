@@ -27,7 +27,7 @@ const TRIAL_TIMEOUT_US: u64 = 120_000_000;
 
 /// The settings shared by all election trials. Times are in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ElectionSetting {
+pub struct ElectionSettings {
     pub seed: u64,
     pub nodes: u64,
     /// The number of nodes that crash, including the leader.
@@ -54,7 +54,7 @@ pub struct ElectionTrial {
     pub split_votes: u64,
 }
 
-impl ElectionSetting {
+impl ElectionSettings {
     /// Validates the settings, and returns a message for the user if they are invalid.
     pub fn check(&self) -> Result<(), String> {
         let Self { nodes, failed, latency_us, timeout_us, tick_us, .. } = *self;
@@ -119,7 +119,7 @@ enum RaceEvent {
 
 /// The cluster of one election trial. The first node is the leader until it crashes.
 struct Race {
-    setting: ElectionSetting,
+    setting: ElectionSettings,
     rng: Rng,
     now_us: u64,
     nodes: Vec<Node>,
@@ -140,7 +140,7 @@ struct Race {
 }
 
 impl Race {
-    fn new(setting: ElectionSetting, mut rng: Rng) -> Self {
+    fn new(setting: ElectionSettings, mut rng: Rng) -> Self {
         let node = |host: u64| {
             let recovered = Recovered {
                 epoch: Epoch(1),

@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use super::moments::Trigger;
+use super::triggers::Trigger;
 use crate::raft::{MessageKind, Ticks};
 use crate::transport::faults::LinkRule;
 
@@ -124,7 +124,7 @@ pub enum FaultKind {
         sides: u64,
     },
     /// Cuts the leader and `others` more nodes off from the rest, which may elect a new leader.
-    Retreat {
+    IsolateLeader {
         others: u64,
     },
     /// Cuts the leader and some companions off, and then asks it for a leadership transfer or a
@@ -221,7 +221,7 @@ impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Partition { sides } => write!(f, "partition {sides:b}"),
-            Self::Retreat { others } => write!(f, "cut off the leader and {others} more"),
+            Self::IsolateLeader { others } => write!(f, "cut off the leader and {others} more"),
             Self::Strand { companions } => write!(f, "cut off the leader with {companions:?}"),
             Self::Reconfigure { victim, timeout_ticks, leases } => {
                 let leases = if *leases { "on" } else { "off" };

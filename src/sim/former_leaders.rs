@@ -28,7 +28,7 @@ impl FormerLeaders {
 impl World<'_> {
     /// Reads `key` from outdated nodes after a write to it was acknowledged at `position`. Also
     /// reads from some nodes that have not yet applied the write.
-    pub(super) fn ask_former_leaders(&mut self, position: LogPosition, key: &Bytes) {
+    pub(super) fn read_from_former_leaders(&mut self, position: LogPosition, key: &Bytes) {
         let LogPosition { index, term } = position;
         for host in 0..self.hosts.len() {
             let Some(status) = self.hosts[host].node().map(crate::node::Node::status) else { continue };

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::world::World;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::transport::cluster_id;
-use crate::transport::tcp::MetStore;
-use crate::transport::tcp::about::MemberIds;
+use crate::transport::tcp::PeerStoreRecord;
 use crate::transport::tcp::first_start::FirstStart;
-use crate::transport::tcp::introduction::Recollection;
+use crate::transport::tcp::introduction::BootstrapReply;
+use crate::transport::tcp::node_info::MemberIds;
 use crate::transport::tcp::refusals::Refusals;
 
 const CLUSTER_NAME: &str = "sim";
@@ -20,7 +20,7 @@ pub(super) struct PeerRecords {
     /// store's id.
     pub(super) starts: Vec<Incarnation>,
     /// The last known state of each peer's store, by host.
-    pub(super) met: BTreeMap<usize, MetStore>,
+    pub(super) met: BTreeMap<usize, PeerStoreRecord>,
     refusals: Refusals,
 }
 
@@ -74,7 +74,7 @@ impl World<'_> {
         let success = sides.into_iter().all(|(checker, checked)| {
             let starts = records[checked].starts.clone();
             let Some(first) = starts.first() else { return false };
-            let result = records[checker].met.entry(checked).or_default().meet(first.boot, &starts);
+            let result = records[checker].met.entry(checked).or_default().check(first.boot, &starts);
             if let (Err(refusal), Some(local_members)) = (result, hosts[checked].members()) {
                 records[checked].refusals.refused(Self::id(checker), refusal, local_members);
             }
@@ -88,7 +88,7 @@ impl World<'_> {
         }
         last.insert((dialer, acceptor), ([dialer, acceptor].map(|host| hosts[host].incarnation), success));
         if !success {
-            self.note_refused_store();
+            self.count_refused_store();
         }
         success
     }
@@ -120,7 +120,7 @@ impl World<'_> {
             evidence.on_call(Self::id(peer), cluster);
             if founders.is_member(Self::id(peer)) {
                 let remembers = self.handshakes.as_ref().is_some_and(|all| all.records[peer].met.contains_key(&host));
-                let reply = if remembers { Recollection::Remembered } else { Recollection::New { cluster } };
+                let reply = if remembers { BootstrapReply::Remembered } else { BootstrapReply::New { cluster } };
                 evidence.on_reply(Self::id(peer), &reply)?;
             }
         }

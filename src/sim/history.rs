@@ -73,21 +73,21 @@ const fn to_nanos(us: u64) -> u64 {
 
 fn history_event(response: &Response) -> HistoryEvent {
     let answered = |reply: &[u8], term: Option<Term>, index: Index| match KvReply::decode(reply) {
-        Ok(reply) => HistoryEvent::answered(&reply, term, Some(index)),
-        Err(error) => HistoryEvent::Info { why: format!("the answer cannot be read: {error}") },
+        Ok(reply) => HistoryEvent::from_reply(&reply, term, Some(index)),
+        Err(error) => HistoryEvent::Info { reason: format!("the answer cannot be read: {error}") },
     };
     match response {
         Response::Outcome(ClientOutcome::Applied { position, reply }) => {
             answered(reply, Some(position.term), position.index)
         }
         Response::Outcome(ClientOutcome::Value { index, reply }) => answered(reply, None, *index),
-        Response::Outcome(ClientOutcome::NotLeader { .. }) => HistoryEvent::Fail { why: "not leader".to_owned() },
-        Response::Outcome(ClientOutcome::Busy { .. }) => HistoryEvent::Fail { why: "busy".to_owned() },
-        Response::Outcome(ClientOutcome::NotApplied { .. }) => HistoryEvent::Fail { why: "not applied".to_owned() },
-        Response::Outcome(ClientOutcome::ReadFailed { .. }) => HistoryEvent::Fail { why: "not read".to_owned() },
-        Response::Outcome(ClientOutcome::Unknown { .. }) => HistoryEvent::Info { why: "unknown".to_owned() },
-        Response::Outcome(ClientOutcome::SessionExpired) => HistoryEvent::Info { why: "session expired".to_owned() },
-        Response::Timeout => HistoryEvent::Info { why: "timeout".to_owned() },
-        Response::Disconnected => HistoryEvent::Info { why: "the node is gone".to_owned() },
+        Response::Outcome(ClientOutcome::NotLeader { .. }) => HistoryEvent::Fail { reason: "not leader".to_owned() },
+        Response::Outcome(ClientOutcome::Busy { .. }) => HistoryEvent::Fail { reason: "busy".to_owned() },
+        Response::Outcome(ClientOutcome::NotApplied { .. }) => HistoryEvent::Fail { reason: "not applied".to_owned() },
+        Response::Outcome(ClientOutcome::ReadFailed { .. }) => HistoryEvent::Fail { reason: "not read".to_owned() },
+        Response::Outcome(ClientOutcome::Unknown { .. }) => HistoryEvent::Info { reason: "unknown".to_owned() },
+        Response::Outcome(ClientOutcome::SessionExpired) => HistoryEvent::Info { reason: "session expired".to_owned() },
+        Response::Timeout => HistoryEvent::Info { reason: "timeout".to_owned() },
+        Response::Disconnected => HistoryEvent::Info { reason: "the node is gone".to_owned() },
     }
 }

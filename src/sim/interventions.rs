@@ -58,7 +58,7 @@ pub enum Intervention {
 
 /// The observed result of an intervention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Consequence {
+pub struct InterventionResult {
     /// The leader that a majority follows at the end of the observation, and its term.
     pub leader: Option<(NodeId, Term)>,
     /// Whether the cluster was committing entries at the end of the observation.
@@ -73,13 +73,14 @@ pub struct Consequence {
 #[derive(Clone, Copy, Debug)]
 pub enum InterventionStage {
     /// The callback may start a new intervention.
-    Free,
+    Ready,
     /// The observation of the last intervention has ended with this result.
-    Over(Consequence),
+    Finished(InterventionResult),
 }
 
 /// A callback that chooses an intervention and how long to observe it, in microseconds.
-pub type Intervene<'a> = &'a mut (dyn FnMut(&ReportedCluster, InterventionStage) -> Option<(Intervention, u64)> + Send);
+pub type InterventionCallback<'a> =
+    &'a mut (dyn FnMut(&ReportedCluster, InterventionStage) -> Option<(Intervention, u64)> + Send);
 
 /// The commit progress seen since the current intervention began.
 #[derive(Clone, Copy, Debug)]
@@ -91,7 +92,7 @@ struct Observation {
 
 #[derive(Default)]
 pub(super) struct Interventions<'a> {
-    callback: Option<Intervene<'a>>,
+    callback: Option<InterventionCallback<'a>>,
     observation: Option<Observation>,
     /// The host and ticket of the intervention's unanswered request, if any.
     request: Option<(usize, Ticket)>,
@@ -100,7 +101,7 @@ pub(super) struct Interventions<'a> {
 }
 
 impl<'a> Interventions<'a> {
-    pub(super) fn of(callback: Intervene<'a>, seed: u64) -> Self {
+    pub(super) fn new(callback: InterventionCallback<'a>, seed: u64) -> Self {
         Self { callback: Some(callback), rng: Some(Rng::new(seed)), ..Self::default() }
     }
 
@@ -116,7 +117,7 @@ impl<'a> Interventions<'a> {
     }
 
     /// Returns whether an intervention is being observed, during which no fault may begin or end.
-    pub(super) const fn is_watched(&self) -> bool {
+    pub(super) const fn is_in_progress(&self) -> bool {
         self.observation.is_some()
     }
 }
@@ -124,19 +125,19 @@ impl<'a> Interventions<'a> {
 impl World<'_> {
     pub(super) fn schedule_interventions(&mut self) {
         if self.interventions.are_enabled() {
-            self.after(WRITE_INTERVAL_US, SimEvent::Write);
+            self.schedule(WRITE_INTERVAL_US, SimEvent::Write);
             self.schedule_intervention();
         }
     }
 
     fn schedule_intervention(&mut self) {
         let wait_us = self.interventions.rng.as_mut().map_or(0, |rng| rng.below(MAX_INTERVAL_US));
-        self.after(wait_us + 1, SimEvent::Intervention);
+        self.schedule(wait_us + 1, SimEvent::Intervention);
     }
 
     /// Records the commit progress, and submits a background write to every leader.
-    pub(super) fn write(&mut self) -> CheckResult {
-        self.after(WRITE_INTERVAL_US, SimEvent::Write);
+    pub(super) fn submit_background_write(&mut self) -> CheckResult {
+        self.schedule(WRITE_INTERVAL_US, SimEvent::Write);
         let committed = self.checker.frontier();
         let now_us = self.now_us;
         if let Some(observation) =
@@ -157,23 +158,23 @@ impl World<'_> {
             self.checker.invoked(u64::MAX, Some(&command));
             self.checker.unknown(u64::MAX);
             let ticket = self.hosts[host].new_ticket();
-            self.give(host, NodeInput::Submit { ticket, command: command.clone() })?;
+            self.send_input(host, NodeInput::Submit { ticket, command: command.clone() })?;
         }
         Ok(())
     }
 
     /// Calls the callback, either to start an intervention or to report the last one's result.
-    pub(super) fn intervention(&mut self) -> CheckResult {
+    pub(super) fn step_intervention(&mut self) -> CheckResult {
         let Some(callback) = self.interventions.callback.take() else { return Ok(()) };
         let result = match self.interventions.observation.take() {
             Some(observation) => {
                 let outcome = self.outcome(&observation);
-                let _ = callback(&self.reported(), InterventionStage::Over(outcome));
+                let _ = callback(&self.reported(), InterventionStage::Finished(outcome));
                 self.schedule_intervention();
                 self.repair_cluster()
             }
             None => self.end_hidden_faults().and_then(|()| {
-                if let Some((intervention, for_us)) = callback(&self.reported(), InterventionStage::Free) {
+                if let Some((intervention, for_us)) = callback(&self.reported(), InterventionStage::Ready) {
                     return self.begin_intervention(&intervention, for_us);
                 }
                 self.schedule_intervention();
@@ -190,7 +191,7 @@ impl World<'_> {
         self.interventions.observation = Some(Observation { committed, committed_us: self.now_us, waited_us: 0 });
         self.interventions.request = None;
         self.interventions.was_refused = false;
-        self.after(for_us, SimEvent::Intervention);
+        self.schedule(for_us, SimEvent::Intervention);
         self.trace.line(self.now_us, || format!("{intervention:?}"));
         self.carry_out_intervention(intervention)
     }
@@ -216,7 +217,7 @@ impl World<'_> {
             Intervention::SetLinks(links) => {
                 let mut rules = self.net.rules().clone();
                 rules.heal(Links::All);
-                self.plan.baseline.settle(&mut rules, &self.pairs(|_, _| true));
+                self.plan.baseline.apply_loss(&mut rules, &self.pairs(|_, _| true));
                 for (links, rule) in links {
                     rules.set(*links, *rule);
                 }
@@ -228,13 +229,13 @@ impl World<'_> {
                 let Some(leader) = self.leader() else { return Ok(()) };
                 let ticket = self.hosts[leader].new_ticket();
                 self.interventions.request = Some((leader, ticket));
-                self.give(leader, NodeInput::Transfer { ticket, to: *to })
+                self.send_input(leader, NodeInput::Transfer { ticket, to: *to })
             }
             Intervention::ChangeMembers(changes) => {
                 let Some(leader) = self.leader() else { return Ok(()) };
                 let ticket = self.hosts[leader].new_ticket();
                 self.interventions.request = Some((leader, ticket));
-                self.give(leader, NodeInput::ChangeMembers { ticket, changes: changes.clone(), decided_on: None })
+                self.send_input(leader, NodeInput::ChangeMembers { ticket, changes: changes.clone(), decided_on: None })
             }
         }
     }
@@ -273,7 +274,7 @@ impl World<'_> {
         Ok(())
     }
 
-    fn outcome(&self, observation: &Observation) -> Consequence {
+    fn outcome(&self, observation: &Observation) -> InterventionResult {
         let quiet_us = self.now_us - observation.committed_us;
         let members = self.checker.members();
         let is_followed = |leader: usize| {
@@ -287,7 +288,7 @@ impl World<'_> {
         let leader = self.leader().filter(|leader| self.hosts[*leader].role() == Some(Role::Leader));
         let leader = leader.filter(|leader| !self.hosts[*leader].is_paused() && is_followed(*leader));
         let commits = quiet_us < STALL_THRESHOLD_US + self.plan.baseline.slack_us(SLACK_STEPS);
-        Consequence {
+        InterventionResult {
             leader: leader.and_then(|leader| Some((Self::id(leader), self.hosts[leader].term()?))),
             commits,
             waited_us: observation.waited_us.max(if commits { 0 } else { quiet_us }),

@@ -44,7 +44,7 @@ pub(super) struct Healing {
     /// they may still raise the term.
     quiet_from_us: u64,
     /// Whether progress is required, which is the case if enough disks are undamaged.
-    pub(super) demanded: bool,
+    pub(super) requires_progress: bool,
     /// The time at which the healed nodes became stable, with their term and configuration index.
     stable: Option<(u64, Term, Index)>,
     /// The last time that the healed nodes were seen working while a leftover from the fault phase
@@ -63,7 +63,7 @@ impl Healing {
             core: Vec::new(),
             stalled: None,
             quiet_from_us: 0,
-            demanded: false,
+            requires_progress: false,
             stable: None,
             worked_us: 0,
             next_probe_us: 0,
@@ -90,13 +90,13 @@ impl Healing {
     }
 
     /// Returns the leader among the healed hosts, or a random healed host if none leads.
-    pub(super) fn node_to_ask(&mut self, hosts: &[Host]) -> Option<usize> {
+    pub(super) fn probe_target(&mut self, hosts: &[Host]) -> Option<usize> {
         let leader = self
             .core
             .iter()
             .copied()
-            .filter(|host| Some(*host) != self.stalled && hosts[*host].leads().is_some())
-            .max_by_key(|host| hosts[*host].leads());
+            .filter(|host| Some(*host) != self.stalled && hosts[*host].leader_term().is_some())
+            .max_by_key(|host| hosts[*host].leader_term());
         let any = self.rng.below(self.core.len().max(1) as u64) as usize;
         leader.or_else(|| self.core.get(any).copied())
     }
@@ -110,17 +110,17 @@ impl World<'_> {
         self.armed.clear();
         self.healing.begun_us = Some(self.now_us);
         // The last late message may need a slow disk write and a reply before it raises a term.
-        self.healing.quiet_from_us = self.last_trouble_us() + self.plan.baseline.slack_us(2);
+        self.healing.quiet_from_us = self.last_disruption_us() + self.plan.baseline.slack_us(2);
         let count = self.hosts.len();
         let majority = count / 2 + 1;
-        self.healing.demanded = self.can_spare(&self.unsound());
+        self.healing.requires_progress = self.can_spare(&self.unsound());
         let core = self.draw_core();
         let sound_core = core.iter().filter(|host| !self.is_unsound(**host)).count();
-        self.coverage.hit_if(Situation::CoreSmallerThanCluster, core.len() < count && self.healing.demanded);
+        self.coverage.hit_if(Situation::CoreSmallerThanCluster, core.len() < count && self.healing.requires_progress);
         let names: Vec<String> = core.iter().map(|host| Self::id(*host).to_string()).collect();
         self.trace.line(self.now_us, || format!("healed: {}", names.join(" ")));
         let mut rules = Rules::new((0..count).map(Self::id), self.plan.base_delay_us);
-        self.plan.baseline.settle(&mut rules, &self.pairs(|_, _| true));
+        self.plan.baseline.apply_loss(&mut rules, &self.pairs(|_, _| true));
         // A node that can send but not receive must not disrupt the healed nodes, but only PreVote
         // and CheckQuorum together guarantee that.
         let protected = self.plan.options.pre_vote && self.plan.options.check_quorum;
@@ -152,7 +152,7 @@ impl World<'_> {
                 self.resume(host)?;
                 let incarnation = self.hosts[host].incarnation;
                 let wait_us = self.healing.rng.below(200_000);
-                self.after(wait_us, SimEvent::Start { host, incarnation });
+                self.schedule(wait_us, SimEvent::Start { host, incarnation });
             } else if self.healing.rng.chance(1, 2) {
                 self.crash_for(host, true, None)?;
             }
@@ -160,7 +160,7 @@ impl World<'_> {
         if let Some(stalled) = self.healing.stalled {
             self.break_disk(stalled, DiskFault::Stall);
         }
-        self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
+        self.schedule(CHECK_INTERVAL_US, SimEvent::CheckProgress);
         Ok(())
     }
 
@@ -199,29 +199,29 @@ impl World<'_> {
             if self.check_trial(trial)? {
                 return self.end();
             }
-            self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
+            self.schedule(CHECK_INTERVAL_US, SimEvent::CheckProgress);
             return Ok(());
         }
         if self.operations.is_busy() {
             self.check_operation()?;
             self.healing.begun_us = Some(self.now_us);
             self.healing.stable = None;
-            self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
+            self.schedule(CHECK_INTERVAL_US, SimEvent::CheckProgress);
             return Ok(());
         }
-        if !self.healing.demanded {
+        if !self.healing.requires_progress {
             if waited_us > 2_000_000 {
                 return self.end();
             }
             self.check_again();
             return Ok(());
         }
-        let bound_us = self.bound_us();
+        let recovery_timeout_us = self.recovery_timeout_us();
         match (self.why_not_working(), self.healing.stable) {
             (_, Some((_, term, members))) if self.highest_term() != term => {
                 let current = self.highest_term();
                 // A membership change that began before healing may legitimately remove the leader.
-                if self.plan.baseline.keeps_leaders() && self.checker.members().index() == members {
+                if self.plan.baseline.is_lossless() && self.checker.members().index() == members {
                     return broken(Property::Liveness, || {
                         format!("term {term} rises to {current} although nothing is wrong")
                     });
@@ -229,7 +229,7 @@ impl World<'_> {
                 self.healing.stable = None;
             }
             // A message or fault from before healing may still raise the term.
-            (None, None) if waited_us < bound_us && !self.is_quiet() => self.healing.worked_us = self.now_us,
+            (None, None) if waited_us < recovery_timeout_us && !self.is_quiet() => self.healing.worked_us = self.now_us,
             (None, None) => {
                 let term = self.highest_term();
                 self.healing.stable = Some((self.now_us, term, self.checker.members().index()));
@@ -237,8 +237,8 @@ impl World<'_> {
             (None, Some((since_us, ..))) => {
                 // Votes from before healing may have elected an unhealed node. Give it time to step
                 // down.
-                let awaits_step_down =
-                    self.leader_outside_core().is_some() && self.now_us < self.healing.quiet_from_us + self.bound_us();
+                let awaits_step_down = self.leader_outside_core().is_some()
+                    && self.now_us < self.healing.quiet_from_us + self.recovery_timeout_us();
                 self.coverage.hit_if(Situation::LeaderOutsideCore, awaits_step_down);
                 if self.now_us - since_us >= STABLE_US
                     && !awaits_step_down
@@ -250,13 +250,17 @@ impl World<'_> {
             }
             // A membership change from before healing needs an unhealed node, so progress is
             // impossible.
-            (Some(_), None) if waited_us >= bound_us && self.needs_an_outsider() => self.healing.demanded = false,
-            (Some(reason), None) if self.now_us - begun_us.max(self.healing.worked_us) >= bound_us + STABLE_US => {
+            (Some(_), None) if waited_us >= recovery_timeout_us && self.needs_an_outsider() => {
+                self.healing.requires_progress = false;
+            }
+            (Some(reason), None)
+                if self.now_us - begun_us.max(self.healing.worked_us) >= recovery_timeout_us + STABLE_US =>
+            {
                 return broken(Property::Liveness, || {
                     format!("{} s after healing {:?}: {reason}", waited_us / 1_000_000, self.core_ids())
                 });
             }
-            (Some(reason), Some((since_us, ..))) if self.now_us - since_us >= bound_us + STABLE_US => {
+            (Some(reason), Some((since_us, ..))) if self.now_us - since_us >= recovery_timeout_us + STABLE_US => {
                 return broken(Property::Liveness, || format!("the healed cluster has stopped working: {reason}"));
             }
             // The cluster has not recovered yet, or a probe write is in flight.
@@ -268,7 +272,7 @@ impl World<'_> {
 
     /// Returns the time limit for recovery under the run's baseline. It grows with the log, because
     /// a follower may need every entry and receive them one at a time.
-    pub(super) fn bound_us(&self) -> u64 {
+    pub(super) fn recovery_timeout_us(&self) -> u64 {
         RECOVERY_TIMEOUT_US + self.plan.baseline.slack_us(SLACK_STEPS + self.checker.frontier().0)
     }
 
@@ -297,7 +301,7 @@ impl World<'_> {
     }
 
     fn check_again(&mut self) {
-        self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
+        self.schedule(CHECK_INTERVAL_US, SimEvent::CheckProgress);
         let enough = self.workload.probes_answered() >= PROBES;
         // Space out the later probe writes, so that the nodes can converge between them.
         if !enough || (self.healing.stable.is_none() && self.now_us >= self.healing.next_probe_us) {
@@ -371,7 +375,9 @@ impl World<'_> {
     /// Returns an unhealed node that still leads, although CheckQuorum should make it step down.
     fn leader_outside_core(&self) -> Option<usize> {
         let leads = |host: &usize| {
-            !self.healing.core.contains(host) && !self.hosts[*host].is_paused() && self.hosts[*host].leads().is_some()
+            !self.healing.core.contains(host)
+                && !self.hosts[*host].is_paused()
+                && self.hosts[*host].leader_term().is_some()
         };
         (0..self.hosts.len()).find(|host| self.plan.options.check_quorum && leads(host))
     }
@@ -379,7 +385,7 @@ impl World<'_> {
     /// Checks that no unhealed node is still a leader, if CheckQuorum is enabled.
     fn no_leader_outside_core(&self) -> CheckResult {
         match self.leader_outside_core() {
-            Some(host) if self.healing.demanded => broken(Property::Liveness, || {
+            Some(host) if self.healing.requires_progress => broken(Property::Liveness, || {
                 format!("{} still leads although no majority has answered it since the core was healed", Self::id(host))
             }),
             Some(_) | None => Ok(()),
@@ -389,7 +395,7 @@ impl World<'_> {
     /// Runs the final checks on the whole cluster, and then starts a damage trial or ends the run.
     fn end(&mut self) -> CheckResult {
         self.no_leader_outside_core()?;
-        if self.healing.demanded {
+        if self.healing.requires_progress {
             let baseline = self.plan.baseline;
             self.coverage.hit_if(Situation::BaselineSlowDisks, baseline.disk_us >= 200_000);
             self.coverage.hit_if(Situation::BaselineLongTrips, baseline.round_trip_us >= 200_000);
@@ -413,7 +419,7 @@ impl World<'_> {
         }
         self.search_histories()?;
         if self.healing.trial.is_none() && self.try_damage() {
-            self.after(CHECK_INTERVAL_US, SimEvent::CheckProgress);
+            self.schedule(CHECK_INTERVAL_US, SimEvent::CheckProgress);
         } else {
             self.finish();
         }

@@ -32,7 +32,7 @@ impl World<'_> {
     pub(super) fn schedule_local_read(&mut self) {
         let local_reads = &mut self.local_reads;
         let wait_us = 1 + local_reads.rng.below(2 * local_reads.interval_us);
-        self.after(wait_us, SimEvent::LocalRead);
+        self.schedule(wait_us, SimEvent::LocalRead);
     }
 
     /// Reads from a random node and checks the answer.
@@ -56,7 +56,7 @@ impl World<'_> {
             } else {
                 NodeInput::ReadLocal { ticket, query: query.encode() }
             };
-            return self.give(host_index, input);
+            return self.send_input(host_index, input);
         }
         let host = &self.hosts[host_index];
         let Some(node) = host.node().filter(|_| !host.is_paused() && !self.is_replaced(host_index)) else {

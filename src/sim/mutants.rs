@@ -18,7 +18,7 @@ pub struct Mutant {
     /// The name by which the source code refers to the mutant.
     pub name: &'static str,
     /// A short description of the bug.
-    pub what: &'static str,
+    pub description: &'static str,
     /// The properties that may detect the mutant. No other property may be violated first.
     pub found_by: &'static [Property],
 }
@@ -32,8 +32,13 @@ impl Mutant {
     }
 }
 
-const fn mutant(id: &'static str, name: &'static str, what: &'static str, found_by: &'static [Property]) -> Mutant {
-    Mutant { id, name, what, found_by }
+const fn mutant(
+    id: &'static str,
+    name: &'static str,
+    description: &'static str,
+    found_by: &'static [Property],
+) -> Mutant {
+    Mutant { id, name, description, found_by }
 }
 
 use Property::{

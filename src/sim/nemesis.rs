@@ -5,7 +5,7 @@
 
 use super::coverage::Situation;
 use super::fault::{Companions, Damage, DiskFault, FaultKind, NodeFault, Victim};
-use super::meddling::Hold;
+use super::message_faults::Hold;
 use super::world::{SimEvent, World};
 use crate::check::CheckResult;
 use crate::node::{Node, NodeInput};
@@ -66,12 +66,12 @@ impl World<'_> {
 
     fn heal_later(&mut self, for_us: u64, heal: Heal) {
         let era = self.era;
-        self.after(for_us, SimEvent::Heal { heal, era });
+        self.schedule(for_us, SimEvent::Heal { heal, era });
     }
 
     /// Injects the plan's fault at `fault_index`, or arms it if its trigger has not yet fired.
     pub(super) fn inject(&mut self, fault_index: usize, involved: Option<usize>) -> CheckResult {
-        if self.healing.has_begun() || self.stalls.is_treated() || self.interventions.is_watched() {
+        if self.healing.has_begun() || self.stalls.is_recovering() || self.interventions.is_in_progress() {
             return Ok(());
         }
         let fault = self.plan.faults[fault_index];
@@ -83,12 +83,12 @@ impl World<'_> {
             return Ok(());
         }
         self.faults += 1;
-        self.trace.note([fault.number as u64]);
+        self.trace.add_to_fingerprint([fault.number as u64]);
         self.trace.line(self.now_us, || fault);
-        self.note_planned(0, || super::HostEventKind::Planned(fault.to_string()));
+        self.report_planned(0, || super::HostEventKind::Planned(fault.to_string()));
         match fault.kind {
             FaultKind::Partition { sides } => self.partition(sides, fault.for_us),
-            FaultKind::Retreat { others } => {
+            FaultKind::IsolateLeader { others } => {
                 let Some(leader) = self.leader() else { return Ok(()) };
                 let count = self.hosts.len() as u64;
                 let sides =
@@ -120,7 +120,7 @@ impl World<'_> {
                 let Some(host) = self.find_victim(from, involved) else { return Ok(()) };
                 let to = to.map(|to| Self::id((to % self.hosts.len() as u64) as usize));
                 let ticket = self.hosts[host].new_ticket();
-                return self.give(host, NodeInput::Transfer { ticket, to });
+                return self.send_input(host, NodeInput::Transfer { ticket, to });
             }
             FaultKind::Node { victim, fault: node_fault } => {
                 if let Some(host) = self.find_victim(victim, involved) {
@@ -155,7 +155,7 @@ impl World<'_> {
             }
             NodeFault::Garble => self.message_faults.garble(Self::id(host)),
             NodeFault::Clock { permille } => {
-                let permille = self.plan.within_drift(permille);
+                let permille = self.plan.clamp_drift(permille);
                 self.coverage.hit_if(Situation::ClockFast, permille < 1000);
                 self.coverage.hit_if(Situation::ClockSlow, permille > 1000);
                 self.hosts[host].clock.set_pace(permille, self.now_us);
@@ -208,7 +208,7 @@ impl World<'_> {
         self.partition(side.iter().fold(0, |sides, node| sides | 1 << (node.0 - 1)), for_us);
         if !self.is_observed() {
             let wait_us = self.timing.below(for_us);
-            self.after(wait_us, SimEvent::AskStranded { host: leader });
+            self.schedule(wait_us, SimEvent::RequestFromStranded { host: leader });
         }
     }
 
@@ -314,7 +314,7 @@ impl World<'_> {
                 for (from, to) in &pairs {
                     rules.heal(Links::One { from: *from, to: *to });
                 }
-                self.plan.baseline.settle(&mut rules, &pairs);
+                self.plan.baseline.apply_loss(&mut rules, &pairs);
                 self.net.set_rules(rules);
                 Ok(())
             }
@@ -337,7 +337,7 @@ impl World<'_> {
         self.hosts[host].set_paused(false);
         self.coverage
             .hit_if(Situation::ResumedWithBacklog, was_paused && self.hosts[host].role() != Some(Role::Leader));
-        self.turn_of_batch(host)
+        self.run_batched_turn(host)
     }
 
     pub(super) fn heal_disk(&mut self, host: usize) -> CheckResult {

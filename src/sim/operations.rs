@@ -5,7 +5,7 @@
 //! none is. One client writes throughout. Runs with a slow or lossy baseline skip these operations,
 //! because timeouts are legitimate there.
 
-use super::climate::Baseline;
+use super::baseline::Baseline;
 use super::coverage::Situation;
 use super::fault::DiskFault;
 use super::world::World;
@@ -58,7 +58,7 @@ pub(super) struct Operations {
     copy: Option<MemoryDisk>,
     /// Whether the last transfer was refused because its target lacked entries. This is legitimate,
     /// because one entry can be larger than a small replication window.
-    pub(super) is_transfer_early: bool,
+    pub(super) was_transfer_target_behind: bool,
     /// The number of operations that may still be drawn, or `None` before the first one.
     remaining: Option<u64>,
 }
@@ -76,7 +76,7 @@ impl World<'_> {
         let is_healthy = plan.baseline == Baseline::default() && !plan.upgrades && !healing.has_stalled_disk();
         let remaining = *operations
             .remaining
-            .get_or_insert_with(|| if is_healthy && plan.operates { healing.rng.below(4) } else { 0 });
+            .get_or_insert_with(|| if is_healthy && plan.has_operator { healing.rng.below(4) } else { 0 });
         for remaining in (0..remaining).rev() {
             self.operations.remaining = Some(remaining);
             if let Some(mut steps) = self.draw_operation() {
@@ -109,7 +109,7 @@ impl World<'_> {
             0..=2 if self.healing.members().any(|host| Self::id(host) == spare) => {
                 vec![Step::Change(add), Step::Settle, Step::Change(promote(spare))]
             }
-            2 | 3 if host != leader && self.copies.is_none() => {
+            2 | 3 if host != leader && self.dir_replacement.is_none() => {
                 vec![
                     Step::CopyDisk(host),
                     Step::Write,
@@ -148,7 +148,7 @@ impl World<'_> {
             return Ok(false);
         };
         self.operations.request.take_if(|_| matches!(step, Step::RestoreDisk(_)));
-        self.operations.is_transfer_early = false;
+        self.operations.was_transfer_target_behind = false;
         self.trace.line(self.now_us, || format!("operator: {step:?}"));
         match step {
             Step::Settle | Step::Write | Step::Outwait => {}
@@ -176,7 +176,7 @@ impl World<'_> {
         let Some(leader) = self.leader() else { return self.fail("there is no leader") };
         let ticket = self.hosts[leader].new_ticket();
         self.operations.request = must_succeed.then_some((leader, ticket));
-        self.give(leader, request(ticket))
+        self.send_input(leader, request(ticket))
     }
 
     /// Checks the step in progress, and starts the next if it is complete.
@@ -206,7 +206,7 @@ impl World<'_> {
             return self.fail(&self.why_not_working().unwrap_or_else(|| "it takes too long".to_owned()));
         }
         if let Step::Transfer(to) = step
-            && std::mem::take(&mut self.operations.is_transfer_early)
+            && std::mem::take(&mut self.operations.was_transfer_target_behind)
         {
             return self.send_to_leader(false, |ticket| NodeInput::Transfer { ticket, to: Some(to) });
         }

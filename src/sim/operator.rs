@@ -23,7 +23,7 @@ impl World<'_> {
 
     /// Asks a leader that was cut off for a transfer, or for a membership change if the run has
     /// any.
-    pub(super) fn ask_stranded(&mut self, host: usize) -> CheckResult {
+    pub(super) fn request_from_stranded_leader(&mut self, host: usize) -> CheckResult {
         let mut rng = Rng::new(self.timing.next_u64());
         if self.healing.has_begun() {
             return Ok(());
@@ -33,7 +33,7 @@ impl World<'_> {
         }
         let to = rng.chance(1, 2).then(|| Self::id(rng.below(self.hosts.len() as u64) as usize));
         let ticket = self.hosts[host].new_ticket();
-        self.give(host, NodeInput::Transfer { ticket, to })
+        self.send_input(host, NodeInput::Transfer { ticket, to })
     }
 
     /// Asks the leader to set the address of its n-th member, to the correct or to a wrong address.
@@ -44,7 +44,7 @@ impl World<'_> {
         let address = if is_correct { self.address_of(node) } else { format!("{node}:1") };
         let ticket = self.hosts[leader].new_ticket();
         let changes = vec![MemberChange::Move { node, address }];
-        self.give(leader, NodeInput::ChangeMembers { ticket, changes, decided_on: None })
+        self.send_input(leader, NodeInput::ChangeMembers { ticket, changes, decided_on: None })
     }
 
     fn request_change(&mut self, host: usize, rng: &mut Rng) -> CheckResult {
@@ -66,7 +66,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::SeveralMembersAtOnce, changes.len() > 1);
         self.trace.line(self.now_us, || format!("{} is asked for `{current}` to `{next}`", Self::id(host)));
         let ticket = self.hosts[host].new_ticket();
-        self.give(host, NodeInput::ChangeMembers { ticket, changes, decided_on })
+        self.send_input(host, NodeInput::ChangeMembers { ticket, changes, decided_on })
     }
 
     /// Returns the nodes that are permanently down or may have lost acknowledged data.

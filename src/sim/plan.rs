@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::climate::Baseline;
+use super::baseline::Baseline;
 use super::fault::{FaultKind, PlannedFault};
 use super::schedule::{add_burst, draw_faults};
 use crate::machine::sessions::SessionLimits;
@@ -53,7 +53,7 @@ pub(super) enum Stream {
     Sessions = 15,
     Machine = 16,
     Upgrades = 17,
-    Copies = 18,
+    DirReplacement = 18,
     Limits = 19,
     MessageFaults = 20,
     Disaster = 21,
@@ -127,10 +127,10 @@ pub struct RunPlan {
     /// Whether some nodes may start with an older version of the program.
     pub upgrades: bool,
     /// Whether a node may restart on an older copy of its data directory, or on an empty one.
-    pub copies: bool,
+    pub replaces_dir: bool,
     /// Whether an operator may transfer leadership, change members or restore a volume after
     /// healing.
-    pub operates: bool,
+    pub has_operator: bool,
     /// Whether node addresses are modeled and may change.
     pub moves: bool,
     /// Whether more disks may be lost than the cluster can tolerate. The cluster may then stop
@@ -218,8 +218,13 @@ impl RunPlan {
             apply_us: draw_apply_us(&mut root.fork(Stream::Machine as u64)),
             replays: profile != Profile::Quiet && shape.chance(1, 3),
             upgrades: profile != Profile::Quiet && root.fork(Stream::Upgrades as u64).chance(1, 8),
-            copies: Self::draw_copies(&mut root.fork(Stream::Copies as u64), profile, nodes, spares),
-            operates: profile == Profile::Everything,
+            replaces_dir: Self::draw_replaces_dir(
+                &mut root.fork(Stream::DirReplacement as u64),
+                profile,
+                nodes,
+                spares,
+            ),
+            has_operator: profile == Profile::Everything,
             moves,
             beyond_model,
             faults,
@@ -229,13 +234,13 @@ impl RunPlan {
     /// Clamps a skewed clock's tick length to the drift that leases tolerate, if leases are
     /// enabled.
     #[must_use]
-    pub fn within_drift(&self, permille: u64) -> u64 {
+    pub fn clamp_drift(&self, permille: u64) -> u64 {
         if self.options.leases { permille.clamp(900, 1100) } else { permille }
     }
 
     /// Returns a host's tick length without clock faults, in thousandths of the normal length.
     pub(super) fn clock_permille(&self, host: usize) -> u64 {
-        self.within_drift(self.baseline.clock_permille(host))
+        self.clamp_drift(self.baseline.clock_permille(host))
     }
 
     /// Returns the total number of nodes, including spares.
@@ -257,7 +262,7 @@ impl RunPlan {
             options.election_timeout_ticks += rng.below(10);
             options.heartbeat_ticks -= rng.below(3);
         }
-        self.may_be_older(&mut options);
+        self.apply_initial_version(&mut options);
         options
     }
 

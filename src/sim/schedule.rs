@@ -6,8 +6,8 @@
 //! quarter of the classes wait for a protocol event to trigger them.
 
 use super::fault::{Companions, Damage, DiskFault, FaultKind, NodeFault, PlannedFault, Victim};
-use super::moments::Trigger;
 use super::plan::{MS, Profile, SECOND, spread};
+use super::triggers::Trigger;
 use crate::raft::MessageKind;
 use crate::raft::rng::Rng;
 use crate::transport::faults::LinkRule;
@@ -146,7 +146,7 @@ fn draw_fault(rng: &mut Rng, class: usize, victim: Victim, nodes: u64) -> FaultK
     let link = |rng: &mut Rng, rule| FaultKind::Links { victim: rng.chance(1, 2).then_some(victim), rule };
     match class {
         0 if rng.chance(1, 2) => FaultKind::Partition { sides: rng.below(1 << nodes) },
-        0 => FaultKind::Retreat { others: rng.below((nodes.saturating_sub(1) / 2).max(1)) },
+        0 => FaultKind::IsolateLeader { others: rng.below((nodes.saturating_sub(1) / 2).max(1)) },
         2 => FaultKind::CutLink { from: rng.below(nodes), to: rng.below(nodes), kind: None },
         3 => FaultKind::CutLink { from: rng.below(nodes), to: rng.below(nodes), kind: Some(draw_kind(rng)) },
         4 => {

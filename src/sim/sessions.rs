@@ -43,7 +43,7 @@ impl Workload {
     }
 
     /// Assigns a sequence number to the client's next command. Returns `None` if it has no session.
-    pub(super) fn number(&mut self, client: usize, host: usize) -> Option<InSession> {
+    pub(super) fn next_session_command(&mut self, client: usize, host: usize) -> Option<InSession> {
         let (session, last) = self.clients[client].session.as_mut()?;
         *last += 1;
         let session = *session;
@@ -63,7 +63,7 @@ fn unknown() -> Response {
 impl World<'_> {
     /// Retries a session command if its response calls for it. Returns `None` after a retry, and
     /// otherwise the final response for the client.
-    pub(super) fn go_on_in_session(
+    pub(super) fn retry_in_session(
         &mut self,
         operation: u64,
         response: Response,
@@ -116,25 +116,25 @@ impl World<'_> {
         sent.host = host;
         let wait_us = workload.rng.below(20_000);
         let copy_wait_us = workload.rng.below(2_000_000);
-        self.after(wait_us, SimEvent::RequestArrives { operation, host });
+        self.schedule(wait_us, SimEvent::RequestArrives { operation, host });
         if timed_out {
-            self.after(self.plan.response_timeout_us, SimEvent::GiveUp { operation });
+            self.schedule(self.plan.response_timeout_us, SimEvent::GiveUp { operation });
         }
         if let Some((host, request)) = copy {
-            self.after(copy_wait_us, SimEvent::LateCopy { host, request });
+            self.schedule(copy_wait_us, SimEvent::LateCopy { host, request });
         }
         Ok(None)
     }
 
     /// Delivers a delayed attempt of a session command that its client has already retried.
     pub(super) fn late_copy(&mut self, host: usize, request: SessionRequest) -> CheckResult {
-        self.coverage.hit_if(Situation::LateCopy, self.hosts[host].leads().is_some());
+        self.coverage.hit_if(Situation::LateCopy, self.hosts[host].leader_term().is_some());
         let ticket = self.hosts[host].new_ticket();
-        self.give(host, NodeInput::InSession { ticket, request })
+        self.send_input(host, NodeInput::InSession { ticket, request })
     }
 
     /// Handles the response to a client's request to open a session.
-    pub(super) fn opened(&mut self, operation: u64, client: usize, response: &Response) {
+    pub(super) fn on_open_response(&mut self, operation: u64, client: usize, response: &Response) {
         self.checker.unknown(operation);
         if let Response::Outcome(ClientOutcome::Applied { position, .. }) = response {
             self.coverage.hit(Situation::SessionOpened);
@@ -143,8 +143,8 @@ impl World<'_> {
     }
 
     /// Adds the session events that the safety checker has seen to the coverage.
-    pub(super) fn note_sessions(&mut self) {
-        let seen = self.checker.sessions_seen();
+    pub(super) fn count_session_events(&mut self) {
+        let seen = self.checker.session_stats();
         self.coverage.hit_if(Situation::CommandRepeated, seen.repeated > 0);
         self.coverage.hit_if(Situation::SessionExpired, seen.expired > 0);
         self.coverage.hit_if(Situation::SessionReplaced, seen.replaced > 0);

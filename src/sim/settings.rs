@@ -66,7 +66,7 @@ impl World<'_> {
     }
 
     /// Records the sender's lease settings at the receiver of a message, as a handshake would have.
-    pub(super) fn hear_settings(&mut self, from: usize, to: usize) {
+    pub(super) fn record_peer_settings(&mut self, from: usize, to: usize) {
         if self.plan.options.leases {
             let ticks = self.hosts[from].settings.current_ticks;
             self.hosts[to].settings.peer_ticks.insert(Self::id(from), ticks);

@@ -8,7 +8,7 @@
 //! A run without an observer is unaffected by this module. A run with one ends when its fault phase
 //! does.
 
-use super::host::{ReportedNode, Running};
+use super::host::{ProcessStatus, ReportedNode};
 use super::world::{SimEvent, World};
 use crate::check::CheckResult;
 use crate::node::Node;
@@ -48,9 +48,9 @@ pub struct ReportedCluster {
 
 /// Whether writes are making progress, according to the simulator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flow {
+pub enum WriteProgress {
     /// No stall is detected, or the last remedy is still being given time to work.
-    Flows {
+    Flowing {
         /// The time since the last commit, in microseconds.
         quiet_us: u64,
         /// Whether a client has been waiting for a write since the last commit.
@@ -59,17 +59,17 @@ pub enum Flow {
     /// Writes are stalled, and the observer should suggest a remedy.
     Stalled {
         /// The number of remedies already requested during this stall.
-        before: u32,
+        attempts: u32,
     },
     /// Writes have resumed after a stall.
-    Cured,
+    Recovered,
     /// Writes did not resume in time, despite all remedies.
-    Incurable,
+    Unrecoverable,
 }
 
 /// A remedy that the observer can suggest for a stall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cure {
+pub enum StallRemedy {
     /// Ends all link and disk faults.
     Heal,
     Restart(NodeId),
@@ -79,7 +79,7 @@ pub enum Cure {
 }
 
 /// A callback that inspects the cluster every 100 ms, and suggests a remedy during a stall.
-pub type Onlooker<'a> = &'a mut (dyn FnMut(&ReportedCluster, Flow) -> Option<Cure> + Send);
+pub type StallObserver<'a> = &'a mut (dyn FnMut(&ReportedCluster, WriteProgress) -> Option<StallRemedy> + Send);
 
 #[derive(Clone, Copy, Debug)]
 struct Recovery {
@@ -94,7 +94,7 @@ struct Recovery {
 /// Tracks the progress of writes in order to detect stalls.
 #[derive(Default)]
 pub(super) struct Stalls<'a> {
-    observer: Option<Onlooker<'a>>,
+    observer: Option<StallObserver<'a>>,
     committed: Index,
     committed_us: u64,
     /// The time at which the first write after the last commit began.
@@ -104,16 +104,16 @@ pub(super) struct Stalls<'a> {
 }
 
 impl<'a> Stalls<'a> {
-    pub(super) fn watched_by(observer: Onlooker<'a>) -> Self {
+    pub(super) fn with_observer(observer: StallObserver<'a>) -> Self {
         Self { observer: Some(observer), ..Self::default() }
     }
 
-    pub(super) const fn is_watched(&self) -> bool {
+    pub(super) const fn has_observer(&self) -> bool {
         self.observer.is_some()
     }
 
     /// Returns whether a stall is being resolved, during which no new faults are injected.
-    pub(super) const fn is_treated(&self) -> bool {
+    pub(super) const fn is_recovering(&self) -> bool {
         self.recovery.is_some()
     }
 
@@ -127,16 +127,16 @@ impl<'a> Stalls<'a> {
 }
 
 impl World<'_> {
-    pub(super) fn schedule_look(&mut self) {
-        if self.stalls.is_watched() {
-            self.after(POLL_INTERVAL_US, SimEvent::Look);
+    pub(super) fn schedule_stall_poll(&mut self) {
+        if self.stalls.has_observer() {
+            self.schedule(POLL_INTERVAL_US, SimEvent::PollStalls);
         }
     }
 
     /// Reports the progress of writes to the observer, and applies its remedy if writes are
     /// stalled.
-    pub(super) fn look(&mut self) -> CheckResult {
-        self.schedule_look();
+    pub(super) fn poll_stalls(&mut self) -> CheckResult {
+        self.schedule_stall_poll();
         let Some(observer) = self.stalls.observer.take() else { return Ok(()) };
         let committed = self.checker.frontier();
         if committed > self.stalls.committed {
@@ -148,17 +148,17 @@ impl World<'_> {
         let remedy = observer(&self.reported(), progress);
         self.stalls.observer = Some(observer);
         match (progress, remedy) {
-            (Flow::Stalled { .. }, Some(Cure::Heal)) => self.heal_all(),
-            (Flow::Stalled { .. }, Some(Cure::Restart(node))) => self.start_node(node.0 as usize - 1),
-            (Flow::Stalled { .. }, Some(Cure::RestartAll)) => {
+            (WriteProgress::Stalled { .. }, Some(StallRemedy::Heal)) => self.heal_all(),
+            (WriteProgress::Stalled { .. }, Some(StallRemedy::Restart(node))) => self.start_node(node.0 as usize - 1),
+            (WriteProgress::Stalled { .. }, Some(StallRemedy::RestartAll)) => {
                 (0..self.hosts.len()).try_for_each(|host| self.start_node(host))
             }
-            (Flow::Stalled { .. }, Some(Cure::Unpause(node))) => self.resume(node.0 as usize - 1),
+            (WriteProgress::Stalled { .. }, Some(StallRemedy::Unpause(node))) => self.resume(node.0 as usize - 1),
             _ => Ok(()),
         }
     }
 
-    fn progress(&mut self) -> Flow {
+    fn progress(&mut self) -> WriteProgress {
         let slack_us = self.plan.baseline.slack_us(SLACK_STEPS);
         let now_us = self.now_us;
         let waits_us = self.stalls.awaited_us.map_or(0, |since_us| now_us - since_us);
@@ -171,24 +171,24 @@ impl World<'_> {
                 if acknowledged > recovery.acknowledged || committed.0 >= recovery.committed.0 + RECOVERY_COMMITS =>
             {
                 self.stalls.recovery = None;
-                Flow::Cured
+                WriteProgress::Recovered
             }
             Some(recovery) if now_us - recovery.since_us > RECOVERY_TIMEOUT_US + 10 * slack_us => {
                 self.stalls.recovery = None;
                 self.stalls.awaited_us = None;
                 self.stalls.committed_us = now_us;
-                Flow::Incurable
+                WriteProgress::Unrecoverable
             }
             Some(recovery) if now_us - recovery.last_attempt_us > REMEDY_TIMEOUT_US + slack_us => {
                 recovery.last_attempt_us = now_us;
-                recovery.attempts = recovery.attempts + 1;
-                Flow::Stalled { before: recovery.attempts }
+                recovery.attempts += 1;
+                WriteProgress::Stalled { attempts: recovery.attempts }
             }
             None if has_idle_leader => {
                 // Not a stall: clients wait for unresponsive nodes, but a healthy leader
                 // exists.
                 self.stalls.awaited_us = None;
-                Flow::Flows { quiet_us: now_us - self.stalls.committed_us, is_awaited: false }
+                WriteProgress::Flowing { quiet_us: now_us - self.stalls.committed_us, is_awaited: false }
             }
             None if is_long => {
                 self.trace.line(now_us, || "stalled");
@@ -197,9 +197,9 @@ impl World<'_> {
                 let last_attempt_us = now_us;
                 self.stalls.recovery =
                     Some(Recovery { since_us, last_attempt_us, attempts: 0, acknowledged, committed });
-                Flow::Stalled { before: 0 }
+                WriteProgress::Stalled { attempts: 0 }
             }
-            _ => Flow::Flows { quiet_us: now_us - self.stalls.committed_us, is_awaited: waits_us > 0 },
+            _ => WriteProgress::Flowing { quiet_us: now_us - self.stalls.committed_us, is_awaited: waits_us > 0 },
         }
     }
 
@@ -233,7 +233,7 @@ impl World<'_> {
         self.era += 1;
         self.message_faults.end();
         for host in 0..self.hosts.len() {
-            self.hosts[host].stay();
+            self.hosts[host].cancel_restart_and_crash();
             self.hosts[host].clock.set_pace(self.plan.clock_permille(host), self.now_us);
         }
     }
@@ -241,7 +241,7 @@ impl World<'_> {
     /// Ends all link and disk faults.
     pub(super) fn heal_all(&mut self) -> CheckResult {
         let mut rules = Rules::new(self.hosts.iter().map(|host| host.id), self.plan.base_delay_us);
-        self.plan.baseline.settle(&mut rules, &self.pairs(|_, _| true));
+        self.plan.baseline.apply_loss(&mut rules, &self.pairs(|_, _| true));
         self.net.set_rules(rules);
         (0..self.hosts.len()).try_for_each(|host| self.heal_disk(host))
     }
@@ -260,6 +260,6 @@ impl ReportedCluster {
     /// Returns whether a node is running and not paused.
     #[must_use]
     pub fn is_up(&self, node: NodeId) -> bool {
-        self.nodes.get(node.0 as usize - 1).is_some_and(|node| node.running == Running::Up)
+        self.nodes.get(node.0 as usize - 1).is_some_and(|node| node.running == ProcessStatus::Up)
     }
 }

@@ -40,7 +40,7 @@ pub struct TurnReport<'a> {
 pub type ReportSink<'a> = &'a mut (dyn FnMut(&TurnReport<'_>) + Send);
 
 impl World<'_> {
-    pub(super) fn tell_report(&mut self, host: usize, status: &Status, outputs: &[NodeOutput]) {
+    pub(super) fn emit_turn_report(&mut self, host: usize, status: &Status, outputs: &[NodeOutput]) {
         let (Some(sink), Some(node)) = (&mut self.reports, self.hosts[host].node_mut()) else { return };
         let events = outputs.iter().filter_map(|output| match output {
             NodeOutput::Event(event) => Some(event),
@@ -87,7 +87,7 @@ impl<'a> Trace<'a> {
     }
 
     /// Adds numbers to the fingerprint.
-    pub(super) fn note<const N: usize>(&mut self, numbers: [u64; N]) {
+    pub(super) fn add_to_fingerprint<const N: usize>(&mut self, numbers: [u64; N]) {
         for number in numbers {
             self.hash.update(&number.to_le_bytes());
         }

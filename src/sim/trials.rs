@@ -35,7 +35,7 @@ pub(super) enum Trial {
 /// Whether a second fault strikes when the in-memory corruption is noticed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SecondFault {
-    Waits,
+    Pending,
     Struck,
     /// No second fault strikes. If `is_outvoted` is set, the other nodes can identify the corrupted
     /// node, so only that node may halt.
@@ -60,7 +60,7 @@ impl World<'_> {
 
     /// Returns whether the leader must survive the campaigns of members that are cut off from it.
     fn is_leader_protected(&self) -> bool {
-        self.plan.options.check_quorum && self.plan.baseline.keeps_leaders()
+        self.plan.options.check_quorum && self.plan.baseline.is_lossless()
     }
 
     /// Cuts as many voters off from the leader as its majority allows. Returns false if the trial
@@ -69,7 +69,7 @@ impl World<'_> {
         let members = self.working_voters();
         let majority = self.checker.members().majority();
         let Some(leader) = self.leader().filter(|leader| members.contains(leader)) else { return false };
-        let Some(term) = self.hosts[leader].leads() else { return false };
+        let Some(term) = self.hosts[leader].leader_term() else { return false };
         // During a membership change, the majority may need other nodes.
         let leader_config = self.hosts[leader].node().map(|node| node.status().configuration);
         if leader_config.is_none_or(|leader_config| leader_config.index() != self.checker.members().index()) {
@@ -120,7 +120,7 @@ impl World<'_> {
     /// for example because no other member could notice.
     pub(super) fn try_damage(&mut self) -> bool {
         let members = self.working_voters();
-        if members.len() < 2 || !self.healing.demanded || !self.healing.rng.chance(1, 4) {
+        if members.len() < 2 || !self.healing.requires_progress || !self.healing.rng.chance(1, 4) {
             return false;
         }
         // If the node may become the only voter, no other node could repair it.
@@ -140,17 +140,18 @@ impl World<'_> {
         };
         let describe = || format!("the {what} of {} is damaged in memory", Self::id(host));
         self.trace.line(self.now_us, describe);
-        self.note_planned(host, || super::HostEventKind::Planned(describe()));
+        self.report_planned(host, || super::HostEventKind::Planned(describe()));
         // If messages can be lost, allow extra time for elections.
-        let until_us = self.trial_ends_us() + if self.plan.baseline.keeps_leaders() { 0 } else { self.bound_us() };
+        let until_us =
+            self.trial_ends_us() + if self.plan.baseline.is_lossless() { 0 } else { self.recovery_timeout_us() };
         // A corrupted leader may spread its state through snapshots, so that no majority disagrees.
-        let is_outvoted = self.leader() != Some(host) && self.plan.baseline.keeps_leaders();
+        let is_outvoted = self.leader() != Some(host) && self.plan.baseline.is_lossless();
         // A node with a damaged log does not vote, so the others must be able to elect a leader
         // without it.
         let is_spare =
             self.checker.members().is_majority(|voter| members.iter().any(|it| *it != host && Self::id(*it) == voter));
         let second = if is_spare && self.healing.rng.chance(2, 3) {
-            SecondFault::Waits
+            SecondFault::Pending
         } else {
             SecondFault::Never { is_outvoted }
         };
@@ -162,7 +163,7 @@ impl World<'_> {
     pub(super) fn check_trial(&mut self, trial: Trial) -> Result<bool, Box<crate::check::Violation>> {
         match trial {
             Trial::Outsiders { leader, term, until_us } => {
-                if self.hosts[leader].leads() != Some(term) {
+                if self.hosts[leader].leader_term() != Some(term) {
                     broken(Property::Liveness, || {
                         format!(
                             "{} led {term} and could reach a majority, but members that it could not reach have deposed it",
@@ -206,7 +207,7 @@ impl World<'_> {
     }
 
     /// Counts vote refusals that protect a leader from members that are cut off from it.
-    pub(super) fn note_trial(&mut self, event: &EventKind) {
+    pub(super) fn count_trial_event(&mut self, event: &EventKind) {
         let refuses = matches!(event, EventKind::VoteRefused { why: VoteRefusal::HearsLeader(_), .. });
         self.coverage.hit_if(Situation::StickinessNeeded, refuses && self.healing.trial.is_some());
     }
@@ -225,11 +226,11 @@ impl World<'_> {
             EventKind::Violated { .. } => self.damage_noticed(),
             // The corrupted node has repaired its log, or has replaced its state with a snapshot.
             EventKind::QuarantineLeft | EventKind::SnapshotInstalled { .. } if host == damaged => self.damage_noticed(),
-            EventKind::Quarantined | EventKind::StateDisputed { .. } if second == SecondFault::Waits => {
-                let until_us = until_us + self.bound_us();
+            EventKind::Quarantined | EventKind::StateDisputed { .. } if second == SecondFault::Pending => {
+                let until_us = until_us + self.recovery_timeout_us();
                 self.healing.trial = Some(Trial::Damage { host: damaged, what, until_us, second: SecondFault::Struck });
                 let wait_us = self.healing.rng.below(100_000) * self.healing.rng.below(2);
-                self.after(wait_us, SimEvent::SecondFault { host });
+                self.schedule(wait_us, SimEvent::SecondFault { host });
             }
             _ => {}
         }
@@ -246,7 +247,7 @@ impl World<'_> {
             return Ok(());
         }
         let ticket = self.hosts[leader].new_ticket();
-        self.give(leader, NodeInput::Transfer { ticket, to: Some(Self::id(host)) })
+        self.send_input(leader, NodeInput::Transfer { ticket, to: Some(Self::id(host)) })
     }
 
     /// Ends the run successfully, because the corruption was detected or repaired.

@@ -16,7 +16,7 @@ use crate::raft::{Envelope, MEMBERS_SINCE, NodeId, Options, SESSIONS_SINCE, VERS
 
 impl RunPlan {
     /// Lowers the format versions in a node's options if the node starts with an older version.
-    pub(super) fn may_be_older(&self, options: &mut Options) {
+    pub(super) fn apply_initial_version(&self, options: &mut Options) {
         if !self.upgrades {
             return;
         }
@@ -40,14 +40,14 @@ impl World<'_> {
         let older = (0..self.hosts.len()).filter(|host| self.hosts[*host].options.reads < VERSION);
         for host in older.collect::<Vec<_>>() {
             let mut rng = self.plan.rng(Stream::Upgrades).fork(1_000 + host as u64);
-            self.after(rng.below(self.plan.faults_us), SimEvent::Upgrade { host });
+            self.schedule(rng.below(self.plan.faults_us), SimEvent::Upgrade { host });
         }
     }
 
     /// Stops a node without losing writes, and restarts it with the newest version.
     pub(super) fn upgrade(&mut self, host: usize) -> CheckResult {
-        if self.interventions.is_watched() {
-            self.after(1_000_000, SimEvent::Upgrade { host });
+        if self.interventions.is_in_progress() {
+            self.schedule(1_000_000, SimEvent::Upgrade { host });
             return Ok(());
         }
         self.trace.line(self.now_us, || format!("{} is upgraded", Self::id(host)));
@@ -70,12 +70,12 @@ impl World<'_> {
         if !self.has_upgrades() {
             return Ok(());
         }
-        self.checker.runs(Self::id(host), self.hosts[host].options.reads);
+        self.checker.set_log_version(Self::id(host), self.hosts[host].options.reads);
         let up: Vec<usize> = (0..self.hosts.len()).filter(|host| self.hosts[*host].is_up()).collect();
         let versions: BTreeMap<_, _> =
             up.iter().map(|host| (Self::id(*host), self.hosts[*host].options.reads)).collect();
         for host in up {
-            self.give(host, NodeInput::Versions(versions.clone()))?;
+            self.send_input(host, NodeInput::Versions(versions.clone()))?;
         }
         Ok(())
     }

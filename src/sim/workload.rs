@@ -269,7 +269,7 @@ impl World<'_> {
         let picks_random =
             workload.rng.chance(1, 4) || (matches!(request, Request::Query(..)) && workload.rng.chance(1, 2));
         let host = workload.clients[client].leader.filter(|_| !picks_random).unwrap_or(random_host);
-        let host = if is_probe { self.healing.node_to_ask(&self.hosts).unwrap_or(host) } else { host };
+        let host = if is_probe { self.healing.probe_target(&self.hosts).unwrap_or(host) } else { host };
         let wait_us = workload.rng.below(3_000);
         self.begin(client, request, host, wait_us);
     }
@@ -295,7 +295,7 @@ impl World<'_> {
             Request::Command(_, bytes) => Some(bytes.clone()),
             Request::Query(..) | Request::Open => None,
         };
-        let in_session = command.as_ref().and_then(|_| workload.number(client, host));
+        let in_session = command.as_ref().and_then(|_| workload.next_session_command(client, host));
         self.history.invoked(self.now_us, client, Self::id(host), || request.recorded());
         workload.clients[client].open = Some(number);
         workload
@@ -305,8 +305,8 @@ impl World<'_> {
             self.stalls.write_begins(self.now_us);
         }
         self.checker.invoked(number, command.as_deref());
-        self.after(wait_us, SimEvent::RequestArrives { operation: number, host });
-        self.after(self.plan.response_timeout_us, SimEvent::GiveUp { operation: number });
+        self.schedule(wait_us, SimEvent::RequestArrives { operation: number, host });
+        self.schedule(self.plan.response_timeout_us, SimEvent::GiveUp { operation: number });
     }
 
     /// Makes a client stop waiting for its open operation.
@@ -338,22 +338,22 @@ impl World<'_> {
                 NodeInput::Read { by_lease, ticket, query: bytes.clone() }
             }
         };
-        let is_new_leader = self.hosts[host].leads().is_some_and(|term| {
+        let is_new_leader = self.hosts[host].leader_term().is_some_and(|term| {
             self.checker.committed_term(self.checker.frontier()).is_none_or(|committed| committed < term)
         });
         self.coverage.hit_if(Situation::ReadBeforeOwnCommit, is_new_leader && matches!(input, NodeInput::Read { .. }));
         if matches!(input, NodeInput::Read { by_lease: true, .. }) && self.plan.options.leases {
             let holds_lease = self.hosts[host].node().is_some_and(Node::holds_lease);
             self.coverage.hit_if(Situation::ReadByLease, holds_lease);
-            self.coverage.hit_if(Situation::ReadWithoutLease, !holds_lease && self.hosts[host].leads().is_some());
+            self.coverage.hit_if(Situation::ReadWithoutLease, !holds_lease && self.hosts[host].leader_term().is_some());
         }
-        self.give(host, input)
+        self.send_input(host, input)
     }
 
     /// Forwards a node's answer to the client.
     pub(super) fn answer(&mut self, operation: u64, host: usize, outcome: ClientOutcome) {
         if matches!(outcome, ClientOutcome::Value { .. }) {
-            let leads = self.hosts[host].leads().is_some();
+            let leads = self.hosts[host].leader_term().is_some();
             self.coverage.hit(if leads { Situation::ReadAtLeader } else { Situation::ReadAtFollower });
         }
         self.respond(operation, Response::Outcome(outcome));
@@ -366,7 +366,7 @@ impl World<'_> {
             return;
         }
         let wait_us = self.workload.rng.below(3_000);
-        self.after(wait_us, SimEvent::Respond { operation, response });
+        self.schedule(wait_us, SimEvent::Respond { operation, response });
     }
 
     /// Handles the expiry of a client's timeout.
@@ -376,7 +376,7 @@ impl World<'_> {
 
     /// Handles a response or a timeout at the client.
     pub(super) fn on_response(&mut self, operation: u64, response: Response) -> CheckResult {
-        let Some(response) = self.go_on_in_session(operation, response)? else { return Ok(()) };
+        let Some(response) = self.retry_in_session(operation, response)? else { return Ok(()) };
         let Some(pending) = self.workload.operations.remove(&operation) else {
             return self.on_late_response(operation, &response);
         };
@@ -401,7 +401,7 @@ impl World<'_> {
                 | KvCommand::Delete { key }
                 | KvCommand::Cas { key, .. }
                 | KvCommand::Incr { key, .. }) = command;
-                self.ask_former_leaders(position, key);
+                self.read_from_former_leaders(position, key);
                 self.workload.record(&pending, Some(now_us), Some(&reply));
                 self.workload.probe_answered += u64::from(client as u64 == self.plan.clients);
             }
@@ -415,7 +415,7 @@ impl World<'_> {
                 self.checker.refused(operation, Some(bytes))?;
                 self.on_refusal(client, &response);
             }
-            (Request::Open, response) => self.opened(operation, client, &response),
+            (Request::Open, response) => self.on_open_response(operation, client, &response),
             (Request::Command(..), _) => {
                 self.coverage.hit(Situation::WriteUnknown);
                 self.checker.unknown(operation);
@@ -438,7 +438,7 @@ impl World<'_> {
         }
         let think_us = self.workload.rng.below(2 * self.plan.think_us) + 1;
         if (client as u64) < self.plan.clients {
-            self.after(think_us, SimEvent::Invoke { client });
+            self.schedule(think_us, SimEvent::Invoke { client });
         }
         Ok(())
     }

@@ -8,31 +8,31 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::addresses::Addresses;
-use super::copies::Copies;
 use super::coverage::{Coverage, Situation};
-use super::driven::Driven;
+use super::dir_replacement::DirReplacement;
+use super::driven::DriverState;
 use super::former_leaders::FormerLeaders;
 use super::handshakes::Handshakes;
 use super::history::{HistorySink, HistoryWriter};
 use super::host::Host;
-use super::interventions::{Intervene, Interventions};
+use super::interventions::{InterventionCallback, Interventions};
 use super::liveness::Healing;
 use super::local_reads::LocalReads;
-use super::meddling::MessageFaults;
+use super::message_faults::MessageFaults;
 use super::nemesis::Heal;
 use super::operations::Operations;
 use super::plan::{RunPlan, Stream};
-use super::stalls::{Onlooker, Stalls};
+use super::stalls::{StallObserver, Stalls};
 use super::trace::{LineSink, NodeTraces, ReportSink, TextSink, Trace};
 use super::workload::{Response, Workload};
-use crate::check::{CheckResult, Judge, Violation};
+use crate::check::{CheckResult, Checker, Violation};
 use crate::machine::Frozen;
 use crate::machine::sessions::SessionRequest;
 use crate::node::{Applier, NodeInput, NodeOutput};
 use crate::raft::rng::Rng;
 use crate::raft::{ChunkRequest, Configuration, Digest, Envelope, NodeId, SnapshotMeta, SnapshotRequest, SyncPoint};
-use crate::storage::faults::{DiskVerdict, Survival};
-use crate::transport::faults::{DropWhy, Fate, Faults, Rules};
+use crate::storage::faults::{DiskStatus, Survival};
+use crate::transport::faults::{DropReason, Fate, Faults, Rules};
 
 /// A scheduled event of a run. `host` is an index into the list of hosts. An event with an
 /// `incarnation` is ignored once that incarnation has ended.
@@ -53,7 +53,7 @@ pub(super) enum SimEvent {
         host: usize,
         incarnation: u64,
         point: SyncPoint,
-        result: DiskVerdict,
+        result: DiskStatus,
         survives: Survival,
     },
     SnapshotDone {
@@ -62,7 +62,7 @@ pub(super) enum SimEvent {
         request: SnapshotRequest,
         digest: Digest,
         frozen: Frozen,
-        result: DiskVerdict,
+        result: DiskStatus,
     },
     Restore {
         host: usize,
@@ -93,7 +93,7 @@ pub(super) enum SimEvent {
         involved: Option<usize>,
     },
     /// An operator sends a request to a leader that is cut off.
-    AskStranded {
+    RequestFromStranded {
         host: usize,
     },
     /// Injects a second fault after this host has noticed in-memory corruption.
@@ -133,13 +133,13 @@ pub(super) enum SimEvent {
     EndOfFaults,
     CheckProgress,
     /// Calls the stall observer with the nodes' reports.
-    Look,
+    PollStalls,
     /// Starts an intervention, or reports the result of the last one.
     Intervention,
     /// Submits a background write that no client waits for.
     Write,
     /// Replaces a node's data directory with an older copy or an empty one.
-    Folder,
+    ReplaceDataDir,
 }
 
 /// The result and statistics of a finished run.
@@ -174,7 +174,7 @@ pub struct World<'a> {
     pub(super) hosts: Vec<Host>,
     pub(super) net: Faults,
     pub(super) timing: Rng,
-    pub(super) checker: Judge,
+    pub(super) checker: Checker,
     pub(super) coverage: Coverage,
     pub(super) trace: Trace<'a>,
     pub(super) node_traces: Option<NodeTraces<'a>>,
@@ -186,7 +186,7 @@ pub struct World<'a> {
     pub(super) message_faults: MessageFaults,
     pub(super) healing: Healing,
     pub(super) operations: Operations,
-    pub(super) copies: Option<Copies>,
+    pub(super) dir_replacement: Option<DirReplacement>,
     pub(super) handshakes: Option<Handshakes>,
     /// Whether a disaster script drives this world and checks the results in place of the safety
     /// checker.
@@ -197,7 +197,7 @@ pub struct World<'a> {
     pub(super) stalls: Stalls<'a>,
     pub(super) interventions: Interventions<'a>,
     /// The state kept for an external driver, if there is one.
-    pub(super) driven: Option<Driven>,
+    pub(super) driven: Option<DriverState>,
     /// A counter that is incremented to cancel the scheduled ends of all active faults.
     pub(super) era: u64,
     pub(super) faults: u64,
@@ -233,7 +233,7 @@ impl<'a> World<'a> {
         let all: Vec<_> = (1..=plan.all_nodes()).map(NodeId).collect();
         let rules = Rules::new(all.iter().copied(), plan.base_delay_us);
         let hosts: Vec<_> = all.iter().map(|id| Host::new(*id, &plan)).collect();
-        let checker = Judge::with_spares(configuration, all.len(), plan.beyond_model);
+        let checker = Checker::with_spares(configuration, all.len(), plan.beyond_model);
         let checker = checker.with_bounds(&plan.options).with_sessions(plan.session_limits);
         Self {
             now_us: 0,
@@ -256,8 +256,8 @@ impl<'a> World<'a> {
             message_faults: MessageFaults::new(&plan),
             healing: Healing::new(&plan),
             operations: Operations::default(),
-            copies: Copies::new(&plan),
-            handshakes: plan.copies.then(|| Handshakes::new(all.len())),
+            dir_replacement: DirReplacement::new(&plan),
+            handshakes: plan.replaces_dir.then(|| Handshakes::new(all.len())),
             is_disaster: false,
             addresses: Addresses::new(&plan),
             armed: Vec::new(),
@@ -297,15 +297,15 @@ impl<'a> World<'a> {
 
     /// Installs a callback that suggests remedies when writes stall.
     #[must_use]
-    pub fn with_onlooker(mut self, observer: Onlooker<'a>) -> Self {
-        self.stalls = Stalls::watched_by(observer);
+    pub fn with_stall_observer(mut self, observer: StallObserver<'a>) -> Self {
+        self.stalls = Stalls::with_observer(observer);
         self
     }
 
     /// Installs a callback that acts on the cluster at random times and receives the results.
     #[must_use]
-    pub fn with_interventions(mut self, callback: Intervene<'a>) -> Self {
-        self.interventions = Interventions::of(callback, self.plan.seed);
+    pub fn with_interventions(mut self, callback: InterventionCallback<'a>) -> Self {
+        self.interventions = Interventions::new(callback, self.plan.seed);
         self
     }
 
@@ -315,7 +315,7 @@ impl<'a> World<'a> {
         let verdict = self.run_events();
         self.flush_traces();
         self.history.close(self.now_us);
-        self.note_sessions();
+        self.count_session_events();
         let fingerprint = self.trace.fingerprint();
         let verdict = verdict.and_then(|()| self.run_disaster());
         let violation = verdict.err().map(|violation| (*violation, self.now_us));
@@ -352,27 +352,27 @@ impl<'a> World<'a> {
         self.coverage.hit_if(Situation::BeyondModel, self.plan.beyond_model);
         for host in 0..self.hosts.len() {
             let wait_us = self.timing.below(20_000);
-            self.after(wait_us, SimEvent::Start { host, incarnation: 0 });
+            self.schedule(wait_us, SimEvent::Start { host, incarnation: 0 });
         }
         for client in 0..self.plan.clients as usize {
             let wait_us = self.timing.below(300_000);
-            self.after(wait_us, SimEvent::Invoke { client });
+            self.schedule(wait_us, SimEvent::Invoke { client });
         }
         for fault_index in 0..self.plan.faults.len() {
             let at_us = self.plan.faults[fault_index].at_us;
-            self.after(at_us, SimEvent::Fault { fault_index, involved: None });
+            self.schedule(at_us, SimEvent::Fault { fault_index, involved: None });
         }
         self.schedule_upgrades();
         self.schedule_local_read();
         self.schedule_cpu_stall();
-        self.schedule_look();
+        self.schedule_stall_poll();
         self.schedule_interventions();
-        self.schedule_folder();
+        self.schedule_dir_replacement();
         self.schedule_dialing();
         let mut rules = self.net.rules().clone();
-        self.plan.baseline.settle(&mut rules, &self.pairs(|_, _| true));
+        self.plan.baseline.apply_loss(&mut rules, &self.pairs(|_, _| true));
         self.net.set_rules(rules);
-        self.after(self.plan.faults_us, SimEvent::EndOfFaults);
+        self.schedule(self.plan.faults_us, SimEvent::EndOfFaults);
     }
 
     /// Runs the event in `slot`, if the slot is still occupied.
@@ -381,7 +381,7 @@ impl<'a> World<'a> {
         self.free.push(slot);
         self.now_us = at_us;
         self.events += 1;
-        self.trace.note([at_us, number]);
+        self.trace.add_to_fingerprint([at_us, number]);
         self.handle(event)?;
         self.flush_traces();
         Ok(())
@@ -420,9 +420,9 @@ impl<'a> World<'a> {
 
     /// Returns the time by which all messages in flight, slow state machine work and failing
     /// snapshot writes will have completed.
-    pub(super) fn last_trouble_us(&self) -> u64 {
+    pub(super) fn last_disruption_us(&self) -> u64 {
         let is_disruptive = |slot: u32| match &self.slots[slot as usize] {
-            Some(SimEvent::SnapshotDone { result, .. }) => *result != DiskVerdict::Done,
+            Some(SimEvent::SnapshotDone { result, .. }) => *result != DiskStatus::Done,
             event => matches!(event, Some(SimEvent::Deliver { .. } | SimEvent::Work { .. })),
         };
         self.queue
@@ -434,7 +434,7 @@ impl<'a> World<'a> {
     }
 
     /// Schedules an event to run after `wait_us`.
-    pub(super) fn after(&mut self, wait_us: u64, event: SimEvent) {
+    pub(super) fn schedule(&mut self, wait_us: u64, event: SimEvent) {
         let slot = if let Some(slot) = self.free.pop() {
             self.slots[slot as usize] = Some(event);
             slot
@@ -453,22 +453,22 @@ impl<'a> World<'a> {
         match event {
             SimEvent::Tick { host, incarnation } => {
                 let wait_us = self.hosts[host].clock.tick_us();
-                self.after(wait_us, SimEvent::Tick { host, incarnation });
-                self.give(host, NodeInput::Tick)
+                self.schedule(wait_us, SimEvent::Tick { host, incarnation });
+                self.send_input(host, NodeInput::Tick)
             }
             SimEvent::Deliver { envelope, receiver_incarnation } => self.deliver(envelope, receiver_incarnation),
-            SimEvent::Turn { host, .. } => self.turn_of_batch(host),
-            SimEvent::Synced { host, point, result, survives, .. } => self.synced(host, point, result, survives),
+            SimEvent::Turn { host, .. } => self.run_batched_turn(host),
+            SimEvent::Synced { host, point, result, survives, .. } => self.finish_sync(host, point, result, survives),
             SimEvent::SnapshotDone { host, request, digest, frozen, result, .. } => {
                 self.snapshot_done(host, request, digest, frozen, result)
             }
             SimEvent::Restore { host, meta, .. } => self.restore(host, meta),
-            SimEvent::Chunk { host, request, .. } => self.chunk(host, request),
-            SimEvent::Work { host, machine, .. } => self.work(host, machine),
+            SimEvent::Chunk { host, request, .. } => self.read_snapshot_chunk(host, request),
+            SimEvent::Work { host, machine, .. } => self.finish_work(host, machine),
             SimEvent::Start { host, .. } => self.start_node(host),
             SimEvent::Upgrade { host } => self.upgrade(host),
             SimEvent::Fault { fault_index, involved } => self.inject(fault_index, involved),
-            SimEvent::AskStranded { host } => self.ask_stranded(host),
+            SimEvent::RequestFromStranded { host } => self.request_from_stranded_leader(host),
             SimEvent::SecondFault { host } => self.second_fault(host),
             SimEvent::Dial => {
                 self.dial_all();
@@ -488,8 +488,8 @@ impl<'a> World<'a> {
             SimEvent::LateCopy { host, request } => self.late_copy(host, request),
             SimEvent::Respond { operation, response } => self.on_response(operation, response),
             SimEvent::GiveUp { operation } => self.give_up(operation),
-            SimEvent::EndOfFaults if self.stalls.is_treated() || self.interventions.is_watched() => {
-                self.after(1_000_000, SimEvent::EndOfFaults);
+            SimEvent::EndOfFaults if self.stalls.is_recovering() || self.interventions.is_in_progress() => {
+                self.schedule(1_000_000, SimEvent::EndOfFaults);
                 Ok(())
             }
             SimEvent::EndOfFaults if self.is_observed() => {
@@ -497,10 +497,10 @@ impl<'a> World<'a> {
                 Ok(())
             }
             SimEvent::EndOfFaults => self.begin_healing(),
-            SimEvent::Look => self.look(),
-            SimEvent::Intervention => self.intervention(),
-            SimEvent::Write => self.write(),
-            SimEvent::Folder => self.replace_folder(),
+            SimEvent::PollStalls => self.poll_stalls(),
+            SimEvent::Intervention => self.step_intervention(),
+            SimEvent::Write => self.submit_background_write(),
+            SimEvent::ReplaceDataDir => self.replace_data_dir(),
             SimEvent::CheckProgress => self.check_progress(),
             SimEvent::Heal { .. } => Ok(()),
         }
@@ -513,16 +513,16 @@ impl<'a> World<'a> {
             return Ok(());
         }
         self.coverage.hit_if(Situation::MessageToNewIncarnation, self.hosts[host].incarnation != receiver_incarnation);
-        self.hear_settings(sender, host);
-        self.note_arrival(host, &envelope.message);
-        self.note_received(&envelope);
-        self.give(host, NodeInput::Receive(envelope))
+        self.record_peer_settings(sender, host);
+        self.count_arrival(host, &envelope.message);
+        self.record_received(&envelope);
+        self.send_input(host, NodeInput::Receive(envelope))
     }
 
     /// Returns whether a stall observer or an intervention callback is installed. Either must
     /// explain or predict the run from the nodes' reports alone.
     pub(super) const fn is_observed(&self) -> bool {
-        self.stalls.is_watched() || self.interventions.are_enabled()
+        self.stalls.has_observer() || self.interventions.are_enabled()
     }
 
     /// Hands a message to the network.
@@ -530,41 +530,41 @@ impl<'a> World<'a> {
         let from = envelope.from;
         let to = envelope.to;
         let kind = envelope.message.kind();
-        self.trace.note([from.0 << 32 | to.0, envelope.number, kind as u64]);
-        if !self.translate(&mut envelope) || !self.reaches(from, to) {
+        self.trace.add_to_fingerprint([from.0 << 32 | to.0, envelope.number, kind as u64]);
+        if !self.translate(&mut envelope) || !self.try_connect(from, to) {
             return;
         }
-        self.message_faults.note(&envelope);
+        self.message_faults.save_for_replay(&envelope);
         let fate = self.net.decide(from, to, kind, self.now_us);
         match self.net.queue(from, to, envelope.message.cost_bytes(), self.now_us, fate) {
-            Fate::Drop { why } => {
-                self.note_sent(&envelope, None);
-                self.note_dropped(from, to, kind);
-                match why {
-                    DropWhy::Cut => {}
-                    DropWhy::CutKind => self.coverage.hit(Situation::KindCut),
-                    DropWhy::Loss => self.coverage.hit(Situation::MessageLost),
-                    DropWhy::Damage => self.note_damaged(to),
+            Fate::Drop { reason } => {
+                self.record_sent(&envelope, None);
+                self.record_dropped(from, to, kind);
+                match reason {
+                    DropReason::Cut => {}
+                    DropReason::CutKind => self.coverage.hit(Situation::KindCut),
+                    DropReason::Loss => self.coverage.hit(Situation::MessageLost),
+                    DropReason::Damage => self.record_damaged(to),
                 }
                 self.trace.line(self.now_us, || format!("{from} ⇥ {to} {}", envelope.message));
             }
             Fate::Deliver { due_us, again_us } => {
                 self.trace.line(self.now_us, || &envelope);
-                if self.keeps(&envelope) {
+                if self.try_hold(&envelope) {
                     return;
                 }
-                let due_us = self.meddle(&mut envelope, due_us);
-                self.note_sent(&envelope, Some(due_us));
+                let due_us = self.apply_message_faults(&mut envelope, due_us);
+                self.record_sent(&envelope, Some(due_us));
                 let receiver_incarnation = self.hosts[to.0 as usize - 1].incarnation;
                 if let Some(again_us) = again_us {
                     self.coverage.hit(Situation::MessageDuplicated);
                     let envelope = envelope.clone();
-                    self.after(
+                    self.schedule(
                         again_us.saturating_sub(self.now_us),
                         SimEvent::Deliver { envelope, receiver_incarnation },
                     );
                 }
-                self.after(due_us.saturating_sub(self.now_us), SimEvent::Deliver { envelope, receiver_incarnation });
+                self.schedule(due_us.saturating_sub(self.now_us), SimEvent::Deliver { envelope, receiver_incarnation });
             }
         }
     }
@@ -586,7 +586,7 @@ impl<'a> World<'a> {
 
     /// Returns the host of the running leader with the highest term.
     pub(super) fn leader(&self) -> Option<usize> {
-        let leading = self.hosts.iter().enumerate().filter_map(|(index, host)| Some((host.leads()?, index)));
+        let leading = self.hosts.iter().enumerate().filter_map(|(index, host)| Some((host.leader_term()?, index)));
         leading.max().map(|(_, index)| index)
     }
 }

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::StorageError;
-use super::files::Doing;
+use super::files::IoContext;
 use super::records::{Unreadable, snapshot_from_bytes, snapshot_to_bytes};
 use crate::raft::{Digest, NodeId, SnapshotMeta};
 use crate::util::codec;
@@ -66,7 +66,7 @@ pub struct Backup {
     pub path: PathBuf,
     pub label: BackupLabel,
     /// The metadata of the snapshot in the backup.
-    pub covers: SnapshotMeta,
+    pub snapshot: SnapshotMeta,
     /// The label's checksum, which also covers the body's checksum. Backups with the same ID are
     /// copies of each other.
     pub id: u128,
@@ -92,9 +92,9 @@ impl BackupWriter {
     /// Starts writing a temporary file, which [`Self::finish`] renames to `path`.
     pub fn new(path: &Path) -> Result<Self, StorageError> {
         NewFile::remove_abandoned(path);
-        let new = NewFile::new(path, PRIVATE).doing("creating", path)?;
+        let new = NewFile::new(path, PRIVATE).context("creating", path)?;
         let mut file = io::BufWriter::with_capacity(BUFFER_BYTES, new);
-        file.write_all(&head()).doing("writing", path)?;
+        file.write_all(&head()).context("writing", path)?;
         Ok(Self { path: path.to_owned(), file, hash: Xxh3::new(), size_bytes: 0 })
     }
 
@@ -102,7 +102,7 @@ impl BackupWriter {
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         self.hash.update(bytes);
         self.size_bytes += bytes.len() as u64;
-        self.file.write_all(bytes).doing("writing", &self.path)
+        self.file.write_all(bytes).context("writing", &self.path)
     }
 
     /// Returns the number of body bytes written so far.
@@ -124,10 +124,10 @@ impl BackupWriter {
         let length = u32::try_from(bytes.len()).map_err(|_| corrupt("its label is too long".to_owned()))?;
         let id = checksum(&head(), &bytes, length);
         let tail = [&bytes[..], &length.to_le_bytes(), &id.to_le_bytes()].concat();
-        file.write_all(&tail).doing("writing", &path)?;
-        let new = file.into_inner().map_err(io::IntoInnerError::into_error).doing("writing", &path)?;
-        new.publish(overwrite).doing("naming", &path)?;
-        Ok(Backup { path, label: trailer.label, covers: snapshot, id })
+        file.write_all(&tail).context("writing", &path)?;
+        let new = file.into_inner().map_err(io::IntoInnerError::into_error).context("writing", &path)?;
+        new.publish(overwrite).context("naming", &path)?;
+        Ok(Backup { path, label: trailer.label, snapshot, id })
     }
 }
 
@@ -138,23 +138,23 @@ fn checksum(head: &[u8], label: &[u8], length: u32) -> u128 {
 impl Backup {
     /// Opens a backup and verifies all of its contents.
     pub fn open(path: &Path) -> Result<Self, StorageError> {
-        let mut file = File::open(path).doing("opening", path)?;
+        let mut file = File::open(path).context("opening", path)?;
         let (backup, length) = Self::read_label(&mut file, path)?;
         let corrupt = |why: String| StorageError::Corrupt { path: path.to_owned(), why };
-        if backup.covers.size_bytes != length {
-            let wanted = backup.covers.size_bytes;
+        if backup.snapshot.size_bytes != length {
+            let wanted = backup.snapshot.size_bytes;
             return Err(corrupt(format!("it has {length} bytes of state, but had {wanted} when it was taken")));
         }
         let mut hash = Xxh3::new();
         let mut body = backup.body()?;
         let mut buffer = vec![0; BUFFER_BYTES];
         loop {
-            match body.read(&mut buffer).doing("reading", path)? {
+            match body.read(&mut buffer).context("reading", path)? {
                 0 => break,
                 read => hash.update(&buffer[..read]),
             }
         }
-        if Digest(hash.digest128()) != backup.covers.checksum {
+        if Digest(hash.digest128()) != backup.snapshot.checksum {
             return Err(corrupt("its state does not match its checksum; use another copy".to_owned()));
         }
         Ok(backup)
@@ -163,9 +163,9 @@ impl Backup {
     /// Reads and verifies the header and label. Also returns the length of the body in the file.
     fn read_label(file: &mut File, path: &Path) -> Result<(Self, u64), StorageError> {
         let corrupt = |why: &str| StorageError::Corrupt { path: path.to_owned(), why: why.to_owned() };
-        let size = file.metadata().doing("reading", path)?.len();
+        let size = file.metadata().context("reading", path)?.len();
         let mut head = [0; HEAD_BYTES as usize];
-        let read = file.take(HEAD_BYTES).read(&mut head).doing("reading", path)?;
+        let read = file.take(HEAD_BYTES).read(&mut head).context("reading", path)?;
         if read < head.len() || head[..8] != MAGIC {
             return Err(corrupt("it does not have a raft-tui backup header; is it the right file?"));
         }
@@ -173,16 +173,16 @@ impl Backup {
         let truncated = || corrupt("it is truncated, or its trailer is corrupt; use another copy");
         let body_and_label = size.checked_sub(HEAD_BYTES + TAIL_BYTES).ok_or_else(truncated)?;
         let mut tail = [0; TAIL_BYTES as usize];
-        file.seek(SeekFrom::Start(HEAD_BYTES + body_and_label)).doing("reading", path)?;
-        file.read_exact(&mut tail).doing("reading", path)?;
+        file.seek(SeekFrom::Start(HEAD_BYTES + body_and_label)).context("reading", path)?;
+        file.read_exact(&mut tail).context("reading", path)?;
         let (length, id) = tail.split_at(4);
         let length = u32::from_le_bytes(length.try_into().map_err(|_| truncated())?);
         let id = u128::from_le_bytes(id.try_into().map_err(|_| truncated())?);
         let body = body_and_label.checked_sub(length.into()).filter(|_| u64::from(length) <= LABEL_BYTES_MAX);
         let body = body.ok_or_else(truncated)?;
         let mut label = vec![0; length as usize];
-        file.seek(SeekFrom::Start(HEAD_BYTES + body)).doing("reading", path)?;
-        file.read_exact(&mut label).doing("reading", path)?;
+        file.seek(SeekFrom::Start(HEAD_BYTES + body)).context("reading", path)?;
+        file.read_exact(&mut label).context("reading", path)?;
         if checksum(&head, &label, length) != id {
             return Err(truncated());
         }
@@ -196,13 +196,13 @@ impl Backup {
             Unreadable::Damaged(why) | Unreadable::Failed(why) => corrupt(&why),
             Unreadable::Newer(why) => StorageError::NewerData { path: path.to_owned(), why },
         })?;
-        Ok((Self { path: path.to_owned(), label, covers, id }, body))
+        Ok((Self { path: path.to_owned(), label, snapshot: covers, id }, body))
     }
 
     /// Returns a reader for the snapshot body.
     pub fn body(&self) -> Result<impl Read + Send + use<>, StorageError> {
-        let mut file = File::open(&self.path).doing("opening", &self.path)?;
-        file.seek(SeekFrom::Start(HEAD_BYTES)).doing("reading", &self.path)?;
-        Ok(BufReader::with_capacity(BUFFER_BYTES, file).take(self.covers.size_bytes))
+        let mut file = File::open(&self.path).context("opening", &self.path)?;
+        file.seek(SeekFrom::Start(HEAD_BYTES)).context("reading", &self.path)?;
+        Ok(BufReader::with_capacity(BUFFER_BYTES, file).take(self.snapshot.size_bytes))
     }
 }

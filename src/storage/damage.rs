@@ -8,19 +8,19 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use super::folder::Folder;
+use super::node_dir::NodeDir;
 
 /// The number of bytes to read from a file at a time.
 const BLOCK_BYTES: usize = 64 << 10;
 
 /// Flips a byte in the middle of the log in `dir` and returns a description of its location.
 pub fn flip_log_byte(dir: &Path) -> Result<String, String> {
-    flip(dir, &Folder::new(dir).database, "jnl", "log")
+    flip(dir, &NodeDir::new(dir).database, "jnl", "log")
 }
 
 /// Flips a byte of the snapshot in `dir` and returns a description of its location.
 pub fn flip_snapshot_byte(dir: &Path) -> Result<String, String> {
-    flip(dir, &Folder::new(dir).snapshots, "snap", "snapshot")
+    flip(dir, &NodeDir::new(dir).snapshots, "snap", "snapshot")
 }
 
 fn flip(dir: &Path, subdir: &Path, extension: &str, what: &str) -> Result<String, String> {
@@ -52,7 +52,7 @@ fn largest(subdir: &Path, extension: &str) -> io::Result<Option<(PathBuf, u64)>>
     for entry in entries {
         let path = entry?.path();
         if path.extension().is_none_or(|found| found != extension)
-            || path.file_name().is_some_and(crate::util::durable::is_litter)
+            || path.file_name().is_some_and(crate::util::durable::is_junk_file)
         {
             continue;
         }

@@ -29,7 +29,7 @@ pub enum DiskRequest {
 
 /// Whether a disk request succeeds, or how it fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DiskVerdict {
+pub enum DiskStatus {
     /// The request succeeds.
     Done,
     /// The request fails with a device error (EIO).
@@ -51,10 +51,10 @@ pub enum Survival {
 
 /// The simulated outcome of a disk request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskFate {
+pub struct DiskOutcome {
     /// The request's duration in microseconds, or `None` if it stalls until the rules change.
     pub delay_us: Option<u64>,
-    pub result: DiskVerdict,
+    pub result: DiskStatus,
     /// How much of the request's data survives if it fails, or on a crash before the next sync.
     pub survives: Survival,
 }
@@ -184,9 +184,9 @@ impl DiskFaults {
 
     /// Decides the outcome of `request`. While the disk is stalled, `delay_us` is `None` and the
     /// caller must call this again after the rules change.
-    pub fn decide(&mut self, request: DiskRequest) -> DiskFate {
+    pub fn decide(&mut self, request: DiskRequest) -> DiskOutcome {
         if self.is_stalled() {
-            return DiskFate { delay_us: None, result: DiskVerdict::Done, survives: Survival::Lost };
+            return DiskOutcome { delay_us: None, result: DiskStatus::Done, survives: Survival::Lost };
         }
         let jitter_us = if self.rules.jitter_us == 0 { 0 } else { self.requests.below(self.rules.jitter_us + 1) };
         let mut delay_us = self.rules.latency_us.saturating_add(jitter_us);
@@ -194,7 +194,7 @@ impl DiskFaults {
             delay_us = delay_us.saturating_add(us);
             self.rules.stall = None;
         }
-        let mut result = DiskVerdict::Done;
+        let mut result = DiskStatus::Done;
         for (failure, seen) in self.rules.failures.iter().zip(&mut self.seen) {
             if failure.kind != request.kind() {
                 continue;
@@ -205,26 +205,26 @@ impl DiskFaults {
                 When::PerMillion(share) => self.requests.chance_per_million(share),
             };
             if fails {
-                result = DiskVerdict::Failed;
+                result = DiskStatus::Failed;
             }
         }
         if let Some(space_bytes) = self.rules.space_bytes {
             let wanted = self.written_bytes.saturating_add(request.bytes());
             if request.bytes() > 0 && wanted > space_bytes {
-                result = DiskVerdict::NoSpace;
+                result = DiskStatus::NoSpace;
             } else {
                 self.written_bytes = wanted;
             }
         }
         let survives = match (result, request.kind()) {
-            (DiskVerdict::Done, Kind::Read | Kind::Sync) => Survival::Kept,
+            (DiskStatus::Done, Kind::Read | Kind::Sync) => Survival::Kept,
             // The data may or may not be durable after a failed sync (ATC'20, "Can applications
             // recover from fsync failures?").
-            (DiskVerdict::Failed, Kind::Sync) if self.requests.chance(1, 2) => Survival::Kept,
-            (DiskVerdict::Done, _) => self.survival(),
+            (DiskStatus::Failed, Kind::Sync) if self.requests.chance(1, 2) => Survival::Kept,
+            (DiskStatus::Done, _) => self.survival(),
             _ => Survival::Lost,
         };
-        DiskFate { delay_us: Some(delay_us), result, survives }
+        DiskOutcome { delay_us: Some(delay_us), result, survives }
     }
 
     fn survival(&mut self) -> Survival {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::faults::{DiskFaults, DiskRequest, DiskRules, DiskVerdict, Survival};
+use super::faults::{DiskFaults, DiskRequest, DiskRules, DiskStatus, Survival};
 use super::{Loaded, Snapshots, Storage, StorageError};
 use crate::machine::Frozen;
 use crate::raft::{Base, Digest, LogPosition, Persist, SnapshotMeta};
@@ -97,11 +97,11 @@ impl FaultHandle {
             sleep(Duration::from_micros(us));
         }
         match outcome.result {
-            DiskVerdict::Done => Ok(()),
-            DiskVerdict::Failed => {
+            DiskStatus::Done => Ok(()),
+            DiskStatus::Failed => {
                 Err((StorageError::Injected(format!("{} failed", describe(request))), outcome.survives))
             }
-            DiskVerdict::NoSpace => Err((StorageError::Injected("the disk is full".to_owned()), outcome.survives)),
+            DiskStatus::NoSpace => Err((StorageError::Injected("the disk is full".to_owned()), outcome.survives)),
         }
     }
 }
@@ -153,7 +153,7 @@ impl<S: Storage> Faulty<S> {
     fn persist_with_faults(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
         let injected = self
             .faults
-            .inject(DiskRequest::Write { bytes: bytes_of(writes) }, &self.sleep)
+            .inject(DiskRequest::Write { bytes: batch_size_bytes(writes) }, &self.sleep)
             .and_then(|()| self.faults.inject(DiskRequest::Sync, &self.sleep));
         match injected {
             Ok(()) => self.inner.persist(writes),
@@ -169,7 +169,7 @@ impl<S: Storage> Faulty<S> {
 
 /// Returns the approximate size on disk of a batch of writes, in bytes.
 #[must_use]
-pub fn bytes_of(writes: &[Persist]) -> u64 {
+pub fn batch_size_bytes(writes: &[Persist]) -> u64 {
     let write_size = |write: &Persist| {
         let pieces = write.pieces.iter().map(|piece| piece.bytes.len() as u64).sum::<u64>();
         64 + pieces + write.entries.iter().map(crate::raft::Entry::cost_bytes).sum::<u64>()

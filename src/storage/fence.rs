@@ -13,7 +13,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::records::may_follow;
+use super::records::check_transition;
 use super::slots::{Kind, Slot, Slots};
 use super::{Identity, StorageError, files::Files};
 use crate::raft::{Configuration, Epoch, HardState, NodeId};
@@ -27,9 +27,9 @@ const KIND: Kind = Kind { magic: *b"RAFTFEN1", format: 1 };
 pub enum Stage {
     /// The directory is being initialized. Nothing was acknowledged yet, so it's safe to start
     /// over.
-    Forming,
+    Initializing,
     /// The directory was fully initialized, so any missing file means data loss.
-    Formed,
+    Initialized,
 }
 
 /// The contents of the `fence` file.
@@ -81,7 +81,7 @@ impl Fence {
             node: identity.node,
             store,
             configuration: identity.configuration.clone(),
-            stage: Stage::Forming,
+            stage: Stage::Initializing,
             epoch: Epoch::ZERO,
             hard_state: HardState::default(),
             clean: true,
@@ -140,7 +140,7 @@ impl Fence {
     /// # Panics
     /// Panics if the term or epoch would decrease, or the vote would change within a term.
     /// Persisting that could violate Election Safety.
-    pub fn change(&mut self, change: impl FnOnce(&mut FenceRecord)) -> Result<(), StorageError> {
+    pub fn update(&mut self, change: impl FnOnce(&mut FenceRecord)) -> Result<(), StorageError> {
         let mut next = self.record.clone();
         change(&mut next);
         if let Some(reason) = &mut next.quarantine {
@@ -153,7 +153,7 @@ impl Fence {
         let old = self.record.hard_state;
         let new = next.hard_state;
         assert!(next.epoch >= self.record.epoch, "boot epoch falls from {} to {}", self.record.epoch, next.epoch);
-        if let Err(why) = may_follow(old, new) {
+        if let Err(why) = check_transition(old, new) {
             panic!("{why}");
         }
         let payload = encode(&next, self.slots.path())?;

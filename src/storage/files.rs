@@ -40,7 +40,7 @@ pub trait Files: Send + Sync + Debug {
     fn list(&self, path: &Path) -> io::Result<Vec<String>>;
     /// Returns the ID of the current OS boot, if known. Within one boot, the OS retains all writes
     /// whether or not they were synced.
-    fn boot(&self) -> Option<u128> {
+    fn boot_id(&self) -> Option<u128> {
         None
     }
 }
@@ -104,7 +104,7 @@ impl Files for OsFiles {
         Ok(names)
     }
 
-    fn boot(&self) -> Option<u128> {
+    fn boot_id(&self) -> Option<u128> {
         u128::from_str_radix(&boot_uuid()?.trim().replace('-', ""), 16).ok()
     }
 }
@@ -156,12 +156,12 @@ impl FileHandle for OsHandle {
 }
 
 /// Converts an I/O error to a [`StorageError`] that names the operation and the path.
-pub(super) trait Doing<T> {
-    fn doing(self, doing: &'static str, path: &Path) -> Result<T, StorageError>;
+pub(super) trait IoContext<T> {
+    fn context(self, doing: &'static str, path: &Path) -> Result<T, StorageError>;
 }
 
-impl<T> Doing<T> for io::Result<T> {
-    fn doing(self, doing: &'static str, path: &Path) -> Result<T, StorageError> {
+impl<T> IoContext<T> for io::Result<T> {
+    fn context(self, doing: &'static str, path: &Path) -> Result<T, StorageError> {
         self.map_err(|source| StorageError::Io { doing, path: path.to_owned(), source })
     }
 }
@@ -180,20 +180,20 @@ pub(super) fn read_full(handle: &dyn FileHandle, offset: u64, buffer: &mut [u8])
 }
 
 /// Atomically replaces a file by writing, syncing and renaming a temporary file.
-pub(super) fn write_whole(files: &dyn Files, path: &Path, bytes: &[u8]) -> Result<Box<dyn FileHandle>, StorageError> {
+pub(super) fn write_atomic(files: &dyn Files, path: &Path, bytes: &[u8]) -> Result<Box<dyn FileHandle>, StorageError> {
     let temporary = temporary(path);
-    let handle = files.create(&temporary).doing("creating", &temporary)?;
-    handle.write_at(0, bytes).doing("writing", &temporary)?;
-    handle.sync().doing("syncing", &temporary)?;
-    put_in_place(files, &temporary, path)?;
+    let handle = files.create(&temporary).context("creating", &temporary)?;
+    handle.write_at(0, bytes).context("writing", &temporary)?;
+    handle.sync().context("syncing", &temporary)?;
+    rename_durably(files, &temporary, path)?;
     Ok(handle)
 }
 
 /// Renames a synced file to its final name, durably.
-pub(super) fn put_in_place(files: &dyn Files, temporary: &Path, path: &Path) -> Result<(), StorageError> {
-    files.rename(temporary, path).doing("renaming", temporary)?;
+pub(super) fn rename_durably(files: &dyn Files, temporary: &Path, path: &Path) -> Result<(), StorageError> {
+    files.rename(temporary, path).context("renaming", temporary)?;
     let dir = durable::parent(path);
-    mutant!("skip_dir_sync", files.sync_dir(dir).doing("syncing", dir), Ok(()))
+    mutant!("skip_dir_sync", files.sync_dir(dir).context("syncing", dir), Ok(()))
 }
 
 /// Returns the temporary path that a file is written to before being renamed to `path`.
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn boot_id_is_available_and_stable() {
-        let first = OsFiles.boot().expect("the system should have a boot id");
-        assert_eq!(OsFiles.boot(), Some(first));
+        let first = OsFiles.boot_id().expect("the system should have a boot id");
+        assert_eq!(OsFiles.boot_id(), Some(first));
     }
 }

@@ -13,16 +13,16 @@ use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::files::{Doing, Files as _, OsFiles};
+use super::files::{Files as _, IoContext, OsFiles};
 use super::fjall::{FjallOptions, FjallStorage};
-use super::folder::{Folder, Lock, holds_nothing, remove_if_there};
+use super::node_dir::{Lock, NodeDir, holds_nothing, remove_if_exists};
 use super::{Identity, Storage as _, StorageError, fence};
 use crate::raft::{Entry, Epoch, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
 use crate::util::durable;
 
 /// The names of the staging directory and of the copy of a survivor's directory. A crash may leave
 /// either behind.
-pub(super) const ASIDE: &str = "founding.tmp";
+pub(super) const STAGING_DIR: &str = "founding.tmp";
 const COPY: &str = "survivor.tmp";
 /// The files and directories of a new node, in the order in which they are moved into place.
 const PARTS: [&str; 5] = ["snap", "db", "mark", ORIGIN, "fence"];
@@ -48,25 +48,25 @@ pub struct InitialState {
 #[must_use]
 pub fn is_free(path: &Path) -> bool {
     // The fence is moved last. If it is still staged, any parts in place are leftovers too.
-    let was_moving = path.join(ASIDE).join("fence").exists();
+    let was_moving = path.join(STAGING_DIR).join("fence").exists();
     let is_leftover = |entry: fs::DirEntry| {
         let name = entry.file_name();
         let is_part = was_moving && name != "fence" && PARTS.iter().any(|part| name == *part);
-        is_part || name == ASIDE || name == COPY || name == "lock" || durable::is_of_file_system(&name)
+        is_part || name == STAGING_DIR || name == COPY || name == "lock" || durable::is_system_entry(&name)
     };
     holds_nothing(path) || fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_leftover)))
 }
 
 /// Returns whether the node at `path` was created from `origin` and has never been started.
 #[must_use]
-pub fn is_founded(path: &Path, origin: &str) -> bool {
+pub fn is_created_from(path: &Path, origin: &str) -> bool {
     // Creating the node opens the store once, so its epoch is 1.
     let is_unstarted = fence::peek(&OsFiles, &path.join("fence")).is_some_and(|record| record.epoch == Epoch(1));
     is_unstarted && fs::read_to_string(path.join(ORIGIN)).is_ok_and(|found| found == origin)
 }
 
 /// Creates a node directory that contains `initial`. Fails unless [`is_free`] holds for `path`.
-pub fn found(
+pub fn create_node_dir(
     path: &Path,
     identity: &Identity,
     initial: InitialState,
@@ -76,12 +76,12 @@ pub fn found(
         let source = io::Error::new(io::ErrorKind::AlreadyExists, "it is not empty; choose a new directory");
         return Err(StorageError::Io { doing: "creating a node in", path: path.to_owned(), source });
     }
-    let staging = path.join(ASIDE);
+    let staging = path.join(STAGING_DIR);
     for part in PARTS.map(|part| path.join(part)) {
-        remove_if_there(&part, |part| if part.is_dir() { fs::remove_dir_all(part) } else { fs::remove_file(part) })?;
+        remove_if_exists(&part, |part| if part.is_dir() { fs::remove_dir_all(part) } else { fs::remove_file(part) })?;
     }
-    remove_if_there(&staging, |path| fs::remove_dir_all(path))?;
-    options.files.create_dir(path).doing("creating", path)?;
+    remove_if_exists(&staging, |path| fs::remove_dir_all(path))?;
+    options.files.create_dir(path).context("creating", path)?;
     let result = fill(&staging, identity, initial, options);
     if result.is_err() {
         // Ignore cleanup errors, since the original error is more useful.
@@ -91,37 +91,37 @@ pub fn found(
     for part in PARTS {
         let from = staging.join(part);
         let to = path.join(part);
-        fs::rename(&from, &to).doing("renaming", &from)?;
-        durable::sync_dir(path).doing("syncing", path)?;
+        fs::rename(&from, &to).context("renaming", &from)?;
+        durable::sync_dir(path).context("syncing", path)?;
     }
-    remove_if_there(&staging, |path| fs::remove_dir_all(path))?;
+    remove_if_exists(&staging, |path| fs::remove_dir_all(path))?;
     let parent = durable::parent(path);
-    durable::sync_dir(parent).doing("syncing", parent)
+    durable::sync_dir(parent).context("syncing", parent)
 }
 
 /// A temporary copy of a stopped node's directory. Dropping it deletes the copy and unlocks the
 /// original.
-pub struct FolderCopy {
+pub struct NodeDirCopy {
     path: PathBuf,
     /// Whether the copy's parent directory was created just for the copy.
     is_new: bool,
     _lock: Lock,
 }
 
-impl FolderCopy {
+impl NodeDirCopy {
     /// Copies the store in `from` to a subdirectory of `to`, for which [`is_free`] must hold.
     pub fn new(from: &Path, to: &Path) -> Result<Self, StorageError> {
-        let source = Folder::new(from);
-        let lock = source.enter()?;
+        let source = NodeDir::new(from);
+        let lock = source.lock()?;
         let path = to.join(COPY);
         let is_new = !to.exists();
-        remove_if_there(&path, |path| fs::remove_dir_all(path))?;
-        OsFiles.create_dir(&path).doing("creating", &path)?;
+        remove_if_exists(&path, |path| fs::remove_dir_all(path))?;
+        OsFiles.create_dir(&path).context("creating", &path)?;
         // Construct the guard now, so that the copy is deleted if a later step fails.
         let copy = Self { path, is_new, _lock: lock };
         let parts = [&source.fence, &source.mark, &source.database, &source.snapshots, &source.journal_aside];
         for part in parts.into_iter().filter(|part| part.exists()) {
-            copy_all(part, &copy.path.join(part.file_name().unwrap_or_default())).doing("copying", part)?;
+            copy_all(part, &copy.path.join(part.file_name().unwrap_or_default())).context("copying", part)?;
         }
         Ok(copy)
     }
@@ -133,7 +133,7 @@ impl FolderCopy {
     }
 }
 
-impl Drop for FolderCopy {
+impl Drop for NodeDirCopy {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.path) {
             tracing::warn!(%error, path = %self.path.display(), "cannot remove a temporary copy");
@@ -161,7 +161,7 @@ fn fill(staging: &Path, identity: &Identity, initial: InitialState, options: Fja
     let InitialState { origin, hard_state, snapshot, entries } = initial;
     let mut store = FjallStorage::open(staging, identity, options)?;
     store.load()?;
-    durable::create(&staging.join(ORIGIN), durable::PRIVATE, origin.as_bytes()).doing("writing", staging)?;
+    durable::create(&staging.join(ORIGIN), durable::PRIVATE, origin.as_bytes()).context("writing", staging)?;
     let mut number = 0;
     let mut write = |store: &mut FjallStorage, snapshot, entries: Vec<Entry>| {
         number += 1;

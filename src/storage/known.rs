@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::StorageError;
-use super::files::{Doing, Files, OsFiles, read_full, write_whole};
+use super::files::{Files, IoContext, OsFiles, read_full, write_atomic};
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::util::sync::lock;
 use crate::util::{codec, random};
@@ -92,12 +92,12 @@ impl KnownStores {
         let record = match files.open(&path) {
             Ok(handle) => {
                 let mut bytes = vec![0; FILE_BYTES_MAX];
-                let length = read_full(handle.as_ref(), 0, &mut bytes).doing("reading", &path)?;
+                let length = read_full(handle.as_ref(), 0, &mut bytes).context("reading", &path)?;
                 bytes.truncate(length);
                 let record = decode_record(&bytes, &path)?;
                 // The previous process may have crashed before syncing the file's rename. Make sure
                 // that the contents we just read are durable.
-                files.sync_dir(dir).doing("syncing", dir)?;
+                files.sync_dir(dir).context("syncing", dir)?;
                 record
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Record::default(),
@@ -131,7 +131,7 @@ impl KnownStores {
     }
 
     /// Records a new incarnation of this node's store. Call this before announcing it to peers.
-    pub fn begin(&self, epoch: Epoch) -> Result<(), StorageError> {
+    pub fn record_incarnation(&self, epoch: Epoch) -> Result<(), StorageError> {
         let mut record = lock(&self.record);
         let mut next = record.clone();
         next.incarnations.push(Incarnation { epoch, boot: random::id() });
@@ -170,12 +170,12 @@ impl KnownStores {
     /// Durably records the peers that reject this node's store.
     pub fn store_refused_by(&self, peers: &BTreeSet<NodeId>) -> Result<(), StorageError> {
         let lines: Vec<_> = peers.iter().map(|peer| format!("{}\n", peer.0)).collect();
-        write_whole(self.files.as_ref(), &self.path.with_file_name(REFUSED_FILE_NAME), lines.concat().as_bytes())
+        write_atomic(self.files.as_ref(), &self.path.with_file_name(REFUSED_FILE_NAME), lines.concat().as_bytes())
             .map(drop)
     }
 
     fn write(&self, record: &Record) -> Result<(), StorageError> {
-        write_whole(self.files.as_ref(), &self.path, &encode_record(record, &self.path)?)?;
+        write_atomic(self.files.as_ref(), &self.path, &encode_record(record, &self.path)?)?;
         Ok(())
     }
 }

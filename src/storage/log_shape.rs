@@ -55,7 +55,7 @@ impl LogShape {
     }
 
     /// Removes the entries at and after `from`, and returns their indexes.
-    pub(super) fn cut_from(&mut self, from: Index) -> std::ops::RangeInclusive<u64> {
+    pub(super) fn truncate_from(&mut self, from: Index) -> std::ops::RangeInclusive<u64> {
         let last = self.last_index();
         let keep = from.0.saturating_sub(self.first().0).min(self.chains.len() as u64);
         self.chains.truncate(keep as usize);
@@ -100,7 +100,7 @@ pub(super) struct Plan<'a> {
 
 impl Plan<'_> {
     fn cut_from(&mut self, shape: &mut LogShape, from: Index) {
-        self.removes.extend(shape.cut_from(from).map(Index));
+        self.removes.extend(shape.truncate_from(from).map(Index));
         self.puts.retain(|entry| entry.index < from);
     }
 

@@ -31,7 +31,7 @@ use crate::util::mutants::mutant;
 const KIND: Kind = Kind { magic: *b"RAFTMRK1", format: 2 };
 
 /// How long after its last sync the `mark` file is due to be synced again.
-pub const SYNC_EVERY: Duration = Duration::from_millis(50);
+pub const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The last acknowledged log position of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ pub struct Mark {
 impl Mark {
     /// Creates a `mark` file with `record`. It isn't exact, since it may be replacing a lost mark.
     pub fn create(files: &dyn Files, path: &Path, record: MarkRecord, now: Instant) -> Result<Self, StorageError> {
-        let boot = files.boot();
+        let boot = files.boot_id();
         let data = SlotData { record, boot: None, exact: false };
         let slots = Slots::create(files, path, KIND, 1, &encode(&data, path)?)?;
         Ok(Self { slots, number: 1, data, boot, is_torn: false, free: 0, unsynced: false, synced_at: now })
@@ -93,7 +93,7 @@ impl Mark {
         };
         // The newest slot may only be in the page cache. Sync it before overwriting the other.
         slots.sync()?;
-        let boot = files.boot();
+        let boot = files.boot_id();
         let free = 1 - which;
         Ok(Some(Self { slots, number, data, boot, is_torn, free, unsynced: false, synced_at: now }))
     }
@@ -126,7 +126,7 @@ impl Mark {
     /// Returns whether the mark has unsynced changes and [`SYNC_INTERVAL`] has elapsed.
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
-        self.unsynced && now.saturating_duration_since(self.synced_at) >= SYNC_EVERY
+        self.unsynced && now.saturating_duration_since(self.synced_at) >= SYNC_INTERVAL
     }
 
     /// Durably lowers the mark to `last` in both slots. Call this before truncating the log.
@@ -149,7 +149,7 @@ impl Mark {
     }
 
     /// Durably flags the mark as inexact, because it belongs to an older copy of the store.
-    pub fn distrust(&mut self) -> Result<(), StorageError> {
+    pub fn set_inexact(&mut self) -> Result<(), StorageError> {
         let data = SlotData { boot: None, exact: false, ..self.data };
         self.slots.write_both(self.free, self.number + 1, &encode(&data, self.slots.path())?)?;
         self.number += 1;
@@ -159,7 +159,7 @@ impl Mark {
     }
 
     /// Syncs the file if it has unsynced changes.
-    pub fn catch_up(&mut self, now: Instant) -> Result<(), StorageError> {
+    pub fn sync_if_dirty(&mut self, now: Instant) -> Result<(), StorageError> {
         if self.unsynced { self.sync(now) } else { Ok(()) }
     }
 

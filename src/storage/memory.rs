@@ -15,9 +15,9 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::faults::Survival;
-use super::judge::{StoredLog, judge};
 use super::log_shape::{LogShape, plan};
-use super::records::may_follow;
+use super::records::check_transition;
+use super::verify::{StoredLog, verify_log};
 use super::{Identity, Loaded, Snapshots, Storage, StorageError};
 use crate::machine::Frozen;
 use crate::raft::{
@@ -206,7 +206,7 @@ impl MemoryDisk {
     pub fn lose_synced_from(&self, from: Index) {
         let mut state = self.lock();
         state.synced.cut_from(from);
-        state.synced.shape.cut_from(from);
+        state.synced.shape.truncate_from(from);
         state.written = state.synced.clone();
     }
 
@@ -324,7 +324,7 @@ impl MemoryStorage {
         let written = writes
             .iter()
             .filter_map(|write| write.hard_state)
-            .try_fold(state.hard_state, |old, new| may_follow(old, new).map(|()| new))
+            .try_fold(state.hard_state, |old, new| check_transition(old, new).map(|()| new))
             .and_then(|hard_state| Ok((hard_state, state.written.apply(writes)?)));
         match written {
             Ok((hard_state, common)) => {
@@ -381,7 +381,7 @@ impl Storage for MemoryStorage {
             }
             is_intact
         });
-        let verified = judge(StoredLog {
+        let verified = verify_log(StoredLog {
             base: contents.shape.base(),
             last: contents.shape.last(),
             chain: contents.shape.chain(),
@@ -389,7 +389,7 @@ impl Storage for MemoryStorage {
             unreadable: None,
             snapshot,
             // A quarantined log is already known to be incomplete, so don't compare with the mark.
-            promised: Some(if state.quarantine.is_some() {
+            acknowledged: Some(if state.quarantine.is_some() {
                 (LogPosition::ZERO, Digest::default())
             } else {
                 state.mark

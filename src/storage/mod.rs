@@ -27,16 +27,15 @@ pub mod fence;
 #[doc(hidden)]
 pub mod files;
 pub mod fjall;
-mod folder;
 #[doc(hidden)]
 pub mod founding;
-mod judge;
 #[doc(hidden)]
 pub mod known;
 mod log_shape;
 #[doc(hidden)]
 pub mod mark;
 pub mod memory;
+mod node_dir;
 pub(crate) mod preloaded;
 mod records;
 mod salvage;
@@ -47,8 +46,9 @@ pub mod snapshots;
 mod strays;
 #[cfg(test)]
 mod tests;
+mod verify;
 
-pub use folder::holds_nothing;
+pub use node_dir::holds_nothing;
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};

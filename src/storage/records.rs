@@ -49,7 +49,7 @@ impl<T: Into<String>> From<T> for Unreadable {
 
 impl Unreadable {
     /// Prefixes the error message with the name of the unreadable record.
-    pub(super) fn of(self, what: &str) -> Self {
+    pub(super) fn with_subject(self, what: &str) -> Self {
         match self {
             Self::Damaged(reason) => Self::Damaged(format!("{what} is {reason}")),
             Self::Newer(reason) => Self::Newer(format!("{what} is {reason}")),
@@ -178,7 +178,7 @@ impl<'a> EntryRecord<'a> {
 /// Encodes consecutive entries as a segment, overwriting `bytes`.
 pub(super) fn encode_segment(entries: &[&Entry], bytes: &mut Vec<u8>) -> Result<(), String> {
     let records: Vec<_> = entries.iter().copied().map(EntryRecord::of).collect();
-    codec::encode_behind(&[VERSION_OF_SEGMENTS], &records, bytes).map_err(|error| error.to_string())
+    codec::encode_with_prefix(&[VERSION_OF_SEGMENTS], &records, bytes).map_err(|error| error.to_string())
 }
 
 /// Decodes the segment that starts at `first`. The caller must verify the entries' hash chain.
@@ -256,7 +256,7 @@ pub(super) fn reconcile(fence: HardState, copy: HardState) -> Result<(HardState,
 
 /// Checks that `new` may follow `old`: the term never decreases, and there is at most one vote per
 /// term (paper Figure 2).
-pub(super) fn may_follow(old: HardState, new: HardState) -> Result<(), String> {
+pub(super) fn check_transition(old: HardState, new: HardState) -> Result<(), String> {
     let vote_stands = old.voted_for.is_none() || new.voted_for == old.voted_for;
     if new.current_term > old.current_term || (new.current_term == old.current_term && vote_stands) {
         return Ok(());

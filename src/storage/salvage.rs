@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::files::Doing;
+use super::files::IoContext;
 use super::fjall::{Database, EngineError};
-use super::folder::{Folder, remove_if_there};
+use super::node_dir::{NodeDir, remove_if_exists};
 use super::{StorageError, strays};
 
 /// The result of trying to open a possibly corrupt database.
@@ -28,7 +28,7 @@ pub(super) enum Salvaged {
 
 /// Opens the node's database, truncating its active journal if necessary. `was_closed` means that
 /// the store was closed cleanly when the node last stopped.
-pub(super) fn open(node_dir: &Folder, was_closed: bool, notes: &mut Vec<String>) -> Result<Salvaged, StorageError> {
+pub(super) fn open(node_dir: &NodeDir, was_closed: bool, notes: &mut Vec<String>) -> Result<Salvaged, StorageError> {
     strays::clear(&node_dir.database)?;
     recreate_empty_files(&node_dir.database)?;
     if let Some(reason) = find_fatal_damage(&node_dir.database)? {
@@ -54,11 +54,11 @@ pub(super) fn open(node_dir: &Folder, was_closed: bool, notes: &mut Vec<String>)
         // The whole journal is readable, so the corruption is elsewhere.
         return Ok(Salvaged::Unusable(reason));
     };
-    let aside = File::open(&node_dir.journal_aside).doing("opening", &node_dir.journal_aside)?;
-    aside.sync_all().doing("syncing", &node_dir.journal_aside)?;
-    let found_bytes = aside.metadata().doing("measuring", &node_dir.journal_aside)?.len();
-    let cut = OpenOptions::new().write(true).open(&journal).doing("opening", &journal)?;
-    cut.set_len(prefix_bytes).and_then(|()| cut.sync_all()).doing("cutting", &journal)?;
+    let aside = File::open(&node_dir.journal_aside).context("opening", &node_dir.journal_aside)?;
+    aside.sync_all().context("syncing", &node_dir.journal_aside)?;
+    let found_bytes = aside.metadata().context("measuring", &node_dir.journal_aside)?.len();
+    let cut = OpenOptions::new().write(true).open(&journal).context("opening", &journal)?;
+    cut.set_len(prefix_bytes).and_then(|()| cut.sync_all()).context("cutting", &journal)?;
     match Database::open(&node_dir.database) {
         Ok(database) => {
             notes.push(format!(
@@ -73,7 +73,7 @@ pub(super) fn open(node_dir: &Folder, was_closed: bool, notes: &mut Vec<String>)
 }
 
 /// Opens a database without truncating its journal.
-pub(super) fn open_as_it_is(database: &Path) -> Result<Salvaged, StorageError> {
+pub(super) fn open_without_truncating(database: &Path) -> Result<Salvaged, StorageError> {
     strays::clear(database)?;
     recreate_empty_files(database)?;
     if let Some(reason) = find_fatal_damage(database)? {
@@ -91,7 +91,7 @@ pub(super) fn open_as_it_is(database: &Path) -> Result<Salvaged, StorageError> {
 fn recreate_empty_files(database: &Path) -> Result<(), StorageError> {
     let Ok(keyspaces) = fs::read_dir(database.join("keyspaces")) else { return Ok(()) };
     for keyspace in keyspaces {
-        let tables = keyspace.doing("listing", database)?.path().join("tables");
+        let tables = keyspace.context("listing", database)?.path().join("tables");
         match fs::create_dir(&tables) {
             Err(error) if ![io::ErrorKind::AlreadyExists, io::ErrorKind::NotADirectory].contains(&error.kind()) => {
                 return Err(StorageError::Io { doing: "creating", path: tables, source: error });
@@ -100,7 +100,7 @@ fn recreate_empty_files(database: &Path) -> Result<(), StorageError> {
         }
     }
     let lock = database.join("lock");
-    OpenOptions::new().write(true).create(true).truncate(false).open(&lock).doing("creating", &lock)?;
+    OpenOptions::new().write(true).create(true).truncate(false).open(&lock).context("creating", &lock)?;
     Ok(())
 }
 
@@ -117,8 +117,8 @@ fn find_fatal_damage(database: &Path) -> Result<Option<String>, StorageError> {
     if !keyspaces.is_dir() {
         return Ok(Some("the database has no keyspaces".to_owned()));
     }
-    for found in fs::read_dir(&keyspaces).doing("listing", &keyspaces)? {
-        let found = found.doing("listing", &keyspaces)?;
+    for found in fs::read_dir(&keyspaces).context("listing", &keyspaces)? {
+        let found = found.context("listing", &keyspaces)?;
         let name = found.file_name().to_string_lossy().into_owned();
         if name.parse::<u64>().is_err() {
             // A name that isn't a number is a stray file, which fjall ignores.
@@ -138,7 +138,7 @@ fn find_fatal_damage(database: &Path) -> Result<Option<String>, StorageError> {
 /// checksum but never checks it, and some corruption causes a panic that aborts the process.
 fn manifest_is_intact(keyspace: &Path) -> Result<bool, StorageError> {
     let path = keyspace.join("current");
-    let current = fs::read(&path).doing("reading", &path)?;
+    let current = fs::read(&path).context("reading", &path)?;
     // The file holds a version number, an xxh3-128 and a checksum type. Any other length is an
     // unknown format that we can't verify.
     let Ok(current) = <[u8; 25]>::try_from(current) else { return Ok(true) };
@@ -156,8 +156,8 @@ fn manifest_is_intact(keyspace: &Path) -> Result<bool, StorageError> {
 /// Returns the path of the highest-numbered journal, which is the one that was written last.
 fn active_journal(database: &Path) -> Result<Option<PathBuf>, StorageError> {
     let mut newest = None;
-    for found in fs::read_dir(database).doing("listing", database)? {
-        let path = found.doing("listing", database)?.path();
+    for found in fs::read_dir(database).context("listing", database)? {
+        let path = found.context("listing", database)?.path();
         let number = path
             .extension()
             .filter(|extension| *extension == "jnl")
@@ -174,10 +174,10 @@ fn active_journal(database: &Path) -> Result<Option<PathBuf>, StorageError> {
 fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
     #[cfg(target_os = "linux")]
     {
-        let file = File::open(path).doing("opening", path)?;
+        let file = File::open(path).context("opening", path)?;
         rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)
             .map_err(io::Error::from)
-            .doing("reading", path)?;
+            .context("reading", path)?;
     }
     #[cfg(not(target_os = "linux"))]
     let _ = path;
@@ -186,14 +186,14 @@ fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
 
 /// Copies a file without its trailing zeros, since journals are preallocated to 64 MiB.
 fn copy_used(from: &Path, to: &Path) -> Result<(), StorageError> {
-    let mut source = File::open(from).doing("opening", from)?;
-    let mut target = File::create(to).doing("creating", to)?;
+    let mut source = File::open(from).context("opening", from)?;
+    let mut target = File::create(to).context("creating", to)?;
     let zeros = vec![0; 64 << 10];
     let mut block = zeros.clone();
     let mut offset = 0;
     let mut used = 0;
     loop {
-        let read = source.read(&mut block).doing("reading", from)?;
+        let read = source.read(&mut block).context("reading", from)?;
         if read == 0 {
             break;
         }
@@ -201,19 +201,19 @@ fn copy_used(from: &Path, to: &Path) -> Result<(), StorageError> {
         if block[..read] != zeros[..read]
             && let Some(last) = block[..read].iter().rposition(|byte| *byte != 0)
         {
-            target.seek(SeekFrom::Start(offset)).doing("writing", to)?;
-            target.write_all(&block[..=last]).doing("writing", to)?;
+            target.seek(SeekFrom::Start(offset)).context("writing", to)?;
+            target.write_all(&block[..=last]).context("writing", to)?;
             used = offset + last as u64 + 1;
         }
         offset += read as u64;
     }
-    target.set_len(used).doing("writing", to)
+    target.set_len(used).context("writing", to)
 }
 
 /// Returns the length in bytes of the longest prefix of the saved journal that fjall can open, or
 /// `None` if the whole journal opens.
-fn longest_prefix(node_dir: &Folder) -> Result<Option<u64>, StorageError> {
-    remove_if_there(&node_dir.scratch, |path| fs::remove_dir_all(path))?;
+fn longest_prefix(node_dir: &NodeDir) -> Result<Option<u64>, StorageError> {
+    remove_if_exists(&node_dir.scratch, |path| fs::remove_dir_all(path))?;
     drop(Database::create(&node_dir.scratch)?);
     let Some(scratch) = active_journal(&node_dir.scratch)? else {
         return Ok(None);
@@ -226,7 +226,7 @@ fn longest_prefix(node_dir: &Folder) -> Result<Option<u64>, StorageError> {
             Err(EngineError::Failed(error)) => Err(error),
         }
     };
-    let length = fs::metadata(&node_dir.journal_aside).doing("measuring", &node_dir.journal_aside)?.len();
+    let length = fs::metadata(&node_dir.journal_aside).context("measuring", &node_dir.journal_aside)?.len();
     if opens(length)? {
         return Ok(None);
     }
@@ -244,8 +244,8 @@ fn longest_prefix(node_dir: &Folder) -> Result<Option<u64>, StorageError> {
 }
 
 fn replace_by_prefix(from: &Path, to: &Path, length: u64) -> Result<(), StorageError> {
-    let source = File::open(from).doing("opening", from)?;
-    let mut target = File::create(to).doing("opening", to)?;
-    io::copy(&mut source.take(length), &mut target).doing("copying", to)?;
+    let source = File::open(from).context("opening", from)?;
+    let mut target = File::create(to).context("opening", to)?;
+    io::copy(&mut source.take(length), &mut target).context("copying", to)?;
     Ok(())
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use super::commit_bound::CommitBound;
-use super::files::{Doing as _, OsFiles};
-use super::folder::remove_if_there;
+use super::files::{IoContext as _, OsFiles};
+use super::node_dir::remove_if_exists;
 use super::{Loaded, Snapshots, Storage, StorageError};
 use crate::raft::{Base, Persist};
 use crate::util::durable;
@@ -39,7 +39,7 @@ impl<S: Storage> Storage for WithSideRecords<S> {
         match fs::read(&self.quarantine) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             read => {
-                let why = String::from_utf8_lossy(&read.doing("reading", &self.quarantine)?).into_owned();
+                let why = String::from_utf8_lossy(&read.context("reading", &self.quarantine)?).into_owned();
                 recovered.quarantine = Some(why);
                 recovered.promised = None;
             }
@@ -61,7 +61,7 @@ impl<S: Storage> Storage for WithSideRecords<S> {
     }
 
     fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
-        durable::replace(&self.quarantine, durable::PRIVATE, why.as_bytes()).doing("writing", &self.quarantine)
+        durable::replace(&self.quarantine, durable::PRIVATE, why.as_bytes()).context("writing", &self.quarantine)
     }
 
     fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {
@@ -74,9 +74,9 @@ impl<S: Storage> Storage for WithSideRecords<S> {
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         self.store.end_quarantine()?;
-        remove_if_there(&self.quarantine, |path| fs::remove_file(path))?;
+        remove_if_exists(&self.quarantine, |path| fs::remove_file(path))?;
         let directory = durable::parent(&self.quarantine);
-        durable::sync_dir(directory).doing("syncing", directory)
+        durable::sync_dir(directory).context("syncing", directory)
     }
 
     fn snapshots(&self) -> Arc<dyn Snapshots> {

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::StorageError;
-use super::files::{Doing, FileHandle, Files, read_full, write_whole};
+use super::files::{FileHandle, Files, IoContext, read_full, write_atomic};
 use crate::util::mutants::mutant;
 
 /// Size of a slot in bytes.
@@ -54,13 +54,13 @@ impl Slots {
         payload: &[u8],
     ) -> Result<Self, StorageError> {
         let slot = encode(kind, number, payload);
-        let handle = write_whole(files, path, &[slot.as_slice(), slot.as_slice()].concat())?;
+        let handle = write_atomic(files, path, &[slot.as_slice(), slot.as_slice()].concat())?;
         Ok(Self { path: path.to_owned(), kind, handle })
     }
 
     /// Opens a file and reads both slots without modifying it. An unreadable slot is `None`.
     pub(super) fn open(files: &dyn Files, path: &Path, kind: Kind) -> Result<(Self, [Option<Slot>; 2]), StorageError> {
-        let handle = files.open(path).doing("opening", path)?;
+        let handle = files.open(path).context("opening", path)?;
         let mut found = [None, None];
         for (which, slot) in found.iter_mut().enumerate() {
             let mut page = [0; SLOT_BYTES];
@@ -76,12 +76,12 @@ impl Slots {
     /// Writes one slot without a sync.
     pub(super) fn write(&self, which: usize, number: u64, payload: &[u8]) -> Result<(), StorageError> {
         let page = encode(self.kind, number, payload);
-        self.handle.write_at((which * SLOT_BYTES) as u64, &page).doing("writing", &self.path)
+        self.handle.write_at((which * SLOT_BYTES) as u64, &page).context("writing", &self.path)
     }
 
     /// Makes all previous writes durable.
     pub(super) fn sync(&self) -> Result<(), StorageError> {
-        self.handle.sync().doing("syncing", &self.path)
+        self.handle.sync().context("syncing", &self.path)
     }
 
     /// Writes and syncs each slot in turn, so that at least one is intact at all times.

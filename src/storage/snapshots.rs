@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::files::{Doing, FileHandle, Files, put_in_place, read_full};
+use super::files::{FileHandle, Files, IoContext, read_full, rename_durably};
 use super::{Snapshots, StorageError};
 use crate::machine::Frozen;
 use crate::raft::{BodyHash, Digest, LogPosition, SnapshotMeta, SnapshotPiece};
@@ -66,10 +66,10 @@ impl SnapshotFiles {
         let mut incoming = lock(&self.incoming);
         if piece.offset == 0 {
             if let Some(previous) = incoming.take() {
-                self.files.remove(&previous.temporary).doing("removing", &previous.temporary)?;
+                self.files.remove(&previous.temporary).context("removing", &previous.temporary)?;
             }
             let temporary = self.temporary(piece.last);
-            let handle = self.files.create(&temporary).doing("creating", &temporary)?;
+            let handle = self.files.create(&temporary).context("creating", &temporary)?;
             let last = piece.last;
             let hash = BodyHash::default();
             *incoming = Some(Incoming { last, temporary, handle, hash, size_bytes: 0, synced_bytes: 0 });
@@ -79,11 +79,11 @@ impl SnapshotFiles {
             let why = format!("the chunk at offset {} does not follow the data received so far", piece.offset);
             return Err(StorageError::Corrupt { path: self.path(piece.last), why });
         };
-        file.handle.write_at(file.size_bytes, &piece.bytes).doing("writing", &file.temporary)?;
+        file.handle.write_at(file.size_bytes, &piece.bytes).context("writing", &file.temporary)?;
         file.hash.update(&piece.bytes);
         file.size_bytes += piece.bytes.len() as u64;
         if file.size_bytes - file.synced_bytes >= UNSYNCED_BYTES_MAX {
-            file.handle.sync().doing("syncing", &file.temporary)?;
+            file.handle.sync().context("syncing", &file.temporary)?;
             file.synced_bytes = file.size_bytes;
         }
         Ok(())
@@ -94,7 +94,7 @@ impl SnapshotFiles {
         let received = lock(&self.incoming).take_if(|file| file.last.index <= meta.last.index);
         match received {
             Some(file) if file.last == meta.last => self.finish_received(&file, meta),
-            Some(older) => self.files.remove(&older.temporary).doing("removing", &older.temporary),
+            Some(older) => self.files.remove(&older.temporary).context("removing", &older.temporary),
             None => Ok(()),
         }?;
         self.check_present(meta)
@@ -103,7 +103,7 @@ impl SnapshotFiles {
     fn finish_received(&self, file: &Incoming, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let Incoming { temporary, size_bytes, hash, .. } = file;
         if (*size_bytes, hash.digest()) != (meta.size_bytes, meta.checksum) {
-            self.files.remove(temporary).doing("removing", temporary)?;
+            self.files.remove(temporary).context("removing", temporary)?;
             // The node may have taken its own snapshot at this entry while receiving the leader's.
             if self.verify(meta).is_ok() {
                 return Ok(());
@@ -114,8 +114,8 @@ impl SnapshotFiles {
             let why = format!("the body has {size_bytes} bytes with checksum {checksum}; {announced}");
             return Err(StorageError::Corrupt { path, why });
         }
-        file.handle.sync().doing("syncing", temporary)?;
-        put_in_place(self.files.as_ref(), temporary, &self.path(meta.last))
+        file.handle.sync().context("syncing", temporary)?;
+        rename_durably(self.files.as_ref(), temporary, &self.path(meta.last))
     }
 
     /// Returns a unique temporary path, since a thread of the node's previous incarnation may still
@@ -135,12 +135,12 @@ impl SnapshotFiles {
     /// Checks that the body exists and matches the size and checksum in `meta`.
     fn verify(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let path = self.path(meta.last);
-        let handle = self.files.open(&path).doing("opening", &path)?;
+        let handle = self.files.open(&path).context("opening", &path)?;
         let mut hash = Xxh3::new();
         let mut offset = 0;
         let mut buffer = vec![0; BUFFER_BYTES];
         loop {
-            let read = read_full(handle.as_ref(), offset, &mut buffer).doing("reading", &path)?;
+            let read = read_full(handle.as_ref(), offset, &mut buffer).context("reading", &path)?;
             if read == 0 {
                 break;
             }
@@ -164,10 +164,10 @@ impl SnapshotFiles {
     /// just written and hashed it.
     fn check_present(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let path = self.path(meta.last);
-        let handle = self.files.open(&path).doing("opening", &path)?;
+        let handle = self.files.open(&path).context("opening", &path)?;
         let mut probe = [0; 2];
         let from = meta.size_bytes.saturating_sub(1);
-        let read = read_full(handle.as_ref(), from, &mut probe).doing("reading", &path)? as u64;
+        let read = read_full(handle.as_ref(), from, &mut probe).context("reading", &path)? as u64;
         if from + read == meta.size_bytes {
             return Ok(());
         }
@@ -180,7 +180,7 @@ impl SnapshotFiles {
         let aside = path.with_extension("snap.broken");
         match self.files.rename(&path, &aside) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            done => done.doing("renaming", &path),
+            done => done.context("renaming", &path),
         }
     }
 
@@ -190,7 +190,7 @@ impl SnapshotFiles {
             return self.remove_others(Some(new.last), false);
         }
         // Keep the files open across the unlink, or their space would be freed all at once.
-        let names = self.files.list(&self.dir).doing("listing", &self.dir)?;
+        let names = self.files.list(&self.dir).context("listing", &self.dir)?;
         let older = names.iter().filter(|name| position_of(name).is_some_and(|last| last < new.last));
         let open: Vec<_> = older.filter_map(|name| self.files.open(&self.dir.join(name)).ok()).collect();
         lock(&self.recent).take_if(|(last, _)| *last != new.last);
@@ -204,14 +204,14 @@ impl SnapshotFiles {
     /// Removes the snapshots older than `keep`. With `all`, also removes newer and temporary files.
     /// That is only safe while opening the store, since other threads may be writing them later.
     pub(super) fn remove_others(&self, keep: Option<LogPosition>, all: bool) -> Result<(), StorageError> {
-        for name in self.files.list(&self.dir).doing("listing", &self.dir)? {
+        for name in self.files.list(&self.dir).context("listing", &self.dir)? {
             let path = self.dir.join(&name);
             let obsolete = match position_of(&name) {
                 Some(position) => Some(position) != keep && (all || keep.is_some_and(|keep| position < keep)),
                 None => all && path.extension().is_some_and(|extension| extension == "tmp"),
             };
             if obsolete {
-                self.files.remove(&path).doing("removing", &path)?;
+                self.files.remove(&path).context("removing", &path)?;
             }
         }
         Ok(())
@@ -225,7 +225,7 @@ impl SnapshotFiles {
             return Ok(Arc::clone(handle));
         }
         let path = self.path(meta.last);
-        let handle: Arc<dyn FileHandle> = Arc::from(self.files.open(&path).doing("opening", &path)?);
+        let handle: Arc<dyn FileHandle> = Arc::from(self.files.open(&path).context("opening", &path)?);
         *recent = Some((meta.last, Arc::clone(&handle)));
         Ok(handle)
     }
@@ -240,14 +240,14 @@ impl Snapshots for SnapshotFiles {
     fn write(&self, last: LogPosition, body: Frozen) -> Result<(u64, Digest), StorageError> {
         let path = self.path(last);
         let temporary = self.temporary(last);
-        let handle = self.files.create(&temporary).doing("creating", &temporary)?;
+        let handle = self.files.create(&temporary).context("creating", &temporary)?;
         let mut writer = BodyWriter { handle: handle.as_ref(), hash: Xxh3::new(), buffer: Vec::new(), written: 0 };
-        body(&mut writer).and_then(|()| writer.flush()).doing("writing", &temporary)?;
+        body(&mut writer).and_then(|()| writer.flush()).context("writing", &temporary)?;
         let size_bytes = writer.written;
         let checksum = Digest(writer.hash.digest128());
-        handle.sync().doing("syncing", &temporary)?;
+        handle.sync().context("syncing", &temporary)?;
         // If this replaces a file that is open for reading, its readers keep the old content.
-        put_in_place(self.files.as_ref(), &temporary, &path)?;
+        rename_durably(self.files.as_ref(), &temporary, &path)?;
         let mut recent = lock(&self.recent);
         if recent.as_ref().is_some_and(|(known, _)| *known == last) {
             *recent = None;
@@ -259,7 +259,7 @@ impl Snapshots for SnapshotFiles {
         let handle = self.handle(meta)?;
         let length = length.min(meta.size_bytes.saturating_sub(offset) as usize);
         let mut buffer = vec![0; length];
-        let read = read_full(handle.as_ref(), offset, &mut buffer).doing("reading", &self.path(meta.last))?;
+        let read = read_full(handle.as_ref(), offset, &mut buffer).context("reading", &self.path(meta.last))?;
         buffer.truncate(read);
         Ok(Bytes::from(buffer))
     }
@@ -269,7 +269,7 @@ impl Snapshots for SnapshotFiles {
             self.verify(meta)?;
         }
         let path = self.path(meta.last);
-        let handle = self.files.open(&path).doing("opening", &path)?;
+        let handle = self.files.open(&path).context("opening", &path)?;
         Ok(Box::new(io::BufReader::with_capacity(BUFFER_BYTES, BodyReader { handle, offset: 0 })))
     }
 }

@@ -8,8 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::StorageError;
-use super::files::Doing as _;
-use super::folder::remove_if_there;
+use super::files::IoContext as _;
+use super::node_dir::remove_if_exists;
 use crate::util::durable;
 
 /// Deletes junk files that fjall would fail on, and returns an error for any other such file.
@@ -31,15 +31,15 @@ fn check(directory: &Path, is_harmless: impl Fn(&str, bool) -> bool) -> Result<V
     if !directory.is_dir() {
         return Ok(subdirectories);
     }
-    for entry in fs::read_dir(directory).doing("listing", directory)? {
-        let entry = entry.doing("listing", directory)?;
+    for entry in fs::read_dir(directory).context("listing", directory)? {
+        let entry = entry.context("listing", directory)?;
         let name = entry.file_name();
         let path = entry.path();
-        let is_file = entry.file_type().doing("reading", &path)?.is_file();
+        let is_file = entry.file_type().context("reading", &path)?.is_file();
         if name.to_str().is_some_and(|name| is_harmless(name, is_file)) {
             subdirectories.extend((!is_file).then_some(path));
-        } else if is_file && durable::is_litter(&name) {
-            remove_if_there(&path, |path| fs::remove_file(path))?;
+        } else if is_file && durable::is_junk_file(&name) {
+            remove_if_exists(&path, |path| fs::remove_file(path))?;
         } else {
             let why = format!("raft-tui did not write {}; move it elsewhere and start the node again", path.display());
             return Err(StorageError::Foreign { path: directory.to_owned(), why });

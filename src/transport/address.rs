@@ -81,12 +81,12 @@ fn ip(host: &str) -> Option<IpAddr> {
 }
 
 fn is_host(host: &str) -> bool {
-    let is_name = |name: &str| {
+    let is_valid_name = |name: &str| {
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
     };
     let inner = without_brackets(host);
     let (ipv6, zone) = inner.split_once('%').unwrap_or((inner, "0"));
-    is_name(host) || (ipv6.parse::<Ipv6Addr>().is_ok() && is_name(zone))
+    is_valid_name(host) || (ipv6.parse::<Ipv6Addr>().is_ok() && is_valid_name(zone))
 }
 
 #[cfg(test)]

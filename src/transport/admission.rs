@@ -103,7 +103,7 @@ pub struct Handshake {
 
 /// The reason that a handshake was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GivenUp {
+pub enum HandshakeAborted {
     /// The handshake took longer than [`HandshakeLimits::duration`].
     TimedOut,
     /// The handshake was evicted by a newer connection.
@@ -119,10 +119,10 @@ impl Handshake {
     }
 
     /// Runs the handshake's `steps` until they finish, time out or are evicted.
-    pub async fn run<T>(&self, steps: impl Future<Output = T>) -> Result<T, GivenUp> {
+    pub async fn run<T>(&self, steps: impl Future<Output = T>) -> Result<T, HandshakeAborted> {
         let done = self.evicted.run_until_cancelled(timeout(self.all.limits.duration, steps)).await;
         self.leave();
-        done.ok_or(GivenUp::Evicted)?.map_err(|_| GivenUp::TimedOut)
+        done.ok_or(HandshakeAborted::Evicted)?.map_err(|_| HandshakeAborted::TimedOut)
     }
 
     fn leave(&self) {

@@ -212,13 +212,13 @@ pub struct Problem {
 impl Problem {
     /// Creates an alarm about the reporting node itself.
     #[must_use]
-    pub const fn own(kind: AlarmKind, text: String) -> Self {
+    pub const fn local(kind: AlarmKind, text: String) -> Self {
         Self { kind, about: None, text }
     }
 
     /// Creates an alarm about a peer of the reporting node.
     #[must_use]
-    pub const fn of_peer(kind: AlarmKind, peer: NodeId, text: String) -> Self {
+    pub const fn explain_refused_peer(kind: AlarmKind, peer: NodeId, text: String) -> Self {
         Self { kind, about: Some(peer), text }
     }
 }

@@ -18,7 +18,7 @@ use super::timer::Timer;
 
 /// How long a periodic task waits for the next [`ClusterClock::idle_second`] before it runs anyway.
 /// An idle node sleeps for less than the 250 ms by which this exceeds a second.
-pub(crate) const IDLE_SECOND_WITHIN_US: u64 = 1_250_000;
+pub(crate) const IDLE_SECOND_TIMEOUT_US: u64 = 1_250_000;
 
 /// A point in real time, on either tokio's clock or the system's.
 #[derive(Clone, Copy, Debug)]
@@ -93,10 +93,10 @@ pub struct ClockRate {
 
 impl ClockRate {
     /// The rate of a clock that follows cluster time exactly.
-    pub const USUAL: Self = Self { own: 1, cluster: 1 };
+    pub const NORMAL: Self = Self { own: 1, cluster: 1 };
 
     #[must_use]
-    pub const fn is_usual(self) -> bool {
+    pub const fn is_normal(self) -> bool {
         self.own == self.cluster
     }
 }
@@ -151,7 +151,7 @@ impl ClusterClock {
     fn since(since: Moment, cluster: u32, real: u32) -> Self {
         assert!(cluster > 0 && real > 0, "a pace of {cluster}/{real} is not possible; stop the clock instead");
         let setting = Setting { at_us: 0, since, cluster, real, stopped: false };
-        let drift = Drift { at_us: 0, since_us: 0, rate: ClockRate::USUAL };
+        let drift = Drift { at_us: 0, since_us: 0, rate: ClockRate::NORMAL };
         let setting = Arc::new(watch::Sender::new(setting));
         let drift = Arc::new(watch::Sender::new(drift));
         Self { setting, drift, idle_second: Arc::default() }
@@ -160,7 +160,7 @@ impl ClusterClock {
     /// Returns a clock for one node. It shares this clock's pace and stops with it, but has its own
     /// rate.
     #[must_use]
-    pub fn of_node(&self) -> Self {
+    pub fn for_node(&self) -> Self {
         let drift = Arc::new(watch::Sender::new(*self.drift.borrow()));
         Self { setting: Arc::clone(&self.setting), drift, idle_second: Arc::default() }
     }
@@ -287,7 +287,7 @@ impl ClusterClock {
     }
 
     /// Wakes all tasks that are waiting in [`Self::idle_second`].
-    pub fn tell_idle_second(&self) {
+    pub fn notify_idle_second(&self) {
         self.idle_second.notify_waiters();
     }
 

@@ -13,10 +13,10 @@ use std::sync::{Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
-use super::clock::{ClusterClock, IDLE_SECOND_WITHIN_US};
+use super::clock::{ClusterClock, IDLE_SECOND_TIMEOUT_US};
 use super::delay_queue::DelayQueue;
 use super::faults::{Fate, Faults, Rules};
-use super::probes::{ClockReading, DISTURBED_EVERY_US, PROBE_EVERY_US, Probe};
+use super::probes::{ClockReading, FAULTY_PROBE_INTERVAL_US, PROBE_INTERVAL_US, Probe};
 use super::sent::SentMessage;
 use crate::raft::{Envelope, MessageKind, NodeId};
 use crate::util::sync::lock;
@@ -109,7 +109,7 @@ impl<R: Receivers> Traffic<R> {
         }
         let from = envelope.from;
         let to = envelope.to;
-        let fate = self.faults.decide_whole(from, to, envelope.message.kind(), now_us);
+        let fate = self.faults.decide_intact(from, to, envelope.message.kind(), now_us);
         match self.faults.queue(from, to, envelope.message.cost_bytes(), now_us, fate) {
             Fate::Drop { .. } => {
                 self.record_sent(&envelope, now_us, None);
@@ -321,7 +321,7 @@ impl<R: Receivers> DelayLine<R> {
             }
             let all = is_idle || now_us >= all_at_us;
             if all {
-                all_at_us = now_us + if is_idle { IDLE_SECOND_WITHIN_US } else { PROBE_EVERY_US };
+                all_at_us = now_us + if is_idle { IDLE_SECOND_TIMEOUT_US } else { PROBE_INTERVAL_US };
             }
             let mut traffic = self.lock();
             traffic.send_probes(now_us, all);
@@ -331,7 +331,7 @@ impl<R: Receivers> DelayLine<R> {
             let is_clean = traffic.rules().is_clean();
             drop(traffic);
             self.reschedule.notify_one();
-            next_us = if is_clean { all_at_us } else { all_at_us.min(now_us + DISTURBED_EVERY_US) };
+            next_us = if is_clean { all_at_us } else { all_at_us.min(now_us + FAULTY_PROBE_INTERVAL_US) };
         }
     }
 

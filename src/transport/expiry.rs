@@ -8,25 +8,25 @@ use crate::util::text::utc;
 
 /// Expiry warnings start in the last quarter of a certificate's lifetime, but at most this many
 /// days before it expires.
-pub const WARNED_DAYS: u64 = 30;
+pub const WARNING_DAYS: u64 = 30;
 
 const DAY_SECONDS: u64 = 86_400;
 
 /// The last second in which a certificate is valid, counted from 1970. Displayed as a UTC date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ends {
+pub struct Expiry {
     last_second: u64,
     lifetime_seconds: u64,
 }
 
-impl fmt::Display for Ends {
+impl fmt::Display for Expiry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = utc(Duration::from_secs(self.last_second));
         f.write_str(time.split('T').next().unwrap_or_default())
     }
 }
 
-impl Ends {
+impl Expiry {
     /// Reads the expiry time of a DER certificate. Returns `None` if the bytes cannot be parsed.
     #[must_use]
     pub fn of(certificate: &[u8]) -> Option<Self> {
@@ -45,7 +45,7 @@ impl Ends {
     /// Returns the time at which expiry warnings start, in seconds since 1970.
     #[must_use]
     pub fn renew_at(self) -> u64 {
-        self.last_second.saturating_sub((self.lifetime_seconds / 4).min(WARNED_DAYS * DAY_SECONDS))
+        self.last_second.saturating_sub((self.lifetime_seconds / 4).min(WARNING_DAYS * DAY_SECONDS))
     }
 
     /// Returns the number of whole days until expiry, which is negative after expiry.

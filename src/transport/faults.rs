@@ -132,7 +132,7 @@ impl LinkRule {
     /// Whether the rule has no effect. Setting such a rule removes an earlier rule of the same
     /// type.
     #[must_use]
-    pub const fn is_nothing(self) -> bool {
+    pub const fn is_noop(self) -> bool {
         match self {
             Self::Cut { .. } => false,
             Self::Bandwidth { bytes_per_second } => bytes_per_second == 0,
@@ -315,7 +315,7 @@ impl Rules {
 
 /// The rule by which a message was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DropWhy {
+pub enum DropReason {
     /// The link is cut.
     Cut,
     /// The link is cut for this kind of message.
@@ -338,7 +338,7 @@ pub enum Fate {
     /// The message is dropped.
     Drop {
         /// The rule that dropped the message.
-        why: DropWhy,
+        reason: DropReason,
     },
 }
 
@@ -429,9 +429,9 @@ impl Faults {
     /// dropped.
     pub fn decide(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
         if self.damages(from, to) {
-            Fate::Drop { why: DropWhy::Damage }
+            Fate::Drop { reason: DropReason::Damage }
         } else {
-            self.decide_whole(from, to, kind, now_us)
+            self.decide_intact(from, to, kind, now_us)
         }
     }
 
@@ -445,7 +445,7 @@ impl Faults {
     }
 
     /// Like [`Self::decide`], for a message that is known not to be corrupted.
-    pub(super) fn decide_whole(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
+    pub(super) fn decide_intact(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
         let root = &self.rng;
         let label = from.0.rotate_left(32) ^ to.0;
         let stream = self.streams.entry((from, to)).or_insert_with(|| Stream::new(root.fork(label)));
@@ -478,13 +478,13 @@ impl Rules {
             stream.rng.below(usual_us.max(REORDER_BASE_MIN_US).saturating_mul(REORDER_DELAY_FACTOR)).saturating_add(1);
 
         if link.cut {
-            return Fate::Drop { why: DropWhy::Cut };
+            return Fate::Drop { reason: DropReason::Cut };
         }
         if kind.is_some_and(|kind| link.cut_kinds.contains(&kind)) {
-            return Fate::Drop { why: DropWhy::CutKind };
+            return Fate::Drop { reason: DropReason::CutKind };
         }
         if is_lost {
-            return Fate::Drop { why: DropWhy::Loss };
+            return Fate::Drop { reason: DropReason::Loss };
         }
         let earliest_us = now_us.saturating_add(self.base_delay_us).saturating_add(link.delay_us);
         let in_order_us = earliest_us.saturating_add(jitter_us).max(stream.last_due_us);

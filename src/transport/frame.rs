@@ -22,7 +22,7 @@ use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::net::Wire;
-use super::tls::speaks_no_tls;
+use super::tls::is_plaintext_peer;
 use crate::util::codec::{self, CodecError};
 use crate::util::mutants::mutant;
 
@@ -66,7 +66,7 @@ pub enum FrameError {
 
 impl From<io::Error> for FrameError {
     fn from(error: io::Error) -> Self {
-        if speaks_no_tls(&error) { Self::NoTls } else { Self::Wire(error) }
+        if is_plaintext_peer(&error) { Self::NoTls } else { Self::Wire(error) }
     }
 }
 
@@ -85,7 +85,7 @@ impl<T: Serialize> Serializer<T> for ChecksumCodec {
 
     fn serialize(self: Pin<&mut Self>, value: &T) -> Result<Bytes, FrameError> {
         let mut frame = Vec::new();
-        codec::encode_behind(&[0; CHECKSUM_BYTES], value, &mut frame)?;
+        codec::encode_with_prefix(&[0; CHECKSUM_BYTES], value, &mut frame)?;
         let (checksum, value) = frame.split_at_mut(CHECKSUM_BYTES);
         checksum.copy_from_slice(&xxh3_64_with_seed(value, self.seed).to_le_bytes());
         Ok(frame.into())
@@ -146,7 +146,7 @@ impl FrameReader {
 
     /// Whether an incomplete frame is buffered.
     #[must_use]
-    pub fn is_midway(&self) -> bool {
+    pub fn has_partial_frame(&self) -> bool {
         !self.frames.read_buffer().is_empty()
     }
 

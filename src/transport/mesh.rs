@@ -14,8 +14,8 @@ use super::clock::ClusterClock;
 pub use super::delay_line::Counts;
 use super::delay_line::{DelayLine, ProbeOnLink, Receivers, Undelivered};
 use super::faults::{Faults, Rules};
-use super::probes::{ClockReading, Probed, Prober, due};
-use super::sent::{REMEMBERED_US, SentMessage};
+use super::probes::{ClockReading, LinkMeasurements, Prober, due};
+use super::sent::{SENT_RETENTION_US, SentMessage};
 use crate::raft::{Envelope, Epoch, MessageKind, NodeId};
 
 /// The default capacity of a node's inbox and of each link, in messages.
@@ -160,7 +160,7 @@ impl Mesh {
 
     /// Returns the number of messages in flight.
     #[must_use]
-    pub fn under_way(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         self.shared.line.lock().in_flight()
     }
 
@@ -184,7 +184,7 @@ impl Mesh {
 
     /// Returns a node's probe measurements for each of its peers, or none if it is detached.
     #[must_use]
-    pub fn probed(&self, node: NodeId) -> Vec<Probed> {
+    pub fn probed(&self, node: NodeId) -> Vec<LinkMeasurements> {
         let now_us = self.shared.clock.now_us();
         let traffic = self.shared.line.lock();
         let probers = traffic.receivers.get(&node).map(|port| &port.probers);
@@ -194,7 +194,7 @@ impl Mesh {
     /// Returns the newest message of each kind that a node has recently sent on each link.
     #[must_use]
     pub fn sent(&self, node: NodeId) -> Vec<SentMessage> {
-        let since_us = self.shared.clock.now_us().saturating_sub(REMEMBERED_US);
+        let since_us = self.shared.clock.now_us().saturating_sub(SENT_RETENTION_US);
         self.shared.line.lock().sent_by(node, since_us).collect()
     }
 

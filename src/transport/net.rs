@@ -117,7 +117,7 @@ impl Listener for BoundListener {
 
 /// Returns advice on which address to choose after binding a listener failed with `error`.
 #[must_use]
-pub fn instead_of(error: &io::Error) -> &'static str {
+pub fn bind_advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => "choose a free port",
         io::ErrorKind::PermissionDenied => "choose port 1024 or higher",

@@ -20,10 +20,10 @@ use super::faults::Rules;
 use crate::raft::NodeId;
 
 /// Cluster time between two probes to a peer, in microseconds.
-pub const PROBE_EVERY_US: u64 = 1_000_000;
+pub const PROBE_INTERVAL_US: u64 = 1_000_000;
 
 /// Cluster time between two bursts of probes on a faulty link, in microseconds.
-pub(super) const DISTURBED_EVERY_US: u64 = 50_000;
+pub(super) const FAULTY_PROBE_INTERVAL_US: u64 = 50_000;
 /// The number of probes per burst. A held-back probe is only overtaken if another follows at once.
 const BURST_SIZE: usize = 4;
 
@@ -57,7 +57,7 @@ pub struct Probe {
     /// clock.
     pub clock_us: Option<u64>,
     /// Acknowledges the probes that the sender has received from this probe's receiver.
-    pub heard: Option<ReceivedProbes>,
+    pub received: Option<ReceivedProbes>,
 }
 
 /// A summary of the probes that a node has received from a peer.
@@ -118,7 +118,7 @@ pub struct ProbeCounts {
 /// A node's measurements of the links to and from one peer. Times are in microseconds on the node's
 /// cluster clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Probed {
+pub struct LinkMeasurements {
     pub peer: NodeId,
     /// The time since which probes from the peer are expected: when probing began, or when a local
     /// pause or cut last ended.
@@ -177,7 +177,7 @@ impl Arrivals {
     fn lost(&self, now_us: u64) -> ProbeLoss {
         // Count the probes that were due since the newest arrived, allowing for one in flight.
         let silent_us = now_us.saturating_sub(self.newest_at_us);
-        let later = silent_us.saturating_sub(PROBE_EVERY_US / 2) / PROBE_EVERY_US;
+        let later = silent_us.saturating_sub(PROBE_INTERVAL_US / 2) / PROBE_INTERVAL_US;
         let arrived = u32::try_from(later).ok().and_then(|later| self.arrived.checked_shl(later)).unwrap_or(0);
         let of = (self.newest - self.first + 1).saturating_add(later).min(LOSS_WINDOW);
         ProbeLoss { lost: (of - u64::from(arrived.count_ones()).min(of)) as u8, of: of as u8 }
@@ -230,7 +230,7 @@ impl Prober {
         let slot = |number: u64| (number % SEND_HISTORY) as usize;
         let last_us = self.sent_us[slot(self.number)];
         // If this node was paused, the missing probes are not the peer's fault.
-        let was_paused = now.now_us.saturating_sub(last_us) > 3 * PROBE_EVERY_US;
+        let was_paused = now.now_us.saturating_sub(last_us) > 3 * PROBE_INTERVAL_US;
         if self.number == 0 {
             self.start = now.clock_us.unwrap_or(now.now_us);
         }
@@ -238,7 +238,7 @@ impl Prober {
             self.due_since_us = now.now_us;
         }
         // Probes are sent more often while a fault is injected, and that fault explains any delay.
-        if is_cut || now.now_us.saturating_sub(last_us) < PROBE_EVERY_US / 2 {
+        if is_cut || now.now_us.saturating_sub(last_us) < PROBE_INTERVAL_US / 2 {
             self.transits_us.clear();
         }
         self.number += 1;
@@ -249,7 +249,7 @@ impl Prober {
             ago_us: now.now_us.saturating_sub(from.newest_at_us),
             lost: from.lost(now.now_us),
         };
-        Probe { start: self.start, number: self.number, clock_us: now.clock_us, heard: self.from.map(heard) }
+        Probe { start: self.start, number: self.number, clock_us: now.clock_us, received: self.from.map(heard) }
     }
 
     /// Counts the size of a Raft message received from the peer.
@@ -270,7 +270,7 @@ impl Prober {
                 *from = Some(Arrivals { start, first: number, newest: number, newest_at_us, arrived: 1 });
             }
         }
-        let heard = probe.heard.filter(|heard| heard.start == self.start && heard.number <= self.number);
+        let heard = probe.received.filter(|heard| heard.start == self.start && heard.number <= self.number);
         if let Some(heard) = heard {
             self.record_round_trip(heard, probe.clock_us, now);
         } else {
@@ -284,7 +284,7 @@ impl Prober {
         let Some((theirs, ours)) = probe.clock_us.zip(now.clock_us) else { return };
         let transit_us = ours.cast_signed().saturating_sub(theirs.cast_signed());
         // Probes that arrive together were held up by the same pause, which counts once.
-        if self.from.is_some_and(|from| now.now_us.saturating_sub(from.newest_at_us) < PROBE_EVERY_US / 20) {
+        if self.from.is_some_and(|from| now.now_us.saturating_sub(from.newest_at_us) < PROBE_INTERVAL_US / 20) {
             return;
         }
         if self.transits_us.len() == LATENESS_WINDOW {
@@ -327,8 +327,8 @@ impl Prober {
     }
 
     /// Returns the measurements at `now_us`, or `None` if no probe has been sent yet.
-    pub(super) fn view(&self, peer: NodeId, now_us: u64) -> Option<Probed> {
-        (self.number > 0).then(|| Probed {
+    pub(super) fn view(&self, peer: NodeId, now_us: u64) -> Option<LinkMeasurements> {
+        (self.number > 0).then(|| LinkMeasurements {
             peer,
             due_since_us: self.due_since_us,
             heard_at_us: self.from.map(|from| from.newest_at_us),
@@ -346,7 +346,7 @@ mod tests {
     use super::*;
 
     const PEER: NodeId = NodeId(2);
-    const SECOND: u64 = PROBE_EVERY_US;
+    const SECOND: u64 = PROBE_INTERVAL_US;
     /// The one-way delays from the first node to the second, and back.
     const DELAYS_US: (u64, u64) = (3_000, 5_000);
 
@@ -379,7 +379,7 @@ mod tests {
             }
         }
 
-        fn seen(&self) -> (Probed, Probed) {
+        fn seen(&self) -> (LinkMeasurements, LinkMeasurements) {
             let now_us = self.now_us + SECOND / 2;
             let seen = |prober: &Prober| prober.view(PEER, now_us).expect("probing should have begun");
             (seen(&self.one), seen(&self.other))
@@ -415,7 +415,7 @@ mod tests {
         let mut prober = Prober::default();
         // The fourth is lost, the sixth is overtaken by the seventh, and the eighth comes twice.
         for number in [1, 2, 3, 5, 7, 6, 8, 8, 9] {
-            prober.receive(Probe { start: 1, number, clock_us: None, heard: None }, at(number, 0));
+            prober.receive(Probe { start: 1, number, clock_us: None, received: None }, at(number, 0));
         }
         let counts = prober.counts;
         assert_eq!((counts.sent, counts.arrived, counts.twice, counts.overtaken), (9, 8, 1, 1));
@@ -426,7 +426,7 @@ mod tests {
         let late = |delay_us: &dyn Fn(u64) -> u64, ahead_us: &dyn Fn(u64) -> u64| {
             let mut prober = Prober::default();
             for number in 1..=16 {
-                let probe = Probe { start: 1, number, clock_us: at(number * SECOND, 0).clock_us, heard: None };
+                let probe = Probe { start: 1, number, clock_us: at(number * SECOND, 0).clock_us, received: None };
                 prober.receive(probe, at(number * SECOND + delay_us(number), ahead_us(number)));
             }
             prober.often_late()

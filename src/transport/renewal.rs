@@ -11,14 +11,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::alarm::AlarmKind;
-use super::expiry::Ends;
+use super::expiry::Expiry;
 use super::tls::Tls;
 use crate::raft::NodeId;
 use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 
 /// Real time between two checks of the files.
-pub const LOOK_EVERY: Duration = Duration::from_secs(2);
+pub const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 struct Alarms {
@@ -40,12 +40,12 @@ impl Renewal {
     /// Creates a monitor for certificates that were just loaded.
     #[must_use]
     pub fn new(tls: Arc<Tls>, node: NodeId) -> Self {
-        let alarms = Alarms { unusable: None, expiring: tls.endings(SystemTime::now()) };
+        let alarms = Alarms { unusable: None, expiring: tls.expiry_warnings(SystemTime::now()) };
         Self { tls, node, alarms: Mutex::new(alarms) }
     }
 
     /// Checks the files once. Blocks on the disk.
-    pub fn look(&self, now: SystemTime) {
+    pub fn poll(&self, now: SystemTime) {
         let renewed = self.tls.renew(self.node);
         if let Ok(true) = renewed {
             tracing::info!("certificates were renewed: new connections use them");
@@ -53,7 +53,7 @@ impl Renewal {
         let unusable =
             |reason| format!("cannot use the changed certificate files, so the previous ones remain in use: {reason}");
         let unusable = renewed.err().map(|reason| sanitize_str(&unusable(reason)));
-        let expiring = self.tls.endings(now);
+        let expiring = self.tls.expiry_warnings(now);
         let mut alarms = lock(&self.alarms);
         for alarm in expiring.iter().filter(|alarm| !alarms.expiring.contains(alarm)) {
             tracing::warn!("{alarm}");
@@ -76,26 +76,26 @@ impl Renewal {
 
     /// Returns the earliest expiry time of the certificates in use.
     #[must_use]
-    pub fn first_end(&self) -> Option<Ends> {
-        self.tls.first_end()
+    pub fn earliest_expiry(&self) -> Option<Expiry> {
+        self.tls.earliest_expiry()
     }
 
     /// Returns the days until the first certificate in use expires, which is negative after expiry.
     #[must_use]
     pub fn days_left(&self) -> Option<i64> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        self.tls.first_end().map(|end| end.days_left(now))
+        self.tls.earliest_expiry().map(|end| end.days_left(now))
     }
 
     /// Checks the files every [`POLL_INTERVAL`], forever. Must be called within a tokio runtime.
     pub async fn watch(self: Arc<Self>) -> Infallible {
-        let mut ticks = interval(LOOK_EVERY);
+        let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             ticks.tick().await;
             let this = Arc::clone(&self);
             // If a check panics without ending the process, the next check takes its place.
-            let _ = tokio::task::spawn_blocking(move || this.look(SystemTime::now())).await;
+            let _ = tokio::task::spawn_blocking(move || this.poll(SystemTime::now())).await;
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::raft::message::AppendOutcome;
 use crate::raft::{Envelope, Index, Message, MessageKind, NodeId};
 
 /// How long a sent message is reported to observers, in microseconds of cluster time.
-pub const REMEMBERED_US: u64 = 200_000;
+pub const SENT_RETENTION_US: u64 = 200_000;
 
 /// A summary of the newest message of one kind on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -23,7 +23,7 @@ impl Timer {
         deprecated,
         reason = "only a wrapper that changes its descriptor makes it unsound; its successor needs `unsafe`"
     )]
-    pub fn of_system() -> Self {
+    pub fn system() -> Self {
         Self(system::create().and_then(|fd| AsyncFd::with_interest(fd, tokio::io::Interest::READABLE).ok()))
     }
 
@@ -83,7 +83,7 @@ mod tests {
     #[tokio::test]
     async fn timer_is_reusable_after_cancelled_sleep() {
         let clock = ClusterClock::new(1, 1);
-        let timer = Timer::of_system();
+        let timer = Timer::system();
         assert_eq!(timer.0.is_some(), cfg!(target_os = "linux"));
         for cancelled in [Duration::ZERO, Duration::from_nanos(1), Duration::from_hours(1)] {
             let _ = timer.sleep(cancelled).now_or_never();

@@ -26,11 +26,11 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::certificate;
-use super::expiry::Ends;
+use super::expiry::Expiry;
 use super::net::Wire;
 use crate::raft::NodeId;
 use crate::util::input;
-use crate::util::secrets::{self, Unusable};
+use crate::util::secrets::{self, SecretFileError};
 use crate::util::sync::lock;
 
 /// The domain of the DNS names in node certificates, as in `n3.raft-tui` for node 3.
@@ -61,14 +61,14 @@ pub enum TlsError {
     },
     /// The key file's permissions let other users read or change it.
     #[error("the key {path} {why}")]
-    Open {
+    InsecureKey {
         path: PathBuf,
         /// A description of the problem and its remedy.
         why: &'static str,
     },
     /// Certificate and key cannot be used together.
     #[error("{cert} with {key}: {why}; pass a certificate and its matching key")]
-    Unfit {
+    KeyMismatch {
         cert: PathBuf,
         key: PathBuf,
         /// The error message from rustls.
@@ -91,7 +91,7 @@ pub enum TlsError {
         "{cert} is not the certificate of {node}: it needs the subjectAltName DNS:{node}.{DOMAIN}, but \
          has the DNS names: {names}"
     )]
-    Another {
+    WrongNode {
         names: String,
         cert: PathBuf,
         /// The node that uses the file.
@@ -102,8 +102,8 @@ pub enum TlsError {
 impl TlsError {
     /// Whether the error is about a key file with unsafe permissions.
     #[must_use]
-    pub const fn is_open_key(&self) -> bool {
-        matches!(self, Self::Open { .. })
+    pub const fn is_insecure_key(&self) -> bool {
+        matches!(self, Self::InsecureKey { .. })
     }
 }
 
@@ -131,26 +131,26 @@ impl fmt::Debug for PeerName {
 
 /// Whether a connection failed because the other side did not respond with TLS.
 #[must_use]
-pub fn speaks_no_tls(error: &io::Error) -> bool {
+pub fn is_plaintext_peer(error: &io::Error) -> bool {
     let error = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
     matches!(error, Some(rustls::Error::InvalidMessage(_)))
 }
 
 /// Why a certificate was not trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Distrust {
+pub enum CertificateRejection {
     /// This side rejected the peer's certificate. The text gives the problem and its remedy.
-    OfTheirs(&'static str),
+    Theirs(&'static str),
     /// The peer rejected this side's certificate. The text gives the problem and its remedy.
-    OfOurs(&'static str),
+    Ours(&'static str),
 }
 
-impl Distrust {
+impl CertificateRejection {
     /// Finds out whether a connection failed because of a certificate.
     #[must_use]
     pub fn of(error: &io::Error) -> Option<Self> {
         match error.get_ref()?.downcast_ref::<rustls::Error>()? {
-            rustls::Error::InvalidCertificate(wrong) => Some(Self::OfTheirs(match wrong {
+            rustls::Error::InvalidCertificate(wrong) => Some(Self::Theirs(match wrong {
                 CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it there",
                 CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
                     "is not valid yet: check the clocks of both machines"
@@ -164,15 +164,15 @@ impl Distrust {
                 _ => "is not valid: issue a new one for that node",
             })),
             rustls::Error::AlertReceived(alert) => match alert {
-                AlertDescription::CertificateExpired => Some(Self::OfOurs("it has expired: renew it")),
+                AlertDescription::CertificateExpired => Some(Self::Ours("it has expired: renew it")),
                 AlertDescription::UnknownCA | AlertDescription::DecryptError => {
-                    Some(Self::OfOurs("it is not signed by a CA trusted there: check --tls-ca there"))
+                    Some(Self::Ours("it is not signed by a CA trusted there: check --tls-ca there"))
                 }
                 AlertDescription::UnsupportedCertificate => {
-                    Some(Self::OfOurs("it lacks a key usage: issue it with extendedKeyUsage = serverAuth, clientAuth"))
+                    Some(Self::Ours("it lacks a key usage: issue it with extendedKeyUsage = serverAuth, clientAuth"))
                 }
                 AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => {
-                    Some(Self::OfOurs("it is not accepted there: give this node its own certificate"))
+                    Some(Self::Ours("it is not accepted there: give this node its own certificate"))
                 }
                 _ => None,
             },
@@ -214,8 +214,8 @@ struct Acceptors {
 struct NodeIdentity {
     roots: Arc<RootCertStore>,
     chain: Vec<CertificateDer<'static>>,
-    ca_expiry: Option<Ends>,
-    cert_expiry: Option<Ends>,
+    ca_expiry: Option<Expiry>,
+    cert_expiry: Option<Expiry>,
     /// Hashes of the CA, certificate and key files, used to detect changes.
     digests: [u128; 3],
 }
@@ -244,7 +244,7 @@ impl Tls {
     }
 
     /// Reloads a console's trusted CAs. If the file is invalid, the previous CAs stay in use.
-    pub fn trust_anew(&self) {
+    pub fn reload_roots(&self) {
         if let Files::Console(ca) = &self.files
             && let Ok(material) = Material::trusting(ca)
         {
@@ -287,14 +287,14 @@ impl Tls {
 
     /// Warnings about certificates that expire soon or have expired.
     #[must_use]
-    pub fn endings(&self, now: SystemTime) -> Vec<String> {
+    pub fn expiry_warnings(&self, now: SystemTime) -> Vec<String> {
         let material = self.material();
         let (Files::Node(files), Some(identity)) = (&self.files, &material.identity) else { return Vec::new() };
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let cert = "replace it and its key with renewed ones: they are reloaded without a restart";
         let ca =
             "add the certificate of a new CA to that file on all nodes, then renew the nodes' certificates with it";
-        let warn = |expiry: Option<Ends>, file, remedy| expiry?.warning(file, now, remedy);
+        let warn = |expiry: Option<Expiry>, file, remedy| expiry?.warning(file, now, remedy);
         warn(identity.cert_expiry, &files.cert, cert)
             .into_iter()
             .chain(warn(identity.ca_expiry, &files.ca, ca))
@@ -303,7 +303,7 @@ impl Tls {
 
     /// Returns the earliest expiry time of the node's certificate chain and its CA.
     #[must_use]
-    pub fn first_end(&self) -> Option<Ends> {
+    pub fn earliest_expiry(&self) -> Option<Expiry> {
         let material = self.material();
         let identity = material.identity.as_ref()?;
         identity.cert_expiry.into_iter().chain(identity.ca_expiry).min()
@@ -376,7 +376,7 @@ impl NodeIdentity {
         if (PeerName { certificate: first.clone() }).is(node) {
             Ok(())
         } else {
-            Err(TlsError::Another { cert: files.cert.clone(), node, names: certificate::dns_names(first) })
+            Err(TlsError::WrongNode { cert: files.cert.clone(), node, names: certificate::dns_names(first) })
         }
     }
 }
@@ -459,7 +459,7 @@ impl Contents {
             return Err(TlsError::Defective { cert: files.cert.clone(), why });
         }
         let private_key = key(&files.key, &self.key)?;
-        let unfit = |why: &dyn fmt::Display| TlsError::Unfit {
+        let unfit = |why: &dyn fmt::Display| TlsError::KeyMismatch {
             cert: files.cert.clone(),
             key: files.key.clone(),
             why: why.to_string(),
@@ -484,7 +484,7 @@ impl Contents {
             .with_client_auth_cert(chain.clone(), private_key.clone_key())
             .map_err(|error| unfit(&error))?;
         let acceptors = Acceptors { peers: acceptor(required)?, consoles: acceptor(optional)? };
-        let expiry = |certificate: &CertificateDer<'_>| Ends::of(certificate);
+        let expiry = |certificate: &CertificateDer<'_>| Expiry::of(certificate);
         let has_signed = |ca: &&CertificateDer<'static>| {
             self::roots(&files.ca, std::slice::from_ref(*ca)).is_ok_and(|only| verify(&chain, &Arc::new(only)).is_ok())
         };
@@ -523,8 +523,8 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 
 fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
     secrets::read(path).map_err(|error| match error {
-        Unusable::Io(source) => TlsError::Read { path: path.to_owned(), source },
-        Unusable::Open(why) => TlsError::Open { path: path.to_owned(), why },
+        SecretFileError::Io(source) => TlsError::Read { path: path.to_owned(), source },
+        SecretFileError::Insecure(why) => TlsError::InsecureKey { path: path.to_owned(), why },
     })
 }
 

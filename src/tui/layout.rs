@@ -258,8 +258,8 @@ impl Areas {
         let index = digits(log_end(state));
         let wider = [3, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
         let needed = TABLE_COLUMNS + name_width(state).saturating_sub(2) + wider;
-        let is_usual = state.columns.is_empty() && !state.view.is_polled();
-        let left = if is_usual { needed } else { needed.max(body.width / 2) }.min(body.width);
+        let is_normal = state.columns.is_empty() && !state.view.is_polled();
+        let left = if is_normal { needed } else { needed.max(body.width / 2) }.min(body.width);
         self.is_joined = !state.view.is_polled();
         self.picture = Rect { height: picture, ..body };
         self.nodes = Rect { y: self.picture.bottom(), width: left, height: table, ..body };

@@ -211,14 +211,14 @@ pub async fn replay(recording: Recording, options: TuiOptions) -> Result<ExitRea
     replay.skip_startup();
     window.look_back(replay);
     layout::choose(window.shown_mut());
-    let mut signals = Signals::listen(signals::ENDING_WINDOW).map_err(TuiError::Signals)?;
+    let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
     Ok(window.serve(&mut signals).await)
 }
 
 /// Shows a cluster on the terminal until the person, a signal or the terminal ends it. The cluster is left as it is;
 /// the session's holder stops it.
 pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
-    let mut signals = Signals::listen(signals::ENDING_WINDOW).map_err(TuiError::Signals)?;
+    let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
     let mut window = Window::open(session, options)?;
     window.state.selects_leader = window.state.capabilities.is_own;
     window.state.stage = Presentation::begin(std::mem::take(&mut window.options.scenes));

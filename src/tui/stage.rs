@@ -11,7 +11,7 @@ use crate::drill::scene::{Scene, Show};
 pub struct Presentation {
     pub show: Show,
     /// The scenes are on the screen, and go on. Otherwise the whole dashboard is there, and they wait.
-    pub is_on: bool,
+    pub is_active: bool,
     /// The speaker has selected a node.
     pub shows_selection: bool,
     /// What the speaker was told last.
@@ -23,6 +23,6 @@ impl Presentation {
     #[must_use]
     pub fn begin(scenes: Vec<Scene>) -> Option<Self> {
         let show = (!scenes.is_empty()).then(|| Show::begin(Arc::new(scenes)))?;
-        Some(Self { show, is_on: true, shows_selection: false, notes: String::new() })
+        Some(Self { show, is_active: true, shows_selection: false, notes: String::new() })
     }
 }

@@ -446,5 +446,5 @@ impl State {
 /// The show that is on the screen.
 #[must_use]
 pub fn shown(state: &State) -> Option<&Show> {
-    state.stage.as_ref().filter(|stage| stage.is_on).map(|stage| &stage.show)
+    state.stage.as_ref().filter(|stage| stage.is_active).map(|stage| &stage.show)
 }

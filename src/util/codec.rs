@@ -40,7 +40,7 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
 }
 
 /// Overwrites `bytes` with `head` followed by the encoded value, allocating at most once.
-pub fn encode_behind<T: Serialize>(head: &[u8], value: &T, bytes: &mut Vec<u8>) -> Result<(), CodecError> {
+pub fn encode_with_prefix<T: Serialize>(head: &[u8], value: &T, bytes: &mut Vec<u8>) -> Result<(), CodecError> {
     let size = options().serialized_size(value).map_err(CodecError::Encode)?;
     bytes.clear();
     bytes.reserve_exact(head.len() + size as usize);
@@ -96,7 +96,7 @@ pub const EXACT_MAX: u64 = 1 << 53;
 
 /// Returns a user-friendly explanation of why a line couldn't be parsed as a JSON object.
 #[must_use]
-pub fn no_object(error: &serde_json::Error) -> String {
+pub fn describe_json_error(error: &serde_json::Error) -> String {
     match error.classify() {
         // The line is valid JSON of another type, such as an array or a number.
         serde_json::error::Category::Data => "not a JSON object".to_owned(),

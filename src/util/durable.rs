@@ -134,7 +134,7 @@ pub fn rotate(path: &Path, kept: u32) -> io::Result<File> {
 /// Returns the directory for temporary files. An empty `TMPDIR` means `/tmp`, not the working
 /// directory.
 #[must_use]
-pub fn temporary() -> PathBuf {
+pub fn temp_dir() -> PathBuf {
     let dir = std::env::temp_dir();
     if dir.as_os_str().is_empty() { PathBuf::from("/tmp") } else { dir }
 }
@@ -170,14 +170,14 @@ pub fn link_target(path: &Path) -> PathBuf {
 
 /// Returns whether a file system, file manager or archiver may create this name in any directory.
 #[must_use]
-pub fn is_of_file_system(name: &OsStr) -> bool {
-    is_litter(name) || ["lost+found", ".snapshot", ".zfs"].iter().any(|known| name == *known)
+pub fn is_system_entry(name: &OsStr) -> bool {
+    is_junk_file(name) || ["lost+found", ".snapshot", ".zfs"].iter().any(|known| name == *known)
 }
 
 /// Returns whether this is a junk file from a file manager, an archiver or NFS, which is safe to
 /// delete.
 #[must_use]
-pub fn is_litter(name: &OsStr) -> bool {
+pub fn is_junk_file(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     [".DS_Store", "Thumbs.db", "desktop.ini", ".directory"].contains(&&*name)
         || ["._", ".nfs", ".fuse_hidden"].iter().any(|prefix| name.starts_with(prefix))

@@ -71,7 +71,7 @@ pub fn read_rest(file: &File, limit: InputLimit, mut bytes: Vec<u8>) -> io::Resu
 
 /// Calls `read`, except for a pipe that was read before. A pipe yields its content only once, but
 /// certificates, tokens and themes are read again for as long as the program runs.
-pub fn remembering_pipes<E>(path: &Path, read: impl FnOnce() -> Result<Vec<u8>, E>) -> Result<Vec<u8>, E> {
+pub fn read_caching_pipes<E>(path: &Path, read: impl FnOnce() -> Result<Vec<u8>, E>) -> Result<Vec<u8>, E> {
     static CONTENTS: Mutex<BTreeMap<(u64, u64), Vec<u8>>> = Mutex::new(BTreeMap::new());
     let pipe = fs::metadata(path).ok().filter(|meta| meta.file_type().is_fifo());
     let id = if is_stdio(path) { Some((0, 0)) } else { pipe.map(|meta| (meta.dev(), meta.ino())) };
@@ -88,7 +88,7 @@ pub fn remembering_pipes<E>(path: &Path, read: impl FnOnce() -> Result<Vec<u8>, 
 
 /// Reads a whole file and [`normalize`]s it.
 pub fn read(path: &Path, limit: InputLimit) -> io::Result<Vec<u8>> {
-    remembering_pipes(path, || read_rest(&open(path)?, limit, Vec::new()).map(normalize))
+    read_caching_pipes(path, || read_rest(&open(path)?, limit, Vec::new()).map(normalize))
 }
 
 /// Reads a whole text file.

@@ -19,37 +19,37 @@ use super::input;
 
 /// An error from opening or reading a secret file.
 #[derive(Debug)]
-pub enum Unusable {
+pub enum SecretFileError {
     /// The file cannot be opened or read.
     Io(io::Error),
     /// The file's type, owner or permissions are unsafe. The message follows the file's name and
     /// includes a remedy.
-    Open(&'static str),
+    Insecure(&'static str),
 }
 
 const INSECURE_MODE: &str = "can be read or written by others: chmod 600 it (or 440 for read-only group access; in \
  Kubernetes, set `defaultMode: 0440`), and replace the secret if others may have read it";
 
-impl From<io::Error> for Unusable {
+impl From<io::Error> for SecretFileError {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
     }
 }
 
 /// Opens a secret file and checks its type, owner and permissions.
-pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, Unusable> {
+pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, SecretFileError> {
     // Opening a pipe must not wait for a writer.
     let file = options.custom_flags(OFlags::NONBLOCK.bits().cast_signed()).open(path)?;
     let meta = file.metadata()?;
     if !meta.is_file() && !meta.file_type().is_fifo() {
-        return Err(Unusable::Open("is not a file: pass a file that contains the secret"));
+        return Err(SecretFileError::Insecure("is not a file: pass a file that contains the secret"));
     }
     if ![0, rustix::process::geteuid().as_raw()].contains(&meta.uid()) {
-        return Err(Unusable::Open("belongs to another user: chown it, or run this as that user"));
+        return Err(SecretFileError::Insecure("belongs to another user: chown it, or run this as that user"));
     }
     let forbidden_with_group = if meta.uid() == 0 { 0o137 } else { 0o337 };
     if meta.is_file() && meta.mode() & 0o077 != 0 && meta.mode() & forbidden_with_group != 0 {
-        return Err(Unusable::Open(INSECURE_MODE));
+        return Err(SecretFileError::Insecure(INSECURE_MODE));
     }
     // Switch back to blocking mode, so that a pipe is read to its end.
     let flags = rustix::fs::fcntl_getfl(&file).map_err(io::Error::from)?;
@@ -58,8 +58,8 @@ pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, Unusable> {
 }
 
 /// Reads a secret from a file or standard input.
-pub fn read(path: &Path) -> Result<Vec<u8>, Unusable> {
-    input::remembering_pipes(path, || {
+pub fn read(path: &Path) -> Result<Vec<u8>, SecretFileError> {
+    input::read_caching_pipes(path, || {
         let file = if input::is_stdio(path) { input::open(path)? } else { open(path, OpenOptions::new().read(true))? };
         Ok(input::normalize(input::read_rest(&file, input::CREDENTIALS, Vec::new())?))
     })

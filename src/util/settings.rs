@@ -7,7 +7,11 @@ use super::text::{nearest, sanitize_str};
 /// Converts a TOML error to a 1-based line number and a user-friendly message. `example` returns a
 /// valid example line for the named setting, or a generic one if the name is empty.
 #[must_use]
-pub fn mistake(text: &str, error: &toml::de::Error, example: impl Fn(&str) -> Option<String>) -> (usize, String) {
+pub fn describe_toml_error(
+    text: &str,
+    error: &toml::de::Error,
+    example: impl Fn(&str) -> Option<String>,
+) -> (usize, String) {
     let at = error.span().map_or(0, |span| span.start);
     let line = text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1;
     let key = text.lines().nth(line - 1).unwrap_or_default().split('=').next().unwrap_or_default().trim();
@@ -52,7 +56,7 @@ pub fn mistake(text: &str, error: &toml::de::Error, example: impl Fn(&str) -> Op
 /// Returns the user's settings directory: `raft-tui` in `$XDG_CONFIG_HOME` or `~/.config`.
 /// `env_var` looks up an environment variable.
 #[cfg(feature = "console")]
-pub(crate) fn config_folder(env_var: impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
+pub(crate) fn config_dir(env_var: impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
     let set = |name: &str| env_var(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     Some(
         set("XDG_CONFIG_HOME")

@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
 /// The signals that terminate an ordinary command.
-pub const ENDING: &[(SignalKind, &str)] = &[
+pub const TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
     (SignalKind::interrupt(), "SIGINT"),
     (SignalKind::terminate(), "SIGTERM"),
     (SignalKind::hangup(), "SIGHUP"),
@@ -20,11 +20,11 @@ pub const ENDING: &[(SignalKind, &str)] = &[
 ];
 
 /// The signals that terminate a service. SIGHUP is excluded, so it outlives its terminal.
-pub const ENDING_SERVICE: &[(SignalKind, &str)] =
+pub const SERVICE_TERMINATION_SIGNALS: &[(SignalKind, &str)] =
     &[(SignalKind::interrupt(), "SIGINT"), (SignalKind::terminate(), "SIGTERM"), (SignalKind::quit(), "SIGQUIT")];
 
 /// The signals that would kill a full-screen program, which must restore the terminal first.
-pub const ENDING_WINDOW: &[(SignalKind, &str)] = &[
+pub const TUI_TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
     (SignalKind::interrupt(), "SIGINT"),
     (SignalKind::terminate(), "SIGTERM"),
     (SignalKind::hangup(), "SIGHUP"),

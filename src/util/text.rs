@@ -61,13 +61,13 @@ impl Untrusted {
         if used == self.0.len() {
             return whole;
         }
-        let reserve = width(&cut_mark(self.0.len()));
+        let reserve = width(&truncation_marker(self.0.len()));
         if cells < reserve {
             let Some(available) = cells.checked_sub(1) else { return String::new() };
             return escape_prefix(&self.0, Escapes::Plain, available).0 + "…";
         }
         let (mut shown, used) = escape_prefix(&self.0, Escapes::Plain, cells - reserve);
-        shown.push_str(&cut_mark(self.0.len() - used));
+        shown.push_str(&truncation_marker(self.0.len() - used));
         shown
     }
 
@@ -281,7 +281,7 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
 
 /// Returns the marker for `bytes` omitted bytes. Sanitized text never contains it otherwise.
 #[must_use]
-pub fn cut_mark(bytes: usize) -> String {
+pub fn truncation_marker(bytes: usize) -> String {
     format!("…(+{bytes})")
 }
 

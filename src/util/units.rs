@@ -136,7 +136,7 @@ pub fn grouped(number: u64) -> String {
 
 /// Formats an optional value, using a dash for `None`.
 #[must_use]
-pub fn known(value: Option<impl ToString>) -> String {
+pub fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| String::from("–"), |value| value.to_string())
 }
 

@@ -130,15 +130,15 @@ pub fn line(record: &HistoryRecord) -> String {
             let r = match result {
                 CallResult::Done => None,
                 CallResult::Value(value) => Some(text_or_null(value.as_ref())),
-                CallResult::Yes(flag) => Some((*flag).into()),
+                CallResult::Bool(flag) => Some((*flag).into()),
                 CallResult::Number(sum) => Some(signed(*sum)),
             };
             let term = term.map(|term| number(term.0));
             let i = index.map(|index| number(index.0));
             Fields { e: "ok", r, term, i, ..base }
         }
-        HistoryEvent::Fail { why } => Fields { e: "fail", why: Some(why), ..base },
-        HistoryEvent::Info { why } => Fields { why: Some(why), ..base },
+        HistoryEvent::Fail { reason: why } => Fields { e: "fail", why: Some(why), ..base },
+        HistoryEvent::Info { reason: why } => Fields { why: Some(why), ..base },
     };
     // Serializing strings and numbers under string keys cannot fail.
     serde_json::to_string(&fields).unwrap_or_default()
@@ -179,7 +179,7 @@ fn call_of(fields: &Value) -> Option<Call> {
 fn result_of(fields: &Value) -> Option<CallResult> {
     match fields.get("r") {
         None => Some(CallResult::Done),
-        Some(Value::Bool(flag)) => Some(CallResult::Yes(*flag)),
+        Some(Value::Bool(flag)) => Some(CallResult::Bool(*flag)),
         Some(Value::Number(number)) => number.as_i64().map(CallResult::Number),
         Some(Value::Null) => Some(CallResult::Value(None)),
         Some(value) => bytes_of(value).map(|value| CallResult::Value(Some(value))),
@@ -219,8 +219,8 @@ pub fn parse(line: &str) -> Result<HistoryRecord, InvalidRecord> {
             term: optional_number("term")?.map(Term),
             index: optional_number("i")?.map(Index),
         },
-        "fail" => HistoryEvent::Fail { why: string_field("why")? },
-        "info" => HistoryEvent::Info { why: string_field("why")? },
+        "fail" => HistoryEvent::Fail { reason: string_field("why")? },
+        "info" => HistoryEvent::Info { reason: string_field("why")? },
         other => return Err(InvalidRecord::Kind(excerpt(other))),
     };
     let op = unsigned_of(&fields["op"]).ok_or_else(|| invalid_field("op", "a number"))?;

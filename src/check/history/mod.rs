@@ -62,12 +62,12 @@ pub enum HistoryEvent {
     /// The operation had no effect, and never will.
     Fail {
         /// A short description of the failure.
-        why: String,
+        reason: String,
     },
     /// The outcome is unknown. The operation may take effect at any later time, or never.
     Info {
         /// A short explanation of why the outcome is unknown.
-        why: String,
+        reason: String,
     },
 }
 
@@ -150,7 +150,7 @@ pub enum CallResult {
     Value(Option<Bytes>),
     /// `del` returns whether the key existed, and `cas` returns whether it swapped.
     #[serde(rename = "Yes")]
-    Yes(bool),
+    Bool(bool),
     /// `incr` returns the sum. A sum beyond 2^53 is written as a string, and is read back as
     /// [`CallResult::Value`].
     Number(i64),
@@ -159,25 +159,25 @@ pub enum CallResult {
 impl HistoryEvent {
     /// Like [`HistoryEvent::from_reply`], but decodes the reply first.
     #[must_use]
-    pub fn of_reply(reply: &[u8], term: Option<Term>, index: Option<Index>) -> Self {
+    pub fn from_encoded_reply(reply: &[u8], term: Option<Term>, index: Option<Index>) -> Self {
         match KvReply::decode(reply) {
-            Ok(reply) => Self::answered(&reply, term, index),
-            Err(_) => Self::Info { why: "the reply is not a valid key-value reply".to_owned() },
+            Ok(reply) => Self::from_reply(&reply, term, index),
+            Err(_) => Self::Info { reason: "the reply is not a valid key-value reply".to_owned() },
         }
     }
 
     /// Creates the completion event for a reply from the store. An error reply becomes a `fail`,
     /// because it means that nothing was changed.
     #[must_use]
-    pub fn answered(reply: &KvReply, term: Option<Term>, index: Option<Index>) -> Self {
+    pub fn from_reply(reply: &KvReply, term: Option<Term>, index: Option<Index>) -> Self {
         let result = match reply {
             KvReply::Stored => CallResult::Done,
-            KvReply::Deleted(existed) => CallResult::Yes(*existed),
-            KvReply::Swapped { swapped, .. } => CallResult::Yes(*swapped),
+            KvReply::Deleted(existed) => CallResult::Bool(*existed),
+            KvReply::Swapped { swapped, .. } => CallResult::Bool(*swapped),
             KvReply::Number(number) => CallResult::Number(*number),
             KvReply::Value(value) => CallResult::Value(value.clone()),
-            KvReply::Entries(..) => return Self::Fail { why: "this format does not support LIST".to_owned() },
-            KvReply::Error(why) => return Self::Fail { why: why.clone() },
+            KvReply::Entries(..) => return Self::Fail { reason: "this format does not support LIST".to_owned() },
+            KvReply::Error(why) => return Self::Fail { reason: why.clone() },
         };
         Self::Ok { result, term, index }
     }

@@ -102,7 +102,7 @@ impl Recorder {
     /// Ends the history by completing every open operation with an unknown outcome.
     pub fn close(&mut self, t_ns: u64, why: &str) -> Vec<HistoryRecord> {
         let open: Vec<u64> = self.open.keys().copied().collect();
-        open.into_iter().filter_map(|op| self.end(t_ns, op, HistoryEvent::Info { why: why.to_owned() })).collect()
+        open.into_iter().filter_map(|op| self.end(t_ns, op, HistoryEvent::Info { reason: why.to_owned() })).collect()
     }
 
     fn rename(&mut self, client: usize) {

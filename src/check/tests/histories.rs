@@ -55,11 +55,11 @@ impl History {
     }
 
     pub(crate) fn fail(&mut self, op: u64) {
-        self.end(op, HistoryEvent::Fail { why: "not the leader".into() });
+        self.end(op, HistoryEvent::Fail { reason: "not the leader".into() });
     }
 
     pub(crate) fn info(&mut self, op: u64) {
-        self.end(op, HistoryEvent::Info { why: "timeout".into() });
+        self.end(op, HistoryEvent::Info { reason: "timeout".into() });
     }
 
     /// Records an operation that completes before any other starts.
@@ -76,13 +76,13 @@ fn apply(store: &mut BTreeMap<Bytes, Bytes>, key: &Bytes, call: &Call) -> CallRe
             store.insert(key.clone(), value.clone());
             CallResult::Done
         }
-        Call::Del => CallResult::Yes(store.remove(key).is_some()),
+        Call::Del => CallResult::Bool(store.remove(key).is_some()),
         Call::Cas { expected, new } => {
             let swaps = store.get(key) == expected.as_ref();
             if swaps {
                 store.insert(key.clone(), new.clone());
             }
-            CallResult::Yes(swaps)
+            CallResult::Bool(swaps)
         }
         Call::Incr(delta) => {
             let old = store.get(key).map_or(0, |value| str::from_utf8(value).unwrap().parse().unwrap());

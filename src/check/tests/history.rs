@@ -1,6 +1,6 @@
 //! Tests of the linearizability checker for recorded client histories.
 
-use crate::check::clients::{Summary, judge, judge_within};
+use crate::check::clients::{Summary, check_history, check_history_with_limit};
 use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord};
 use crate::check::{Property, Violation};
 use bytes::Bytes;
@@ -9,14 +9,14 @@ use crate::check::tests::histories::{History, bytes, cas, random_history, set, v
 
 /// Asserts that the history is not linearizable, and returns the evidence.
 fn assert_violation(history: &History) -> String {
-    let Violation { property, evidence } = judge(&history.records).unwrap_err();
+    let Violation { property, evidence } = check_history(&history.records).unwrap_err();
     assert_eq!(property, Property::Linearizability, "{evidence}");
     evidence
 }
 
 fn assert_linearizable(history: &History) -> Summary {
-    let summary = judge(&history.records).unwrap_or_else(|violation| panic!("{violation}"));
-    assert_eq!(summary.too_hard, Vec::<Bytes>::new());
+    let summary = check_history(&history.records).unwrap_or_else(|violation| panic!("{violation}"));
+    assert_eq!(summary.undecided, Vec::<Bytes>::new());
     summary
 }
 
@@ -38,7 +38,7 @@ fn sequential_history_passes_with_counts() {
     history.fail(op);
     history.invoke(1, "x", set("d"));
     let summary = assert_linearizable(&history);
-    assert_eq!(summary, Summary { operations: 7, ok: 5, fail: 1, info: 1, linearizable: 2, too_hard: Vec::new() });
+    assert_eq!(summary, Summary { operations: 7, ok: 5, fail: 1, info: 1, linearizable: 2, undecided: Vec::new() });
 }
 
 #[test]
@@ -113,12 +113,12 @@ fn detects_visible_failed_write() {
 #[test]
 fn detects_impossible_cas_result() {
     let mut history = History::default();
-    history.complete("x", cas(None, "a"), CallResult::Yes(true));
-    history.complete("x", cas(Some("a"), "b"), CallResult::Yes(true));
+    history.complete("x", cas(None, "a"), CallResult::Bool(true));
+    history.complete("x", cas(Some("a"), "b"), CallResult::Bool(true));
     assert_linearizable(&history);
     for (expected, swapped) in [(Some("a"), true), (None, true), (Some("b"), false)] {
         let mut history = two_writes_then(value("b"));
-        history.complete("x", cas(expected, "c"), CallResult::Yes(swapped));
+        history.complete("x", cas(expected, "c"), CallResult::Bool(swapped));
         assert_violation(&history);
     }
 }
@@ -139,11 +139,11 @@ fn detects_impossible_increment_result() {
 #[test]
 fn detects_successful_delete_of_missing_key() {
     let mut history = History::default();
-    history.complete("x", Call::Del, CallResult::Yes(false));
+    history.complete("x", Call::Del, CallResult::Bool(false));
     history.complete("x", set("a"), CallResult::Done);
-    history.complete("x", Call::Del, CallResult::Yes(true));
+    history.complete("x", Call::Del, CallResult::Bool(true));
     assert_linearizable(&history);
-    history.complete("x", Call::Del, CallResult::Yes(true));
+    history.complete("x", Call::Del, CallResult::Bool(true));
     assert_violation(&history);
 }
 
@@ -165,7 +165,7 @@ fn rejects_malformed_histories() {
     };
     let end = |op, event| HistoryRecord { op, t_ns: 5, event };
     let ok = |op, result| end(op, HistoryEvent::Ok { result, term: None, index: None });
-    let info = |op| end(op, HistoryEvent::Info { why: String::new() });
+    let info = |op| end(op, HistoryEvent::Info { reason: String::new() });
     let early = HistoryRecord { t_ns: 4, ..call(2, "c2") };
     for (records, evidence) in [
         (vec![ok(1, CallResult::Done)], "operation 1 ends without an invoke"),
@@ -174,9 +174,9 @@ fn rejects_malformed_histories() {
         (vec![call(1, "c1"), info(1), call(2, "c1")], "c1 invokes operation 2 after an info"),
         (vec![call(2, "c1"), call(1, "c2")], "operation 1 is invoked after a higher one, or twice"),
         (vec![call(1, "c1"), early], "time goes back at operation 2, from 5 to 4"),
-        (vec![call(1, "c1"), ok(1, CallResult::Yes(true))], "operation 1 (set) has a result of the wrong type"),
+        (vec![call(1, "c1"), ok(1, CallResult::Bool(true))], "operation 1 (set) has a result of the wrong type"),
     ] {
-        let violation = judge(&records).expect_err(evidence);
+        let violation = check_history(&records).expect_err(evidence);
         assert_eq!((violation.property, violation.evidence.as_str()), (Property::Outcomes, evidence));
     }
 }
@@ -186,8 +186,8 @@ fn rejects_malformed_histories() {
 fn long_history_fits_step_limit() {
     for unknown in [0, 20, 100] {
         let records = random_history(7 + unknown, 20_000, 8, 400, unknown);
-        let summary = judge(&records).unwrap_or_else(|violation| panic!("{violation}"));
-        assert_eq!((summary.operations, summary.too_hard.len()), (20_000, 0), "{unknown}: {summary:?}");
+        let summary = check_history(&records).unwrap_or_else(|violation| panic!("{violation}"));
+        assert_eq!((summary.operations, summary.undecided.len()), (20_000, 0), "{unknown}: {summary:?}");
     }
 }
 
@@ -216,7 +216,7 @@ fn detects_one_stale_read_in_long_history() {
             _ => None,
         });
         *last.unwrap() = first;
-        let violation = judge(&records).unwrap_err();
+        let violation = check_history(&records).unwrap_err();
         assert!(violation.evidence.contains("key `k5`"), "{violation}");
     }
 }
@@ -224,6 +224,6 @@ fn detects_one_stale_read_in_long_history() {
 #[test]
 fn summary_lists_undecided_keys() {
     let records = random_history(1, 800, 8, 400, 0);
-    let summary = judge_within(&records, 50).unwrap();
-    assert_eq!((summary.linearizable, summary.too_hard), (1, vec![bytes("k0"), bytes("k1")]));
+    let summary = check_history_with_limit(&records, 50).unwrap();
+    assert_eq!((summary.linearizable, summary.undecided), (1, vec![bytes("k0"), bytes("k1")]));
 }

@@ -21,7 +21,7 @@ fn ok(result: CallResult) -> HistoryRecord {
 }
 
 fn info() -> HistoryEvent {
-    HistoryEvent::Info { why: "timeout".into() }
+    HistoryEvent::Info { reason: "timeout".into() }
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn records_round_trip_through_json() {
             r#"{"e":"invoke","op":17,"c":"c3","f":"incr","k":"x","a":"-9223372036854775808","t":123456789,"n":"n2"}"#,
         ),
         (ok(CallResult::Done), r#"{"e":"ok","op":17,"t":5,"term":4,"i":88}"#),
-        (ok(CallResult::Yes(true)), r#"{"e":"ok","op":17,"r":true,"t":5,"term":4,"i":88}"#),
+        (ok(CallResult::Bool(true)), r#"{"e":"ok","op":17,"r":true,"t":5,"term":4,"i":88}"#),
         (ok(CallResult::Number(-9)), r#"{"e":"ok","op":17,"r":-9,"t":5,"term":4,"i":88}"#),
         (ok(CallResult::Value(None)), r#"{"e":"ok","op":17,"r":null,"t":5,"term":4,"i":88}"#),
         (ok(CallResult::Value(Some(raw))), r#"{"e":"ok","op":17,"r":{"b64":"/wA="},"t":5,"term":4,"i":88}"#),
@@ -62,7 +62,7 @@ fn records_round_trip_through_json() {
             r#"{"e":"ok","op":"1152921504606846976","r":null,"t":6}"#,
         ),
         (
-            HistoryRecord { op: 18, t_ns: 7, event: HistoryEvent::Fail { why: "not leader".into() } },
+            HistoryRecord { op: 18, t_ns: 7, event: HistoryEvent::Fail { reason: "not leader".into() } },
             r#"{"e":"fail","op":18,"why":"not leader","t":7}"#,
         ),
         (HistoryRecord { op: 19, t_ns: 8, event: info() }, r#"{"e":"info","op":19,"why":"timeout","t":8}"#),
@@ -94,7 +94,7 @@ fn large_sum_is_written_as_string() {
 fn ignores_unknown_fields_and_kinds() {
     let text = "{\"e\":\"fail\",\"op\":1,\"why\":\"x\",\"t\":2,\"new\":[1]}\n\n{\"e\":\"pause\",\"op\":2}\n";
     let records = read(text).unwrap();
-    assert_eq!(records, [HistoryRecord { op: 1, t_ns: 2, event: HistoryEvent::Fail { why: "x".into() } }]);
+    assert_eq!(records, [HistoryRecord { op: 1, t_ns: 2, event: HistoryEvent::Fail { reason: "x".into() } }]);
     assert_eq!(parse(r#"{"e":"pause"}"#), Err(InvalidRecord::Kind("pause".into())));
 }
 
@@ -135,11 +135,11 @@ fn converts_commands_queries_and_replies() {
     assert_eq!(Call::of_query(&KvQuery::Get { key: key.clone() }), Some((key, Call::Get)));
     assert_eq!(Call::of_query(&KvQuery::List { prefix: Bytes::new(), limit: 1 }), None);
     let ok = |result| HistoryEvent::Ok { result, term: None, index: None };
-    assert_eq!(HistoryEvent::answered(&KvReply::Stored, None, None), ok(CallResult::Done));
-    assert_eq!(HistoryEvent::answered(&KvReply::Deleted(true), None, None), ok(CallResult::Yes(true)));
+    assert_eq!(HistoryEvent::from_reply(&KvReply::Stored, None, None), ok(CallResult::Done));
+    assert_eq!(HistoryEvent::from_reply(&KvReply::Deleted(true), None, None), ok(CallResult::Bool(true)));
     // An error reply means that the store changed nothing.
-    let refused = HistoryEvent::answered(&KvReply::Error("no number".into()), Some(Term(1)), Some(Index(1)));
-    assert_eq!(refused, HistoryEvent::Fail { why: "no number".into() });
+    let refused = HistoryEvent::from_reply(&KvReply::Error("no number".into()), Some(Term(1)), Some(Index(1)));
+    assert_eq!(refused, HistoryEvent::Fail { reason: "no number".into() });
 }
 
 fn op_and_client(record: Option<&HistoryRecord>) -> (u64, String) {
@@ -160,7 +160,7 @@ fn client_is_renamed_after_info() {
     assert_eq!(call(&mut recorder, 2, second), (2, "c2".into()));
     assert!(recorder.end(3, 1, info()).is_some());
     assert_eq!(recorder.end(4, 1, info()), None, "an operation should end only once");
-    assert!(recorder.end(5, 2, HistoryEvent::Fail { why: "busy".into() }).is_some());
+    assert!(recorder.end(5, 2, HistoryEvent::Fail { reason: "busy".into() }).is_some());
     assert_eq!(call(&mut recorder, 6, first), (3, "c3".into()));
     assert_eq!(call(&mut recorder, 7, second), (4, "c2".into()));
     recorder.skip();

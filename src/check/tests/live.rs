@@ -1,7 +1,9 @@
 //! Tests that the live checker detects a violation of each rule, and reports no false positives.
 
 use crate::check::history::EncodedCall;
-use crate::check::live::{ClientEnd, LiveJudge, SafetyReport, SafetyRule, SafetyVerdict, SafetyView, Silence};
+use crate::check::live::{
+    LiveChecker, OperationEnd, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict, SafetyView,
+};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::model::OwnReport;
 use crate::raft::{Cause, Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Term};
@@ -33,13 +35,13 @@ fn other_log(number: u64) -> OwnReport {
 }
 
 struct Board {
-    checker: LiveJudge,
+    checker: LiveChecker,
     at_us: u64,
 }
 
 impl Board {
     fn new() -> Self {
-        Self { checker: LiveJudge::default(), at_us: 0 }
+        Self { checker: LiveChecker::default(), at_us: 0 }
     }
 
     fn receive(&mut self, report: &OwnReport) {
@@ -58,7 +60,7 @@ impl Board {
     }
 
     fn view(&self) -> SafetyView {
-        self.checker.view(Silence::default())
+        self.checker.view(ReportCoverage::default())
     }
 
     fn violated(&self) -> Vec<SafetyRule> {
@@ -150,14 +152,14 @@ fn detects_double_vote() {
 fn detects_stale_read_and_lost_write() {
     let mut board = Board::new();
     let checker = &mut board.checker;
-    let before = checker.returned();
+    let before = checker.highest_returned();
     checker.wrote(before, LogPosition::new(131, 7), Some(NodeId(3)));
-    checker.read(checker.returned(), Index(131), Some(NodeId(3)));
+    checker.read(checker.highest_returned(), Index(131), Some(NodeId(3)));
     // This read was invoked before the write returned, so it may see an older index.
     checker.read(before, Index(120), Some(NodeId(1)));
     board.receive(&node(1));
     assert_eq!(board.violated(), []);
-    let floor = board.checker.returned();
+    let floor = board.checker.highest_returned();
     board.checker.read(floor, Index(130), Some(NodeId(1)));
     assert_eq!(board.violated(), [SafetyRule::Linearizability]);
     board.receive(&other_log(2));
@@ -199,17 +201,17 @@ fn recreated_cluster_resets_the_checks() {
     board.at_us = 10;
     board.receive(&leader(4, 6));
     let reply = KvReply::Stored.encode();
-    board.checker.ended(late, &ClientEnd::Wrote { entry: LogPosition::new(3, 1), reply: &reply }, None);
-    assert_eq!((board.violated(), board.checker.returned()), (Vec::new(), Index::ZERO));
+    board.checker.ended(late, &OperationEnd::Wrote { entry: LogPosition::new(3, 1), reply: &reply }, None);
+    assert_eq!((board.violated(), board.checker.highest_returned()), (Vec::new(), Index::ZERO));
 }
 
 #[test]
 fn missing_data_gives_temporary_unknown_verdict() {
     let board = Board::all(&[node(1), leader(3, 7)]);
     let missing = Some(String::from("no reports from n5 for 12s"));
-    let gap = board.checker.view(Silence { missing: missing.clone(), covered: 4, members: 5 });
-    let SafetyVerdict::Unknown { why } = gap.verdict() else { panic!("{gap:#?}") };
-    assert_eq!(Some(why), missing);
+    let gap = board.checker.view(ReportCoverage { missing: missing.clone(), covered: 4, members: 5 });
+    let SafetyVerdict::Unknown { reason } = gap.verdict() else { panic!("{gap:#?}") };
+    assert_eq!(Some(reason), missing);
     assert!(gap.rules.iter().all(|line| matches!(line.verdict, SafetyVerdict::Unknown { .. })), "{gap:#?}");
     let whole = board.view();
     assert_eq!(whole.verdict(), SafetyVerdict::Ok);
@@ -219,7 +221,7 @@ fn missing_data_gives_temporary_unknown_verdict() {
     assert_eq!(line(SafetyRule::ElectionSafety).verdict, SafetyVerdict::Ok);
     // A missed event could have announced a second leader.
     let mut board = board;
-    board.checker.miss(120);
+    board.checker.record_missed(120);
     let gap = board.view();
     assert!(matches!(gap.rules[0].verdict, SafetyVerdict::Unknown { .. }), "{gap:#?}");
     assert_eq!((gap.verdict().name(), gap.rules[2].verdict.name()), ("unknown", "ok"));
@@ -227,13 +229,13 @@ fn missing_data_gives_temporary_unknown_verdict() {
     assert_eq!(board.view().verdict(), SafetyVerdict::Ok);
     // A violation takes precedence over missing reports.
     let broken = Board::all(&[leader(1, 7), leader(2, 7)]).checker;
-    let gap = broken.view(Silence { missing, covered: 4, members: 5 });
+    let gap = broken.view(ReportCoverage { missing, covered: 4, members: 5 });
     assert!(matches!(gap.verdict(), SafetyVerdict::Violated { .. }));
-    assert_eq!(LiveJudge::default().view(Silence::default()).verdict().name(), "unknown");
+    assert_eq!(LiveChecker::default().view(ReportCoverage::default()).verdict().name(), "unknown");
 }
 
 /// Runs an operation that reads key `a`, or sets it to `set`, and that returns `reply`.
-fn client(checker: &mut LiveJudge, set: Option<&'static str>, reply: &KvReply, index: u64) {
+fn client(checker: &mut LiveChecker, set: Option<&'static str>, reply: &KvReply, index: u64) {
     let key = Bytes::from("a");
     let call = match set {
         Some(value) => EncodedCall::Command(KvCommand::Set { key, value: value.into() }.encode()),
@@ -242,8 +244,8 @@ fn client(checker: &mut LiveJudge, set: Option<&'static str>, reply: &KvReply, i
     let invoked = checker.invoked(&call);
     let reply = reply.encode();
     let end = match set {
-        Some(_) => ClientEnd::Wrote { entry: LogPosition::new(index, 1), reply: &reply },
-        None => ClientEnd::Read { index: Index(index), reply: &reply },
+        Some(_) => OperationEnd::Wrote { entry: LogPosition::new(index, 1), reply: &reply },
+        None => OperationEnd::Read { index: Index(index), reply: &reply },
     };
     checker.ended(invoked, &end, None);
 }
@@ -254,7 +256,7 @@ fn detects_wrong_value_only_with_value_checks() {
     for checks_values in [true, false] {
         let mut board = Board::new();
         if checks_values {
-            board.checker.knows_all_clients();
+            board.checker.enable_value_checks();
         }
         // The first read establishes the value from before this console connected.
         client(&mut board.checker, None, &value("0"), 3);
@@ -270,12 +272,12 @@ fn detects_wrong_value_only_with_value_checks() {
 #[test]
 fn unknown_write_may_take_effect_later() {
     let mut board = Board::new();
-    board.checker.knows_all_clients();
+    board.checker.enable_value_checks();
     let checker = &mut board.checker;
     let value = |value: &'static str| KvReply::Value(Some(value.into()));
     client(checker, Some("1"), &KvReply::Stored, 4);
     let late = checker.invoked(&EncodedCall::Command(KvCommand::Set { key: "a".into(), value: "2".into() }.encode()));
-    checker.ended(late, &ClientEnd::Unknown, None);
+    checker.ended(late, &OperationEnd::Unknown, None);
     for (read, index) in [("1", 4), ("2", 5)] {
         client(checker, None, &value(read), index);
     }

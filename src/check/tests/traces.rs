@@ -6,7 +6,7 @@ use crate::check::Property::{
     StateMachineSafety,
 };
 use crate::check::Violation;
-use crate::check::traces::{TraceCounts, TraceJudge, UnreadableLine};
+use crate::check::traces::{TraceChecker, TraceCounts, UnreadableLine};
 
 /// A valid trace of two nodes: n1 leads term 1 and commits two entries, which n2 also has. Then n2
 /// restarts and leads term 2.
@@ -33,7 +33,7 @@ const VALID: &[&str] = &[
 ];
 
 fn check_trace(lines: &[String]) -> Result<Result<TraceCounts, Box<Violation>>, UnreadableLine> {
-    let mut checker = TraceJudge::default();
+    let mut checker = TraceChecker::default();
     checker.begin_file();
     for line in lines {
         if let Err(violation) = checker.line(line)? {

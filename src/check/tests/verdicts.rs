@@ -2,7 +2,7 @@
 //! histories with a single defect.
 
 use crate::check::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
-use crate::check::{CheckResult, Judge, Property};
+use crate::check::{CheckResult, Checker, Property};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::raft::event::ProgressMode;
 use crate::raft::message::{AppendEntriesReply, AppendOutcome};
@@ -123,7 +123,7 @@ fn search_is_undecided_at_step_limit() {
 /// Feeds the checker the scripted actions of a three-node cluster.
 #[derive(Clone)]
 struct Fixture {
-    checker: Judge,
+    checker: Checker,
     writes: [u64; 3],
 }
 
@@ -161,7 +161,7 @@ fn violated_property(verdict: CheckResult) -> Option<Property> {
 
 impl Fixture {
     fn new() -> Self {
-        let mut checker = Judge::new(Configuration::first(3), false);
+        let mut checker = Checker::new(Configuration::first(3), false);
         for id in 1..=3 {
             checker.booted(NodeId(id), &Recovered { epoch: Epoch(1), ..Recovered::default() }).unwrap();
         }
@@ -226,9 +226,9 @@ fn detects_entry_unreadable_by_a_member() {
     let session = || vec![Entry::chained(Digest(0), LogPosition::new(1, 1), EntryKind::Session, 0, Bytes::new())];
     let mut fixture = Fixture::new();
     fixture.elect();
-    fixture.checker.runs(NodeId(3), SESSIONS_SINCE);
+    fixture.checker.set_log_version(NodeId(3), SESSIONS_SINCE);
     fixture.clone().write(1, None, session()).unwrap();
-    fixture.checker.runs(NodeId(3), SESSIONS_SINCE - 1);
+    fixture.checker.set_log_version(NodeId(3), SESSIONS_SINCE - 1);
     assert_eq!(violated_property(fixture.write(1, None, session())), Some(Property::Versions));
 }
 
@@ -434,7 +434,7 @@ fn local_read_must_match_applied_state() {
     let query = KvQuery::Get { key: value("k") };
     let old = KvReply::Value(None).encode();
     let new = KvReply::Value(Some(value("v"))).encode();
-    let reads = |checker: &mut Judge, index, reply: &[u8]| {
+    let reads = |checker: &mut Checker, index, reply: &[u8]| {
         violated_property(checker.local_read(NodeId(1), &query, Index(index), reply))
     };
     assert_eq!(reads(&mut fixture.checker.clone(), 1, &new), Some(Property::LocalReads), "the index is not committed");
@@ -463,11 +463,11 @@ fn local_read_must_match_applied_state() {
 }
 
 /// Returns a checker with tight resource bounds, and the status of n1 with n2 as its follower.
-fn bounded() -> (Judge, Status) {
+fn bounded() -> (Checker, Status) {
     let mut options = Options::new(NodeId(1), Configuration::first(3));
     (options.window_messages, options.window_bytes, options.append_bytes_max) = (2, 1_000, 100);
     (options.uncommitted_bytes_max, options.snapshot_entries, options.keep_entries) = (500, 10, 3);
-    let mut checker = Judge::new(Configuration::first(3), false).with_bounds(&options);
+    let mut checker = Checker::new(Configuration::first(3), false).with_bounds(&options);
     let recovered = Recovered { epoch: Epoch(1), ..Recovered::default() };
     checker.booted(NodeId(1), &recovered).unwrap();
     let mut status = Raft::new(options, recovered, 1).status();
@@ -532,7 +532,7 @@ fn uncommitted_bytes_are_bounded_unless_inherited() {
 }
 
 /// Returns a cluster whose leader n1 has applied twelve entries, with a snapshot due after ten.
-fn applied_twelve() -> (Judge, Status) {
+fn applied_twelve() -> (Checker, Status) {
     let (_, mut status) = bounded();
     let mut options = Options::new(NodeId(1), Configuration::first(3));
     (options.snapshot_entries, options.keep_entries) = (10, 3);
@@ -560,7 +560,7 @@ fn applied_twelve() -> (Judge, Status) {
 #[test]
 fn log_must_be_snapshotted_and_compacted() {
     let (checker, status) = applied_twelve();
-    let check = |checker: &Judge, status: &Status| violated_property(checker.clone().status(NodeId(1), status, true));
+    let check = |checker: &Checker, status: &Status| violated_property(checker.clone().status(NodeId(1), status, true));
     assert_eq!(check(&checker, &status), Some(Property::Bounds), "a snapshot is overdue");
     let sends = |mode| {
         let mut status = status.clone();

@@ -73,7 +73,7 @@ pub enum TraceRecord {
     StepDown {
         /// The term in which the node was the leader.
         term: Term,
-        why: StepDownReason,
+        reason: StepDownReason,
     },
     /// An entry was appended to the log, but is not durable yet.
     Append {
@@ -133,7 +133,7 @@ pub enum TraceRecord {
     /// The node stopped as if its process had been killed, losing all unsynced data.
     Crash {
         /// The reason, if the node halted by itself.
-        why: Option<String>,
+        reason: Option<String>,
     },
     /// The node shut down cleanly, so everything that it stored is durable.
     Stop,
@@ -238,8 +238,8 @@ impl TraceRecord {
                 fields.extend(entry(*at, *hash));
                 ("append", fields)
             }
-            Self::StepDown { term, why } => {
-                ("step_down", vec![("term", (*term).into()), ("why", why.to_string().into())])
+            Self::StepDown { term, reason } => {
+                ("step_down", vec![("term", (*term).into()), ("why", reason.to_string().into())])
             }
             Self::Truncate { term, from } => ("truncate", vec![("term", (*term).into()), ("from", (*from).into())]),
             Self::Durable { index } => ("durable", vec![("i", (*index).into())]),
@@ -253,7 +253,7 @@ impl TraceRecord {
             Self::Compact { to } => ("compact", vec![("i", to.index.into()), ("et", to.term.into())]),
             Self::Send { to, message } => ("send", vec![("to", (*to).into()), ("m", message.clone())]),
             Self::Recv { from, message } => ("recv", vec![("from", (*from).into()), ("m", message.clone())]),
-            Self::Crash { why } => ("crash", why.iter().map(|why| ("why", why.as_str().into())).collect()),
+            Self::Crash { reason } => ("crash", reason.iter().map(|reason| ("why", reason.as_str().into())).collect()),
             Self::Stop => ("stop", Vec::new()),
             Self::Gap { lost } => ("gap", vec![("lost", (*lost).into())]),
         }

@@ -28,10 +28,10 @@ use super::{Exit, engine_args, stdio};
 use crate::drill::report::text;
 use crate::drill::{Drill, DrillFileError, DrillReport, DrillSettings, DrillVerdict, SuiteReport, catalog, file};
 use crate::model::grammar::GrammarError;
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::recording::{KEPT_BYTES, SessionRecorder};
 use crate::util::input;
-use crate::util::settings::mistake;
+use crate::util::settings::describe_toml_error;
 use crate::util::sync::lock;
 use crate::util::text::{nearest, sanitize_str, shell_path, shell_word};
 use crate::util::units::exact_duration;
@@ -242,7 +242,7 @@ pub(super) fn with_line(path: &Path, text: &str, error: DrillFileError, known: &
         known.iter().find_map(|(_, text)| text.lines().find(is_it)).map(str::to_owned)
     };
     let (line, why) = match error {
-        DrillFileError::Toml(error) => mistake(text, &error, example),
+        DrillFileError::Toml(error) => describe_toml_error(text, &error, example),
         DrillFileError::Value { at, why } => (text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1, why),
     };
     ConfigError::Line { path: path.to_owned(), line, why }
@@ -497,7 +497,7 @@ async fn run_one(
     };
     let mut report = crate::drill::run(session, drill, &settings, &mut tell, interrupt).await;
     let trouble = tokio::time::timeout(CLOSING, guard.ended()).await;
-    if trouble == Ok(Some(Trouble::Violation)) && report.verdict != DrillVerdict::Violated {
+    if trouble == Ok(Some(HaltReason::Violation)) && report.verdict != DrillVerdict::Violated {
         report.verdict = DrillVerdict::Violated;
         report.reason = String::from("a node stopped because of a safety violation");
     }

@@ -28,7 +28,7 @@ pub(super) fn create_directory(path: &Path) -> io::Result<()> {
 pub fn keep_report(suite: &SuiteReport) -> Result<PathBuf, String> {
     let at = suite.drills.first().and_then(|drill| drill.at.clone()).unwrap_or_default();
     let digits: String = at.chars().filter(char::is_ascii_digit).take(14).collect();
-    let folder = durable::temporary().join(format!("raft-tui-drill-{}-{digits}", suite.name));
+    let folder = durable::temp_dir().join(format!("raft-tui-drill-{}-{digits}", suite.name));
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder);
     let written = made.context("creating the directory").and_then(|()| write_files(&folder, suite));
     written.map(|()| folder).map_err(|error| format!("the report could not be written: {error:#}"))

@@ -31,7 +31,7 @@ use crate::model::narrate::{safe, who_leads};
 use crate::model::{Alarm, AlarmKind, ClusterView, ConnectFailure, NodeView, RunState, SafetyVerdict, values};
 use crate::session::Session;
 use crate::session::handle::{SessionHandle, is_reached};
-use crate::util::units::{age, counted, known};
+use crate::util::units::{age, counted, or_dash};
 
 /// Shown at the end of the help.
 pub const EXAMPLE: &str = "Examples:
@@ -376,7 +376,7 @@ impl Findings {
         found.warnings.extend(insight::too_few_voters(view));
         for stale in view.self_declared_leaders().iter().skip(1) {
             found.passing += usize::from(stale.vitals.polling.is_some());
-            found.warnings.push(format!("{} is a stale leader of term {}", stale.id, known(stale.term)));
+            found.warnings.push(format!("{} is a stale leader of term {}", stale.id, or_dash(stale.term)));
         }
         let upkeep = insight::upkeep(view);
         let limits = arguments.limits();
@@ -528,8 +528,8 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
         return CheckVerdict::unknown("no node was reached in time", arguments);
     }
     if let Verdict::Unknown { .. } = insight::verdict(view) {
-        let why: Vec<_> = std::iter::once(insight::sentence(view)).chain(insight::engine_warnings(view)).collect();
-        return CheckVerdict::unknown(&why.join(", "), arguments);
+        let reason: Vec<_> = std::iter::once(insight::sentence(view)).chain(insight::engine_warnings(view)).collect();
+        return CheckVerdict::unknown(&reason.join(", "), arguments);
     }
     let found = Findings::of(view, arguments).with_groups(groups, arguments);
     let state = match (found.critical.is_empty(), found.warnings.is_empty()) {
@@ -543,7 +543,7 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
     let leads = leader.map(|_| who_leads(view));
     let learners = (!view.members.learners().is_empty()).then(|| insight::membership_words(view));
     let facts =
-        [format!("{}/{} nodes", known(counted_up(view)), arguments.expect), format!("lag {}", known(found.lag))];
+        [format!("{}/{} nodes", or_dash(counted_up(view)), arguments.expect), format!("lag {}", or_dash(found.lag))];
     let safety = view.safety.verdict();
     let safe = (!matches!(safety, SafetyVerdict::Violated { .. }))
         .then(|| format!("safety {}{}", safety.name(), insight::safety_scope(view)));
@@ -553,7 +553,7 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
     let missing = insight::missing_sources(view);
     let findings = found.critical.iter().chain(&found.warnings).cloned();
     let is_uncompared =
-        |line: &RuleView| matches!(&line.verdict, SafetyVerdict::Unknown { why } if why == NOT_COMPARED);
+        |line: &RuleView| matches!(&line.verdict, SafetyVerdict::Unknown { reason } if reason == NOT_COMPARED);
     let uncompared = view.safety.rules.iter().any(is_uncompared).then(|| NOT_COMPARED.to_owned());
     let notes = [groups.map(GroupList::summary), learners, safe, uncompared, leases].into_iter().flatten();
     let told: Vec<_> = findings.chain(leads).chain(facts).chain(notes).chain(missing).collect();

@@ -30,7 +30,7 @@ use crate::model::{Access, Level, Operation, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Session;
 use crate::session::handle::SessionHandle;
-use crate::util::codec::no_object;
+use crate::util::codec::describe_json_error;
 use crate::util::text::sanitize_str;
 
 /// Shown at the end of the help.
@@ -222,7 +222,7 @@ fn example(f: &str) -> &'static str {
 /// Reads one line; an error has the operation's number, if there is one, why not, and what would be right.
 fn understand(line: &str, patience: Duration) -> Result<Wanted, (Value, String)> {
     let mut fields: Value = serde_json::from_str(line).map_err(|error| {
-        (Value::Null, format!("{}; write one object per line, as in {}", no_object(&error), example("get")))
+        (Value::Null, format!("{}; write one object per line, as in {}", describe_json_error(&error), example("get")))
     })?;
     let op = fields.get("op").cloned().unwrap_or_default();
     // A number of more than 64 bits would come back as another one.

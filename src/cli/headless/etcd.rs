@@ -18,7 +18,7 @@ use crate::engine::etcd::operate::{EtcdError, EtcdOperation, EtcdOperator, EtcdP
 use crate::engine::kind::EngineKind;
 use crate::model::Access;
 use crate::model::grammar::{Grammar, GrammarError};
-use crate::server::control::tokens::is_name;
+use crate::server::control::tokens::is_valid_name;
 use crate::transport::address::{self, Purpose};
 use crate::util::text::{nearest, sanitize_str};
 
@@ -82,7 +82,7 @@ fn parse(line: &str) -> Result<Option<EtcdOperation>, GrammarError> {
         let url = url.trim_end_matches('/');
         let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
         let is_valid =
-            is_name(name) && address.is_some_and(|address| address::check(address, Purpose::Advertise).is_ok());
+            is_valid_name(name) && address.is_some_and(|address| address::check(address, Purpose::Advertise).is_ok());
         is_valid
             .then(|| (name.to_owned(), url.to_owned()))
             .ok_or_else(|| wrong("a new member needs a name and its peer URL, as in `cp-4 https://10.0.0.4:2380`"))

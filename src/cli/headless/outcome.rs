@@ -21,7 +21,7 @@ impl OperationOutcome {
                 r: Some(json_of(value)),
                 more: if let ReplyValue::Entries { more, .. } = value { Some(*more) } else { None },
                 term: term.map(|term| Number(term.0)),
-                i: index.of_entry().map(Number),
+                i: index.non_zero().map(Number),
                 n: node.map(|node| node.to_string()),
                 swapped: *swapped,
                 ..Line::empty(op)

@@ -14,7 +14,7 @@ use anyhow::Context as _;
 use rustix::fs::{Dir, Mode, OFlags, open, openat};
 
 use crate::cli::paths::resolved;
-use crate::util::durable::is_of_file_system;
+use crate::util::durable::is_system_entry;
 
 /// The new owner may control the parent directory, so symbolic links are never followed.
 const OPEN_FLAGS: OFlags = OFlags::RDONLY.union(OFlags::NOFOLLOW).union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
@@ -62,7 +62,7 @@ impl OwnerChange {
             for entry in Dir::read_from(file)? {
                 let entry = entry?;
                 let name = OsStr::from_bytes(entry.file_name().to_bytes());
-                if name != "." && name != ".." && !is_of_file_system(name) {
+                if name != "." && name != ".." && !is_system_entry(name) {
                     self.apply_to(&openat(file, name, OPEN_FLAGS, Mode::empty())?.into())?;
                 }
             }

@@ -88,7 +88,7 @@ pub fn run(
         err,
         "- The other members cannot rejoin: add them as new nodes, with new IDs and empty data directories."
     )?;
-    for doubt in survivor.doubts() {
+    for doubt in survivor.warnings() {
         writeln!(err, "- Warning: {}", sanitize_str(&doubt))?;
     }
     if !yes {
@@ -100,7 +100,7 @@ pub fn run(
             return Err(NotAllowed(format!("nothing was changed: type {id} to confirm, or add --yes")).into());
         }
     }
-    survivor.found(name)?;
+    survivor.create_cluster(name)?;
     finish(id)
 }
 

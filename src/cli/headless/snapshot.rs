@@ -19,7 +19,7 @@ use crate::cli::errors::{NotAllowed, NotReached};
 use crate::insight::report::VERSION;
 use crate::model::{RefusalCode, values};
 use crate::raft::NodeId;
-use crate::server::host::rescue::{self, Backup, Restoration};
+use crate::server::host::rescue::{self, Backup, RestoreOptions};
 use crate::session::{BackupError, BackupSpec, ClusterError, Session};
 use crate::util::text::{sanitize_str, shell_path, shell_word, utc};
 use crate::util::units::size;
@@ -161,7 +161,7 @@ struct Cluster<'a> {
 
 impl<'a> BackupDocument<'a> {
     fn of(backup: &'a Backup, file: &Path) -> Self {
-        let (label, covers) = (&backup.label, &backup.covers);
+        let (label, covers) = (&backup.label, &backup.snapshot);
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
         Self {
             version: VERSION,
@@ -235,7 +235,7 @@ fn tell(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> an
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document)?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document)?)?,
         Output::Table => {
-            let covers = &backup.covers;
+            let covers = &backup.snapshot;
             let BackupDocument { node, program, machine, summary, taken_at, cluster, checksum, .. } = &document;
             let lines = [
                 ("file", document.file.clone()),
@@ -265,14 +265,14 @@ fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<
     let backup = rescue::read_backup(&spool.file())?;
     let members = members.as_ref().map_or_else(|| vec![*id], |MemberIds(nodes)| nodes.clone());
     let wanted =
-        Restoration { data_dir: data_dir.clone(), id: *id, members: members.clone(), cluster: cluster.clone() };
+        RestoreOptions { data_dir: data_dir.clone(), id: *id, members: members.clone(), cluster: cluster.clone() };
     let owner_change = OwnerChange::plan(data_dir, data_dir);
     rescue::restore(&backup, &wanted)?;
     if let Some(change) = owner_change {
         change.apply(out)?;
     }
     let name = sanitize_str(cluster.as_ref().unwrap_or(&backup.label.name));
-    let last = backup.covers.last.index;
+    let last = backup.snapshot.last.index;
     writeln!(
         out,
         "created {id} of the new cluster {name} in {}, with everything up to entry {last}",

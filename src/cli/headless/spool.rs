@@ -20,7 +20,7 @@ pub(super) struct Spool {
 impl Spool {
     pub(super) fn new(named: &Path) -> anyhow::Result<Self> {
         let directory =
-            output::is_stream(named).then(|| TempDir::with_prefix_in("raft-tui-pipe-", durable::temporary()));
+            output::is_stream(named).then(|| TempDir::with_prefix_in("raft-tui-pipe-", durable::temp_dir()));
         let directory = directory.transpose().context("cannot create a temporary file; check TMPDIR")?;
         Ok(Self { named: named.to_owned(), directory })
     }

@@ -47,10 +47,10 @@ const TICKS_MAX: u64 = 100_000;
 const NEVER: u64 = 1 << 40;
 
 /// The fields of a command's response that follow `cmd`, or the command's error.
-pub(super) type Answered = Result<Vec<(&'static str, Json)>, CommandError>;
+pub(super) type CommandResult = Result<Vec<(&'static str, Json)>, CommandError>;
 
 /// Executes one command.
-pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut Fields) -> Answered {
+pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut Fields) -> CommandResult {
     match name {
         "nodes" => return nodes(cores, fields),
         "quorum" => return quorum(fields),
@@ -139,7 +139,7 @@ fn check_running(cores: &Cores<Recorder>, ids: &[NodeId]) -> Result<(), CommandE
 
 /// Reads the `node` field, and checks that the node exists.
 fn known_node(cores: &Cores<Recorder>, fields: &mut Fields) -> Result<NodeId, CommandError> {
-    let id = fields.need("node", "a node such as \"n1\"", node)?;
+    let id = fields.require("node", "a node such as \"n1\"", node)?;
     check_known(cores, &[id])?;
     Ok(id)
 }
@@ -156,13 +156,13 @@ fn on_running(
     cores: &mut Cores<Recorder>,
     fields: &mut Fields,
     act: impl Fn(&mut Cores<Recorder>, NodeId),
-) -> Answered {
+) -> CommandResult {
     let id = running_node(cores, fields)?;
     act(cores, id);
     Ok(vec![("node", id.into())])
 }
 
-fn nodes(cores: &mut Option<Cores<Recorder>>, fields: &mut Fields) -> Answered {
+fn nodes(cores: &mut Option<Cores<Recorder>>, fields: &mut Fields) -> CommandResult {
     let expected = "the number of nodes, 1 to 99";
     let count = fields.count("n", NODES_MAX, expected)?.ok_or(CommandError::MissingField { field: "n", expected })?;
     let all: Vec<_> = (1..=count).map(NodeId).collect();
@@ -223,11 +223,11 @@ fn options(fields: &mut Fields, default: Options) -> Result<Options, CommandErro
     Ok(options)
 }
 
-fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = known_node(cores, fields)?;
     let expected = "the term of each entry starting at index 1, such as [1,1,2]: positive, non-decreasing, at limit \
      10,000 entries";
-    let terms: Vec<u64> = fields.need("terms", expected, |value| {
+    let terms: Vec<u64> = fields.require("terms", expected, |value| {
         let terms: Vec<u64> = value.as_array()?.iter().map(number).collect::<Option<_>>()?;
         (terms.is_sorted() && terms.first() != Some(&0) && terms.len() <= ENTRIES_MAX).then_some(terms)
     })?;
@@ -251,7 +251,7 @@ fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
 }
 
 /// Advances one node's clock until its election timer fires.
-fn campaign(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn campaign(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = running_node(cores, fields)?;
     let raft = cores.raft(id);
     if let Some(why) = raft.halted() {
@@ -267,7 +267,7 @@ fn campaign(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     Ok(vec![("node", id.into()), ("ticks", ticks.into())])
 }
 
-fn tick(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn tick(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let named = fields.nodes("node")?;
     check_running(cores, named.as_deref().unwrap_or_default())?;
     let count: Ticks = fields.count("n", TICKS_MAX, "a number of ticks, 1 to 100,000")?.unwrap_or(1);
@@ -280,15 +280,15 @@ fn tick(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     Ok(vec![("n", count.into())])
 }
 
-fn propose(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn propose(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = running_node(cores, fields)?;
-    let command = fields.need("data", "the command to replicate, as text or {\"b64\":\"…\"}", bytes)?;
+    let command = fields.require("data", "the command to replicate, as text or {\"b64\":\"…\"}", bytes)?;
     let ticket = cores.propose(id, command);
     Ok(vec![("node", id.into()), ("ticket", ticket.0.into())])
 }
 
 /// Requests all membership changes of a `conf` command as a single change.
-fn change_members(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn change_members(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let mut named = |field| {
         let nodes = fields.nodes(field)?.unwrap_or_default();
         check_known(cores, &nodes).map(|()| nodes)
@@ -308,7 +308,7 @@ fn change_members(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered 
     Ok(vec![("node", id.into()), ("ticket", ticket.0.into())])
 }
 
-fn transfer(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn transfer(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let to = fields.read("to", "a node such as \"n2\"", node)?;
     check_known(cores, to.as_slice())?;
     let id = running_node(cores, fields)?;
@@ -317,7 +317,7 @@ fn transfer(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
 }
 
 /// Delivers or drops the matching messages that are already in flight, but not their replies.
-fn deliver(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn deliver(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let to = fields.nodes("to")?;
     let from = fields.nodes("from")?;
     check_known(cores, to.as_deref().unwrap_or_default())?;
@@ -362,14 +362,14 @@ fn deliver(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     Ok(Vec::new())
 }
 
-fn stabilize(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn stabilize(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let ids = fields.nodes("nodes")?.unwrap_or_else(|| cores.ids());
     check_known(cores, &ids)?;
     if cores.stabilize_among(&ids) { Ok(Vec::new()) } else { Err(CommandError::NotStable(DELIVERIES_MAX)) }
 }
 
 /// Syncs the oldest queued writes of a held disk.
-fn sync_disk(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn sync_disk(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = running_node(cores, fields)?;
     let waiting = cores.node(id).disk.queue.len();
     let count = fields.number("n")?.map_or(waiting, |count| waiting.min(count as usize));
@@ -377,21 +377,21 @@ fn sync_disk(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
     Ok(vec![("node", id.into()), ("n", count.into())])
 }
 
-fn snapshot(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn snapshot(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = running_node(cores, fields)?;
     let at = fields.number("to")?.map_or_else(|| cores.raft(id).applied(), Index);
     take_snapshot(cores, id, at)
 }
 
 /// Takes a snapshot that compacts exactly the entries up to the index `to`.
-fn compact(cores: &mut Cores<Recorder>, fields: &mut Fields) -> Answered {
+fn compact(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = running_node(cores, fields)?;
-    let to = fields.need("to", "the last index to remove from the log", number)?;
+    let to = fields.require("to", "the last index to remove from the log", number)?;
     let keep = cores.node(id).options.keep_entries;
     take_snapshot(cores, id, Index(to.saturating_add(keep)))
 }
 
-fn take_snapshot(cores: &mut Cores<Recorder>, id: NodeId, at: Index) -> Answered {
+fn take_snapshot(cores: &mut Cores<Recorder>, id: NodeId, at: Index) -> CommandResult {
     let status = cores.status(id);
     let applied = status.applied;
     let snapshot = status.snapshot;

@@ -2,7 +2,7 @@
 //!
 //! For a crashed node, it shows the contents of the disk, and `null` for volatile state.
 
-use super::commands::Answered;
+use super::commands::CommandResult;
 use super::fields::{Fields, one_or_many};
 use super::recorder::Recorder;
 use crate::check::trace::Json;
@@ -43,7 +43,7 @@ const MORE_FIELDS: [&str; 11] = [
     "wire",
 ];
 
-pub(super) fn dump(cores: &Cores<Recorder>, fields: &mut Fields) -> Answered {
+pub(super) fn dump(cores: &Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let ids = fields.nodes("node")?.unwrap_or_else(|| cores.ids());
     super::commands::check_known(cores, &ids)?;
     let wanted =

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use super::error::CommandError;
 use crate::check::trace::json::from_base64;
 use crate::raft::{MessageKind, NodeId};
-use crate::util::codec::no_object;
+use crate::util::codec::describe_json_error;
 use crate::util::text::without_bom;
 
 /// The maximum number of characters of an invalid value that its error message repeats.
@@ -24,13 +24,13 @@ pub(super) struct Fields {
 
 impl Fields {
     pub(super) fn parse(line: &str) -> Result<Self, CommandError> {
-        let fields =
-            serde_json::from_str(without_bom(line)).map_err(|error| CommandError::NotAnObject(no_object(&error)))?;
+        let fields = serde_json::from_str(without_bom(line))
+            .map_err(|error| CommandError::NotAnObject(describe_json_error(&error)))?;
         Ok(Self { fields })
     }
 
     /// Returns the names of the fields that have not been read.
-    pub(super) fn left(&self) -> Vec<String> {
+    pub(super) fn unread(&self) -> Vec<String> {
         self.fields.keys().cloned().collect()
     }
 
@@ -51,7 +51,7 @@ impl Fields {
     }
 
     /// Removes a required field and parses it with `read`.
-    pub(super) fn need<T>(
+    pub(super) fn require<T>(
         &mut self,
         field: &'static str,
         expected: &'static str,

@@ -66,7 +66,7 @@ impl Interpreter {
         let command = &*name.insert(command.ok_or(CommandError::NoCommand)?);
         let mut json: Vec<(&'static str, Json)> = vec![("cmd", command.as_str().into())];
         json.extend(commands::run(&mut self.cores, command, &mut fields)?);
-        let ignored = fields.left();
+        let ignored = fields.unread();
         if !ignored.is_empty() {
             json.push(("ignored", ignored.into()));
         }

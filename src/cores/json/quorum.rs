@@ -8,16 +8,16 @@
 
 use serde_json::Value;
 
-use super::commands::Answered;
+use super::commands::CommandResult;
 use super::error::CommandError;
 use super::fields::{Fields, by_node, node, number};
 use crate::raft::{Configuration, Index, NodeId};
 
-pub(super) fn quorum(fields: &mut Fields) -> Answered {
-    let kind = fields.need("kind", "\"commit\" or \"vote\"", |value| {
+pub(super) fn quorum(fields: &mut Fields) -> CommandResult {
+    let kind = fields.require("kind", "\"commit\" or \"vote\"", |value| {
         ["commit", "vote"].into_iter().find(|kind| value.as_str() == Some(*kind))
     })?;
-    let lists: Vec<Vec<NodeId>> = fields.need("config", "lists of nodes such as [[1,2,3],[3,4,5]]", |value| {
+    let lists: Vec<Vec<NodeId>> = fields.require("config", "lists of nodes such as [[1,2,3],[3,4,5]]", |value| {
         value.as_array()?.iter().map(|list| list.as_array()?.iter().map(node).collect()).collect()
     })?;
     let halves: Vec<_> = lists.into_iter().filter(|list| !list.is_empty()).map(Configuration::new).collect();

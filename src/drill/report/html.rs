@@ -10,7 +10,7 @@ use super::super::verdict::DrillVerdict;
 use super::super::watch::{Ruled, Ruling};
 use super::{DrillReport, Outage, StepReport, SuiteReport, chart, text};
 use crate::util::text::{escape_markup, safe};
-use crate::util::units::{counted, duration, grouped, known};
+use crate::util::units::{counted, duration, grouped, or_dash};
 
 /// How pages of this program look.
 pub const STYLE: &str = include_str!("page.css");
@@ -65,7 +65,7 @@ fn number(page: &mut String, name: &str, value: &str, more: &str) {
 fn numbers(page: &mut String, report: &DrillReport) {
     page.push_str("<dl class=\"numbers\">\n");
     let longest_us = report.steps.iter().filter_map(|step| step.longest_outage_us).max();
-    number(page, "Longest time without a write", &known(longest_us.map(duration)), "");
+    number(page, "Longest time without a write", &or_dash(longest_us.map(duration)), "");
     let elections: u64 = report.steps.iter().map(|step| step.elections).sum();
     let forecasts = text::forecasts(report.forecasts).map_or_else(String::new, |score| format!("forecasts: {score}"));
     number(page, "Elections", &elections.to_string(), &forecasts);
@@ -77,9 +77,9 @@ fn numbers(page: &mut String, report: &DrillReport) {
         Some(false) => "the history is NOT linearizable",
         None => "linearizability was not checked",
     };
-    number(page, "Acknowledged writes lost", &known(report.linearizable.map(|_| clients.lost_writes)), judged);
+    number(page, "Acknowledged writes lost", &or_dash(report.linearizable.map(|_| clients.lost_writes)), judged);
     if let Some(baseline) = &report.baseline {
-        let p99 = format!("p99 {}", known(baseline.p99_us.map(duration)));
+        let p99 = format!("p99 {}", or_dash(baseline.p99_us.map(duration)));
         number(page, "Baseline writes per second", &baseline.writes_per_second.to_string(), &p99);
     }
     if let Some(alert) = &report.alert {
@@ -144,8 +144,8 @@ fn more(page: &mut String, report: &DrillReport) {
         let _ = writeln!(page, "<tr><td>{}</td><td>{}</td></tr>", duration(moment.at_us), plain(&moment.text));
     }
     let place = format!("{}, {} nodes, {}", report.cluster, report.nodes, report.hosting);
-    let at = known(report.at.as_ref());
-    let rules = known(report.rules.as_ref().map(text::rules));
+    let at = or_dash(report.at.as_ref());
+    let rules = or_dash(report.rules.as_ref().map(text::rules));
     for (name, value) in [
         ("safety", rules),
         ("cluster", place),

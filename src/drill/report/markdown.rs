@@ -58,7 +58,7 @@ fn step(page: &mut String, number: usize, step: &StepReport) {
             let _ = writeln!(
                 page,
                 "- Longest time without a write: {}",
-                crate::util::units::known(step.longest_outage_us.map(duration))
+                crate::util::units::or_dash(step.longest_outage_us.map(duration))
             );
         }
     }

@@ -12,7 +12,7 @@ use super::Runner;
 use crate::drill::command::{self, CommandResult};
 use crate::drill::probe::ProbeName;
 use crate::drill::verdict::{DrillVerdict, Finding};
-use crate::util::units::{counted, duration, exact_duration, known};
+use crate::util::units::{counted, duration, exact_duration, or_dash};
 
 pub(super) struct RunningProbes {
     _tasks: JoinSet<()>,
@@ -63,7 +63,7 @@ impl Runner<'_> {
     pub(super) fn note_probe_failures(&mut self) {
         for (name, times_us) in self.probes.iter().flat_map(|probes| &probes.failures_us) {
             let (count, last) =
-                (counted(times_us.len(), "time", "times"), known(times_us.last().copied().map(duration)));
+                (counted(times_us.len(), "time", "times"), or_dash(times_us.last().copied().map(duration)));
             self.report.notes.push(format!("probe {name} started failing {count}, last at {last}"));
         }
     }

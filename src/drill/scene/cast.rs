@@ -8,7 +8,7 @@
 use crate::drill::names::{self, NobodyThere};
 use crate::model::ClusterView;
 use crate::raft::NodeId;
-use crate::util::units::known;
+use crate::util::units::or_dash;
 
 /// Who is who in a scene.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,9 +41,9 @@ impl Cast {
     pub(super) fn sentence(&self, text: &str, view: &ClusterView) -> String {
         let leader = view.leader();
         let fill = |name: &str| match name {
-            "leader" => known(leader.map(|leader| leader.id)),
-            "term" => known(leader.and_then(|leader| leader.term)),
-            name => known(self.node(name).ok().flatten()),
+            "leader" => or_dash(leader.map(|leader| leader.id)),
+            "term" => or_dash(leader.and_then(|leader| leader.term)),
+            name => or_dash(self.node(name).ok().flatten()),
         };
         replace_braces(text, fill)
     }

@@ -24,7 +24,7 @@ use crate::storage::fjall::{FjallOptions, FjallStorage, Former, node_dir};
 use crate::storage::known::{KnownStore, KnownStores};
 use crate::storage::{Identity, StorageError, damage};
 use crate::util::input;
-use crate::util::settings::mistake;
+use crate::util::settings::describe_toml_error;
 use crate::util::text::sanitize_str;
 use crate::util::{durable, random, sync};
 
@@ -125,7 +125,7 @@ impl Folder {
             Disks::Folder(path) => Self::open_at(path.clone(), nodes, None).map(Some),
             Disks::Temporary => {
                 // What cannot be swept is no trouble of this cluster.
-                let temporary = durable::temporary();
+                let temporary = durable::temp_dir();
                 let made = tempfile::Builder::new().prefix(TEMPORARY).tempdir_in(&temporary);
                 let made = made.map_err(io_error("creating a temporary directory in", &temporary))?;
                 std::thread::spawn(move || sweep(&temporary));
@@ -256,7 +256,7 @@ fn check_is_ours(path: &Path, file: &Path) -> Result<(), ClusterError> {
     let entries = fs::read_dir(path).map_err(io_error("reading", path))?;
     let foreign = entries.flatten().any(|entry| {
         let name = entry.file_name();
-        name != "lock" && !durable::is_of_file_system(&name)
+        name != "lock" && !durable::is_system_entry(&name)
     });
     if foreign && !file.exists() {
         return Err(ClusterError::NotOurs { path: path.to_owned() });
@@ -321,7 +321,7 @@ fn read(file: &Path, text: &str) -> Result<ClusterToml, ClusterError> {
 const RESTORE: &str = "restore the file from a backup";
 
 fn unreadable(path: &Path, text: &str, error: &toml::de::Error) -> ClusterError {
-    let (line, why) = mistake(text, error, |_| None);
+    let (line, why) = describe_toml_error(text, error, |_| None);
     ClusterError::Unreadable { path: path.to_owned(), why: format!("line {line}: {why}; {RESTORE}") }
 }
 

@@ -16,15 +16,15 @@ use super::own::{self, OwnNode, merged};
 use super::{Spec, member};
 use crate::machine::CommandSet;
 use crate::model::{
-    Access, Can, Capabilities, ClusterEventKind, Dropped, Hosting, NodeView, Pace, PeerTraffic, Probed, RunState,
-    SentMessage, StoredFile, Traffic,
+    Access, Can, Capabilities, ClusterEventKind, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic,
+    RunState, SentMessage, StoredFile, Traffic,
 };
-use crate::node::driver::{self, Ended, Observed, Stop, Trouble};
+use crate::node::driver::{self, Ended, HaltReason, Observed, Stop};
 use crate::node::writer::OpenStore;
 use crate::raft::{Configuration, Epoch, NodeId, Options, Remembered};
 use crate::server::control::port::EventBus;
 use crate::server::control::tokens::random_session;
-use crate::server::host::service::{Asker, HostedNode, Network};
+use crate::server::host::service::{Caller, HostedNode, Network};
 use crate::session::clock::SessionClock;
 use crate::session::hub::{FaultsLast, Hub, HubSpec};
 use crate::session::launcher::{Launcher, Origin};
@@ -160,7 +160,7 @@ impl Network for Place {
         Traffic { peers, malformed: self.places.mesh.damaged(self.node), ..Traffic::default() }
     }
 
-    fn probed(&self) -> Vec<Probed> {
+    fn probed(&self) -> Vec<LinkMeasurements> {
         own::on_clock(&self.clock, self.places.mesh.probed(self.node))
     }
 
@@ -183,7 +183,7 @@ struct Task {
     handle: Arc<dyn NodeHandle>,
     memory: MemoryDisk,
     /// Its present start, if it was not asked to end.
-    incarnation: Option<driver::Handle<Asker>>,
+    incarnation: Option<driver::Handle<Caller>>,
     /// Counts its starts in this run.
     starts: u64,
     /// It was asked to end and has not closed its store yet.
@@ -215,7 +215,7 @@ struct Tasks {
     observer: mpsc::Sender<Observed>,
     ends: mpsc::UnboundedSender<End>,
     ended: mpsc::UnboundedReceiver<End>,
-    worst: Option<Trouble>,
+    worst: Option<HaltReason>,
 }
 
 impl Tasks {
@@ -302,11 +302,11 @@ impl Tasks {
         tokio::spawn(async move {
             if report.wait_for(Option::is_some).await.is_ok() {
                 service.attach(requests, transfers, report);
-                service.tell_notes();
+                service.emit_store_notes();
             }
             let ended = ended.await.unwrap_or_else(|panic| Ended::Halted {
-                why: format!("the node's task failed: {panic}"),
-                trouble: Trouble::Violation,
+                message: format!("the node's task failed: {panic}"),
+                reason: HaltReason::Violation,
             });
             let _ = ends.send((id, start, ended));
         });
@@ -326,7 +326,7 @@ impl Tasks {
                 Box::new(move |sleep| {
                     let store = open()?;
                     // From here on the folder is known to be ours.
-                    events.keep_journal(id, &dir);
+                    events.open_journal(id, &dir);
                     Ok(Box::new(Faulty::new(store, faults, sleep)) as Box<dyn Storage>)
                 })
             }
@@ -346,8 +346,8 @@ impl Tasks {
         task.ending = true;
         task.service.set_run_state(RunState::Crashed { at_us });
         match how {
-            Stop::Crash => task.service.write_down_run_state(RunState::Crashed { at_us }),
-            Stop::Shutdown => task.service.write_down_end(),
+            Stop::Crash => task.service.journal_run_state(RunState::Crashed { at_us }),
+            Stop::Shutdown => task.service.journal_shutdown(),
         }
         // A memory disk forgets what was not synced, as a real one may.
         if how == Stop::Crash {
@@ -359,12 +359,12 @@ impl Tasks {
         let Some(task) = self.nodes.get_mut(&id).filter(|task| task.starts == start) else { return };
         task.incarnation = None;
         task.ending = false;
-        if let Ended::Halted { why, trouble } = end {
+        if let Ended::Halted { message: why, reason: trouble } = end {
             tracing::error!(node = %id, %why, "the node halted");
             task.service.set_run_state(RunState::Halted { why: why.clone() });
-            task.service.write_down_run_state(RunState::Halted { why });
+            task.service.journal_run_state(RunState::Halted { why });
             self.places.mesh.detach(id);
-            if self.worst != Some(Trouble::Violation) && !trouble.is_wished() {
+            if self.worst != Some(HaltReason::Violation) && !trouble.is_intentional() {
                 self.worst = Some(trouble);
             }
         }
@@ -406,7 +406,7 @@ pub(super) fn options(id: NodeId, spec: &Spec) -> Options {
 
 impl Task {
     fn new(id: NodeId, tasks: &Tasks) -> Self {
-        let clock = tasks.clock.of_node();
+        let clock = tasks.clock.for_node();
         let place = Place { node: id, clock: clock.clone(), places: Arc::clone(&tasks.places) };
         let node = OwnNode {
             id,
@@ -450,13 +450,13 @@ async fn tell(mut observed: mpsc::Receiver<Observed>, services: Shared<NodeId, A
                     | Observed::Applied { node, .. }
                     | Observed::SlowWrite { node, .. }) = &one;
                     if let Some(service) = service(node) {
-                        service.observed(one);
+                        service.forward_event(one);
                     }
                 }
             }
             _ = drops.tick() => for (from, to, kind, count) in places.mesh.take_drops() {
                 if let Some(service) = service(&from) {
-                    service.tell(ClusterEventKind::Dropped { from, to, kind, count });
+                    service.emit(ClusterEventKind::Dropped { from, to, kind, count });
                 }
             }
         }
@@ -605,7 +605,7 @@ impl Launcher for Tasks {
         })
     }
 
-    fn worst(&self) -> Option<Trouble> {
+    fn worst(&self) -> Option<HaltReason> {
         self.worst
     }
 }

@@ -102,7 +102,7 @@ fn member_state(state: &NodeState) -> MemberState {
     let alarms = state.alarms.iter().enumerate().map(|(place, alarm)| {
         let (mut kind, about) = state.alarm_kind(place);
         if let AlarmKind::Halted { why: text } | AlarmKind::Violation { evidence: text } = &mut kind {
-            validate::sentence(text);
+            validate::sanitize_message(text);
         }
         Alarm { about, ..Alarm::of_kind(alarm.node, kind, alarm.text.clone()) }
     });
@@ -128,7 +128,7 @@ fn member_state(state: &NodeState) -> MemberState {
         members: state.members.clone(),
         labels: Vec::new(),
         dropped_details: state.dropped_details,
-        surroundings: state.surroundings.clone(),
+        surroundings: state.environment.clone(),
         sent: state.sent.clone(),
         tail: Arc::clone(&state.tail),
     }
@@ -141,9 +141,9 @@ impl NodeHandle for Native {
             connection: snapshot.connection,
             identity: snapshot.welcome.map(|welcome| convert(&self.identity, welcome, identity)),
             state: snapshot.node_state.map(|state| convert(&self.state, state, member_state)),
-            heard_at: snapshot.heard_at,
+            heard_at: snapshot.last_seen_at,
             current_at: snapshot.current_at,
-            is_remote: snapshot.over_wire,
+            is_remote: snapshot.is_remote,
             round_trip_us: snapshot.round_trip_us,
             bytes: snapshot.bytes_in.saturating_add(snapshot.bytes_out),
         }
@@ -285,11 +285,11 @@ pub fn wire(spec: ConnectionSpec) -> Dial {
 
 impl ControlPort for Wire {
     fn snapshot(&self) -> NodeSnapshot {
-        self.client.heard().borrow().clone()
+        self.client.snapshot().borrow().clone()
     }
 
     fn leads(&self) -> Option<Term> {
-        let heard = self.client.heard().borrow();
+        let heard = self.client.snapshot().borrow();
         let status = heard.node_state.as_ref()?.status()?;
         let leads = heard.connection == ConnectionState::Live && status.role == Role::Leader;
         leads.then_some(status.hard_state.current_term)
@@ -310,7 +310,7 @@ impl ControlPort for Wire {
     }
 
     fn news(&self) -> Option<BoxFuture<'static, ()>> {
-        Some(Box::pin(lock(&self.connection).news()))
+        Some(Box::pin(lock(&self.connection).changed()))
     }
 
     fn refresh(&self) {
@@ -382,8 +382,8 @@ impl ControlPort for Direct {
             welcome,
             current_at,
             node_state: Some(node_state),
-            heard_at: now,
-            over_wire: false,
+            last_seen_at: now,
+            is_remote: false,
             round_trip_us: None,
             bytes_in: 0,
             bytes_out: 0,
@@ -391,11 +391,11 @@ impl ControlPort for Direct {
     }
 
     fn leads(&self) -> Option<Term> {
-        self.console.leads()
+        self.console.leader_term()
     }
 
     fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
-        Box::new(DirectReply(self.console.ask(request, if_unchanged)))
+        Box::new(DirectReply(self.console.request(request, if_unchanged)))
     }
 
     fn take_events(&self) -> Vec<NodeEvent> {

@@ -14,13 +14,16 @@ pub mod member;
 mod own;
 mod ports;
 pub mod processes;
+#[cfg(feature = "console")]
 pub mod simulated;
 mod spec;
 
 pub use in_process::start;
 pub use processes::{ProcessSpec, start as start_processes, trace_file};
 #[cfg(feature = "console")]
+#[cfg(feature = "console")]
 pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, SeedPlan, start_exact};
+#[cfg(feature = "console")]
 pub use simulated::start as start_simulated;
 pub use spec::{Disks, Spec};
 

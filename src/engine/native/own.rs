@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 use super::member::Direct;
 use crate::machine::CommandSet;
-use crate::model::Probed;
+use crate::model::LinkMeasurements;
 use crate::model::policy::ChaosKeys;
 use crate::raft::NodeId;
 use crate::server::Timing;
@@ -57,7 +57,7 @@ impl OwnNode<'_> {
             crashes,
             insecure: false,
             renewal: None,
-            folder,
+            data_dir: folder,
         }));
         service.set_network(network);
         let server = ServerState::new(ServerSpec {
@@ -66,12 +66,12 @@ impl OwnNode<'_> {
             cluster,
             name: name.into(),
             commands,
-            clean: clean.clone(),
+            base_rules: clean.clone(),
             keys: ChaosKeys { cluster: true, node: true },
             tokens: None,
-            secure: None,
+            tls_acceptor: None,
             insecure: false,
-            audit: Audit::none(),
+            audit: Audit::disabled(),
             events: service.events.clone(),
         });
         let console = LocalConsole::new(server, session, "console").expect("the first console finds room");
@@ -80,8 +80,8 @@ impl OwnNode<'_> {
 }
 
 /// What was measured by the clock of all nodes, as this node's own clock has it.
-pub(super) fn on_clock(clock: &ClusterClock, probed: Vec<Probed>) -> Vec<Probed> {
-    let one = |link: Probed| Probed {
+pub(super) fn on_clock(clock: &ClusterClock, probed: Vec<LinkMeasurements>) -> Vec<LinkMeasurements> {
+    let one = |link: LinkMeasurements| LinkMeasurements {
         due_since_us: clock.at(link.due_since_us),
         heard_at_us: link.heard_at_us.map(|at_us| clock.at(at_us)),
         ..link

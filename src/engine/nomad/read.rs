@@ -8,7 +8,7 @@ use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
 use crate::model::Cause;
 use crate::raft::Role;
-use crate::util::units::known;
+use crate::util::units::or_dash;
 
 /// Parses `[{Suffrage:Voter ID:… Address:…} …]`.
 fn members(configuration: &str) -> Vec<ListedMember> {
@@ -70,7 +70,7 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
     let multiplied = reply["config"]["Server"]["RaftMultiplier"].as_u64().map(|times| times.clamp(1, 10) * 1_000_000);
     let not_joined = members.is_empty().then(|| {
         let text = |value: &Value| value.as_str().unwrap_or("unknown").to_owned();
-        let gossip = known(gossip_size(reply));
+        let gossip = or_dash(gossip_size(reply));
         let settings = format!("{place} {}, bootstrap_expect {}", text(&tags[place]), text(&tags["expect"]));
         (Cause::Disconnected, format!("it has never joined a Raft cluster ({settings}, members in gossip: {gossip})"))
     });

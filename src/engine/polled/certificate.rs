@@ -11,11 +11,11 @@ use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use serde::{Deserialize, Serialize};
 
 use crate::transport::certificate::issuer_hash;
-use crate::transport::expiry::Ends;
+use crate::transport::expiry::Expiry;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ServerCertificate {
-    ends: Ends,
+    ends: Expiry,
     lists_host: bool,
     issuer: u64,
 }
@@ -36,7 +36,7 @@ pub struct CertificateStatus {
 
 impl ServerCertificate {
     pub(super) fn parse(der: &[u8], lists_host: bool) -> Option<Self> {
-        Some(Self { ends: Ends::of(der)?, lists_host, issuer: issuer_hash(der)? })
+        Some(Self { ends: Expiry::of(der)?, lists_host, issuer: issuer_hash(der)? })
     }
 
     pub(super) fn status(self) -> CertificateStatus {

@@ -12,7 +12,7 @@ use crate::model::{ActiveFault, ClusterView, Hosting, NodeView, SafetyVerdict, S
 use crate::raft::{LogVersion, SESSIONS_SINCE};
 use crate::util::mutants::mutant;
 use crate::util::text::{clip, width};
-use crate::util::units::{age, checks, clock, counted, duration, known, percent, size};
+use crate::util::units::{age, checks, clock, counted, duration, or_dash, percent, size};
 
 /// The widest line: a terminal of 80 columns has room for a mark of two before it.
 pub const COLUMNS: usize = 78;
@@ -39,7 +39,7 @@ pub fn table(view: &ClusterView) -> Vec<String> {
     }
     notes.extend(held_back(view));
     for stale in view.self_declared_leaders().iter().skip(1) {
-        let term = known(stale.term);
+        let term = or_dash(stale.term);
         notes.push(format!("{} still claims to be leader of term {term}: it cannot commit", stale.id));
     }
     notes.extend(fault_injection(view));
@@ -104,13 +104,13 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
     [
         node.id.to_string(),
         role.to_owned(),
-        known(node.term),
-        known(node.last.map(|last| last.index)),
-        known(node.commit),
-        known(node.applied),
-        known(view.lag(node)),
-        known(node.vitals.sync.p99_us.map(duration)),
-        known(node.reach.as_ref().and_then(|reach| reach.age_us).map(duration)),
+        or_dash(node.term),
+        or_dash(node.last.map(|last| last.index)),
+        or_dash(node.commit),
+        or_dash(node.applied),
+        or_dash(view.lag(node)),
+        or_dash(node.vitals.sync.p99_us.map(duration)),
+        or_dash(node.reach.as_ref().and_then(|reach| reach.age_us).map(duration)),
     ]
 }
 

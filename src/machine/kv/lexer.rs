@@ -10,7 +10,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::util::text::{Escapes, Untrusted, cut_mark, escape_prefix};
+use crate::util::text::{Escapes, Untrusted, escape_prefix, truncation_marker};
 
 /// The maximum width of a word quoted in an error message, in terminal cells.
 const SHOWN_CELLS: usize = 32;
@@ -156,7 +156,7 @@ pub fn print_word(bytes: &[u8], cells: usize) -> String {
     let (shown, used) = escape_prefix(bytes, Escapes::Quoted, cells);
     let mut out = if bare { shown } else { format!("\"{shown}\"") };
     if used < bytes.len() {
-        out.push_str(&cut_mark(bytes.len() - used));
+        out.push_str(&truncation_marker(bytes.len() - used));
     }
     out
 }

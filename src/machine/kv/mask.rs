@@ -4,7 +4,7 @@
 //! value is reported with its full length. Text that cannot be fully parsed is redacted entirely.
 
 use super::lexer;
-use crate::machine::command_set::hidden;
+use crate::machine::command_set::redacted;
 
 /// The start of a truncation marker. It is followed by the number of omitted bytes and `)`.
 const TRUNCATION_PREFIX: &str = "…(+";
@@ -13,7 +13,7 @@ const TRUNCATION_PREFIX: &str = "…(+";
 /// length. Keys remain visible.
 #[must_use]
 pub fn mask_values(described: &str) -> String {
-    try_mask(described).unwrap_or_else(|| hidden(described.len()))
+    try_mask(described).unwrap_or_else(|| redacted(described.len()))
 }
 
 fn try_mask(described: &str) -> Option<String> {
@@ -39,7 +39,7 @@ fn try_mask(described: &str) -> Option<String> {
     if !is_valid {
         return None;
     }
-    let values: Vec<String> = values.iter().map(|(_, bytes)| format!(" {}", hidden(*bytes))).collect();
+    let values: Vec<String> = values.iter().map(|(_, bytes)| format!(" {}", redacted(*bytes))).collect();
     Some(format!("{keyword} {key}{}", values.concat()))
 }
 

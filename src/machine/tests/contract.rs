@@ -16,7 +16,7 @@ use crate::raft::{COMMAND_BYTES_MAX, Configuration, Epoch, NodeId, Options, Raft
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use crate::support::second_machine::{Ledger, at, obeys_the_contract};
+use crate::support::second_machine::{Ledger, assert_machine_contract, at};
 use crate::support::views::applied_answer;
 
 fn amount(amount: i64) -> Bytes {
@@ -79,13 +79,13 @@ fn by_name_finds_built_in_command_sets() {
 fn node_translates_foreign_commands() {
     let console = machine::by_name("ledger");
     let node = Ledger::default().commands();
-    let translated = |typed: &Bytes| Translation::from_bytes(typed).unwrap().answer(node);
+    let translated = |typed: &Bytes| Translation::from_bytes(typed).unwrap().translate(node);
     let typed = console.parse_command(" -30\n").unwrap();
     assert_eq!((translated(&typed), console.describe_command(&typed).as_str()), (Ok(amount(-30)), "-30"));
     let wrong = console.parse_command("lots").unwrap();
     assert_eq!(translated(&wrong), Err("an amount is a whole number".to_owned()));
     assert_eq!(translated(&console.generate(7)), Ok(node.generate(7)));
-    let reply = Translation::Reply(amount(5)).answer(node).unwrap();
+    let reply = Translation::Reply(amount(5)).translate(node).unwrap();
     assert_eq!(console.describe_reply(&reply), node.describe_reply(&amount(5)));
     assert_eq!(console.reply_value(&reply), node.reply_value(&amount(5)));
     // A reply that a node hasn't formatted is shown as raw bytes.
@@ -183,8 +183,8 @@ fn oversized_command_is_rejected_immediately() {
 
 #[test]
 fn empty_machines_satisfy_contract() {
-    obeys_the_contract::<Ledger>(&[], &[Bytes::new()]);
-    obeys_the_contract::<KvStore>(&[], &[Bytes::new()]);
+    assert_machine_contract::<Ledger>(&[], &[Bytes::new()]);
+    assert_machine_contract::<KvStore>(&[], &[Bytes::new()]);
 }
 
 proptest! {
@@ -193,7 +193,7 @@ proptest! {
     #[test]
     fn ledger_satisfies_contract(amounts in prop::collection::vec(any::<i64>(), 0..40)) {
         let commands: Vec<Bytes> = amounts.into_iter().map(amount).collect();
-        obeys_the_contract::<Ledger>(&commands, &[Bytes::new(), amount(3), Bytes::from_static(b"?")]);
+        assert_machine_contract::<Ledger>(&commands, &[Bytes::new(), amount(3), Bytes::from_static(b"?")]);
     }
 
     #[test]
@@ -201,6 +201,6 @@ proptest! {
         let mut commands: Vec<Bytes> = commands.iter().map(kv::KvCommand::encode).collect();
         commands.push(Bytes::from_static(b"no command"));
         let queries = ["LIST", "LIST a 2", "GET a", "GET nowhere"].map(|line| kv::parse_query(line).unwrap());
-        obeys_the_contract::<KvStore>(&commands, &queries);
+        assert_machine_contract::<KvStore>(&commands, &queries);
     }
 }

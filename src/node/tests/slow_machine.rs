@@ -10,7 +10,7 @@ use crate::raft::{
 };
 use bytes::Bytes;
 
-use crate::raft::tests::forge::{append, piece, snapshot};
+use crate::raft::tests::messages::{append, snapshot, snapshot_chunk};
 use crate::support::second_machine::{Ledger, at};
 
 /// The number of ticks that a state machine takes for one command or query.
@@ -204,7 +204,7 @@ fn machine_superseded_by_snapshot_is_discarded() {
     let mut inputs = VecDeque::from([
         receive(Message::AppendEntries(append(&[1; 2], 0, 2, 2))),
         read(1),
-        receive(piece(&snapshot, 0, snapshot.1.len())),
+        receive(snapshot_chunk(&snapshot, 0, snapshot.1.len())),
     ]);
     while let Some(input) = inputs.pop_front() {
         node.turn_within(0, [input], &mut || false, &mut |output| match output {

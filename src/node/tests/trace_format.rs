@@ -45,7 +45,7 @@ fn records_serialize_to_expected_json() {
         (TraceRecord::Append { term: Term(5), at, hash }, format!(r#"append,"term":5,"i":10,"et":4,"h":"{h}"}}"#)),
         (TraceRecord::Truncate { term: Term(4), from: Index(10) }, r#"truncate,"term":4,"from":10}"#.to_owned()),
         (
-            TraceRecord::StepDown { term: Term(4), why: StepDownReason::LostQuorum },
+            TraceRecord::StepDown { term: Term(4), reason: StepDownReason::LostQuorum },
             r#"step_down,"term":4,"why":"lost quorum"}"#.to_owned(),
         ),
         (TraceRecord::Durable { index: Index(10) }, r#"durable,"i":10}"#.to_owned()),
@@ -58,8 +58,8 @@ fn records_serialize_to_expected_json() {
         (TraceRecord::Compact { to: at }, r#"compact,"i":10,"et":4}"#.to_owned()),
         (TraceRecord::Send { to: n(2), message: body.clone() }, r#"send,"to":"n2","m":{"id":"n1/1/1"}}"#.to_owned()),
         (TraceRecord::Recv { from: n(2), message: body }, r#"recv,"from":"n2","m":{"id":"n1/1/1"}}"#.to_owned()),
-        (TraceRecord::Crash { why: None }, "crash}".to_owned()),
-        (TraceRecord::Crash { why: Some("no disk".into()) }, r#"crash,"why":"no disk"}"#.to_owned()),
+        (TraceRecord::Crash { reason: None }, "crash}".to_owned()),
+        (TraceRecord::Crash { reason: Some("no disk".into()) }, r#"crash,"why":"no disk"}"#.to_owned()),
         (TraceRecord::Stop, "stop}".to_owned()),
         (TraceRecord::Gap { lost: 3 }, r#"gap,"lost":3}"#.to_owned()),
     ] {
@@ -213,9 +213,9 @@ fn full_queue_records_gap_and_keeps_numbering() {
     let traced: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
     assert_eq!(traced.len(), 2);
     assert_eq!(traced[1], (2, TraceRecord::Vote { term: Term(1), candidate: NodeId(1) }));
-    single.tracer.finish(7, TraceRecord::Crash { why: None });
+    single.tracer.finish(7, TraceRecord::Crash { reason: None });
     let traced: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
-    assert_eq!(traced, [(3, TraceRecord::Gap { lost: 5 }), (4, TraceRecord::Crash { why: None })]);
+    assert_eq!(traced, [(3, TraceRecord::Gap { lost: 5 }), (4, TraceRecord::Crash { reason: None })]);
     assert_eq!(sink.last_gaps(), []);
     // Restart the node, and end the trace with a gap that no later line reports.
     drop(SingleNode::new(&sink));

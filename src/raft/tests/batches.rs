@@ -6,7 +6,7 @@ use crate::raft::{
 use crate::util::codec;
 
 use crate::raft::tests::cores::{Cores, log_of, n};
-use crate::raft::tests::forge::append;
+use crate::raft::tests::messages::append;
 
 fn propose(raft: &mut Raft, count: u64) {
     for ticket in (1..=count).map(Ticket) {

@@ -10,8 +10,8 @@ use crate::cores::{self, Activity, Core, Observer, Stored};
 use crate::raft::event::EventKind;
 use crate::raft::{Configuration, Envelope, HardState, Index, Input, MessageKind, NodeId, Options, Term};
 
-use super::laws::SafetyChecker;
-use super::telling::{format_dropped, format_outcome, format_write};
+use super::safety::SafetyChecker;
+use super::transcript::{format_dropped, format_outcome, format_write};
 
 /// Returns the node ID `n{id}`.
 pub(crate) const fn n(id: u64) -> NodeId {

@@ -7,7 +7,7 @@ use crate::raft::{
 };
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{accepted, append, request_vote};
+use crate::raft::tests::messages::{accepted, append, request_vote};
 
 fn three(terms: &[u64]) -> Cores {
     let mut cores = Cores::with(3, |options| {

@@ -10,7 +10,7 @@ use crate::raft::{
 };
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{append, piece, pre_vote, request_vote, snapshot, vote};
+use crate::raft::tests::messages::{append, pre_vote, request_vote, snapshot, snapshot_chunk, vote};
 
 fn led() -> Cores {
     let mut cores = Cores::new(3);
@@ -166,7 +166,7 @@ fn t20_stale_snapshot_gets_newer_term_in_reply() {
     cores.set_term(n(3), Term(6));
     cores.wire.clear();
     let snapshot = snapshot(&[1], 3);
-    cores.inject(n(1), n(3), 1, piece(&snapshot, 0, snapshot.1.len()));
+    cores.inject(n(1), n(3), 1, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     assert_eq!(cores.take_one_sent(n(3), n(1)).term, Term(6));
 }
 
@@ -346,8 +346,8 @@ fn t27_any_leader_message_resets_election_timer() {
     for message in [
         Message::AppendEntries(append(&[1, 1], 2, 2, 0)),
         Message::AppendEntries(append(&[1, 1, 1], 3, 3, 0)),
-        piece(&snapshot, 0, 2),
-        piece(&snapshot, 9, 12),
+        snapshot_chunk(&snapshot, 0, 2),
+        snapshot_chunk(&snapshot, 9, 12),
     ] {
         let mut cores = Cores::new(3);
         cores.set_log(n(1), &[1, 1]);
@@ -374,7 +374,7 @@ fn t28_no_campaign_during_snapshot_install() {
     let mut cores = Cores::new(3);
     // The snapshot becomes durable, but the state machine is still being restored.
     cores.node_mut(n(1)).installs_held = true;
-    cores.inject(n(2), n(1), 1, piece(&snapshot, 0, snapshot.1.len()));
+    cores.inject(n(2), n(1), 1, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     cores.wire.clear();
     cores.tick(n(1), 100);
     assert_eq!((cores.status(n(1)).role, cores.wire.len()), (Role::Follower, 0));

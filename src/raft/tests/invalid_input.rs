@@ -8,7 +8,7 @@ use crate::raft::{
 };
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{append, snapshot, with_entries};
+use crate::raft::tests::messages::{append, snapshot, with_entries};
 
 fn three(terms: &[u64]) -> Cores {
     let mut cores = Cores::with(3, |options| {

@@ -1,27 +1,28 @@
 //! Tests of the `raft` module.
+#![allow(clippy::wildcard_enum_match_arm, reason = "tests match only the variants that they expect")]
 
 mod availability;
 mod batches;
 pub(crate) mod cores;
 mod durability;
 mod elections;
-pub(crate) mod forge;
 mod fuzz;
 mod golden;
 mod invalid_input;
-mod laws;
 mod leases;
 mod limits;
 mod membership;
+pub(crate) mod messages;
 mod paper;
 mod paper_sections;
 mod random;
 mod replication;
 mod rng;
+mod safety;
 mod script;
 mod slowness;
 mod snapshots;
-mod telling;
+mod transcript;
 mod transfer;
 mod versions;
 mod wire_format;

@@ -6,7 +6,7 @@ use crate::raft::message::AppendOutcome;
 use crate::raft::{HardState, Index, LogPosition, Message, MessageKind, Outcome, Role, Term};
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{accepted, append, request_vote, vote};
+use crate::raft::tests::messages::{accepted, append, request_vote, vote};
 
 /// Creates a leaderless cluster with the given logs. PreVote and CheckQuorum are disabled, as in
 /// the paper.
@@ -212,7 +212,7 @@ fn higher_term_converts_node_to_follower() {
         accepted(1, 0, 1),
         request_vote(LogPosition::new(1, 1)),
         vote(false),
-        crate::raft::tests::forge::read_index(1),
+        crate::raft::tests::messages::read_index(1),
     ];
     for message in messages {
         for lead in [false, true] {

@@ -14,7 +14,7 @@ use crate::raft::{
 use bytes::Bytes;
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{append, piece, request_vote, snapshot, vote};
+use crate::raft::tests::messages::{append, request_vote, snapshot, snapshot_chunk, vote};
 
 /// Creates a leaderless cluster with the given logs. PreVote and CheckQuorum are disabled, as in
 /// the paper.
@@ -70,7 +70,7 @@ fn stale_requests_are_rejected_with_newer_term() {
     for request in [
         request_vote(LogPosition::new(9, 2)),
         Message::AppendEntries(append(&[1, 2], 1, 2, 0)),
-        piece(&snapshot, 0, snapshot.1.len()),
+        snapshot_chunk(&snapshot, 0, snapshot.1.len()),
     ] {
         let mut cores = logs(&[&[1, 3], &[1], &[1]]);
         cores.inject(n(2), n(1), 2, request);
@@ -362,7 +362,7 @@ fn earlier_term_entries_do_not_commit_by_count() {
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
     cores.wire.clear();
     for follower in [2, 3] {
-        cores.inject(n(follower), n(1), 3, crate::raft::tests::forge::accepted(1, 0, 2));
+        cores.inject(n(follower), n(1), 3, crate::raft::tests::messages::accepted(1, 0, 2));
     }
     assert_eq!(cores.status(n(1)).peers[0].match_index, Index(2));
     assert_eq!(cores.status(n(1)).commit, Index(0));
@@ -478,11 +478,11 @@ fn snapshot_chunks_are_assembled_and_acknowledged() {
     let end = snapshot.1.len();
     let mut cores = three();
     for (from, to) in [(0, 7), (7, 12)] {
-        cores.inject(n(2), n(1), 2, piece(&snapshot, from, to));
+        cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, from, to));
         let reply = cores.snapshot_reply(n(1), n(2));
         assert_eq!(reply.outcome, SnapshotOutcome::Continue { next_offset: to as u64 });
     }
-    cores.inject(n(2), n(1), 2, piece(&snapshot, 12, end));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 12, end));
     let answers: Vec<_> =
         cores.take_sent(n(1), n(2)).into_iter().map(|envelope| envelope.message.to_string()).collect();
     assert_eq!(
@@ -498,7 +498,7 @@ fn snapshot_chunks_are_assembled_and_acknowledged() {
 fn matching_snapshot_retains_later_entries() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = logs(&[&[1, 1, 2, 2, 2], &[1], &[1]]);
-    cores.inject(n(2), n(1), 2, piece(&snapshot, 0, 3));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 3));
     assert_eq!(cores.terms(n(1)), [1, 1, 2, 2, 2]);
     assert_eq!(cores.status(n(1)).commit, Index(3));
     let reply = cores.snapshot_reply(n(1), n(2));
@@ -511,7 +511,7 @@ fn matching_snapshot_retains_later_entries() {
 fn conflicting_snapshot_replaces_log() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = logs(&[&[1, 1, 1, 1, 1], &[1], &[1]]);
-    cores.inject(n(2), n(1), 2, piece(&snapshot, 0, snapshot.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     let status = cores.status(n(1));
     assert_eq!((status.last, status.commit, status.applied), (LogPosition::new(3, 2), Index(3), Index(3)));
     assert_eq!((cores.node(n(1)).disk.synced.entries.len(), cores.node(n(1)).machine.commands.len()), (0, 3));

@@ -16,7 +16,7 @@ use crate::raft::rng::Rng;
 use crate::raft::{Index, NodeId, Outcome, Role};
 
 use crate::raft::tests::cores::Cores;
-use crate::raft::tests::telling::format_logs;
+use crate::raft::tests::transcript::format_logs;
 use crate::util::sweep::sweep;
 
 const STEPS: u64 = 2_500;
@@ -246,7 +246,7 @@ fn random_faults_preserve_safety_and_liveness() {
     for seed in first..first + count {
         match catch_unwind(AssertUnwindSafe(|| run_seed(seed, false))) {
             Ok(cores) => {
-                cores.nodes.values().flat_map(|node| &node.events).for_each(|event| count_event(&mut seen, event))
+                cores.nodes.values().flat_map(|node| &node.events).for_each(|event| count_event(&mut seen, event));
             }
             Err(_) => failed.push(seed),
         }

@@ -6,7 +6,7 @@ use crate::raft::{Configuration, Index, LogPosition, Message, MessageKind, NodeI
 use proptest::prelude::*;
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{accepted, append, rejected, request_vote, with_entries};
+use crate::raft::tests::messages::{accepted, append, rejected, request_vote, with_entries};
 
 fn logs(logs: &[&[u64]]) -> Cores {
     let mut cores = Cores::with(logs.len() as u64, |options| {

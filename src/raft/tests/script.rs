@@ -15,7 +15,7 @@ use crate::raft::status::Role;
 use crate::raft::{Configuration, Index, MemberChange, MessageKind, NodeId, Options};
 
 use super::cores::Cores;
-use super::telling::format_logs;
+use super::transcript::format_logs;
 
 /// Runs the script in `path` and compares its output with the file, or rewrites the file if `BLESS`
 /// is set.

@@ -6,7 +6,7 @@ use crate::raft::message::{InstallSnapshotReply, SnapshotOutcome};
 use crate::raft::{Envelope, Index, Input, LogPosition, Message, MessageKind, NodeId, Outcome, PeerStatus, Role, Term};
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::forge::{accepted, append, piece, read_index, snapshot};
+use crate::raft::tests::messages::{accepted, append, read_index, snapshot, snapshot_chunk};
 use crate::support::mutants;
 
 fn three(terms: &[u64]) -> Cores {
@@ -190,7 +190,7 @@ fn t62_conflicting_snapshot_discards_whole_log() {
     // index 3.
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three(&[1, 1, 1, 1, 1, 1]);
-    cores.inject(n(2), n(1), 2, piece(&snapshot, 0, snapshot.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     assert!(cores.terms(n(1)).is_empty());
     assert_eq!(cores.status(n(1)).last, LogPosition::new(3, 2));
     let disk = &cores.node(n(1)).disk.synced;
@@ -201,7 +201,7 @@ fn t62_conflicting_snapshot_discards_whole_log() {
 fn t62_matching_snapshot_keeps_log_suffix() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three(&[1, 1, 2, 2, 2]);
-    cores.inject(n(2), n(1), 2, piece(&snapshot, 0, 3));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 3));
     assert_eq!(cores.terms(n(1)), [1, 1, 2, 2, 2]);
     assert_eq!((cores.status(n(1)).commit, cores.status(n(1)).applied), (Index(3), Index(3)));
     assert!(!has_event(&cores, n(1), installed));
@@ -213,7 +213,7 @@ fn t62_already_committed_snapshot_is_only_acknowledged() {
     let mut cores = three(&[1]);
     cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 3));
     cores.wire.clear();
-    cores.inject(n(2), n(1), 1, piece(&snapshot, 0, snapshot.1.len()));
+    cores.inject(n(2), n(1), 1, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     let reply = cores.snapshot_reply(n(1), n(2));
     assert_eq!(reply.outcome, SnapshotOutcome::Installed { match_index: Index(3) });
     assert_eq!(cores.terms(n(1)), [1; 4]);
@@ -226,7 +226,7 @@ fn t62_snapshot_conflicting_with_commit_halts_node() {
     let mut cores = three(&[1]);
     cores.observer.checker.violations_are_expected = true;
     cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 4));
-    cores.inject(n(3), n(1), 2, piece(&snapshot, 0, snapshot.1.len()));
+    cores.inject(n(3), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     assert!(cores.status(n(1)).halted.unwrap_or_default().contains("is committed here"));
     assert_eq!(cores.terms(n(1)), [1; 4]);
 }
@@ -237,7 +237,7 @@ fn t63_snapshot_install_is_atomic() {
     for crash in [false, true] {
         let mut cores = three(&[1, 1, 1, 1, 1, 1]);
         cores.hold_disk(n(1));
-        cores.inject(n(2), n(1), 2, piece(&snapshot, 0, snapshot.1.len()));
+        cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
         let status = cores.status(n(1));
         assert_eq!((status.last, status.commit, status.snapshot), (LogPosition::new(6, 1), Index(0), Index(0)));
         if crash {
@@ -260,9 +260,9 @@ fn t63_snapshot_install_is_atomic() {
 fn t63_synced_snapshot_survives_crash_before_completion() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three(&[1, 1, 1, 1]);
-    cores.inject(n(2), n(1), 2, piece(&snapshot, 0, 8));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 8));
     cores.hold_disk(n(1));
-    cores.inject(n(2), n(1), 2, piece(&snapshot, 8, snapshot.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 8, snapshot.1.len()));
     // The write reaches the disk, but the node crashes before it sees the completion.
     let mut disk = cores.node(n(1)).disk.clone();
     disk.held = false;
@@ -294,12 +294,12 @@ fn t64_newer_snapshot_waits_for_running_install() {
     let newer = snapshot(&[1, 1, 2, 2, 2], 3);
     let mut cores = three(&[]);
     cores.hold_disk(n(1));
-    cores.inject(n(2), n(1), 2, piece(&older, 0, older.1.len()));
-    cores.inject(n(2), n(1), 2, piece(&newer, 0, newer.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&older, 0, older.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&newer, 0, newer.1.len()));
     assert_eq!(cores.node(n(1)).disk.queue.iter().filter(|write| write.snapshot.is_some()).count(), 1);
     cores.release_disk(n(1));
     assert_eq!(cores.status(n(1)).commit, Index(3));
-    cores.inject(n(2), n(1), 2, piece(&newer, 0, newer.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&newer, 0, newer.1.len()));
     assert_eq!(cores.status(n(1)).commit, Index(5));
 }
 
@@ -372,7 +372,7 @@ fn t65_chunk_at_wrong_offset_reports_expected_offset() {
     let snapshot = snapshot(&[1, 1, 2, 2], 3);
     let mut cores = three(&[]);
     for (from, to, next) in [(4, 8, 0), (0, 4, 4), (8, 12, 4), (0, 4, 4), (4, 8, 8)] {
-        cores.inject(n(2), n(1), 2, piece(&snapshot, from, to));
+        cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, from, to));
         let reply = cores.snapshot_reply(n(1), n(2));
         assert_eq!(reply.outcome, SnapshotOutcome::Continue { next_offset: next }, "{from}..{to}");
     }
@@ -383,7 +383,7 @@ fn t65_snapshot_with_bad_checksum_is_rejected() {
     let mut broken = snapshot(&[1, 1, 2, 2], 3);
     broken.1[5] ^= 1;
     let mut cores = three(&[]);
-    cores.inject(n(2), n(1), 2, piece(&broken, 0, broken.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&broken, 0, broken.1.len()));
     assert!(has_event(&cores, n(1), |event| matches!(
         event,
         EventKind::Ignored { why: IgnoreReason::Corrupt, message: MessageKind::InstallSnapshot, .. }
@@ -391,7 +391,7 @@ fn t65_snapshot_with_bad_checksum_is_rejected() {
     assert_eq!(cores.snapshot_reply(n(1), n(2)).outcome, SnapshotOutcome::Corrupt);
     assert_eq!((cores.status(n(1)).receiving, cores.status(n(1)).commit), (None, Index(0)));
     let intact = snapshot(&[1, 1, 2, 2], 3);
-    cores.inject(n(2), n(1), 2, piece(&intact, 0, intact.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&intact, 0, intact.1.len()));
     assert_eq!(cores.status(n(1)).commit, Index(4));
 }
 
@@ -426,9 +426,9 @@ fn t65_chunks_of_two_snapshots_are_never_mixed() {
     let older = snapshot(&[1, 1, 2], 3);
     let newer = snapshot(&[1, 1, 2, 2], 3);
     let mut cores = three(&[]);
-    cores.inject(n(2), n(1), 2, piece(&older, 0, 8));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&older, 0, 8));
     cores.wire.clear();
-    cores.inject(n(3), n(1), 3, piece(&newer, 8, newer.1.len()));
+    cores.inject(n(3), n(1), 3, snapshot_chunk(&newer, 8, newer.1.len()));
     let reply = cores.snapshot_reply(n(1), n(3));
     assert_eq!(reply.outcome, SnapshotOutcome::Continue { next_offset: 0 });
     assert_eq!(cores.status(n(1)).receiving, Some((0, newer.1.len() as u64)));
@@ -438,7 +438,7 @@ fn t65_chunks_of_two_snapshots_are_never_mixed() {
 fn t65_partial_snapshot_is_dropped_when_entries_arrive() {
     let half = snapshot(&[1, 1, 2], 3);
     let mut cores = three(&[]);
-    cores.inject(n(2), n(1), 2, piece(&half, 0, 8));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&half, 0, 8));
     assert!(cores.status(n(1)).receiving.is_some());
     cores.inject_append(n(3), n(1), 3, append(&[1, 1, 2, 3], 0, 4, 4));
     assert_eq!(cores.status(n(1)).receiving, None);
@@ -652,7 +652,7 @@ fn t68_entries_are_refused_during_snapshot_install() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
-    cores.inject(n(2), n(1), 2, piece(&snapshot, 0, snapshot.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     cores.inject_append(n(2), n(1), 2, append(&[1, 1, 2, 2], 1, 4, 4));
     assert_eq!((cores.terms(n(1)), cores.status(n(1)).commit), (vec![1], Index(0)));
     cores.release_disk(n(1));
@@ -665,7 +665,7 @@ fn t68_entries_are_refused_during_snapshot_install() {
 fn impossible_snapshot_messages_are_ignored() {
     let future = snapshot(&[1, 1, 9], 3);
     let mut cores = three(&[]);
-    cores.inject(n(2), n(1), 2, piece(&future, 0, future.1.len()));
+    cores.inject(n(2), n(1), 2, snapshot_chunk(&future, 0, future.1.len()));
     assert!(cores.wire.is_empty());
     assert_eq!(cores.raft(n(1)).current_term(), Term(2));
     let impossible = SnapshotOutcome::Installed { match_index: Index(99) };

@@ -7,7 +7,7 @@ use crate::util::mutants::mutant;
 
 /// Returns the access level that a request requires.
 #[must_use]
-pub const fn needed(request: &ControlRequest) -> Access {
+pub const fn required_access(request: &ControlRequest) -> Access {
     match request {
         ControlRequest::Read { .. }
         | ControlRequest::Translate(_)
@@ -32,7 +32,7 @@ pub const fn needed(request: &ControlRequest) -> Access {
 
 /// Returns the access level for which the session must be armed, if the request requires arming.
 #[must_use]
-pub const fn arms_needed(request: &ControlRequest) -> Option<Access> {
+pub const fn required_arming(request: &ControlRequest) -> Option<Access> {
     match request {
         ControlRequest::Fault(_) | ControlRequest::FailDisk | ControlRequest::Crash => Some(Access::Chaos),
         ControlRequest::Transfer { .. } | ControlRequest::ChangeMembers { .. } => Some(Access::Operator),
@@ -75,14 +75,14 @@ pub fn check(
     armed: Option<&Armed>,
     now_ms: u64,
 ) -> Result<(), Forbidden> {
-    let needed = needed(request);
+    let needed = required_access(request);
     if needed == Access::Chaos && !mutant!("one_key_allows_faults", keys.both(), keys.cluster || keys.node) {
         return Err(Forbidden::ChaosDisabled);
     }
     if has < needed {
         return Err(Forbidden::Access { needed, has });
     }
-    match arms_needed(request) {
+    match required_arming(request) {
         Some(needed) if armed.is_none_or(|armed| armed.access < needed || armed.until_ms <= now_ms) => {
             Err(Forbidden::NotArmed { needed })
         }

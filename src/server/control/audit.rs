@@ -95,11 +95,11 @@ pub struct Audit {
 
 /// The audit log's writer thread, which exits when the last [`Audit`] handle is dropped.
 #[derive(Debug)]
-pub struct Writing {
+pub struct AuditWriter {
     thread: JoinHandle<()>,
 }
 
-impl Writing {
+impl AuditWriter {
     /// Waits until all entries are on disk. All [`Audit`] handles must be dropped first.
     pub fn finish(self) {
         // The panic hook has already reported any panic in the writer thread.
@@ -116,37 +116,37 @@ pub struct AuditQueue {
 
 impl AuditQueue {
     /// Opens or creates the audit log in `dir`, and starts writing the queued entries.
-    pub fn open(self, dir: &Path) -> io::Result<Writing> {
+    pub fn open(self, dir: &Path) -> io::Result<AuditWriter> {
         let log = Log::open(&dir.join(FILE))?;
         let Self { receiver, missing } = self;
         let thread = std::thread::Builder::new().name("audit".into()).spawn(move || write(log, &receiver, &missing))?;
-        Ok(Writing { thread })
+        Ok(AuditWriter { thread })
     }
 }
 
 impl Audit {
     /// Creates a handle whose entries are queued until [`AuditQueue::open`] is called.
     #[must_use]
-    pub fn waiting() -> (Self, AuditQueue) {
+    pub fn deferred() -> (Self, AuditQueue) {
         let (entries, receiver) = sync_channel(QUEUE_CAPACITY);
         let missing = Arc::<AtomicU64>::default();
         (Self { entries: Some(entries), missing: Arc::clone(&missing) }, AuditQueue { receiver, missing })
     }
 
     /// Opens or creates the audit log in `dir`.
-    pub fn open(dir: &Path) -> io::Result<(Self, Writing)> {
-        let (audit, queue) = Self::waiting();
+    pub fn open(dir: &Path) -> io::Result<(Self, AuditWriter)> {
+        let (audit, queue) = Self::deferred();
         Ok((audit, queue.open(dir)?))
     }
 
     /// Returns a handle that discards all entries.
     #[must_use]
-    pub fn none() -> Self {
+    pub fn disabled() -> Self {
         Self { entries: None, missing: Arc::default() }
     }
 
     /// Queues an entry for writing, or counts it as dropped if the queue is full.
-    pub fn tell(&self, entry: AuditEntry) {
+    pub fn record(&self, entry: AuditEntry) {
         let Some(entries) = &self.entries else { return };
         tracing::info!(who = %entry.who, address = %entry.address, result = %entry.result, "audit: {}", entry.what);
         if entries.try_send((SystemTime::now(), entry)).is_err() {

@@ -27,12 +27,12 @@ use crate::transport::net::Net;
 use crate::transport::tls::Tls;
 
 /// The timeout for establishing a connection to a node.
-pub const CONNECT_WITHIN: Duration = Duration::from_secs(2);
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for the handshake, once connected.
-pub const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The connection is dropped if no complete frame arrives for this long. The node is pinged every
 /// second.
-pub const SILENT_MAX: Duration = Duration::from_secs(6);
+pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The capacity of the queue of received events.
 const EVENT_QUEUE_CAPACITY: usize = 4_096;
@@ -80,11 +80,11 @@ pub struct NodeSnapshot {
     /// The last state received from the node, possibly from an earlier incarnation.
     pub node_state: Option<Arc<NodeState>>,
     /// The time at which the last message was received from the node.
-    pub heard_at: Option<Instant>,
+    pub last_seen_at: Option<Instant>,
     /// A lower bound on the time at which `node_state` was accurate.
     pub current_at: Option<Instant>,
     /// Whether the node is reached over the network, as opposed to running in this process.
-    pub over_wire: bool,
+    pub is_remote: bool,
     /// The latest ping round-trip time, in real time. `None` until the first ping is answered.
     pub round_trip_us: Option<u64>,
     /// The total number of bytes received from the node, across reconnections.
@@ -164,7 +164,7 @@ impl NodeClient {
     }
 
     /// Like [`send`](Self::send), but gives up waiting for the reply after `time_limit`.
-    pub fn ask(
+    pub fn request(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
@@ -176,7 +176,7 @@ impl NodeClient {
 
     /// Returns a watch on the latest snapshot of the node.
     #[must_use]
-    pub const fn heard(&self) -> &watch::Receiver<NodeSnapshot> {
+    pub const fn snapshot(&self) -> &watch::Receiver<NodeSnapshot> {
         &self.snapshot
     }
 }
@@ -206,9 +206,9 @@ impl Connection {
             connection: ConnectionState::Connecting,
             welcome: None,
             node_state: None,
-            heard_at: None,
+            last_seen_at: None,
             current_at: None,
-            over_wire: true,
+            is_remote: true,
             round_trip_us: None,
             bytes_in: 0,
             bytes_out: 0,
@@ -226,7 +226,7 @@ impl Connection {
     }
 
     /// Completes when an event is queued, or when the connection is lost after this call.
-    pub fn news(&self) -> impl Future<Output = ()> + use<> {
+    pub fn changed(&self) -> impl Future<Output = ()> + use<> {
         let next = Arc::clone(&self.changed).notified_owned();
         let has_events = !self.events.is_empty();
         async move {
@@ -243,7 +243,7 @@ impl Connection {
 
     /// Returns a watch on the latest snapshot of the node.
     #[must_use]
-    pub fn heard(&self) -> watch::Receiver<NodeSnapshot> {
+    pub fn snapshot(&self) -> watch::Receiver<NodeSnapshot> {
         self.client.snapshot.clone()
     }
 
@@ -259,12 +259,12 @@ impl Connection {
     }
 
     /// Sends a request and waits for the reply. See [`NodeClient::request`].
-    pub async fn ask(
+    pub async fn request(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
         time_limit: Duration,
     ) -> Result<ControlReply, RequestError> {
-        self.client.ask(request, if_unchanged, time_limit).await
+        self.client.request(request, if_unchanged, time_limit).await
     }
 }

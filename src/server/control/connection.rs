@@ -16,8 +16,8 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 
 use super::client::{
-    CONNECT_WITHIN, ConnectionSpec, ConnectionState, HANDSHAKE_WITHIN, NodeEvent, NodeSnapshot, Outgoing, RequestError,
-    SILENT_MAX,
+    CONNECT_TIMEOUT, ConnectionSpec, ConnectionState, HANDSHAKE_TIMEOUT, NodeEvent, NodeSnapshot, Outgoing,
+    RequestError, SILENCE_TIMEOUT,
 };
 use super::protocol::{
     Admission, Challenge, ControlReply, FRAME_BYTES_MAX, FollowDetail, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
@@ -30,7 +30,7 @@ use crate::model::operation::Access;
 use crate::model::refusal::RefusalCode;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
-use crate::transport::tls::Distrust;
+use crate::transport::tls::CertificateRejection;
 
 /// The interval between liveness pings.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ static NEXT_REQUEST_NUMBER: AtomicU64 = AtomicU64::new(1);
 impl NodeSnapshot {
     /// Records that a message was received. `bytes` holds the total bytes read and written so far.
     fn record_message(&mut self, at: Instant, bytes: (u64, u64), round_trip: Option<Duration>) {
-        self.heard_at = Some(at);
+        self.last_seen_at = Some(at);
         (self.bytes_in, self.bytes_out) = bytes;
         if let Some(round_trip) = round_trip {
             self.round_trip_us = Some(round_trip.as_micros() as u64);
@@ -131,14 +131,14 @@ impl From<FrameError> for ConnectError {
             FrameError::NoTls => "it does not use TLS: omit --tls-ca".to_owned(),
             error => error.to_string(),
         };
-        validate::clean(&mut text, 200);
+        validate::sanitize(&mut text, 200);
         let is_tls = matches!(error, FrameError::Tls | FrameError::NoTls);
         Self::lost(text).with_failure(if is_tls { ConnectFailure::Tls } else { ConnectFailure::Other })
     }
 }
 
-impl From<validate::TooMuch> for ConnectError {
-    fn from(error: validate::TooMuch) -> Self {
+impl From<validate::ListTooLong> for ConnectError {
+    fn from(error: validate::ListTooLong) -> Self {
         Self::lost(error.to_string())
     }
 }
@@ -204,7 +204,7 @@ impl ConnectionTask {
         let read = tokio::task::spawn_blocking(move || path.is_file().then(|| Tokens::read(&path))).await;
         if let Ok(Some(Ok(tokens))) = read
             && let Some(holder) = tokens.for_access(self.access)
-            && self.spec.token.as_ref().is_none_or(|token| !tokens.has(token))
+            && self.spec.token.as_ref().is_none_or(|token| !tokens.contains(token))
         {
             self.spec.name.clone_from(&holder.name);
             self.spec.token = Some(Arc::new(holder.token.clone()));
@@ -215,7 +215,7 @@ impl ConnectionTask {
         self.reload_token().await;
         let ConnectionSpec { net, address, tls, .. } = &self.spec;
         net.look_up(address).await;
-        let dialled = timeout(CONNECT_WITHIN, net.dial(address)).await;
+        let dialled = timeout(CONNECT_TIMEOUT, net.dial(address)).await;
         let io = |error: std::io::Error| ConnectError::from(FrameError::from(error));
         let wire = match dialled {
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
@@ -226,15 +226,17 @@ impl ConnectionTask {
             Err(_) => return Err(ConnectError::lost("no connection within 2 s").with_failure(ConnectFailure::Timeout)),
         };
         let tls = tls.clone();
-        let handshake = timeout(HANDSHAKE_WITHIN, async {
+        let handshake = timeout(HANDSHAKE_TIMEOUT, async {
             let Some(tls) = tls else { return self.handshake(frames(wire, HELLO_BYTES_MAX)).await };
             let (wire, certified) = match tls.connect(wire).await {
                 Ok(connected) => connected,
                 Err(error) => {
-                    let Some(Distrust::OfTheirs(why)) = Distrust::of(&error) else { return Err(io(error)) };
+                    let Some(CertificateRejection::Theirs(why)) = CertificateRejection::of(&error) else {
+                        return Err(io(error));
+                    };
                     // The CA may have been rotated since startup, so reload it for the next
                     // attempt.
-                    let _ = tokio::task::spawn_blocking(move || tls.trust_anew()).await;
+                    let _ = tokio::task::spawn_blocking(move || tls.reload_roots()).await;
                     return Err(ConnectError::lost(format!("its certificate {why}")).with_failure(ConnectFailure::Tls));
                 }
             };
@@ -252,7 +254,7 @@ impl ConnectionTask {
         self.snapshot.send_modify(|snapshot| {
             snapshot.connection = ConnectionState::Live;
             snapshot.welcome = Some(welcome);
-            snapshot.heard_at = Some(Instant::now());
+            snapshot.last_seen_at = Some(Instant::now());
         });
         Ok(connection)
     }
@@ -363,7 +365,7 @@ impl ConnectionTask {
                         _ => None,
                     };
                     // Under a stream of replies, avoid waking the snapshot's watchers for each one.
-                    let is_reply = matches!(message, FromNode::Answered { .. });
+                    let is_reply = matches!(message, FromNode::Reply { .. });
                     let should_publish = !is_reply || received_at - published_at >= SNAPSHOT_INTERVAL;
                     let resubscribe = self.handle_message(message, &mut subscription)?;
                     if should_publish {
@@ -382,8 +384,8 @@ impl ConnectionTask {
                     self.send_batch(writer, outgoing, incarnation).await?;
                 }
                 _ = ping_timer.tick() => {
-                    if received_at.elapsed() > SILENT_MAX {
-                        return Err(ConnectError::lost(format!("nothing received for {} s", SILENT_MAX.as_secs())));
+                    if received_at.elapsed() > SILENCE_TIMEOUT {
+                        return Err(ConnectError::lost(format!("nothing received for {} s", SILENCE_TIMEOUT.as_secs())));
                     }
                     self.pending.retain(|_, pending| !pending.outgoing.reply_tx.is_closed());
                     echo += 1;
@@ -456,7 +458,7 @@ impl ConnectionTask {
             self.pending.remove(&number);
             return Ok(());
         }
-        if request.since() > self.version {
+        if request.min_version() > self.version {
             if let Some(pending) = self.pending.remove(&number) {
                 let why =
                     String::from("this node runs an older version of raft-tui that does not support this request");
@@ -465,7 +467,7 @@ impl ConnectionTask {
             }
             return Ok(());
         }
-        let ask = FromConsole::Ask { id: number, if_unchanged: *if_unchanged, request: request.clone() };
+        let ask = FromConsole::Request { id: number, if_unchanged: *if_unchanged, request: request.clone() };
         pending.sent_to = Some(incarnation);
         let mut feeding = pin!(writer.feed(&ask));
         // The buffer usually has space, so avoid creating a timer unless the write blocks.
@@ -514,7 +516,7 @@ impl ConnectionTask {
                 self.emit(NodeEvent::Event(event), 1);
             }
             FromNode::Missed { count } => self.emit(NodeEvent::Missed(count), count),
-            FromNode::Answered { id, mut reply } => {
+            FromNode::Reply { id, mut reply } => {
                 validate::reply(&mut reply);
                 if let Some(pending) = self.pending.remove(&id) {
                     let _ = pending.outgoing.reply_tx.send(Ok(reply));

@@ -119,7 +119,7 @@ impl Journal {
 
     /// Queues an event for writing, or counts it as dropped if the queue is full. `last` marks the
     /// end of the node's run, and is implied by halt and crash events.
-    pub fn tell(&self, at_us: u64, what: ClusterEventKind, last: bool) {
+    pub fn record(&self, at_us: u64, what: ClusterEventKind, last: bool) {
         let ends = |run_state: &RunState| matches!(run_state, RunState::Halted { .. } | RunState::Crashed { .. });
         let last = last || matches!(&what, ClusterEventKind::RunState { run_state, .. } if ends(run_state));
         if self.tasks.try_send(Task::Write { at: SystemTime::now(), at_us, what, last }).is_err() {
@@ -352,6 +352,6 @@ fn read_newest(paths: &[PathBuf; 2], entries_max: usize, bytes_max: usize) -> Jo
 
 /// Reads the newest journal entries directly from a data directory, without contacting the node.
 #[must_use]
-pub fn read_folder(dir: &Path) -> JournalPart {
+pub fn read_recent(dir: &Path) -> JournalPart {
     read(&FILES.map(|name| dir.join(name)))
 }

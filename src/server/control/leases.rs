@@ -64,25 +64,25 @@ pub struct Lease {
 pub enum LeaseError {
     /// The TTL is zero or too long.
     #[error("a fault must last from 1 ms to 10 minutes: use a shorter duration and renew it as needed")]
-    Time,
+    InvalidTtl,
     /// The session has reached its limit of faults.
     #[error("this session already has {FAULTS_MAX} active faults: heal one first")]
     TooMany,
     /// The node has reached its limit of faults across all sessions.
     #[error("this node already has {ALL_FAULTS_MAX} active faults: heal one first")]
-    TooManyInAll,
+    TooManyOnNode,
     /// The fault has no effect, too many rules, or too long a description.
     #[error(
         "a fault must have 1 to {RULES_MAX} link rules, or be a disk or clock fault; its text is limited \
          to {TEXT_BYTES_MAX} bytes"
     )]
-    Size,
+    InvalidSize,
     /// A delay, probability or clock rate is out of range.
     #[error(
         "value out of range: the limits are one minute for a delay, 100% for a probability, and 10 times \
      faster or slower for a clock"
     )]
-    Bounds,
+    OutOfRange,
     /// A link rule names a node that is not a member.
     #[error("there is no {0} in this cluster")]
     NoSuchNode(NodeId),
@@ -93,7 +93,9 @@ impl LeaseError {
     #[must_use]
     pub const fn code(&self) -> RefusalCode {
         match self {
-            Self::Time | Self::TooMany | Self::TooManyInAll | Self::Size | Self::Bounds => RefusalCode::OutOfBounds,
+            Self::InvalidTtl | Self::TooMany | Self::TooManyOnNode | Self::InvalidSize | Self::OutOfRange => {
+                RefusalCode::OutOfBounds
+            }
             Self::NoSuchNode(_) => RefusalCode::UnknownNode,
         }
     }
@@ -103,9 +105,9 @@ impl LeaseError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseEnd {
     /// The lease's TTL expired.
-    Time,
+    Expired,
     /// The session that owned the lease stopped sending messages.
-    Silence,
+    SessionSilent,
 }
 
 /// The fault leases of one node.
@@ -136,21 +138,21 @@ impl Leases {
     pub fn put(&mut self, session: u128, by: &str, fault: &Fault, now_ms: u64) -> Result<bool, LeaseError> {
         let Fault { number, text, links, disk_delay_us, disk_full, clock_rate, ttl_ms } = fault;
         if *ttl_ms == 0 || *ttl_ms > TTL_MS_MAX {
-            return Err(LeaseError::Time);
+            return Err(LeaseError::InvalidTtl);
         }
         let has_no_effect = links.is_empty() && disk_delay_us.is_none() && !disk_full && clock_rate.is_none();
         if has_no_effect || links.len() > RULES_MAX || text.len() > TEXT_BYTES_MAX {
-            return Err(LeaseError::Size);
+            return Err(LeaseError::InvalidSize);
         }
         if disk_delay_us.is_some_and(|us| us > DELAY_US_MAX && us != STALLED_US) {
-            return Err(LeaseError::Bounds);
+            return Err(LeaseError::OutOfRange);
         }
         let is_in_range = |ClockRate { own, cluster }: &ClockRate| {
             let max_rate = |one: u32| one.saturating_mul(CLOCK_RATE_MAX);
             *own > 0 && *cluster > 0 && *own <= max_rate(*cluster) && *cluster <= max_rate(*own)
         };
         if !clock_rate.iter().all(is_in_range) {
-            return Err(LeaseError::Bounds);
+            return Err(LeaseError::OutOfRange);
         }
         let mut rules = Rules::new(self.members.iter().copied(), 0);
         for (links, rule) in links {
@@ -163,7 +165,7 @@ impl Leases {
             return Err(LeaseError::TooMany);
         }
         if !is_renewal && self.live.len() >= ALL_FAULTS_MAX {
-            return Err(LeaseError::TooManyInAll);
+            return Err(LeaseError::TooManyOnNode);
         }
         self.sequence += 1;
         let lease = Lease {
@@ -194,7 +196,7 @@ impl Leases {
     }
 
     /// Records a message from the session, which keeps its leases alive.
-    pub fn alive(&mut self, session: u128, now_ms: u64) {
+    pub fn keep_alive(&mut self, session: u128, now_ms: u64) {
         if let Some(last_seen_ms) = self.last_seen_ms.get_mut(&session) {
             *last_seen_ms = now_ms.max(*last_seen_ms);
         }
@@ -232,7 +234,7 @@ impl Leases {
             let silent =
                 mutant!("fault_outlives_console", now_ms >= last_seen_ms.saturating_add(SILENCE_MS_MAX), false);
             let expired = now_ms >= lease.until_ms;
-            if expired { Some(LeaseEnd::Time) } else { silent.then_some(LeaseEnd::Silence) }
+            if expired { Some(LeaseEnd::Expired) } else { silent.then_some(LeaseEnd::SessionSilent) }
         };
         let ended = self.live.extract_if(.., |(session, _), lease| end_reason(session, lease).is_some());
         let ended: Vec<_> = ended
@@ -282,7 +284,7 @@ impl Leases {
     /// Returns the node's clock rate, as set by the newest lease with a clock fault.
     #[must_use]
     pub fn clock_rate(&self) -> ClockRate {
-        self.in_order().into_iter().rev().find_map(|lease| lease.clock_rate).unwrap_or(ClockRate::USUAL)
+        self.in_order().into_iter().rev().find_map(|lease| lease.clock_rate).unwrap_or(ClockRate::NORMAL)
     }
 
     /// Returns all live leases in the order in which they were created.
@@ -329,5 +331,5 @@ fn check_bounds(rule: LinkRule) -> Result<(), LeaseError> {
         | LinkRule::Reorder { per_million }
         | LinkRule::Corrupt { per_million } => per_million <= 1_000_000,
     };
-    if fits { Ok(()) } else { Err(LeaseError::Bounds) }
+    if fits { Ok(()) } else { Err(LeaseError::OutOfRange) }
 }

@@ -34,7 +34,7 @@ pub struct LiveTokens(Arc<watch::Sender<TokenState>>);
 
 /// A guard that stops watching the token file when dropped.
 #[derive(Debug)]
-pub struct Following {
+pub struct TokenFileWatcher {
     _stop: mpsc::Sender<()>,
 }
 
@@ -64,7 +64,7 @@ impl LiveTokens {
 
     /// Watches the token file on a separate thread, and records each change in the audit log. A
     /// pipe is not watched, because it cannot be read twice.
-    pub fn follow(&self, path: PathBuf, audit: Audit) -> io::Result<Following> {
+    pub fn watch_file(&self, path: PathBuf, audit: Audit) -> io::Result<TokenFileWatcher> {
         let (stop, stopped) = mpsc::channel();
         let wait = move |time| stopped.recv_timeout(time) == Err(mpsc::RecvTimeoutError::Timeout);
         let this = self.clone();
@@ -78,7 +78,7 @@ impl LiveTokens {
                 }
             })?;
         }
-        Ok(Following { _stop: stop })
+        Ok(TokenFileWatcher { _stop: stop })
     }
 
     fn read(&self, path: &Path) -> TokenState {
@@ -93,7 +93,7 @@ impl LiveTokens {
         let old = self.0.send_replace(new.clone());
         let record = |what: String, result: &str| {
             let result = result.to_owned();
-            audit.tell(AuditEntry {
+            audit.record(AuditEntry {
                 who: "node".to_owned(),
                 address: String::new(),
                 access: String::new(),

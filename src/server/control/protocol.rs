@@ -53,7 +53,7 @@ pub const VERSIONS: (u16, u16) = (3, 5);
 pub const ALARM_KINDS_SINCE: u16 = 5;
 
 /// The protocol version that added [`NodeState::environment`].
-pub const SURROUNDINGS_SINCE: u16 = 4;
+pub const ENVIRONMENT_SINCE: u16 = 4;
 
 /// The maximum size of a handshake frame in either direction.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -164,7 +164,7 @@ pub enum Admission {
 pub enum FromConsole {
     /// Subscribes to the node's state and events, replacing any previous subscription.
     Follow(FollowDetail),
-    Ask {
+    Request {
         /// The request number, which is unique and increasing within the console's session.
         id: u64,
         /// If set, the request is refused unless the node's state still matches this precondition.
@@ -247,7 +247,7 @@ pub enum ControlRequest {
 impl ControlRequest {
     /// Returns the first protocol version that supports this request.
     #[must_use]
-    pub const fn since(&self) -> u16 {
+    pub const fn min_version(&self) -> u16 {
         match self {
             Self::Journal => 4,
             _ => VERSIONS.0,
@@ -294,7 +294,7 @@ pub struct NodeState {
     /// The node's measurements of its links, disk and certificate. Sent as a separate state part,
     /// because the version 3 encoding has no such field.
     #[serde(skip)]
-    pub surroundings: Surroundings,
+    pub environment: Surroundings,
     /// The messages that the node has just sent. Only available in process, since on a real network
     /// messages are too fast to display.
     #[serde(skip)]
@@ -351,7 +351,7 @@ pub enum FromNode {
     /// The number of events dropped because the console was too slow.
     Missed { count: u64 },
     /// The reply to the request with the given ID.
-    Answered { id: u64, reply: ControlReply },
+    Reply { id: u64, reply: ControlReply },
     /// The reply to a ping.
     Alive { echo: u64 },
     /// Like [`Self::State`], plus the parts that are not in the encoding of a full state. Added in

@@ -14,7 +14,7 @@ use crate::util::codec::{self, CodecError};
 
 /// Parts from this number on are not in the encoding of a full state, because version 3 consoles do
 /// not know them.
-pub const LATER_PARTS: u8 = 21;
+pub const FIRST_EXTENSION_PART: u8 = 21;
 
 /// The first of the parts that consoles before version 5 do not know.
 pub const ALARM_KINDS_PART: u8 = 22;
@@ -97,7 +97,7 @@ parts! {
         4: alarms;
         5: members;
         6: consoles, console_bytes, dropped_details;
-        21: surroundings;
+        21: environment;
         22: alarm_kinds;
         23: tail;
         24: data_bytes;

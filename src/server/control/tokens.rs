@@ -19,7 +19,7 @@ use super::protocol::NAME_BYTES_MAX;
 use crate::model::operation::Access;
 use crate::util::input;
 pub use crate::util::random::{bytes as random_bytes, id as random_session};
-use crate::util::secrets::{self, Unusable};
+use crate::util::secrets::{self, SecretFileError};
 use crate::util::text::{Untrusted, without_bom};
 
 /// The domain separation prefix of every signed claim.
@@ -138,7 +138,7 @@ pub enum TokenError {
     },
     /// The file is unsafe to use, for example because other users can read or modify it.
     #[error("the token file {path} {why}")]
-    Open {
+    Unsafe {
         path: PathBuf,
         /// A description of the problem and how to fix it.
         why: &'static str,
@@ -153,7 +153,7 @@ pub enum TokenError {
     },
     /// The file already has a token with this name. Names must be unique to identify their holders.
     #[error("the token file {path} already has a token for {name}: choose another name, or remove that line first")]
-    Taken { path: PathBuf, name: String },
+    DuplicateName { path: PathBuf, name: String },
     /// The file has no tokens, or too many.
     #[error("the token file {path} holds {count} tokens; it must hold 1 to {TOKENS_MAX}")]
     Count { path: PathBuf, count: usize },
@@ -187,7 +187,7 @@ impl Tokens {
         };
         let line = holder.line();
         if existing.iter().any(|other| other.name == holder.name) {
-            return Err(TokenError::Taken { path: path.to_owned(), name: holder.name.clone() });
+            return Err(TokenError::DuplicateName { path: path.to_owned(), name: holder.name.clone() });
         }
         if existing.len() >= TOKENS_MAX || text.len() + line.len() + 2 > input::CREDENTIALS.bytes as usize {
             return Err(TokenError::Count { path: path.to_owned(), count: existing.len() + 1 });
@@ -246,7 +246,7 @@ impl Tokens {
 
     /// Returns whether `token` is one of these tokens, in constant time.
     #[must_use]
-    pub fn has(&self, token: &Token) -> bool {
+    pub fn contains(&self, token: &Token) -> bool {
         // Compare HMACs under a random key, so that timing reveals nothing about the secrets.
         let key = hmac::Key::new(hmac::HMAC_SHA256, &random_bytes::<32>());
         let tag = hmac::sign(&key, &token.0);
@@ -279,10 +279,10 @@ impl Tokens {
     }
 }
 
-fn unusable(path: &Path, error: Unusable) -> TokenError {
+fn unusable(path: &Path, error: SecretFileError) -> TokenError {
     match error {
-        Unusable::Io(source) => TokenError::Io { path: path.to_owned(), source },
-        Unusable::Open(why) => TokenError::Open { path: path.to_owned(), why },
+        SecretFileError::Io(source) => TokenError::Io { path: path.to_owned(), source },
+        SecretFileError::Insecure(why) => TokenError::Unsafe { path: path.to_owned(), why },
     }
 }
 
@@ -307,7 +307,7 @@ fn open_to_append(path: &Path) -> Result<File, TokenError> {
     }
     open_private(path, &mut options).map_err(|error| {
         if has_kind(&error, io::ErrorKind::NotFound) {
-            TokenError::Open {
+            TokenError::Unsafe {
                 path: path.to_owned(),
                 why: "is a dangling symbolic link: remove it, or create its target",
             }
@@ -319,7 +319,7 @@ fn open_to_append(path: &Path) -> Result<File, TokenError> {
 
 /// Returns whether `name` is a valid console name.
 #[must_use]
-pub fn is_name(name: &str) -> bool {
+pub fn is_valid_name(name: &str) -> bool {
     !name.is_empty()
         && name.len() <= NAME_BYTES_MAX
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
@@ -345,7 +345,7 @@ fn parse_holder(line: &str) -> Result<Holder, String> {
         }
         _ => return Err("the first word is not an access level: use viewer, operator or chaos".into()),
     };
-    if !is_name(name) {
+    if !is_valid_name(name) {
         return Err("the second word is not a valid name: use up to 64 letters, digits, `.`, `_` or `-`".into());
     }
     let token = Token::from_hex(token).ok_or("the third word is not 64 hexadecimal digits")?;

@@ -28,45 +28,45 @@ const NAME_CELLS: usize = 100;
 /// The error for a list that is longer than any genuine node would send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it reports more {what} than any cluster has: is it a compatible raft-tui?")]
-pub struct TooMuch {
+pub struct ListTooLong {
     what: &'static str,
 }
 
-fn at_most<T>(list: &[T], max: usize, what: &'static str) -> Result<(), TooMuch> {
-    if list.len() <= max { Ok(()) } else { Err(TooMuch { what }) }
+fn at_most<T>(list: &[T], max: usize, what: &'static str) -> Result<(), ListTooLong> {
+    if list.len() <= max { Ok(()) } else { Err(ListTooLong { what }) }
 }
 
 /// Makes `text` safe to display, and truncates it to at most `cells` terminal cells.
-pub fn clean(text: &mut String, cells: usize) {
+pub fn sanitize(text: &mut String, cells: usize) {
     if text.len() > cells || !is_safe(text) {
         *text = Untrusted::from(std::mem::take(text)).display_max(cells);
     }
 }
 
 /// Makes a message safe to display, and limits its length.
-pub fn sentence(text: &mut String) {
-    clean(text, MESSAGE_CELLS);
+pub fn sanitize_message(text: &mut String) {
+    sanitize(text, MESSAGE_CELLS);
 }
 
-fn members(members: &mut [Member]) -> Result<(), TooMuch> {
+fn members(members: &mut [Member]) -> Result<(), ListTooLong> {
     at_most(members, MEMBERS_MAX, "members")?;
     for member in members {
-        clean(&mut member.peer_address, NAME_CELLS);
+        sanitize(&mut member.peer_address, NAME_CELLS);
         if let Some(address) = &mut member.control_address {
-            clean(address, NAME_CELLS);
+            sanitize(address, NAME_CELLS);
         }
     }
     Ok(())
 }
 
-pub fn welcome(welcome: &mut Welcome) -> Result<(), TooMuch> {
-    clean(&mut welcome.name, NAME_CELLS);
-    clean(&mut welcome.program, NAME_CELLS);
-    clean(&mut welcome.machine, NAME_CELLS);
+pub fn welcome(welcome: &mut Welcome) -> Result<(), ListTooLong> {
+    sanitize(&mut welcome.name, NAME_CELLS);
+    sanitize(&mut welcome.program, NAME_CELLS);
+    sanitize(&mut welcome.machine, NAME_CELLS);
     members(&mut welcome.members)
 }
 
-pub fn node_state(state: &mut NodeState) -> Result<(), TooMuch> {
+pub fn node_state(state: &mut NodeState) -> Result<(), ListTooLong> {
     run_state(&mut state.run_state);
     state.own.as_mut().map_or(Ok(()), own_report)?;
     at_most(&state.links, LINKS_MAX, "rules")?;
@@ -76,17 +76,17 @@ pub fn node_state(state: &mut NodeState) -> Result<(), TooMuch> {
     at_most(&state.tail, LIST_MAX, "entries")?;
     LogEntry::sanitize_all(&mut state.tail);
     for fault in &mut state.faults {
-        clean(&mut fault.by, NAME_CELLS);
-        sentence(&mut fault.text);
+        sanitize(&mut fault.by, NAME_CELLS);
+        sanitize_message(&mut fault.text);
     }
     for alarm in &mut state.alarms {
-        sentence(&mut alarm.text);
+        sanitize_message(&mut alarm.text);
     }
-    at_most(&state.surroundings.links, MEMBERS_MAX, "links")?;
+    at_most(&state.environment.links, MEMBERS_MAX, "links")?;
     members(&mut state.members)
 }
 
-fn own_report(own: &mut OwnReport) -> Result<(), TooMuch> {
+fn own_report(own: &mut OwnReport) -> Result<(), ListTooLong> {
     at_most(&own.status.votes, MEMBERS_MAX, "votes")?;
     at_most(&own.status.refusals, MEMBERS_MAX, "votes")?;
     at_most(&own.status.peers, MEMBERS_MAX, "followers")?;
@@ -99,13 +99,13 @@ fn own_report(own: &mut OwnReport) -> Result<(), TooMuch> {
     at_most(&recent.refused, LIST_MAX, "votes")?;
     at_most(&recent.led, LIST_MAX, "terms")?;
     at_most(&recent.replaced, LIST_MAX, "entries")?;
-    own.notes.iter_mut().chain(&mut own.status.halted).for_each(sentence);
+    own.notes.iter_mut().chain(&mut own.status.halted).for_each(sanitize_message);
     Ok(())
 }
 
 fn run_state(state: &mut RunState) {
     match state {
-        RunState::Halted { why } | RunState::Unreachable { why, .. } => sentence(why),
+        RunState::Halted { why } | RunState::Unreachable { why, .. } => sanitize_message(why),
         RunState::Connecting
         | RunState::Starting
         | RunState::Running
@@ -124,16 +124,16 @@ fn event_kind(what: &mut ClusterEventKind) {
     match what {
         ClusterEventKind::Node { event, .. } => {
             if let EventKind::Violated { evidence, .. } = &mut event.kind {
-                sentence(evidence);
+                sanitize_message(evidence);
             }
         }
         ClusterEventKind::RunState { run_state: state, .. } => run_state(state),
         ClusterEventKind::Note { note: text, .. }
         | ClusterEventKind::Faults { what: text }
         | ClusterEventKind::Forecast { what: text, .. }
-        | ClusterEventKind::Clock { what: text } => sentence(text),
-        ClusterEventKind::Applied { command, .. } => sentence(command),
-        ClusterEventKind::Polled { change, .. } => sentence(change),
+        | ClusterEventKind::Clock { what: text } => sanitize_message(text),
+        ClusterEventKind::Applied { command, .. } => sanitize_message(command),
+        ClusterEventKind::Polled { change, .. } => sanitize_message(change),
         ClusterEventKind::Dropped { .. } | ClusterEventKind::Outage(_) => {}
     }
 }
@@ -142,12 +142,12 @@ fn event_kind(what: &mut ClusterEventKind) {
 /// when it is formatted.
 pub fn reply(reply: &mut ControlReply) {
     match reply {
-        ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => sentence(text),
+        ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => sanitize_message(text),
         ControlReply::Client(
             ClientOutcome::NotApplied { why } | ClientOutcome::Unknown { why } | ClientOutcome::ReadFailed { why },
         ) => {
             if let FailureReason::Other(message) = why {
-                sentence(message.to_mut());
+                sanitize_message(message.to_mut());
             }
         }
         ControlReply::Client(
@@ -158,7 +158,7 @@ pub fn reply(reply: &mut ControlReply) {
             | ClientOutcome::SessionExpired,
         )
         | ControlReply::Backup(BackupPart::Piece(_) | BackupPart::End { .. }) => {}
-        ControlReply::Backup(BackupPart::Begun { summary, .. }) => clean(summary, NAME_CELLS),
+        ControlReply::Backup(BackupPart::Begun { summary, .. }) => sanitize(summary, NAME_CELLS),
         ControlReply::Journal(part) => {
             part.entries.truncate(ENTRIES_MAX);
             part.entries.iter_mut().for_each(|entry| event_kind(&mut entry.what));

@@ -12,7 +12,7 @@ use super::{HostError, HostSpec, preflight};
 use crate::raft::Configuration;
 use crate::transport::cluster_id;
 use crate::transport::net::Net;
-use crate::transport::tcp::introduction::{NotTold, ask};
+use crate::transport::tcp::introduction::{ClusterIdError, request_cluster_id};
 use crate::transport::tls::Tls;
 
 /// How long to keep trying to reach the cluster's nodes, which may be starting too.
@@ -29,7 +29,7 @@ pub(super) async fn resolve_cluster(
 ) -> Result<(u128, Configuration), HostError> {
     let (cluster, initial_members) = preflight::resolve_cluster(spec)?;
     if let Some(cluster) = cluster.filter(|_| spec.bootstrap_once && crate::storage::holds_nothing(&spec.data_dir)) {
-        super::founding::check_first_start(net, tls, spec, cluster).await?;
+        super::bootstrap_once::check_first_start(net, tls, spec, cluster).await?;
     }
     crate::util::durable::create_dir_all(&spec.data_dir)
         .map_err(|error| preflight::cannot_create(&spec.data_dir, &error))?;
@@ -46,7 +46,7 @@ async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, spec: &HostSpec) -> 
     loop {
         let mut failures = Vec::new();
         for address in &spec.join {
-            match ask(net, tls, spec.id, address).await {
+            match request_cluster_id(net, tls, spec.id, address).await {
                 Ok(cluster) if spec.chaos && !cluster_id::allows_faults(cluster) => {
                     return Err(HostError::NoChaos { path: spec.data_dir.clone() });
                 }
@@ -55,12 +55,12 @@ async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, spec: &HostSpec) -> 
                     let why = format!("the node at {address} does not belong to cluster {}", spec.cluster);
                     return Err(HostError::Members(format!("{why}: check --join and --cluster")));
                 }
-                Err(NotTold::Refused(why)) => return Err(HostError::Members(why)),
-                Err(NotTold::NoAnswer(why)) => failures.push(why),
+                Err(ClusterIdError::Refused(why)) => return Err(HostError::Members(why)),
+                Err(ClusterIdError::NoAnswer(why)) => failures.push(why),
             }
         }
         if began.elapsed() >= JOIN_TIMEOUT {
-            return Err(HostError::NobodyToJoin { why: failures.join("; ") });
+            return Err(HostError::JoinUnreachable { why: failures.join("; ") });
         }
         sleep(RETRY_INTERVAL).await;
     }

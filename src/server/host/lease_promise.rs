@@ -35,7 +35,7 @@ impl LeasePromise {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
             read => read.and_then(|text| text.trim().parse().map_err(io::Error::other)),
         };
-        let previous_ms = previous.map_err(|error| HostError::Folder {
+        let previous_ms = previous.map_err(|error| HostError::DataDir {
             path: path.clone(),
             why: format!("cannot be read ({error}): wait for the previous election timeout to pass, then delete it"),
         })?;

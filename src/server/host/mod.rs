@@ -8,9 +8,9 @@
 //! is set.
 
 mod address_book;
+mod bootstrap_once;
 mod command_budget;
 mod external_store;
-mod founding;
 mod joining;
 mod lease_promise;
 mod log_tail;
@@ -31,15 +31,15 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::Timing;
-use super::control::audit::{Audit, Writing};
-use super::control::live_tokens::{Following, LiveTokens};
-use super::control::port::{ControlServer, EventBus, Secure, ServerSpec};
+use super::control::audit::{Audit, AuditWriter};
+use super::control::live_tokens::{LiveTokens, TokenFileWatcher};
+use super::control::port::{ControlServer, EventBus, ServerSpec, TlsAcceptor};
 use super::control::tokens::{TokenError, Tokens};
 use crate::machine::CommandSet;
 use crate::model::policy::ChaosKeys;
 use crate::model::{ClusterEventKind, Pace, RunState};
 use crate::node::driver::{self, MachineFactory, Observed, Stop};
-pub use crate::node::driver::{Ended, Trouble};
+pub use crate::node::driver::{Ended, HaltReason};
 use crate::node::tracer::TraceSink;
 use crate::raft::{Configuration, NodeId, Options, Remembered, VERSION};
 use crate::storage::faulty::{FaultHandle, Faulty};
@@ -47,10 +47,10 @@ use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::storage::known::KnownStores;
 use crate::storage::preloaded::Preloaded;
 use crate::storage::{Identity, Storage, StorageError};
-use crate::transport::clock::{ClusterClock, IDLE_SECOND_WITHIN_US};
+use crate::transport::clock::{ClusterClock, IDLE_SECOND_TIMEOUT_US};
 use crate::transport::cluster_id;
 use crate::transport::faults::Rules;
-use crate::transport::net::{Net, Tcp, instead_of};
+use crate::transport::net::{Net, Tcp, bind_advice};
 use crate::transport::renewal::Renewal;
 use crate::transport::tcp::{self, Peers, TcpError, TcpSpec};
 use crate::transport::timer::Timer;
@@ -61,8 +61,8 @@ pub use external_store::StorageFactory;
 use lease_promise::LeasePromise;
 #[cfg(feature = "metrics")]
 pub use monitoring::Monitoring;
-pub use preflight::{check, holds_node};
-use service::{Asker, HostedNode, HostedNodeSpec};
+pub use preflight::{check, has_node_data};
+use service::{Caller, HostedNode, HostedNodeSpec};
 
 /// The time that a leader gets to transfer leadership on shutdown.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -192,14 +192,14 @@ pub enum HostError {
         "{address} can be reached from other machines, but {missing}: pass --tls-ca, --tls-cert, \
          --tls-key and --token-file, or listen on 127.0.0.1 (--insecure-i-know allows anyone to connect)"
     )]
-    Open {
+    Exposed {
         /// The listen address that other machines can reach.
         address: String,
         missing: &'static str,
     },
     /// The data directory cannot be used.
     #[error("{path} {why}")]
-    Folder {
+    DataDir {
         path: PathBuf,
         /// A description of the problem and how to fix it.
         why: String,
@@ -218,7 +218,7 @@ pub enum HostError {
     DataLost { path: PathBuf, node: NodeId, by: NodeId },
     /// No node of the cluster to join could be reached.
     #[error("cannot reach any node to join: {why}; check that --join, or else --peers, names a running member")]
-    NobodyToJoin {
+    JoinUnreachable {
         /// The error from each attempt.
         why: String,
     },
@@ -242,7 +242,7 @@ pub enum HostError {
     #[error(transparent)]
     Peers(#[from] TcpError),
     /// A listen address could not be bound.
-    #[error("listening on {address}: {source}; {} with {flag}", instead_of(.source))]
+    #[error("listening on {address}: {source}; {} with {flag}", bind_advice(.source))]
     Listen {
         address: String,
         /// The command-line flag that sets the address.
@@ -263,13 +263,13 @@ pub enum HostError {
         /// A description of the cause and how to fix it.
         why: String,
         /// The category of the failure.
-        trouble: Trouble,
+        reason: HaltReason,
     },
 }
 
 impl From<StorageError> for HostError {
     fn from(error: StorageError) -> Self {
-        Self::Halted { why: error.to_string(), trouble: Trouble::of(&error) }
+        Self::Halted { why: error.to_string(), reason: HaltReason::of(&error) }
     }
 }
 
@@ -277,9 +277,9 @@ impl From<StorageError> for HostError {
 pub struct Host {
     node: Arc<HostedNode>,
     peers: Peers,
-    handle: driver::Handle<Asker>,
+    handle: driver::Handle<Caller>,
     server: ControlServer,
-    audit_writer: Writing,
+    audit_writer: AuditWriter,
     crashes: mpsc::Receiver<()>,
     observed: mpsc::Receiver<Observed>,
     files: SideFiles,
@@ -292,7 +292,7 @@ struct SideFiles {
     data_dir: PathBuf,
     addresses: AddressBook,
     lease: LeasePromise,
-    token_file: Option<Following>,
+    token_file: Option<TokenFileWatcher>,
 }
 
 /// The credentials and settings that the monitoring port needs.
@@ -326,8 +326,8 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
     let options = spec.options(configuration.clone());
     let lease = LeasePromise::read(&spec.data_dir, &options, &clock)?;
     let commands = (spec.machine)().commands();
-    let (node, crashes) = hosted_node(&spec, commands, &clock, Timing::of(&options), insecure, renewal);
-    let (audit, audit_queue) = Audit::waiting();
+    let (node, crashes) = hosted_node(&spec, commands, &clock, Timing::from_options(&options), insecure, renewal);
+    let (audit, audit_queue) = Audit::deferred();
     let token_file = watch_token_file(&spec, tokens.as_ref(), &node, &audit)?;
     let monitoring = MonitoringConfig { cluster: spec.cluster.clone(), tls: tls.clone(), tokens: tokens.clone() };
     let server = ServerSpec {
@@ -336,10 +336,10 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
         cluster,
         name: spec.cluster.clone(),
         commands,
-        clean: clean.clone(),
+        base_rules: clean.clone(),
         keys,
         tokens,
-        secure: tls.clone().map(tls_acceptor),
+        tls_acceptor: tls.clone().map(tls_acceptor),
         insecure,
         audit,
         events: node.events.clone(),
@@ -358,7 +358,7 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
         node: spec.id,
         listen: spec.listen.clone(),
         peers: spec.peers.clone(),
-        heard: addresses.addresses(),
+        previous_addresses: addresses.addresses(),
         seeds: spec.join.clone(),
         control,
         seed: spec.seed,
@@ -385,10 +385,13 @@ fn watch_token_file(
     tokens: Option<&LiveTokens>,
     node: &HostedNode,
     audit: &Audit,
-) -> Result<Option<Following>, TokenError> {
+) -> Result<Option<TokenFileWatcher>, TokenError> {
     let Some((tokens, path)) = tokens.zip(spec.token_file.as_ref()) else { return Ok(None) };
     node.set_tokens(tokens.clone());
-    tokens.follow(path.clone(), audit.clone()).map(Some).map_err(|source| TokenError::Io { path: path.clone(), source })
+    tokens
+        .watch_file(path.clone(), audit.clone())
+        .map(Some)
+        .map_err(|source| TokenError::Io { path: path.clone(), source })
 }
 
 /// Creates the node's service for consoles, and the channel that receives their crash requests.
@@ -411,7 +414,7 @@ fn hosted_node(
         crashes: crash_tx,
         insecure,
         renewal,
-        folder: Some(spec.data_dir.clone()),
+        data_dir: Some(spec.data_dir.clone()),
     });
     (Arc::new(node), crashes)
 }
@@ -464,12 +467,12 @@ fn driver_spec(
             // Set the membership before connecting: the transport must know the other members, and
             // announce the log entry that made this node a member.
             preflight::check_version(&dir, wire_version, &configuration)?;
-            membership.follow(&configuration);
+            membership.apply_configuration(&configuration);
             // The new epoch must be durable before any peer learns of this start.
-            known.begin(recovered.epoch)?;
+            known.record_incarnation(recovered.epoch)?;
             lease.extend()?;
             // From here on, the data directory is known to belong to this node.
-            events.keep_journal(id, &dir);
+            events.open_journal(id, &dir);
             Ok(Box::new(Faulty::new(store, faults, sleep)) as Box<dyn Storage>)
         }),
         machine: Arc::clone(&spec.machine),
@@ -477,7 +480,7 @@ fn driver_spec(
         // Reporting the log tail is only useful for demos, so it stops after the first entries and
         // costs a production cluster nothing.
         reports_tail_until: crate::raft::Index(crate::node::TAIL_ENTRIES),
-        idle_timer: Timer::of_system(),
+        idle_timer: Timer::system(),
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
         disk_faults: node.spec.disk.clone(),
         observer,
@@ -488,7 +491,7 @@ fn driver_spec(
     }
 }
 
-fn tls_acceptor(tls: Arc<Tls>) -> Secure {
+fn tls_acceptor(tls: Arc<Tls>) -> TlsAcceptor {
     Arc::new(move |wire| {
         let tls = Arc::clone(&tls);
         Box::pin(async move { tls.accept_console(wire).await })
@@ -497,7 +500,7 @@ fn tls_acceptor(tls: Arc<Tls>) -> Secure {
 
 /// Waits until the node has opened its store, then attaches the node to its control port and peers.
 async fn wait_until_open(
-    handle: &mut driver::Handle<Asker>,
+    handle: &mut driver::Handle<Caller>,
     node: &HostedNode,
     peers: &Peers,
 ) -> Result<(), HostError> {
@@ -505,8 +508,8 @@ async fn wait_until_open(
     let ended = tokio::select! {
         seen = report.wait_for(Option::is_some) => match seen.map(drop) {
             Ok(()) => {
-                node.opened(handle);
-                node.follow(peers);
+                node.mark_open(handle);
+                node.update_peers(peers);
                 return Ok(());
             }
             Err(_) => (&mut handle.ended).await,
@@ -514,15 +517,15 @@ async fn wait_until_open(
         ended = &mut handle.ended => ended,
     };
     Err(match into_ended(ended) {
-        Ended::Halted { why, trouble } => HostError::Halted { why, trouble },
-        Ended::Stopped => HostError::Halted { why: "the node stopped".into(), trouble: Trouble::Violation },
+        Ended::Halted { message: why, reason } => HostError::Halted { why, reason },
+        Ended::Stopped => HostError::Halted { why: "the node stopped".into(), reason: HaltReason::Violation },
     })
 }
 
 fn into_ended(ended: Result<Ended, tokio::task::JoinError>) -> Ended {
     ended.unwrap_or_else(|panic| Ended::Halted {
-        why: format!("the node's task failed: {panic}"),
-        trouble: Trouble::Violation,
+        message: format!("the node's task failed: {panic}"),
+        reason: HaltReason::Violation,
     })
 }
 
@@ -547,13 +550,13 @@ impl Host {
     /// Returns the node's alarms about its own configuration, as messages for the operator.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        self.node.own_alarms().map(|problem| problem.text).collect()
+        self.node.local_alarms().map(|problem| problem.text).collect()
     }
 
     /// Returns instructions for adding this node to its cluster, if it does not know any members
     /// yet.
     #[must_use]
-    pub fn to_be_added(&self) -> Option<String> {
+    pub fn join_instructions(&self) -> Option<String> {
         let is_new = self.node.report()?.status.configuration.members().is_empty();
         let id = self.node.spec.id;
         let address = self.peers.address();
@@ -573,8 +576,8 @@ impl Host {
         let Self { node, peers, mut handle, server, audit_writer, mut crashes, mut observed, files, .. } = self;
         let SideFiles { data_dir, addresses, lease, token_file } = files;
         let id = node.spec.id;
-        node.tell(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
-        node.tell_notes();
+        node.emit(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
+        node.emit_store_notes();
         let mut maintenance = std::pin::pin!(run_maintenance(&node, &peers, addresses));
         let mut shortening = std::pin::pin!(lease.shorten());
         let renewal = node.spec.renewal.clone();
@@ -600,29 +603,29 @@ impl Host {
                 ended = &mut handle.ended => break Some(into_ended(ended)),
                 count = observed.recv_many(&mut batch, 256) => if count > 0 {
                     for observation in batch.drain(..) {
-                        node.observed(observation);
+                        node.forward_event(observation);
                     }
                 },
                 never = &mut watching => match never {},
-                Ok(()) = report.changed() => node.follow(&peers),
+                Ok(()) = report.changed() => node.update_peers(&peers),
                 never = &mut maintenance => match never {},
                 never = &mut shortening => match never {},
             }
         };
         while let Ok(observation) = observed.try_recv() {
-            node.observed(observation);
+            node.forward_event(observation);
         }
         let ended = if let Some(ended) = halted {
             report_halt(&node, &peers, &data_dir, &ended).await;
             ended
         } else {
-            node.write_down_end();
+            node.journal_shutdown();
             handle.stop(Stop::Shutdown);
             let ended = tokio::time::timeout(CLOSE_TIMEOUT, &mut handle.ended).await;
             peers.detach();
             let late = || Ended::Halted {
-                why: "the disk did not finish its writes in time; they may be lost, as after a crash".into(),
-                trouble: Trouble::Disk,
+                message: "the disk did not finish its writes in time; they may be lost, as after a crash".into(),
+                reason: HaltReason::Disk,
             };
             ended.map_or_else(|_| late(), into_ended)
         };
@@ -636,22 +639,22 @@ impl Host {
 async fn run_maintenance(node: &HostedNode, peers: &Peers, mut addresses: AddressBook) -> Infallible {
     let mut interval = MAINTENANCE_INTERVAL;
     loop {
-        node.follow(peers);
+        node.update_peers(peers);
         addresses.save(peers.addresses());
         // Keep the disk usage fresh, for CLI commands that connect only briefly.
         node.data_bytes();
         for (from, to, kind, count) in peers.take_drops() {
-            node.tell(ClusterEventKind::Dropped { from, to, kind, count });
+            node.emit(ClusterEventKind::Dropped { from, to, kind, count });
         }
         interval = match tokio::time::timeout(interval, node.spec.clock.idle_second()).await {
-            Ok(()) => Duration::from_micros(IDLE_SECOND_WITHIN_US),
+            Ok(()) => Duration::from_micros(IDLE_SECOND_TIMEOUT_US),
             Err(_) => MAINTENANCE_INTERVAL,
         };
     }
 }
 
 /// Stops the control server, and closes the audit log and the journal.
-async fn close_services(server: ControlServer, audit_writer: Writing, events: EventBus) {
+async fn close_services(server: ControlServer, audit_writer: AuditWriter, events: EventBus) {
     // The audit writer exits once the last control port task has dropped its handle.
     drop(server);
     let close = tokio::task::spawn_blocking(move || {
@@ -663,7 +666,7 @@ async fn close_services(server: ControlServer, audit_writer: Writing, events: Ev
 
 /// Reports why the node halted to peers and consoles, and waits briefly so that they receive it.
 async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &Ended) {
-    let Ended::Halted { why, trouble } = ended else { return peers.detach() };
+    let Ended::Halted { message: why, reason: trouble } = ended else { return peers.detach() };
     let id = node.spec.id;
     let is_violation = node.violation().is_some_and(|evidence| evidence == *why);
     if is_violation {
@@ -672,11 +675,11 @@ async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &
     tracing::error!(node = %id, %why, "the node halted");
     let run_state = RunState::Halted { why: why.clone() };
     node.set_run_state(run_state.clone());
-    node.tell(ClusterEventKind::RunState { node: id, run_state });
-    if *trouble != Trouble::Removed {
+    node.emit(ClusterEventKind::RunState { node: id, run_state });
+    if *trouble != HaltReason::Removed {
         peers.announce_halt(why, is_violation).await;
     }
-    if *trouble == Trouble::Removed {
+    if *trouble == HaltReason::Removed {
         preflight::record_removal(data_dir, why);
     } else {
         // Only a removed leader stays attached, so that its leadership transfer can still be

@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use super::{HostError, HostSpec, external_store};
 use crate::model::Pace;
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, NodeId, Options, Ticks};
 use crate::server::control::tokens::Tokens;
 use crate::storage::fence::{self, FenceRecord};
@@ -30,14 +30,14 @@ pub(super) const REMOVED: &str = "removed";
 const HALTED: &str = "halted";
 
 /// Reads the fence record in a data directory.
-pub(super) fn record(data_dir: &Path) -> Option<FenceRecord> {
+pub(super) fn fence_record(data_dir: &Path) -> Option<FenceRecord> {
     fence::peek(&OsFiles, &data_dir.join("fence"))
 }
 
 /// Returns the identity of the node that owns a data directory, for any kind of store.
 pub(super) fn identity(data_dir: &Path) -> Option<Identity> {
     let from_fence = |FenceRecord { cluster, node, configuration, .. }| Identity { cluster, node, configuration };
-    record(data_dir).map(from_fence).or_else(|| external_store::identity(data_dir))
+    fence_record(data_dir).map(from_fence).or_else(|| external_store::identity(data_dir))
 }
 
 /// Fails if `--peers` matches neither the node's initial members nor its current ones. Only the log
@@ -114,7 +114,7 @@ pub(super) fn check_exposure(spec: &HostSpec) -> Result<bool, HostError> {
     match [&spec.listen, &spec.control].into_iter().find(|address| !is_loopback(address)) {
         None => Ok(false),
         Some(_) if spec.insecure => Ok(true),
-        Some(address) => Err(HostError::Open { address: address.clone(), missing }),
+        Some(address) => Err(HostError::Exposed { address: address.clone(), missing }),
     }
 }
 
@@ -146,7 +146,7 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
         sanitize_str(evidence.trim()),
         path.display()
     );
-    Err(HostError::Halted { why, trouble: Trouble::Violation })
+    Err(HostError::Halted { why, reason: HaltReason::Violation })
 }
 
 /// Inspects the data directory without modifying it, and returns the node's cluster ID and initial
@@ -155,11 +155,11 @@ pub(super) fn resolve_cluster(spec: &HostSpec) -> Result<(Option<u128>, Configur
     let path = &spec.data_dir;
     check_data_dir(path)?;
     if let Ok(why) = fs::read_to_string(path.join(REMOVED)) {
-        return Err(HostError::Halted { why: sanitize_str(&why), trouble: Trouble::Removed });
+        return Err(HostError::Halted { why: sanitize_str(&why), reason: HaltReason::Removed });
     }
     check_not_halted(path)?;
     let is_external = path.join(external_store::FILE).exists();
-    let is_other_kind = if spec.storage.is_some() { holds_node(path) } else { is_external };
+    let is_other_kind = if spec.storage.is_some() { has_node_data(path) } else { is_external };
     if is_other_kind {
         return Err(dir_error(
             path,
@@ -214,7 +214,7 @@ pub(super) fn cannot_create(path: &Path, error: &io::Error) -> HostError {
 pub(super) fn check_monitoring(address: &str, insecure: bool, has_tls: bool) -> Result<bool, HostError> {
     let needs_tls = !is_loopback(address) && !insecure;
     if needs_tls && !has_tls {
-        return Err(HostError::Open { address: address.to_owned(), missing: "nothing is encrypted" });
+        return Err(HostError::Exposed { address: address.to_owned(), missing: "nothing is encrypted" });
     }
     Ok(needs_tls)
 }
@@ -249,7 +249,7 @@ pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
         Some(record) if record.node != spec.id => {
             Err(dir_error(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, spec.id)))
         }
-        None if path.is_dir() && !holds_nothing(path) && !holds_node(path) => {
+        None if path.is_dir() && !holds_nothing(path) && !has_node_data(path) => {
             Err(dir_error(path, "contains other files: choose an empty directory with --data-dir".into()))
         }
         _ => resolve_cluster(spec).map(drop),
@@ -258,12 +258,12 @@ pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
 
 /// Returns whether a directory contains a node's data, even if the data is damaged.
 #[must_use]
-pub fn holds_node(data_dir: &Path) -> bool {
+pub fn has_node_data(data_dir: &Path) -> bool {
     ["fence", "db/keyspaces"].iter().any(|name| data_dir.join(name).exists())
 }
 
 fn dir_error(path: &Path, why: String) -> HostError {
-    HostError::Folder { path: path.to_owned(), why }
+    HostError::DataDir { path: path.to_owned(), why }
 }
 
 /// Fails if the path exists but is not a directory, or is world-writable. Symbolic links are

@@ -15,19 +15,19 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::{HostError, Trouble, preflight};
+use super::{HaltReason, HostError, preflight};
 use crate::raft::{Configuration, Entry, EntryKind, HardState, LogPosition, NodeId, Recovered, SnapshotMeta};
 pub use crate::storage::backup::Backup;
 use crate::storage::fence::FenceRecord;
 use crate::storage::fjall::{FjallOptions, FjallStorage};
-use crate::storage::founding::{FolderCopy, InitialState, found, is_founded, is_free};
+use crate::storage::founding::{InitialState, NodeDirCopy, create_node_dir, is_created_from, is_free};
 use crate::storage::{Identity, Storage as _, StorageError};
 use crate::transport::cluster_id;
 use crate::util::{codec, random};
 
 /// The settings for restoring a node from a backup.
 #[derive(Clone, Debug)]
-pub struct Restoration {
+pub struct RestoreOptions {
     pub data_dir: PathBuf,
     pub id: NodeId,
     /// All members of the new cluster.
@@ -43,8 +43,8 @@ pub fn read_backup(file: &Path) -> Result<Backup, HostError> {
 
 /// Creates a data directory from this backup, unless an earlier call has already created the same
 /// one.
-pub fn restore(backup: &Backup, options: &Restoration) -> Result<(), HostError> {
-    let Restoration { data_dir, id, members, cluster } = options;
+pub fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), HostError> {
+    let RestoreOptions { data_dir, id, members, cluster } = options;
     if !members.contains(id) {
         return Err(HostError::Members(format!(
             "--members does not include {id}: list all members, including this one"
@@ -57,15 +57,15 @@ pub fn restore(backup: &Backup, options: &Restoration) -> Result<(), HostError> 
     let identity =
         Identity { cluster: cluster_id::successor(base_id, backup.id), node: *id, configuration: members.clone() };
     let origin = format!("backup {:032x}, as {id} of cluster {:032x}\n", backup.id, identity.cluster);
-    if is_founded(data_dir, &origin) {
+    if is_created_from(data_dir, &origin) {
         return Ok(());
     }
     check_free(data_dir)?;
-    let covers = SnapshotMeta { configuration: members, ..backup.covers.clone() };
+    let covers = SnapshotMeta { configuration: members, ..backup.snapshot.clone() };
     let hard_state = HardState { current_term: covers.last.term, voted_for: None };
     let body: Box<dyn Read + Send> = Box::new(backup.body()?);
     let initial = InitialState { origin, hard_state, snapshot: Some((covers, body)), entries: Vec::new() };
-    Ok(found(data_dir, &identity, initial, FjallOptions::default())?)
+    Ok(create_node_dir(data_dir, &identity, initial, FjallOptions::default())?)
 }
 
 fn check_free(path: &Path) -> Result<(), HostError> {
@@ -73,7 +73,7 @@ fn check_free(path: &Path) -> Result<(), HostError> {
     if is_free(path) {
         return Ok(());
     }
-    Err(HostError::Folder {
+    Err(HostError::DataDir {
         path: path.to_owned(),
         why: "is not empty: choose a new directory; nothing was changed".into(),
     })
@@ -89,7 +89,7 @@ pub struct Survivor {
     was_removed: bool,
     /// The copy of the directory that `store` reads. Declared last, so that the store is closed
     /// first.
-    _copy: FolderCopy,
+    _copy: NodeDirCopy,
 }
 
 /// Returns the ID of the survivor's cluster, updated for the new name if one is given.
@@ -110,26 +110,28 @@ fn origin(record: &FenceRecord, name: Option<&str>) -> String {
 /// has not been started since.
 #[must_use]
 pub fn recovered_before(data_dir: &Path, to: &Path, name: Option<&str>) -> Option<NodeId> {
-    preflight::record(data_dir).filter(|record| is_founded(to, &origin(record, name))).map(|record| record.node)
+    preflight::fence_record(data_dir)
+        .filter(|record| is_created_from(to, &origin(record, name)))
+        .map(|record| record.node)
 }
 
 /// Returns whether the node in the data directory belongs to a cluster with this name. The
 /// directory stores only a hash of the name.
 #[must_use]
 pub fn has_cluster_name(data_dir: &Path, name: &str) -> bool {
-    preflight::record(data_dir).is_some_and(|record| cluster_id::has_name(record.cluster, name))
+    preflight::fence_record(data_dir).is_some_and(|record| cluster_id::has_name(record.cluster, name))
 }
 
 impl Survivor {
     /// Loads the data directory of a stopped node, to be recovered into the new directory `to`.
     pub fn open(data_dir: &Path, to: &Path) -> Result<Self, HostError> {
         preflight::check_data_dir(data_dir)?;
-        let record = preflight::record(data_dir).ok_or_else(|| HostError::Folder {
+        let record = preflight::fence_record(data_dir).ok_or_else(|| HostError::DataDir {
             path: data_dir.to_owned(),
             why: "contains no node data: pass the surviving node's directory with --data-dir".into(),
         })?;
         check_free(to)?;
-        let copy = FolderCopy::new(data_dir, to)?;
+        let copy = NodeDirCopy::new(data_dir, to)?;
         let FenceRecord { cluster, node, configuration, .. } = record.clone();
         let mut store =
             FjallStorage::open(copy.path(), &Identity { cluster, node, configuration }, FjallOptions::default())?;
@@ -140,7 +142,7 @@ impl Survivor {
             Some(why) if survivor.last() == LogPosition::ZERO => {
                 let path = data_dir.display();
                 let why = format!("cannot read any state from {path}: {why}; try another node, or restore a backup");
-                Err(HostError::Halted { why, trouble: Trouble::Corrupt })
+                Err(HostError::Halted { why, reason: HaltReason::Corrupt })
             }
             _ => Ok(survivor),
         }
@@ -167,7 +169,7 @@ impl Survivor {
 
     /// Returns a warning for each reason why the survivor may be missing writes.
     #[must_use]
-    pub fn doubts(&self) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<String> {
         let removed = || "it was removed from its cluster, and is missing all later writes".to_owned();
         let damaged = |reason: &String| format!("its log was damaged ({reason}), and only a part of it is left");
         self.recovered.quarantine.iter().map(damaged).chain(self.was_removed.then(removed)).collect()
@@ -175,7 +177,7 @@ impl Survivor {
 
     /// Creates the data directory of a node that has the survivor's state and is the only member of
     /// a new cluster. The cluster keeps its old name unless `name` is given.
-    pub fn found(self, name: Option<&str>) -> Result<(), HostError> {
+    pub fn create_cluster(self, name: Option<&str>) -> Result<(), HostError> {
         let id = self.id();
         let members = self.members();
         let last = self.last();
@@ -214,7 +216,7 @@ impl Survivor {
         let with_body = |meta: SnapshotMeta| Ok::<_, StorageError>((meta.clone(), store.snapshots().open(&meta)?));
         let snapshot = snapshot.map(with_body).transpose()?;
         let hard_state = HardState { current_term: term, voted_for: None };
-        Ok(found(
+        Ok(create_node_dir(
             &data_dir,
             &identity,
             InitialState { origin: origin(&record, name), hard_state, snapshot, entries },

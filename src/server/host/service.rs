@@ -17,11 +17,11 @@ use super::space::SpaceMeter;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::{
-    ClockRate, ClusterEventKind, LinkState, OwnReport, PeerTraffic, Probed, RefusalCode, Refused, RunState, STALLED_US,
-    SentMessage, Surroundings, Traffic, milestones, narrate,
+    ClockRate, ClusterEventKind, LinkMeasurements, LinkState, OwnReport, PeerTraffic, RefusalCode, Refused, RunState,
+    STALLED_US, SentMessage, Surroundings, Traffic, milestones, narrate,
 };
 use crate::node::driver::{
-    AnswerTo, ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report,
+    ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder,
 };
 use crate::node::{ClientOutcome, FailureReason, FrozenState};
 use crate::raft::{Index, LogVersion, MemberChange, NodeId, Role, SESSIONS_SINCE};
@@ -64,7 +64,7 @@ pub(crate) trait Network: Send + Sync {
     fn traffic(&self) -> Traffic;
 
     /// Returns the measurements of the links between the node and its peers.
-    fn probed(&self) -> Vec<Probed>;
+    fn probed(&self) -> Vec<LinkMeasurements>;
 
     /// Returns the messages that the node has just sent. Only implemented where cluster time can be
     /// slowed enough to display messages in flight.
@@ -104,7 +104,7 @@ impl Network for Peers {
     }
 
     fn traffic(&self) -> Traffic {
-        let of_peer = |peer: PeerView| PeerTraffic {
+        let explain_refused_peer = |peer: PeerView| PeerTraffic {
             id: peer.id,
             bytes: Some((peer.bytes_in, peer.bytes_out)),
             received: peer.received,
@@ -112,13 +112,13 @@ impl Network for Peers {
         };
         let listener = self.listener();
         Traffic {
-            peers: self.view().into_iter().map(of_peer).collect(),
-            turned_away: listener.turned_away,
+            peers: self.view().into_iter().map(explain_refused_peer).collect(),
+            turned_away: listener.evicted,
             malformed: listener.malformed,
         }
     }
 
-    fn probed(&self) -> Vec<Probed> {
+    fn probed(&self) -> Vec<LinkMeasurements> {
         Self::probed(self)
     }
 
@@ -159,12 +159,12 @@ pub(crate) struct HostedNodeSpec {
     pub(crate) insecure: bool,
     pub(crate) renewal: Option<Arc<Renewal>>,
     /// The data directory, if the node's store is on disk.
-    pub(crate) folder: Option<PathBuf>,
+    pub(crate) data_dir: Option<PathBuf>,
 }
 
 /// The channels to the most recent incarnation of the node that has opened its store.
 struct DriverChannels {
-    requests: mpsc::Sender<PendingRequest<Asker>>,
+    requests: mpsc::Sender<PendingRequest<Caller>>,
     transfers: mpsc::Sender<PendingTransfer>,
     report: watch::Receiver<Option<Arc<Report>>>,
 }
@@ -190,7 +190,7 @@ pub(crate) struct HostedNode {
 impl HostedNode {
     pub(crate) fn new(spec: HostedNodeSpec) -> Self {
         Self {
-            space: spec.folder.clone().map(SpaceMeter::new),
+            space: spec.data_dir.clone().map(SpaceMeter::new),
             spec,
             tail: LogTail::default(),
             events: EventBus::default(),
@@ -226,13 +226,13 @@ impl HostedNode {
     }
 
     /// Marks the node as running, and starts forwarding requests to its driver.
-    pub(crate) fn opened(&self, handle: &Handle<Asker>) {
+    pub(crate) fn mark_open(&self, handle: &Handle<Caller>) {
         self.attach(handle.requests.clone(), handle.transfers.clone(), handle.report.clone());
     }
 
     pub(crate) fn attach(
         &self,
-        requests: mpsc::Sender<PendingRequest<Asker>>,
+        requests: mpsc::Sender<PendingRequest<Caller>>,
         transfers: mpsc::Sender<PendingTransfer>,
         report: watch::Receiver<Option<Arc<Report>>>,
     ) {
@@ -258,33 +258,33 @@ impl HostedNode {
     }
 
     /// Updates the transport's peers to match the node's latest configuration.
-    pub(crate) fn follow(&self, peers: &Peers) {
+    pub(crate) fn update_peers(&self, peers: &Peers) {
         if let Some(report) = self.report() {
-            peers.follow(&report.status.configuration);
+            peers.apply_configuration(&report.status.configuration);
             if report.status.configuration.index() <= report.status.commit {
                 peers.set_committed(&report.status.configuration);
             }
-            peers.need(report.present_version);
+            peers.require_version(report.present_version);
         }
     }
 
     /// Reports the repairs that the store made when it was opened.
-    pub(crate) fn tell_notes(&self) {
+    pub(crate) fn emit_store_notes(&self) {
         let node = self.spec.id;
         for note in self.report().iter().flat_map(|report| report.notes.iter()) {
             tracing::warn!(%node, %note, "found while opening the store");
-            self.tell(ClusterEventKind::Note { node, note: note.clone() });
+            self.emit(ClusterEventKind::Note { node, note: note.clone() });
         }
     }
 
-    pub(crate) fn tell(&self, what: ClusterEventKind) {
-        self.events.tell(self.spec.clock.now_us(), what);
+    pub(crate) fn emit(&self, what: ClusterEventKind) {
+        self.events.emit(self.spec.clock.now_us(), what);
     }
 
     /// Forwards an event from the node's driver to the subscribed consoles and the journal.
-    pub(crate) fn observed(&self, observed: Observed) {
+    pub(crate) fn forward_event(&self, observed: Observed) {
         if matches!(&observed, Observed::Event { event, .. } if event.kind.is_about_leadership()) {
-            self.events.tell_leadership();
+            self.events.notify_leadership_change();
         }
         let is_journaled = match &observed {
             Observed::Applied { .. } => false,
@@ -296,34 +296,34 @@ impl HostedNode {
         }
         match observed {
             Observed::Event { node, at_us, event } if narrate::is_told(&event) => {
-                self.events.tell(at_us, ClusterEventKind::Node { node, event });
+                self.events.emit(at_us, ClusterEventKind::Node { node, event });
             }
             Observed::Applied { node, at_us, index, after, command } if self.events.wants_commands() => {
                 let after = after.unwrap_or_else(|| Index(index.0.saturating_sub(1)));
                 let command = self.spec.commands.describe_command(&command);
-                self.events.tell(at_us, ClusterEventKind::Applied { node, index, after, command });
+                self.events.emit(at_us, ClusterEventKind::Applied { node, index, after, command });
             }
             Observed::SlowWrite { node, at_us, took_us } => {
                 let note = format!("a disk write took {}", duration(took_us));
-                self.events.write_down(at_us, ClusterEventKind::Note { node, note }, false);
+                self.events.write_journal(at_us, ClusterEventKind::Note { node, note }, false);
             }
             Observed::Event { .. } | Observed::Applied { .. } => {}
         }
     }
 
     /// Records in the journal that the node is shutting down on request.
-    pub(crate) fn write_down_end(&self) {
+    pub(crate) fn journal_shutdown(&self) {
         let what = ClusterEventKind::Note { node: self.spec.id, note: "it is shutting down on request".into() };
-        self.events.write_down(self.spec.clock.now_us(), what, true);
+        self.events.write_journal(self.spec.clock.now_us(), what, true);
     }
 
     /// Records in the journal that the node's run ended abnormally, in `run_state`.
-    pub(crate) fn write_down_run_state(&self, run_state: RunState) {
+    pub(crate) fn journal_run_state(&self, run_state: RunState) {
         let what = ClusterEventKind::RunState { node: self.spec.id, run_state };
-        self.events.write_down(self.spec.clock.now_us(), what, true);
+        self.events.write_journal(self.spec.clock.now_us(), what, true);
     }
 
-    fn surroundings(&self) -> Surroundings {
+    fn environment(&self) -> Surroundings {
         Surroundings {
             links: self.network.get().map(|network| network.probed()).unwrap_or_default(),
             disk: self.space.as_ref().and_then(SpaceMeter::space),
@@ -334,17 +334,17 @@ impl HostedNode {
 
     /// Returns the alarms about this node's own security settings, journal, certificates and
     /// tokens.
-    pub(crate) fn own_alarms(&self) -> impl Iterator<Item = Problem> {
+    pub(crate) fn local_alarms(&self) -> impl Iterator<Item = Problem> {
         let text = "INSECURE: reachable from other machines without authentication or encryption; restart without \
          --insecure-i-know";
         let insecure = self.spec.insecure.then(|| text.to_owned());
         let renewal_alarms = self.spec.renewal.iter().flat_map(|renewal| renewal.alarms());
-        let of_kind = |kind: AlarmKind| move |text| Problem::own(kind.clone(), text);
+        let of_kind = |kind: AlarmKind| move |text| Problem::local(kind.clone(), text);
         insecure
             .map(of_kind(AlarmKind::Access))
             .into_iter()
             .chain(self.events.journal_alarm().map(of_kind(AlarmKind::Disk)))
-            .chain(renewal_alarms.map(|(kind, text)| Problem::own(kind, text)))
+            .chain(renewal_alarms.map(|(kind, text)| Problem::local(kind, text)))
             .chain(self.tokens.get().and_then(LiveTokens::alarm).map(of_kind(AlarmKind::Access)))
     }
 
@@ -387,38 +387,38 @@ impl HostedNode {
     }
 
     /// Sends a request to the node. The channel closes without a reply if the node stops.
-    pub(crate) fn ask(&self, request: ClientRequest) -> oneshot::Receiver<ClientOutcome> {
+    pub(crate) fn request(&self, request: ClientRequest) -> oneshot::Receiver<ClientOutcome> {
         let (reply_tx, reply_rx) = oneshot::channel();
-        self.send(request, Asker::Task(reply_tx));
+        self.send(request, Caller::Task(reply_tx));
         reply_rx
     }
 
     /// Queues a request for the node. Replies immediately if the node is not running or its queue
     /// is full.
-    fn send(&self, request: ClientRequest, asker: Asker) {
+    fn send(&self, request: ClientRequest, responder: Caller) {
         let not_running = || ClientOutcome::NotApplied { why: FailureReason::NotRunning };
         let Some(requests) = lock(&self.driver).as_ref().map(|driver| driver.requests.clone()) else {
-            return asker.answer(not_running());
+            return responder.answer(not_running());
         };
-        match requests.try_send(PendingRequest { request, asker }) {
+        match requests.try_send(PendingRequest { request, responder }) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(refused)) => {
-                refused.asker.answer(ClientOutcome::Busy { uncommitted_bytes: 0 });
+                refused.responder.answer(ClientOutcome::Busy { uncommitted_bytes: 0 });
             }
-            Err(mpsc::error::TrySendError::Closed(refused)) => refused.asker.answer(not_running()),
+            Err(mpsc::error::TrySendError::Closed(refused)) => refused.responder.answer(not_running()),
         }
     }
 }
 
 /// The recipient of a request's outcome.
-pub(crate) enum Asker {
+pub(crate) enum Caller {
     /// A client of the control server.
     Client(ReplyTo),
     /// A task in this process.
     Task(oneshot::Sender<ClientOutcome>),
 }
 
-impl AnswerTo for Asker {
+impl Responder for Caller {
     fn answer(self, outcome: ClientOutcome) {
         match self {
             Self::Client(to) => to.reply(ControlReply::Client(outcome)),
@@ -429,7 +429,7 @@ impl AnswerTo for Asker {
 }
 
 impl NodeService for HostedNode {
-    fn standing(&self) -> Option<(Precondition, Option<NodeId>)> {
+    fn leadership(&self) -> Option<(Precondition, Option<NodeId>)> {
         let report = self.report()?;
         let status = &report.status;
         let standing = Precondition { epoch: status.epoch, term: status.hard_state.current_term, role: status.role };
@@ -466,8 +466,8 @@ impl NodeService for HostedNode {
             network.map(|network| network.rules().list().map(|(links, rule)| LinkState { links, rule }).collect());
         let disk_alarms = self.report().filter(|_| run_state == RunState::Running).map(|report| report.alarms.clone());
         let problems = self
-            .own_alarms()
-            .chain(disk_alarms.into_iter().flatten().map(|text| Problem::own(AlarmKind::Disk, text)))
+            .local_alarms()
+            .chain(disk_alarms.into_iter().flatten().map(|text| Problem::local(AlarmKind::Disk, text)))
             .chain(network.map(|network| network.problems()).unwrap_or_default());
         let node = self.spec.id;
         let (alarms, alarm_kinds) = problems
@@ -492,16 +492,16 @@ impl NodeService for HostedNode {
             consoles: 0,
             console_bytes: 0,
             dropped_details: self.dropped.load(Ordering::Relaxed),
-            surroundings: self.surroundings(),
+            environment: self.environment(),
             sent: network.map(|network| network.sent()).unwrap_or_default(),
         }
     }
 
     fn members(&self) -> Vec<Member> {
         let member = |id: NodeId, address: String| {
-            let of_peer = || self.network.get().and_then(|network| network.control_address(id));
+            let explain_refused_peer = || self.network.get().and_then(|network| network.control_address(id));
             let own = if id == self.spec.id { self.control.get().cloned() } else { None };
-            Member { id, peer_address: address, control_address: own.or_else(of_peer) }
+            Member { id, peer_address: address, control_address: own.or_else(explain_refused_peer) }
         };
         let listed = |wanted: NodeId| self.spec.members.iter().find(|(id, _)| *id == wanted).map(|(_, at)| at.clone());
         let configuration = self.report().map(|report| report.status.configuration.clone());
@@ -517,18 +517,18 @@ impl NodeService for HostedNode {
     }
 
     fn submit(&self, command: Bytes, to: ReplyTo) {
-        self.send(ClientRequest::Submit(command), Asker::Client(to));
+        self.send(ClientRequest::Submit(command), Caller::Client(to));
     }
 
     fn in_session(&self, request: SessionRequest, to: ReplyTo) {
         match (request == SessionRequest::Open).then(|| self.session_refusal()).flatten() {
             Some(refusal) => to.reply(refusal),
-            None => self.send(ClientRequest::InSession(request), Asker::Client(to)),
+            None => self.send(ClientRequest::InSession(request), Caller::Client(to)),
         }
     }
 
     fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> BoxFuture<'static, ControlReply> {
-        let reply_rx = self.ask(ClientRequest::ChangeMembers { changes, decided_on });
+        let reply_rx = self.request(ClientRequest::ChangeMembers { changes, decided_on });
         let gone = || ClientOutcome::Unknown { why: "the node stopped before it responded".into() };
         Box::pin(async move { ControlReply::Client(reply_rx.await.unwrap_or_else(|_| gone())) })
     }
@@ -547,7 +547,7 @@ impl NodeService for HostedNode {
             }
             Level::Local => ClientRequest::ReadLocal(query),
         };
-        self.send(request, Asker::Client(to));
+        self.send(request, Caller::Client(to));
     }
 
     fn freeze(&self) -> BoxFuture<'static, Result<FrozenState, Refused>> {
@@ -561,8 +561,8 @@ impl NodeService for HostedNode {
             let read = ClientRequest::Read { query: Bytes::new(), by_lease: false };
             for request in [read, ClientRequest::Freeze(to)] {
                 let (reply_tx, reply_rx) = oneshot::channel();
-                let asker = Asker::Task(reply_tx);
-                let sent = requests.try_send(PendingRequest { request, asker });
+                let responder = Caller::Task(reply_tx);
+                let sent = requests.try_send(PendingRequest { request, responder });
                 sent.map_err(|_| Refused::new(RefusalCode::NotReady, "the node is busy or not running"))?;
                 match reply_rx.await.map_err(|_| gone())? {
                     ClientOutcome::Value { .. } => {}
@@ -601,7 +601,7 @@ impl NodeService for HostedNode {
         let wanted = DiskRules {
             latency_us: real_us / 2,
             stall: is_stalled.then_some(Stall::UntilHealed),
-            space_bytes: disk.is_full.then_some(0),
+            space_bytes: disk.mark_window_full.then_some(0),
             ..previous.clone()
         };
         if wanted != previous {
@@ -615,7 +615,7 @@ impl NodeService for HostedNode {
         mutant!("skip_write_failure", self.spec.disk.set_rules(rules));
     }
 
-    fn spare_disk(&self) {
+    fn cancel_disk_failure(&self) {
         self.spec.disk.set_rules(DiskRules { failures: Vec::new(), ..self.spec.disk.rules() });
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::model::DiskSpace;
-use crate::util::durable::is_of_file_system;
+use crate::util::durable::is_system_entry;
 use crate::util::sync::lock;
 
 /// The real time between two disk space measurements.
@@ -68,7 +68,7 @@ impl SpaceMeter {
 /// the database preallocates sparse files.
 fn allocated(directory: &Path) -> Option<u64> {
     let entry_size = |entry: std::fs::DirEntry| {
-        let meta = entry.metadata().ok().filter(|_| !is_of_file_system(&entry.file_name()))?;
+        let meta = entry.metadata().ok().filter(|_| !is_system_entry(&entry.file_name()))?;
         if meta.is_dir() { allocated(&entry.path()) } else { Some(meta.blocks() * 512) }
     };
     Some(directory.read_dir().ok()?.flatten().filter_map(entry_size).sum())

@@ -8,12 +8,12 @@ use crate::raft::{Configuration, Digest, HardState, LogPosition, NodeId, Snapsho
 use crate::server::host::rescue::Survivor;
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
 use crate::storage::fjall::FjallStorage;
-use crate::storage::founding::{InitialState, found, is_free};
+use crate::storage::founding::{InitialState, create_node_dir, is_free};
 use crate::storage::{Storage as _, StorageError};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::storage::contract::model::identity;
-use crate::support::folders::{lived, load_all, options, root_folder, tree};
+use crate::support::node_dirs::{load_all, options, populated_node_dir, temp_root, tree};
 
 const STATE: &[u8] = b"what a machine wrote";
 
@@ -56,7 +56,7 @@ fn write(path: &Path, replaces: bool) -> Result<Backup, StorageError> {
 /// expected bytes.
 #[test]
 fn backup_format_is_stable() {
-    let root = root_folder();
+    let root = temp_root();
     let path = root.path().join("a.backup");
     let written = write(&path, false).unwrap();
     let hex = fs::read(&path).unwrap().iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"));
@@ -66,7 +66,7 @@ fn backup_format_is_stable() {
 
 #[test]
 fn damaged_or_truncated_backup_is_refused() {
-    let root = root_folder();
+    let root = temp_root();
     let path = root.path().join("a.backup");
     write(&path, false).unwrap();
     let whole = fs::read(&path).unwrap();
@@ -87,7 +87,7 @@ fn damaged_or_truncated_backup_is_refused() {
 
 #[test]
 fn backup_replaces_files_atomically_and_only_on_request() {
-    let root = root_folder();
+    let root = temp_root();
     let path = root.path().join("a.backup");
     fs::write(&path, "mine").unwrap();
     assert!(matches!(write(&path, false), Err(StorageError::Io { .. })));
@@ -115,9 +115,9 @@ fn initial() -> InitialState {
 
 #[test]
 fn new_data_dir_contains_initial_state() {
-    let root = root_folder();
+    let root = temp_root();
     let dir = root.path().join("new");
-    found(&dir, &identity(), initial(), options()).unwrap();
+    create_node_dir(&dir, &identity(), initial(), options()).unwrap();
     let loaded = load_all(&dir);
     assert_eq!(loaded.recovered.snapshot, Some(covers()));
     assert_eq!((loaded.recovered.base.position, loaded.recovered.quarantine), (covers().last, None));
@@ -128,18 +128,21 @@ fn new_data_dir_contains_initial_state() {
     drop(store);
 
     let before = tree(&dir);
-    assert!(found(&dir, &identity(), initial(), options()).is_err(), "a non-empty directory should be refused");
+    assert!(
+        create_node_dir(&dir, &identity(), initial(), options()).is_err(),
+        "a non-empty directory should be refused"
+    );
     assert_eq!(tree(&dir), before);
 }
 
 #[test]
 fn survivor_is_unchanged_and_refused_when_empty() {
     let root = tempfile::tempdir().unwrap();
-    let (dir, _) = lived(root.path());
+    let (dir, _) = populated_node_dir(root.path());
     let before = tree(&dir);
     let to = root.path().join("new");
     let survivor = Survivor::open(&dir, &to).unwrap();
-    assert_eq!((survivor.last(), survivor.doubts()), (LogPosition::new(20, 3), Vec::new()));
+    assert_eq!((survivor.last(), survivor.warnings()), (LogPosition::new(20, 3), Vec::new()));
     assert!(Survivor::open(&dir, &root.path().join("other")).is_err(), "the directory should be locked");
     drop(survivor);
     assert!(tree(&dir) == before && !to.exists());
@@ -154,18 +157,18 @@ fn survivor_is_unchanged_and_refused_when_empty() {
 /// in it.
 #[test]
 fn partial_data_dir_cannot_be_opened() {
-    let root = root_folder();
+    let root = temp_root();
     let whole = root.path().join("whole");
-    found(&whole, &identity(), initial(), options()).unwrap();
+    create_node_dir(&whole, &identity(), initial(), options()).unwrap();
     for placed in 0..4 {
         let dir = root.path().join(format!("crashed-{placed}"));
-        crate::support::folders::copy(&whole, &dir.join("founding.tmp"));
+        crate::support::node_dirs::copy(&whole, &dir.join("founding.tmp"));
         for part in ["snap", "db", "mark", "fence"].iter().take(placed) {
             fs::rename(dir.join("founding.tmp").join(part), dir.join(part)).unwrap();
         }
         assert!(is_free(&dir));
         let opened = FjallStorage::open(&dir, &identity(), options());
         assert!(opened.is_err(), "{placed} parts are in place");
-        found(&dir, &identity(), initial(), options()).unwrap();
+        create_node_dir(&dir, &identity(), initial(), options()).unwrap();
     }
 }

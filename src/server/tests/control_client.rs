@@ -16,7 +16,7 @@ use crate::util::text::is_safe;
 use bytes::Bytes;
 use tokio::io::AsyncWriteExt as _;
 
-use crate::support::scripted::{Scripted, heard, picture, spec, welcome};
+use crate::support::scripted::{ScriptedNode, sample_state, spec, wait_for_snapshot, welcome};
 use crate::support::wait::{TIMEOUT, with_timeout};
 
 fn submit() -> ControlRequest {
@@ -33,58 +33,58 @@ fn is_lost(snapshot: &NodeSnapshot) -> bool {
 
 #[tokio::test]
 async fn reconnects_and_keeps_last_state() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let mut console = node.accept(&welcome(1)).await;
-    console.say(FromNode::State { number: 1, state: Box::new(picture(1, 42)) }).await;
-    heard(&connection, |snapshot| snapshot.node_state.is_some()).await;
+    console.send(FromNode::State { number: 1, state: Box::new(sample_state(1, 42)) }).await;
+    wait_for_snapshot(&connection, |snapshot| snapshot.node_state.is_some()).await;
     drop(console);
-    let lost = heard(&connection, is_lost).await;
+    let lost = wait_for_snapshot(&connection, is_lost).await;
     assert_eq!(lost.node_state.unwrap().now_us, 42);
     let _talk = node.accept(&welcome(2)).await;
-    let back = heard(&connection, is_live).await;
+    let back = wait_for_snapshot(&connection, is_live).await;
     assert_eq!(back.welcome.unwrap().epoch, Epoch(2));
 }
 
 #[tokio::test]
 async fn request_is_resent_with_same_number() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let client = connection.client();
-    let reply = tokio::spawn(async move { client.ask(submit(), None, TIMEOUT).await });
+    let reply = tokio::spawn(async move { client.request(submit(), None, TIMEOUT).await });
     let mut console = node.accept(&welcome(1)).await;
-    let number = console.asked().await;
+    let number = console.next_request_id().await;
     drop(console);
     let mut console = node.accept(&welcome(1)).await;
-    assert_eq!(console.asked().await, number, "the retry should reuse the request number");
-    console.say(FromNode::Answered { id: number, reply: ControlReply::Done("done".into()) }).await;
+    assert_eq!(console.next_request_id().await, number, "the retry should reuse the request number");
+    console.send(FromNode::Reply { id: number, reply: ControlReply::Done("done".into()) }).await;
     assert_eq!(with_timeout(reply).await.unwrap(), Ok(ControlReply::Done("done".into())));
 }
 
 #[tokio::test]
 async fn request_is_not_resent_after_node_restart() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let client = connection.client();
-    let reply = tokio::spawn(async move { client.ask(submit(), None, TIMEOUT).await });
+    let reply = tokio::spawn(async move { client.request(submit(), None, TIMEOUT).await });
     let mut console = node.accept(&welcome(1)).await;
-    console.asked().await;
+    console.next_request_id().await;
     drop(console);
     let mut console = node.accept(&welcome(2)).await;
     let messages = console.until_alive().await;
-    assert!(!messages.iter().any(|message| matches!(message, FromConsole::Ask { .. })), "{messages:?}");
+    assert!(!messages.iter().any(|message| matches!(message, FromConsole::Request { .. })), "{messages:?}");
     let lost = with_timeout(reply).await.unwrap().unwrap_err();
     assert!(lost.maybe_acted, "{lost:?}");
 }
 
 #[tokio::test]
 async fn request_fails_early_when_node_is_gone() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let client = connection.client();
-    let reply = tokio::spawn(async move { client.ask(submit(), None, 10 * TIMEOUT).await });
+    let reply = tokio::spawn(async move { client.request(submit(), None, 10 * TIMEOUT).await });
     let mut console = node.accept(&welcome(1)).await;
-    console.asked().await;
+    console.next_request_id().await;
     drop((console, node));
     let lost = with_timeout(reply).await.unwrap().unwrap_err();
     assert!(lost.maybe_acted, "{lost:?}");
@@ -92,62 +92,64 @@ async fn request_fails_early_when_node_is_gone() {
 
 #[tokio::test]
 async fn unsent_request_reports_no_effect() {
-    let node = Scripted::new().await;
+    let node = ScriptedNode::new().await;
     let address = node.address().to_string();
     drop(node);
     let connection = Connection::open(spec(address));
-    let lost = connection.ask(submit(), None, Duration::from_millis(300)).await.unwrap_err();
+    let lost = connection.request(submit(), None, Duration::from_millis(300)).await.unwrap_err();
     assert!(!lost.maybe_acted, "{lost:?}");
 }
 
 #[tokio::test]
 async fn timed_out_request_may_have_acted() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let _talk = node.accept(&welcome(1)).await;
-    heard(&connection, is_live).await;
-    let lost = connection.ask(submit(), None, Duration::from_millis(500)).await.unwrap_err();
+    wait_for_snapshot(&connection, is_live).await;
+    let lost = connection.request(submit(), None, Duration::from_millis(500)).await.unwrap_err();
     assert!(lost.maybe_acted, "{lost:?}");
 }
 
 #[tokio::test]
 async fn resubscribes_after_gap_in_deltas() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let mut console = node.accept(&welcome(1)).await;
     assert!(matches!(console.next().await, FromConsole::Follow(_)));
     let change = |from: &NodeState, to: &NodeState| state_parts::changes(Some(from), to).unwrap();
-    let [one, two, three] = [1, 2, 3].map(|now_us| picture(1, now_us));
-    console.say(FromNode::State { number: 1, state: Box::new(one.clone()) }).await;
-    console.say(FromNode::Change { number: 2, parts: change(&one, &two) }).await;
-    heard(&connection, |snapshot| snapshot.node_state.as_ref().is_some_and(|state| state.now_us == 2)).await;
+    let [one, two, three] = [1, 2, 3].map(|now_us| sample_state(1, now_us));
+    console.send(FromNode::State { number: 1, state: Box::new(one.clone()) }).await;
+    console.send(FromNode::Change { number: 2, parts: change(&one, &two) }).await;
+    wait_for_snapshot(&connection, |snapshot| snapshot.node_state.as_ref().is_some_and(|state| state.now_us == 2))
+        .await;
     // Delta 3 is missing, so deltas 4 and 5 must not be applied.
-    console.say(FromNode::Change { number: 4, parts: change(&two, &three) }).await;
-    console.say(FromNode::Change { number: 5, parts: change(&two, &three) }).await;
+    console.send(FromNode::Change { number: 4, parts: change(&two, &three) }).await;
+    console.send(FromNode::Change { number: 5, parts: change(&two, &three) }).await;
     assert!(matches!(console.next().await, FromConsole::Follow(_)));
-    assert_eq!(connection.heard().borrow().node_state.as_ref().unwrap().now_us, 2);
-    console.say(FromNode::State { number: 6, state: Box::new(picture(1, 7)) }).await;
-    heard(&connection, |snapshot| snapshot.node_state.as_ref().is_some_and(|state| state.now_us == 7)).await;
+    assert_eq!(connection.snapshot().borrow().node_state.as_ref().unwrap().now_us, 2);
+    console.send(FromNode::State { number: 6, state: Box::new(sample_state(1, 7)) }).await;
+    wait_for_snapshot(&connection, |snapshot| snapshot.node_state.as_ref().is_some_and(|state| state.now_us == 7))
+        .await;
 }
 
 #[tokio::test]
 async fn chaos_access_falls_back_to_operator() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(ConnectionSpec { access: Access::Chaos, ..node.spec() });
-    let (mut console, hello) = node.greeted().await;
+    let (mut console, hello) = node.accept_hello().await;
     assert_eq!(hello.access, Access::Chaos);
     console.writer.send(&Challenge::Refused(Rejection::ChaosDisabled)).await.unwrap();
-    let (_, hello) = node.greeted().await;
+    let (_, hello) = node.accept_hello().await;
     assert_eq!(hello.access, Access::Operator);
     drop(connection);
 }
 
 #[tokio::test]
 async fn token_is_proved_but_never_sent() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let token = Token::random();
     let connection = Connection::open(ConnectionSpec { token: Some(Arc::new(token.clone())), ..node.spec() });
-    let (mut console, hello) = node.greeted().await;
+    let (mut console, hello) = node.accept_hello().await;
     let challenge = Challenge::Prove { version: VERSIONS.1, nonce: [9; 32], proof_wanted: true };
     console.writer.send(&challenge).await.unwrap();
     let proof: crate::server::control::protocol::Proof = with_timeout(console.reader.next()).await.unwrap().unwrap();
@@ -160,33 +162,33 @@ async fn token_is_proved_but_never_sent() {
 
 #[tokio::test]
 async fn hostile_node_only_breaks_its_connection() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     // The node sends garbage instead of a challenge.
-    let (mut wire, _) = with_timeout(node.door.accept()).await.unwrap();
+    let (mut wire, _) = with_timeout(node.listener.accept()).await.unwrap();
     wire.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n\x1b]0;x\x07").await.unwrap();
     let safe = |snapshot: &NodeSnapshot| match &snapshot.connection {
         ConnectionState::Lost { why, .. } => is_safe(why),
         _ => false,
     };
-    heard(&connection, safe).await;
+    wait_for_snapshot(&connection, safe).await;
     // The welcome lists more members than a cluster can have.
     let mut many = welcome(1);
     let member = many.members[0].clone();
     many.members = (1..=10_000).map(|id| Member { id: NodeId(id), ..member.clone() }).collect();
     let _many = node.accept(&many).await;
-    heard(
+    wait_for_snapshot(
         &connection,
         |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("members")),
     )
     .await;
-    assert!(connection.heard().borrow().welcome.is_none());
+    assert!(connection.snapshot().borrow().welcome.is_none());
     // The state contains a list that is far too long.
     let mut console = node.accept(&welcome(1)).await;
-    let mut long = picture(1, 1);
+    let mut long = sample_state(1, 1);
     long.own.as_mut().unwrap().status.votes = vec![NodeId(1); 100_000];
-    console.say(FromNode::State { number: 1, state: Box::new(long) }).await;
-    heard(
+    console.send(FromNode::State { number: 1, state: Box::new(long) }).await;
+    wait_for_snapshot(
         &connection,
         |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("votes")),
     )
@@ -194,26 +196,26 @@ async fn hostile_node_only_breaks_its_connection() {
     // An undecodable part makes the client request the full state.
     let mut console = node.accept(&welcome(1)).await;
     assert!(matches!(console.next().await, FromConsole::Follow(_)));
-    console.say(FromNode::State { number: 1, state: Box::new(picture(1, 1)) }).await;
+    console.send(FromNode::State { number: 1, state: Box::new(sample_state(1, 1)) }).await;
     console
-        .say(FromNode::Change { number: 2, parts: vec![(0, Bytes::from_static(b"\xff\xff\xff\xff\xff\xff"))] })
+        .send(FromNode::Change { number: 2, parts: vec![(0, Bytes::from_static(b"\xff\xff\xff\xff\xff\xff"))] })
         .await;
     assert!(matches!(console.next().await, FromConsole::Follow(_)));
     // An oversized frame closes the connection, and the next connection works normally.
     drop(console);
-    let (mut console, _) = node.greeted().await;
+    let (mut console, _) = node.accept_hello().await;
     console.writer.set_max_bytes(usize::MAX / 2);
     console.writer.send(&vec![0_u8; 4096]).await.unwrap();
-    heard(&connection, is_lost).await;
+    wait_for_snapshot(&connection, is_lost).await;
     let _talk = node.accept(&welcome(3)).await;
-    heard(&connection, is_live).await;
+    wait_for_snapshot(&connection, is_live).await;
 }
 
 #[tokio::test]
 async fn strings_from_a_node_are_sanitized() {
     const EVIL: &str = "\u{1b}]52;c;AAAA\u{7}\u{9b}2J\u{202e}\r\n";
     let evil = || EVIL.to_owned();
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let mut connection = Connection::open(node.spec());
     let mut welcome = welcome(1);
     welcome.name = evil();
@@ -221,7 +223,7 @@ async fn strings_from_a_node_are_sanitized() {
     welcome.members[0].peer_address = evil();
     welcome.members[0].control_address = Some(evil());
     let mut console = node.accept(&welcome).await;
-    let mut picture = picture(1, 1);
+    let mut picture = sample_state(1, 1);
     picture.own.as_mut().unwrap().notes = vec![evil()];
     picture.run_state = RunState::Halted { why: evil() };
     picture.alarms = vec![crate::server::control::protocol::AlarmText { node: NodeId(1), text: evil() }];
@@ -235,7 +237,7 @@ async fn strings_from_a_node_are_sanitized() {
         left_ms: 1,
     }];
     picture.members[0].peer_address = evil();
-    console.say(FromNode::State { number: 1, state: Box::new(picture) }).await;
+    console.send(FromNode::State { number: 1, state: Box::new(picture) }).await;
     let violated = Event { term: Term(1), cause: Cause::Tick, kind: EventKind::Violated { evidence: evil() } };
     let kinds = [
         ClusterEventKind::Node { node: NodeId(1), event: violated },
@@ -250,9 +252,9 @@ async fn strings_from_a_node_are_sanitized() {
     ];
     let count = kinds.len();
     for what in kinds {
-        console.say(FromNode::Event(ClusterEvent { number: 1, at_us: 1, what })).await;
+        console.send(FromNode::Event(ClusterEvent { number: 1, at_us: 1, what })).await;
     }
-    let seen = heard(&connection, |snapshot| snapshot.node_state.is_some()).await;
+    let seen = wait_for_snapshot(&connection, |snapshot| snapshot.node_state.is_some()).await;
     let mut shown = vec![format!("{seen:?}")];
     for _ in 0..count {
         let event = with_timeout(connection.events().recv()).await.unwrap();
@@ -260,10 +262,10 @@ async fn strings_from_a_node_are_sanitized() {
         shown.push(format!("{event:?}"));
     }
     let client = connection.client();
-    let reply = tokio::spawn(async move { client.ask(submit(), None, TIMEOUT).await });
-    let id = console.asked().await;
+    let reply = tokio::spawn(async move { client.request(submit(), None, TIMEOUT).await });
+    let id = console.next_request_id().await;
     console
-        .say(FromNode::Answered { id, reply: ControlReply::Refused { code: RefusalCode::Invalid, why: evil() } })
+        .send(FromNode::Reply { id, reply: ControlReply::Refused { code: RefusalCode::Invalid, why: evil() } })
         .await;
     shown.push(format!("{:?}", with_timeout(reply).await.unwrap()));
     for shown in shown {
@@ -278,15 +280,15 @@ async fn strings_from_a_node_are_sanitized() {
 
 #[tokio::test]
 async fn silent_node_triggers_reconnect() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let _silent = node.accept(&welcome(1)).await;
-    heard(&connection, is_live).await;
-    heard(
+    wait_for_snapshot(&connection, is_live).await;
+    wait_for_snapshot(
         &connection,
         |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("nothing received")),
     )
     .await;
     let _talk = node.accept(&welcome(1)).await;
-    heard(&connection, is_live).await;
+    wait_for_snapshot(&connection, is_live).await;
 }

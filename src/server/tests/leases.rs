@@ -81,9 +81,9 @@ fn newest_lease_sets_clock_rate() {
     leases.expire(2_000);
     assert_eq!(leases.clock_rate(), ClockRate { own: 2, cluster: 1 });
     leases.expire(3_000);
-    assert_eq!(leases.clock_rate(), ClockRate::USUAL);
+    assert_eq!(leases.clock_rate(), ClockRate::NORMAL);
     for (own, cluster) in [(0, 1), (1, 0), (11, 1), (1, 11)] {
-        assert_eq!(leases.put(7, "ann", &clock(3, own, cluster, 1), 0), Err(LeaseError::Bounds), "{own}/{cluster}");
+        assert_eq!(leases.put(7, "ann", &clock(3, own, cluster, 1), 0), Err(LeaseError::OutOfRange), "{own}/{cluster}");
     }
 }
 
@@ -92,10 +92,10 @@ fn lease_expires_exactly_at_ttl() {
     let mut leases = leases();
     assert_eq!(leases.put(7, "cora", &cut(1, 3_000), 1_000), Ok(false));
     assert_eq!(leases.next_end_ms(), Some(4_000));
-    leases.alive(7, 3_999);
+    leases.keep_alive(7, 3_999);
     assert!(leases.expire(3_999).is_empty() && leases.rules(&clean()).is_cut(N1, N3));
     let ended = leases.expire(4_000);
-    assert_eq!(ended.iter().map(|(id, _, reason)| (*id, *reason)).collect::<Vec<_>>(), [((7, 1), LeaseEnd::Time)]);
+    assert_eq!(ended.iter().map(|(id, _, reason)| (*id, *reason)).collect::<Vec<_>>(), [((7, 1), LeaseEnd::Expired)]);
     assert_eq!((leases.rules(&clean()), leases.next_end_ms()), (clean(), None));
 }
 
@@ -106,7 +106,7 @@ fn lease_expires_when_session_is_silent() {
     leases.put(7, "cora", &cut(1, TTL_MS_MAX), 0).unwrap();
     leases.put(8, "carl", &disk(1, 9, TTL_MS_MAX), 0).unwrap();
     for now_ms in (0..60_000).step_by(1_000) {
-        leases.alive(8, now_ms);
+        leases.keep_alive(8, now_ms);
         let ended = leases.expire(now_ms);
         assert_eq!(ended.len(), usize::from(now_ms == SILENCE_MS_MAX), "at {now_ms}");
     }
@@ -171,15 +171,15 @@ fn invalid_fault_is_refused_without_effect() {
     let mut leases = leases();
     let rule = LinkRule::Cut { kind: None };
     let refused = [
-        (cut(1, 0), LeaseError::Time),
-        (cut(1, TTL_MS_MAX + 1), LeaseError::Time),
-        (Fault { links: Vec::new(), ..cut(1, 1) }, LeaseError::Size),
-        (Fault { text: "x".repeat(257), ..cut(1, 1) }, LeaseError::Size),
-        (Fault { links: vec![(Links::All, rule); 1_025], ..cut(1, 1) }, LeaseError::Size),
+        (cut(1, 0), LeaseError::InvalidTtl),
+        (cut(1, TTL_MS_MAX + 1), LeaseError::InvalidTtl),
+        (Fault { links: Vec::new(), ..cut(1, 1) }, LeaseError::InvalidSize),
+        (Fault { text: "x".repeat(257), ..cut(1, 1) }, LeaseError::InvalidSize),
+        (Fault { links: vec![(Links::All, rule); 1_025], ..cut(1, 1) }, LeaseError::InvalidSize),
         (fault(1, Links::Of(NodeId(4)), rule, 1), LeaseError::NoSuchNode(NodeId(4))),
-        (fault(1, Links::All, LinkRule::Loss { per_million: 1_000_001 }, 1), LeaseError::Bounds),
-        (fault(1, Links::All, LinkRule::Delay { delay_us: u64::MAX, jitter_us: 0 }, 1), LeaseError::Bounds),
-        (disk(1, u64::MAX - 1, 1), LeaseError::Bounds),
+        (fault(1, Links::All, LinkRule::Loss { per_million: 1_000_001 }, 1), LeaseError::OutOfRange),
+        (fault(1, Links::All, LinkRule::Delay { delay_us: u64::MAX, jitter_us: 0 }, 1), LeaseError::OutOfRange),
+        (disk(1, u64::MAX - 1, 1), LeaseError::OutOfRange),
     ];
     for (fault, reason) in refused {
         assert_eq!(leases.put(7, "cora", &fault, 0), Err(reason));
@@ -193,5 +193,5 @@ fn invalid_fault_is_refused_without_effect() {
     for number in FAULTS_MAX..ALL_FAULTS_MAX {
         assert_eq!(leases.put(100 + number as u128, "carl", &cut(1, 1_000), 0), Ok(false));
     }
-    assert_eq!(leases.put(8, "carl", &cut(1, 1_000), 0), Err(LeaseError::TooManyInAll));
+    assert_eq!(leases.put(8, "carl", &cut(1, 1_000), 0), Err(LeaseError::TooManyOnNode));
 }

@@ -9,7 +9,7 @@ use crate::server::control::protocol::ControlRequest;
 use crate::server::control::tokens::{Claim, Token, Tokens, proof};
 use bytes::Bytes;
 
-use crate::support::consoles::{BOTH, every_wish, token, tokens};
+use crate::support::consoles::{BOTH_KEYS, sample_requests, token, tokens};
 use crate::support::mutants;
 
 const ALL: [Access; 3] = [Access::Viewer, Access::Operator, Access::Chaos];
@@ -20,10 +20,10 @@ fn armed(access: Access) -> Armed {
 
 #[test]
 fn higher_access_includes_lower_access() {
-    for request in every_wish() {
-        let may = |access| access::check(&request, access, BOTH, Some(&armed(Access::Chaos)), 0).is_ok();
+    for request in sample_requests() {
+        let may = |access| access::check(&request, access, BOTH_KEYS, Some(&armed(Access::Chaos)), 0).is_ok();
         let allowed: Vec<_> = ALL.into_iter().filter(|access| may(*access)).collect();
-        let expected: Vec<_> = ALL.into_iter().filter(|access| *access >= access::needed(&request)).collect();
+        let expected: Vec<_> = ALL.into_iter().filter(|access| *access >= access::required_access(&request)).collect();
         assert_eq!(allowed, expected, "{request:?}");
         assert!(allowed.contains(&Access::Chaos), "{request:?} should be allowed with chaos access");
     }
@@ -34,10 +34,10 @@ fn faults_require_both_chaos_keys() {
     mutants::activate_from_env();
     for keys in [(false, false), (true, false), (false, true)] {
         let keys = ChaosKeys { cluster: keys.0, node: keys.1 };
-        for request in every_wish() {
+        for request in sample_requests() {
             let result = access::check(&request, Access::Chaos, keys, Some(&armed(Access::Chaos)), 0);
             let expected =
-                if access::needed(&request) == Access::Chaos { Err(Forbidden::ChaosDisabled) } else { Ok(()) };
+                if access::required_access(&request) == Access::Chaos { Err(Forbidden::ChaosDisabled) } else { Ok(()) };
             assert_eq!(result, expected, "{request:?} with {keys:?}");
         }
     }
@@ -46,23 +46,23 @@ fn faults_require_both_chaos_keys() {
 #[test]
 fn destructive_requests_require_unexpired_arming() {
     for request in [ControlRequest::Crash, ControlRequest::FailDisk] {
-        let check = |armed: Option<&Armed>, now_ms| access::check(&request, Access::Chaos, BOTH, armed, now_ms);
+        let check = |armed: Option<&Armed>, now_ms| access::check(&request, Access::Chaos, BOTH_KEYS, armed, now_ms);
         assert!(matches!(check(None, 0), Err(Forbidden::NotArmed { .. })), "{request:?}");
         assert_eq!(check(Some(&armed(Access::Chaos)), 999), Ok(()), "{request:?}");
         assert!(matches!(check(Some(&armed(Access::Chaos)), 1_000), Err(Forbidden::NotArmed { .. })), "{request:?}");
     }
-    let crash = access::check(&ControlRequest::Crash, Access::Chaos, BOTH, Some(&armed(Access::Operator)), 0);
+    let crash = access::check(&ControlRequest::Crash, Access::Chaos, BOTH_KEYS, Some(&armed(Access::Operator)), 0);
     assert!(
         matches!(crash, Err(Forbidden::NotArmed { needed: Access::Chaos })),
         "arming for operator access should not allow a crash"
     );
     let submit = ControlRequest::Submit { command: Bytes::new() };
-    assert_eq!(access::check(&submit, Access::Operator, BOTH, None, 0), Ok(()));
+    assert_eq!(access::check(&submit, Access::Operator, BOTH_KEYS, None, 0), Ok(()));
 }
 
 #[test]
 fn arming_is_limited_in_access_and_duration() {
-    let arm = |access, ms, reason: &str, has| policy::arm(access, ms, reason, has, BOTH, 5);
+    let arm = |access, ms, reason: &str, has| policy::arm(access, ms, reason, has, BOTH_KEYS, 5);
     assert_eq!(
         arm(Access::Chaos, 10, " a drill ", Access::Chaos).map(|armed| (armed.until_ms, armed.reason)),
         Ok((15, "a drill".into()))

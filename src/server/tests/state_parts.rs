@@ -133,7 +133,7 @@ fn random_state(seed: u64) -> NodeState {
         consoles: few() as u32,
         console_bytes: few(),
         dropped_details: few(),
-        surroundings: Surroundings {
+        environment: Surroundings {
             certificate_days: (few() > 0).then_some(30),
             lease_reads: few() == 0,
             ..Surroundings::default()

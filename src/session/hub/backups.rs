@@ -121,7 +121,7 @@ async fn up_to_date(clients: &Clients, spec: &BackupSpec<'_>) -> Option<Backup> 
     let existing = spec.file.is_file().then(|| Backup::open(spec.file).ok()).flatten()?;
     let (_, handle, BackupPart::Begun { covers, .. }) = begin(clients, spec).await.ok()? else { return None };
     let present = (handle.sighting().identity?.cluster.as_ref()?.0, covers.last, covers.chain);
-    (present == (existing.label.cluster, existing.covers.last, existing.covers.chain)).then_some(existing)
+    (present == (existing.label.cluster, existing.snapshot.last, existing.snapshot.chain)).then_some(existing)
 }
 
 /// Asks until a node has frozen its state, or time is up.

@@ -12,7 +12,7 @@ use crate::model::{
     Answer, ClusterView, Condition, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode,
 };
 use crate::raft::{NodeId, names};
-use crate::util::units::known;
+use crate::util::units::or_dash;
 
 pub(super) struct Wait {
     pub(super) id: OperationId,
@@ -114,7 +114,7 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
             // A majority that believes in it is enough: a node that stands still is not waited for.
             let is_young = |node: &&NodeView| node.run_state == RunState::Running && fresh(node.id, wait.started);
             let leader = working_leader(view, &view.nodes.iter().filter(is_young).collect::<Vec<_>>())?;
-            Ok(format!("{} leads term {}", leader.id, known(leader.term)))
+            Ok(format!("{} leads term {}", leader.id, or_dash(leader.term)))
         }
         Condition::Converged => {
             let reports = young(wait, view, fresh)?;
@@ -127,8 +127,8 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
                     || node.commit != end
                     || node.applied != end
                 {
-                    let (id, at, applied) = (node.id, known(node.last), known(node.applied));
-                    return Err(format!("{id} is at {at}, applied {applied}; the leader is at {}", known(last)));
+                    let (id, at, applied) = (node.id, or_dash(node.last), or_dash(node.applied));
+                    return Err(format!("{id} is at {at}, applied {applied}; the leader is at {}", or_dash(last)));
                 }
                 if node.is_quarantined() {
                     return Err(format!("{} is in quarantine", node.id));
@@ -138,7 +138,7 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
                 }
             }
             let state = digest(leader).map_or_else(String::new, |digest| format!(" with state {digest}"));
-            Ok(format!("{} nodes are at {}{state}", reports.len(), known(last)))
+            Ok(format!("{} nodes are at {}{state}", reports.len(), or_dash(last)))
         }
         Condition::Applied { node, index } => {
             let reports = young(wait, view, fresh)?;

@@ -53,7 +53,7 @@ pub(super) fn update_safety(view: &mut ClusterView, states: &[Arc<MemberState>])
         };
         let are_equal = states.len() == view.nodes.len() && states.iter().any(all_agree_with);
         let why = if are_equal { "revisions are equal, which does not prove equal data" } else { NOT_COMPARED };
-        SafetyVerdict::Unknown { why: why.to_owned() }
+        SafetyVerdict::Unknown { reason: why.to_owned() }
     } else {
         return;
     };

@@ -114,7 +114,7 @@ impl OwnFault {
         self.until.is_none() && placed.until.saturating_duration_since(now) < RENEWED_LEASE / 2
     }
 
-    fn is_nothing(&self) -> bool {
+    fn is_noop(&self) -> bool {
         let is_of_node = self.disk_delay_us.is_some() || self.disk_full || self.clock_rate.is_some();
         self.links.is_empty() && !is_of_node || self.nodes.is_empty()
     }
@@ -263,11 +263,11 @@ impl OwnFaults {
             if fault.text == text {
                 continue;
             }
-            let left = if fault.is_nothing() { BTreeSet::new() } else { fault.nodes.clone() };
+            let left = if fault.is_noop() { BTreeSet::new() } else { fault.nodes.clone() };
             changed.heal.extend(nodes.difference(&left).map(|node| (*node, fault.number)));
             changed.put.extend(left.iter().map(|node| (*node, fault.request(now))));
         }
-        self.all.retain(|fault| !fault.is_nothing());
+        self.all.retain(|fault| !fault.is_noop());
         changed
     }
 }

@@ -116,7 +116,7 @@ impl Hub {
 
     pub(super) fn set_link(&mut self, id: OperationId, links: Links, rule: LinkRule) -> Begun {
         self.members().known_links(links)?;
-        if rule.is_nothing() {
+        if rule.is_noop() {
             let now = self.clock.now();
             let changed =
                 self.own.thin_links(None, now, |from, to, had| links.covers(from, to) && is_same_sort(had, rule));
@@ -196,7 +196,7 @@ impl Hub {
         let nodes = self.members().targets(target)?;
         let text = each(&nodes, |node| Operation::SkewClock { node, rate });
         let nodes: BTreeSet<_> = nodes.into_iter().collect();
-        if rate == ClockRate::USUAL {
+        if rate == ClockRate::NORMAL {
             let now = self.clock.now();
             let changed = self.own.thin_clocks(None, &nodes, now);
             let is_one = |text: &str| {

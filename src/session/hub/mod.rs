@@ -62,7 +62,7 @@ use crate::model::{
     Access, ActiveFault, Answer, Capabilities, ClusterEvent, ClusterEventKind, ClusterView, EngineInfo, NodeView,
     Observation, OperationId, Request, RunState, SafetyRule, SafetyView, SessionMode, SessionView, Topic,
 };
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::node::meters::Rate;
 use crate::raft::{Epoch, Index, NodeId, Ticks};
 use crate::transport::address::is_loopback;
@@ -263,7 +263,7 @@ impl Hub {
             self.clients.translate();
         }
         if self.launcher.has_all_clients() && commands.name() == machine::default_commands().name() {
-            crate::util::sync::lock(&self.judge).knows_all_clients();
+            crate::util::sync::lock(&self.judge).enable_value_checks();
         }
         let backups = Backups::new(self.clients.clone(), self.spec.mask_values == Some(true));
         let (view, clients) = (self.published.subscribe(), SessionClients(Some(self.clients.clone())));
@@ -275,7 +275,7 @@ impl Hub {
         mut self,
         mut asked: mpsc::Receiver<Request>,
         mut continued: mpsc::UnboundedReceiver<Continuation>,
-    ) -> Option<Trouble> {
+    ) -> Option<HaltReason> {
         let mut next_look = self.clock.now();
         while !self.ended {
             if self.clock.now() >= next_look {
@@ -347,7 +347,7 @@ impl Hub {
         }
         let (events, missed) = self.nodes.take_events(self.clock.cluster_now().0);
         self.miss(missed);
-        crate::util::sync::lock(&self.judge).miss(missed);
+        crate::util::sync::lock(&self.judge).record_missed(missed);
         let ends_step = self.ends_step(&events);
         let any = !events.is_empty();
         for event in events {

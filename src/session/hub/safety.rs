@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use super::Hub;
 use super::nodes::Nodes;
-use crate::check::live::{ClientEnd, Invocation, LiveJudge, PolledPosition, SafetyReport, Silence};
+use crate::check::live::{Invocation, LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport};
 use crate::model::{
     Alarm, AlarmKind, Answer, ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, STALE_US, SafetyVerdict,
     SafetyView,
@@ -19,7 +19,7 @@ use crate::util::sync::lock;
 use crate::util::units::seconds;
 
 /// The judge of a session, shared with its clients.
-pub(super) type SharedJudge = Arc<Mutex<LiveJudge>>;
+pub(super) type SharedJudge = Arc<Mutex<LiveChecker>>;
 
 /// Hands over what nodes reported last. One that has ended is judged by its last words too.
 pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
@@ -45,7 +45,7 @@ pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
     for state in nodes.all().iter().filter_map(|node| node.sighting.state.as_deref()) {
         for alarm in &state.alarms {
             if let AlarmKind::Violation { evidence } = &alarm.kind {
-                judge.stopped_itself(alarm.about, evidence);
+                judge.record_halt(alarm.about, evidence);
             }
         }
         if let Some(own) = &state.own {
@@ -77,15 +77,15 @@ pub(super) fn ended(judge: &SharedJudge, invoked: Invocation, answer: &Answer) {
                 | ClientOutcome::NotLeader { .. }
                 | ClientOutcome::Busy { .. }
                 | ClientOutcome::Unknown { .. }
-                | ClientOutcome::SessionExpired => ClientEnd::Unknown,
-                ClientOutcome::Applied { position: entry, reply } => ClientEnd::Wrote { entry: *entry, reply },
-                ClientOutcome::Value { index, reply } => ClientEnd::Read { index: *index, reply },
-                ClientOutcome::NotApplied { .. } | ClientOutcome::ReadFailed { .. } => ClientEnd::NoEffect,
+                | ClientOutcome::SessionExpired => OperationEnd::Unknown,
+                ClientOutcome::Applied { position: entry, reply } => OperationEnd::Wrote { entry: *entry, reply },
+                ClientOutcome::Value { index, reply } => OperationEnd::Read { index: *index, reply },
+                ClientOutcome::NotApplied { .. } | ClientOutcome::ReadFailed { .. } => OperationEnd::NoEffect,
             };
             (end, *node)
         }
         Answer::Done(_) | Answer::Status(_) | Answer::Refused { .. } | Answer::TimedOut { .. } => {
-            (ClientEnd::Unknown, None)
+            (OperationEnd::Unknown, None)
         }
     };
     lock(judge).ended(invoked, &end, node);
@@ -106,7 +106,7 @@ fn board(judge: &SharedJudge, view: &ClusterView) -> SafetyView {
         }
     };
     let members = view.nodes.len();
-    lock(judge).view(Silence { missing, covered: members - unheard.len(), members })
+    lock(judge).view(ReportCoverage { missing, covered: members - unheard.len(), members })
 }
 
 /// For how long a node may have done something of which this console does not know, in microseconds of real time.

@@ -6,7 +6,7 @@ use crate::node::{ClientOutcome, Node, NodeInput};
 use crate::raft::rng::Rng;
 use crate::raft::{Configuration, MemberChange, MessageKind, NodeId, Options, Status, Ticket};
 use crate::sim::coverage::Coverage;
-use crate::sim::driven::{Driven, DrivenPlan, HostEventKind};
+use crate::sim::driven::{DrivenPlan, DriverState, HostEventKind};
 use crate::sim::handshakes::{Handshakes, PeerRecords};
 use crate::sim::plan::{MS, SECOND, spread};
 use crate::sim::world::World;
@@ -23,7 +23,7 @@ const TIMEOUT_US: u64 = 20 * SECOND;
 type Checked<T> = Result<T, Box<Violation>>;
 pub(super) type DataDirectory = (MemoryDisk, PeerRecords);
 
-pub(super) struct Scripted<'a> {
+pub(super) struct ScriptedCluster<'a> {
     pub(super) world: World<'a>,
     pub(super) rng: Rng,
     /// The situations counted by the script. They are kept apart from the world's coverage, so that
@@ -36,7 +36,7 @@ pub(super) fn require(holds: bool, evidence: impl FnOnce() -> String) -> CheckRe
     if holds { Ok(()) } else { broken(Property::Detection, evidence) }
 }
 
-impl Scripted<'_> {
+impl ScriptedCluster<'_> {
     pub(super) fn new(mut rng: Rng, founders: u64, now_us: u64) -> Self {
         let mut options = Options::new(NodeId(1), Configuration::first(founders));
         options.append_entries_max = [1, 256][rng.below(2) as usize];
@@ -48,7 +48,7 @@ impl Scripted<'_> {
         let mut world = World::new(plan.run_plan(), None);
         world.now_us = now_us;
         world.is_disaster = true;
-        world.driven = Some(Driven::default());
+        world.driven = Some(DriverState::default());
         world.handshakes = Some(Handshakes::new(world.hosts.len()));
         Self { world, rng, coverage: Coverage::default() }
     }
@@ -128,7 +128,7 @@ impl Scripted<'_> {
     /// leader.
     pub(super) fn converge(&mut self, hosts: &[usize]) -> Checked<usize> {
         self.wait_for("the nodes to agree", |cluster| {
-            let leader = hosts.iter().copied().find(|host| cluster.world.hosts[*host].leads().is_some())?;
+            let leader = hosts.iter().copied().find(|host| cluster.world.hosts[*host].leader_term().is_some())?;
             let goal = cluster.status(leader).filter(|status| !status.configuration.is_joint())?;
             let agrees = |status: Status| {
                 let is_healthy = !status.quarantined && status.halted.is_none();
@@ -141,11 +141,11 @@ impl Scripted<'_> {
 
     /// Sends a request, and returns whether it succeeded.
     fn request(&mut self, host: usize, input: impl FnOnce(Ticket) -> NodeInput) -> Checked<bool> {
-        self.world.driven = Some(Driven::default());
+        self.world.driven = Some(DriverState::default());
         let ticket = self.world.hosts[host].new_ticket();
-        self.world.give(host, input(ticket))?;
+        self.world.send_input(host, input(ticket))?;
         self.wait_for("an answer", |cluster| {
-            cluster.world.driven.as_ref()?.happened.iter().find_map(|event| match &event.what {
+            cluster.world.driven.as_ref()?.events.iter().find_map(|event| match &event.kind {
                 HostEventKind::Answered(_, outcome) => {
                     Some(matches!(outcome, ClientOutcome::Applied { .. } | ClientOutcome::Value { .. }))
                 }

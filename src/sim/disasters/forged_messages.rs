@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::cluster::{Scripted, require};
+use super::cluster::{ScriptedCluster, require};
 use crate::check::CheckResult;
 use crate::node::{NodeInput, NodeOutput};
 use crate::raft::message::{
@@ -142,7 +142,7 @@ impl Forger {
 
 /// Passes messages to a node in one turn, and returns whether the node writes, sends or panics.
 /// This bypasses the invariant checks, which assume correct peers.
-fn reacts(cluster: &mut Scripted<'_>, host: usize, messages: Vec<Envelope>) -> bool {
+fn reacts(cluster: &mut ScriptedCluster<'_>, host: usize, messages: Vec<Envelope>) -> bool {
     let now_us = cluster.world.hosts[host].clock.now_us(cluster.world.now_us);
     let mut reacts = false;
     let Some(node) = cluster.world.hosts[host].node_mut() else { return false };
@@ -153,11 +153,11 @@ fn reacts(cluster: &mut Scripted<'_>, host: usize, messages: Vec<Envelope>) -> b
     reacts || turn.is_err()
 }
 
-pub(super) fn run(cluster: &mut Scripted<'_>) -> CheckResult {
+pub(super) fn run(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     // Move to a second term, so that forged positions can refer to an earlier one.
     let [other, leader, follower] = cluster.form()?;
     let ticket = cluster.world.hosts[other].new_ticket();
-    cluster.world.give(other, NodeInput::Transfer { ticket, to: Some(World::id(leader)) })?;
+    cluster.world.send_input(other, NodeInput::Transfer { ticket, to: Some(World::id(leader)) })?;
     cluster.converge(&[leader])?;
     cluster.write(leader, 2)?;
     cluster.converge(&[leader, follower, other])?;

@@ -1,6 +1,6 @@
 //! Scripts in which nodes start on empty, damaged or outdated data directories.
 
-use super::cluster::{ALL, DataDirectory, SPARE, Scripted, require};
+use super::cluster::{ALL, DataDirectory, SPARE, ScriptedCluster, require};
 use crate::check::CheckResult;
 use crate::raft::{Index, MemberChange};
 use crate::sim::coverage::Situation;
@@ -10,9 +10,9 @@ use crate::sim::world::World;
 /// A duration that is long enough for an election to complete.
 const ELECTION_US: u64 = 700 * MS;
 
-fn require_no_service(cluster: &mut Scripted<'_>, hosts: &[usize]) -> CheckResult {
+fn require_no_service(cluster: &mut ScriptedCluster<'_>, hosts: &[usize]) -> CheckResult {
     for &host in hosts {
-        let serves = cluster.serves(host)? || cluster.world.hosts[host].leads().is_some();
+        let serves = cluster.serves(host)? || cluster.world.hosts[host].leader_term().is_some();
         require(!serves, || format!("{} leads or serves clients, although it has lost data", World::id(host)))?;
     }
     Ok(())
@@ -20,7 +20,7 @@ fn require_no_service(cluster: &mut Scripted<'_>, hosts: &[usize]) -> CheckResul
 
 /// Wipes a majority of the founders. They may form a new cluster only while no intact member is
 /// running, and must stop serving when one returns.
-pub(super) fn wiped_founders(cluster: &mut Scripted<'_>) -> CheckResult {
+pub(super) fn wiped_founders(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.form()?;
     let (wiped, intact) = ALL.split_at(cluster.world.plan.nodes as usize / 2 + 1);
     cluster.stop(wiped)?;
@@ -49,7 +49,7 @@ pub(super) fn wiped_founders(cluster: &mut Scripted<'_>) -> CheckResult {
 }
 
 /// A founder that starts for the first time must be admitted, even if a later member dials it.
-pub(super) fn late_founder(cluster: &mut Scripted<'_>) -> CheckResult {
+pub(super) fn late_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     for host in ALL {
         if host == 2 && cluster.rng.chance(1, 2) {
             cluster.join(&ALL[..2], SPARE)?;
@@ -63,7 +63,7 @@ pub(super) fn late_founder(cluster: &mut Scripted<'_>) -> CheckResult {
 
 /// Damages the sole founder's log so that it looks like the only voter. It must halt if it really
 /// is the only voter, and recover from its peers otherwise.
-pub(super) fn damaged_founder(cluster: &mut Scripted<'_>) -> CheckResult {
+pub(super) fn damaged_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let has_peers = cluster.rng.chance(1, 2);
     if has_peers {
         cluster.form()?;
@@ -86,7 +86,7 @@ pub(super) fn damaged_founder(cluster: &mut Scripted<'_>) -> CheckResult {
 
 /// Starts a node on an old copy of its data directory, which both peers refuse. The node must stay
 /// excluded until one peer has forgotten it and the other has been replaced.
-pub(super) fn readmitted_copy(cluster: &mut Scripted<'_>) -> CheckResult {
+pub(super) fn readmitted_copy(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let [leader, copied, replaced] = cluster.form()?;
     let copy = cluster.copy_directory(copied);
     for _ in 0..=cluster.rng.below(2) {

@@ -9,7 +9,7 @@ mod forged_messages;
 mod lost_directories;
 mod rollbacks;
 
-use cluster::Scripted;
+use cluster::ScriptedCluster;
 
 use super::plan::Stream;
 use super::world::World;
@@ -19,7 +19,7 @@ struct Script {
     name: &'static str,
     /// How many of the three nodes found the cluster. The others join later.
     founders: u64,
-    run: fn(&mut Scripted<'_>) -> CheckResult,
+    run: fn(&mut ScriptedCluster<'_>) -> CheckResult,
 }
 
 const SCRIPTS: [Script; 8] = [
@@ -37,12 +37,12 @@ impl World<'_> {
     /// Runs the disaster script that the seed selects, if any.
     pub(super) fn run_disaster(&mut self) -> CheckResult {
         let mut rng = self.plan.rng(Stream::Disaster);
-        if !self.plan.operates || self.is_observed() || rng.chance(1, 4) {
+        if !self.plan.has_operator || self.is_observed() || rng.chance(1, 4) {
             return Ok(());
         }
         let Script { name, founders, run } = SCRIPTS[rng.below(SCRIPTS.len() as u64) as usize];
         self.trace.line(self.now_us, || format!("on a new cluster: {name}"));
-        let mut cluster = Scripted::new(rng, founders, self.now_us);
+        let mut cluster = ScriptedCluster::new(rng, founders, self.now_us);
         std::mem::swap(&mut self.trace, &mut cluster.world.trace);
         let result = run(&mut cluster);
         std::mem::swap(&mut self.trace, &mut cluster.world.trace);

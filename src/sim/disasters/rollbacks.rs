@@ -1,6 +1,6 @@
 //! Scripts in which a follower is restored from a volume snapshot, which no handshake can detect.
 
-use super::cluster::{ALL, Scripted, require};
+use super::cluster::{ALL, ScriptedCluster, require};
 use crate::check::{CheckResult, Violation};
 use crate::raft::{Index, MessageKind};
 use crate::sim::coverage::Situation;
@@ -12,7 +12,7 @@ const COMMIT_RECORD_DELAY_US: u64 = 150 * MS;
 
 /// Rolls a follower back so that only the leader has the last `writes` acknowledged writes. Returns
 /// the leader, the restored follower and the lagging follower.
-fn roll_back(cluster: &mut Scripted<'_>, writes: u64) -> Result<[usize; 3], Box<Violation>> {
+fn roll_back(cluster: &mut ScriptedCluster<'_>, writes: u64) -> Result<[usize; 3], Box<Violation>> {
     let hosts @ [leader, restored, lagging] = cluster.form()?;
     let copy = cluster.copy_directory(restored);
     cluster.stop(&[lagging])?;
@@ -25,7 +25,7 @@ fn roll_back(cluster: &mut Scripted<'_>, writes: u64) -> Result<[usize; 3], Box<
 
 /// Lets the two outdated followers elect a leader. The former leader must halt rather than delete
 /// the only copy of the acknowledged writes.
-pub(super) fn unnoticed(cluster: &mut Scripted<'_>) -> CheckResult {
+pub(super) fn unnoticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let writes = 1 + cluster.rng.below(4);
     let [former, restored, lagging] = roll_back(cluster, writes)?;
     cluster.cut(former, None);
@@ -33,7 +33,7 @@ pub(super) fn unnoticed(cluster: &mut Scripted<'_>) -> CheckResult {
         cluster.stop(&[former])?;
         cluster.start(&[former])?;
     }
-    let log = |cluster: &Scripted<'_>| {
+    let log = |cluster: &ScriptedCluster<'_>| {
         let (_, last, chain) = cluster.world.hosts[former].disk.durable();
         (last, chain)
     };
@@ -72,7 +72,7 @@ pub(super) fn unnoticed(cluster: &mut Scripted<'_>) -> CheckResult {
 
 /// Lets the leader detect that a restored follower has lost entries, and then stops the leader.
 /// Whatever else happens to the restored node, it must not help elect another leader.
-pub(super) fn noticed(cluster: &mut Scripted<'_>) -> CheckResult {
+pub(super) fn noticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let writes = 1 + cluster.rng.below(3);
     let [leader, restored, lagging] = roll_back(cluster, writes)?;
     cluster.cut(restored, Some(MessageKind::AppendEntries));

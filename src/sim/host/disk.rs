@@ -13,8 +13,8 @@ use crate::node::{NodeInput, read_chunk};
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest, SyncPoint};
 use crate::sim::coverage::Situation;
 use crate::sim::world::{SimEvent, World};
-use crate::storage::faults::{DiskRequest, DiskVerdict, Survival};
-use crate::storage::faulty::bytes_of;
+use crate::storage::faults::{DiskRequest, DiskStatus, Survival};
+use crate::storage::faulty::batch_size_bytes;
 use crate::storage::{Snapshots, StorageError};
 use crate::util::mutants::mutant;
 
@@ -45,9 +45,9 @@ impl World<'_> {
         };
         incarnation.storing = group;
         let group = &incarnation.storing.writes;
-        let write = disk_faults.decide(DiskRequest::Write { bytes: bytes_of(group) });
+        let write = disk_faults.decide(DiskRequest::Write { bytes: batch_size_bytes(group) });
         let mut fate = write;
-        if write.result == DiskVerdict::Done {
+        if write.result == DiskStatus::Done {
             if let Err(error) = incarnation.storage.write(group) {
                 // A log that was deliberately corrupted in memory may conflict with the log on
                 // disk.
@@ -64,24 +64,24 @@ impl World<'_> {
         }
         let Some(point) = group.last().map(|persist| persist.point) else { return Ok(()) };
         mutant!("ignore_full_disk", (), {
-            if write.result == DiskVerdict::NoSpace {
+            if write.result == DiskStatus::NoSpace {
                 fate = disk_faults.decide(DiskRequest::Sync);
             }
         });
         let incarnation = *number;
         let wait_us = fate.delay_us.unwrap_or(0);
-        self.after(
+        self.schedule(
             wait_us,
             SimEvent::Synced { host, incarnation, point, result: fate.result, survives: fate.survives },
         );
         Ok(())
     }
 
-    pub(in crate::sim) fn synced(
+    pub(in crate::sim) fn finish_sync(
         &mut self,
         host: usize,
         point: SyncPoint,
-        result: DiskVerdict,
+        result: DiskStatus,
         survives: Survival,
     ) -> CheckResult {
         let id = Self::id(host);
@@ -93,10 +93,10 @@ impl World<'_> {
         );
         incarnation.node.meters().sync.add(since_us.map_or(0, |since_us| self.now_us - since_us));
         let written = incarnation.storage.disk().unsynced() > 0;
-        if mutant!("ignore_failed_sync", false, result == DiskVerdict::Failed && written) {
-            return self.give(host, NodeInput::Persisted(point));
+        if mutant!("ignore_failed_sync", false, result == DiskStatus::Failed && written) {
+            return self.send_input(host, NodeInput::Persisted(point));
         }
-        if result == DiskVerdict::Done || survives == Survival::Kept {
+        if result == DiskStatus::Done || survives == Survival::Kept {
             if let Err(error) = incarnation.storage.sync() {
                 return broken(Property::Assertion, || format!("{id}: {error}"));
             }
@@ -104,21 +104,21 @@ impl World<'_> {
                 self.checker.synced(id, point.number)?;
             }
         }
-        if result != DiskVerdict::Done {
+        if result != DiskStatus::Done {
             let situation = match (result, written) {
-                (DiskVerdict::NoSpace, _) => Situation::NoSpace,
+                (DiskStatus::NoSpace, _) => Situation::NoSpace,
                 (_, true) => Situation::SyncFailed,
                 (_, false) => Situation::WriteFailed,
             };
             self.coverage.hit(situation);
             let reason =
-                if result == DiskVerdict::NoSpace { "the disk is full" } else { "injected fault: its disk failed" };
+                if result == DiskStatus::NoSpace { "the disk is full" } else { "injected fault: its disk failed" };
             return self.halt(host, reason);
         }
         group.calls().skip_while(is_record).skip(1).try_for_each(|call| self.store_record(host, call))?;
         self.coverage.hit_if(Situation::GroupCommit, group.writes.len() > 1);
         self.trace.line(self.now_us, || format!("{id} synced {}", point.number));
-        self.give(host, NodeInput::Persisted(point))?;
+        self.send_input(host, NodeInput::Persisted(point))?;
         self.start_writing(host)
     }
 
@@ -128,11 +128,11 @@ impl World<'_> {
         request: SnapshotRequest,
         digest: Digest,
         frozen: Frozen,
-        result: DiskVerdict,
+        result: DiskStatus,
     ) -> CheckResult {
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         incarnation.taking_snapshot = false;
-        if result != DiskVerdict::Done {
+        if result != DiskStatus::Done {
             self.coverage.hit(Situation::SnapshotWriteFailed);
             return self.halt(host, "its snapshot could not be written");
         }
@@ -143,7 +143,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::SnapshotTakenWhileInstalling, incarnation.installing);
         let SnapshotRequest { last, chain, configuration, proposed_at_us } = request;
         let meta = SnapshotMeta { last, chain, configuration, proposed_at_us, digest, size_bytes, checksum };
-        self.give(host, NodeInput::SnapshotWritten(meta))
+        self.send_input(host, NodeInput::SnapshotWritten(meta))
     }
 
     pub(in crate::sim) fn restore(&mut self, host: usize, meta: SnapshotMeta) -> CheckResult {
@@ -153,7 +153,7 @@ impl World<'_> {
             Ok(state) => {
                 self.coverage.hit_if(Situation::SessionRestored, !state.sessions().is_empty());
                 incarnation.restoring = true;
-                self.give(host, NodeInput::Restored { meta, state })?;
+                self.send_input(host, NodeInput::Restored { meta, state })?;
                 if let Some(incarnation) = &mut self.hosts[host].running {
                     incarnation.restoring = false;
                 }
@@ -165,7 +165,7 @@ impl World<'_> {
         }
     }
 
-    pub(in crate::sim) fn chunk(&mut self, host: usize, request: ChunkRequest) -> CheckResult {
+    pub(in crate::sim) fn read_snapshot_chunk(&mut self, host: usize, request: ChunkRequest) -> CheckResult {
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         let before = incarnation.snapshot_progress.insert(request.to, request.offset).unwrap_or(0);
         let is_restart = request.offset == 0 && before > 0;
@@ -174,7 +174,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::RotFoundWhileRunning, matches!(read, NodeInput::SnapshotDamaged(_)));
         self.coverage.hit_if(Situation::SnapshotStartedAgain, is_restart);
         self.coverage.hit_if(Situation::SnapshotSeveralChunks, is_later_chunk);
-        self.give(host, read)
+        self.send_input(host, read)
     }
 }
 

@@ -6,12 +6,12 @@ use crate::check::{CheckResult, Property, Violation, broken};
 use crate::machine::ReplicatedState;
 use crate::machine::kv::KvStore;
 use crate::node::Node;
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::node::tracer::Tracer;
 use crate::raft::{Raft, Recovered, Remembered, Role};
 use crate::sim::HostEventKind;
-use crate::sim::conduct::Invariants;
 use crate::sim::coverage::Situation;
+use crate::sim::invariants::Invariants;
 use crate::sim::workload::Response;
 use crate::sim::world::{SimEvent, World};
 use crate::storage::faults::Survival;
@@ -22,7 +22,7 @@ impl World<'_> {
     /// Opens a host's store for a new incarnation. Returns `None` if the node can never start
     /// again.
     fn open_disk(&mut self, host: usize) -> Result<Option<(MemoryStorage, Recovered)>, Box<Violation>> {
-        self.note_start(host);
+        self.record_store_start(host);
         let id = Self::id(host);
         let this = &mut self.hosts[host];
         this.incarnation += 1;
@@ -43,10 +43,10 @@ impl World<'_> {
             }
             Err(StorageError::Amnesia { .. }) => {
                 this.dead = true;
-                self.note_halted(
+                self.report_halted(
                     host,
                     "its store has lost the vote of its node, so it cannot run again",
-                    Trouble::Corrupt,
+                    HaltReason::Corrupt,
                 );
                 self.coverage.hit(Situation::FenceLost);
                 self.trace.line(self.now_us, || format!("{id} has lost its vote and cannot run again"));
@@ -111,14 +111,14 @@ impl World<'_> {
         let node = Node::new(raft, state, self.plan.client_timeout_ticks);
         let promise = this.promise.take().filter(|_| is_checked);
         let invariants = Invariants::new((this.options.clone(), self.plan.limits), node.status(), clock_us, promise);
-        self.checker.bound(&this.options, self.plan.limits);
+        self.checker.set_node_bounds(&this.options, self.plan.limits);
         this.running = Some(Incarnation::new(node, storage, tracer, invariants));
-        self.read_peers(host);
+        self.reset_peer_directory(host);
         self.start_clock(host);
         if !self.healing.has_begun() {
             self.replay_former_incarnation(host);
         }
-        self.note_started(host);
+        self.report_started(host);
         // The first turn reports what was found on disk.
         self.turn(host, std::iter::empty())
     }
@@ -130,7 +130,7 @@ impl World<'_> {
         let incarnation = this.incarnation;
         let tick_us = this.clock.tick_us();
         let wait_us = self.timing.below(tick_us);
-        self.after(wait_us, SimEvent::Tick { host, incarnation });
+        self.schedule(wait_us, SimEvent::Tick { host, incarnation });
     }
 
     /// Stops a node after a disk failure. In a seeded run, the disk is then healed and the node
@@ -138,15 +138,15 @@ impl World<'_> {
     pub(super) fn halt(&mut self, host: usize, reason: &str) -> CheckResult {
         self.trace.line(self.now_us, || format!("{} halts: {reason}", Self::id(host)));
         if let Some(tracer) = self.hosts[host].running.as_mut().and_then(|incarnation| incarnation.tracer.take()) {
-            tracer.finish(self.now_us, TraceRecord::Crash { why: Some(reason.to_owned()) });
+            tracer.finish(self.now_us, TraceRecord::Crash { reason: Some(reason.to_owned()) });
         }
         if self.is_driven() {
             // The driver controls the disk faults and restarts, so leave both to it.
-            self.note_halted(host, reason, Trouble::OnPurpose);
+            self.report_halted(host, reason, HaltReason::OnPurpose);
             return self.crash_for(host, true, None);
         }
         let down_us = 100_000 + self.timing.below(900_000);
-        self.crash_for(host, true, Some(down_us).filter(|_| !self.interventions.is_watched()))?;
+        self.crash_for(host, true, Some(down_us).filter(|_| !self.interventions.is_in_progress()))?;
         let disk = self.plan.disk.clone();
         self.hosts[host].disk_faults.set_rules(disk);
         Ok(())
@@ -168,14 +168,14 @@ impl World<'_> {
         let kept = fates.iter().take_while(|fate| **fate == Survival::Kept).count();
         this.has_unsynced_survivors |= kept > 0;
         let torn = fates.get(kept) == Some(&Survival::Torn);
-        self.trace.note([id.0, kept as u64, unsynced as u64]);
+        self.trace.add_to_fingerprint([id.0, kept as u64, unsynced as u64]);
         self.trace.line(self.now_us, || {
             format!(
                 "{id} {}, {kept} of {unsynced} unsynced writes survive",
                 if power { "loses power" } else { "crashes" }
             )
         });
-        let is_next = |other: &Host| other.leads().is_some() && other.hands_over_to == Some(id);
+        let is_next = |other: &Host| other.leader_term().is_some() && other.transfer_target == Some(id);
         self.coverage.hit_if(Situation::NextLeaderCrashed, self.hosts.iter().any(is_next));
         let leads = incarnation.role == Role::Leader;
         self.leader_crashed |= leads;
@@ -198,10 +198,10 @@ impl World<'_> {
         }
         let Incarnation { tickets, inbox, tracer, .. } = incarnation;
         if let Some(tracer) = tracer {
-            tracer.finish(self.now_us, TraceRecord::Crash { why: None });
+            tracer.finish(self.now_us, TraceRecord::Crash { reason: None });
         }
         drop(inbox);
-        self.forget_asked(host);
+        self.drop_pending_requests(host);
         for operation in tickets.into_values() {
             self.respond(operation, Response::Disconnected);
         }
@@ -209,14 +209,14 @@ impl World<'_> {
         if let Some(down_us) = down_us {
             self.start_later(host, down_us);
         }
-        self.note_planned(host, || HostEventKind::Crashed);
+        self.report_planned(host, || HostEventKind::Crashed);
         Ok(())
     }
 
     /// Stops a node that has learned of its removal, as a real node would. Sometimes restarts it,
     /// as a process supervisor would.
     pub(super) fn end_if_removed(&mut self, host: usize) -> CheckResult {
-        let is_removed = |node: &Node| matches!(node.ended(), Some((_, Trouble::Removed)));
+        let is_removed = |node: &Node| matches!(node.ended(), Some((_, HaltReason::Removed)));
         if self.is_driven() || self.is_observed() || !self.hosts[host].node().is_some_and(is_removed) {
             return Ok(());
         }
@@ -229,6 +229,6 @@ impl World<'_> {
     /// Schedules a node to start after `wait_us`, unless it has been started by then.
     pub(in crate::sim) fn start_later(&mut self, host: usize, wait_us: u64) {
         let incarnation = self.hosts[host].incarnation;
-        self.after(wait_us, SimEvent::Start { host, incarnation });
+        self.schedule(wait_us, SimEvent::Start { host, incarnation });
     }
 }

@@ -8,9 +8,9 @@
 //! The safety checker learns of a write before the messages that depend on it. A crash may occur
 //! between any two outputs.
 
+mod checks;
 mod clock;
 mod disk;
-mod judging;
 mod lifecycle;
 mod report;
 mod side_records;
@@ -21,11 +21,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use clock::LocalClock;
-pub use report::{ReportedNode, Running};
+pub use report::{ProcessStatus, ReportedNode};
 use side_records::SideRecords;
 
-use super::conduct::{Invariants, VotingPromise};
 use super::coverage::Situation;
+use super::invariants::{Invariants, VotingPromise};
 use super::plan::{RunPlan, Stream};
 use super::settings::Settings;
 use super::world::{SimEvent, World};
@@ -141,7 +141,7 @@ pub(super) struct Host {
     /// the downtime in microseconds.
     pub(super) crash_after: Option<(u64, bool, u64)>,
     /// The target of the node's current leadership transfer.
-    hands_over_to: Option<NodeId>,
+    transfer_target: Option<NodeId>,
     /// Whether the node can never run again.
     pub(super) dead: bool,
     /// Whether the stored term and vote are lost, so that the next start will fail.
@@ -176,7 +176,7 @@ impl Host {
             clock: LocalClock::new(plan.clock_permille(id.0 as usize - 1)),
             last_ticket: 0,
             crash_after: None,
-            hands_over_to: None,
+            transfer_target: None,
             dead: false,
             fence_lost: false,
             damaged: false,
@@ -205,7 +205,7 @@ impl Host {
     }
 
     /// Returns the node's term if it is the leader.
-    pub(super) fn leads(&self) -> Option<Term> {
+    pub(super) fn leader_term(&self) -> Option<Term> {
         self.running.as_ref().filter(|incarnation| incarnation.role == Role::Leader).map(|incarnation| incarnation.term)
     }
 
@@ -272,7 +272,7 @@ impl Host {
 impl World<'_> {
     /// Passes an input to a node. The input is queued if the node is paused or the plan batches
     /// inputs, and is processed immediately otherwise.
-    pub(super) fn give(&mut self, host: usize, input: NodeInput) -> CheckResult {
+    pub(super) fn send_input(&mut self, host: usize, input: NodeInput) -> CheckResult {
         let batch_us = self.plan.batch_us;
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         if !incarnation.paused && batch_us == 0 {
@@ -287,13 +287,13 @@ impl World<'_> {
             incarnation.turn_scheduled = true;
             let wait_us = self.timing.below(batch_us);
             let incarnation = self.hosts[host].incarnation;
-            self.after(wait_us, SimEvent::Turn { host, incarnation });
+            self.schedule(wait_us, SimEvent::Turn { host, incarnation });
         }
         Ok(())
     }
 
     /// Runs a turn with all inputs that were queued since the last turn.
-    pub(super) fn turn_of_batch(&mut self, host: usize) -> CheckResult {
+    pub(super) fn run_batched_turn(&mut self, host: usize) -> CheckResult {
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         incarnation.turn_scheduled = false;
         if incarnation.paused {
@@ -309,10 +309,10 @@ impl World<'_> {
 
     fn turn(&mut self, host: usize, inputs: impl IntoIterator<Item = NodeInput>) -> CheckResult {
         let led_before = self.hosts[host].role() == Some(Role::Leader);
-        self.note_stepped(host);
+        self.record_turn(host);
         let mut outputs = self.take_outputs();
         self.run_node(host, inputs, &mut outputs)?;
-        self.judge_turn(host, led_before, &outputs).inspect_err(|_| self.record_last_answers(host, &outputs))?;
+        self.check_turn(host, led_before, &outputs).inspect_err(|_| self.record_last_answers(host, &outputs))?;
         if outputs.is_empty() {
             self.keep_outputs(outputs);
             return self.start_writing(host);
@@ -324,11 +324,11 @@ impl World<'_> {
     }
 
     /// Completes a batch of background state machine work, and returns the machine to its node.
-    pub(super) fn work(&mut self, host: usize, mut machine: Box<Applier>) -> CheckResult {
+    pub(super) fn finish_work(&mut self, host: usize, mut machine: Box<Applier>) -> CheckResult {
         let mut is_first = true;
         let timing = &mut self.timing;
         machine.work(&mut || std::mem::take(&mut is_first) || timing.chance(2, 3));
-        self.give(host, NodeInput::Worked(machine))
+        self.send_input(host, NodeInput::Worked(machine))
     }
 
     /// Runs one turn of the node and writes its trace. A panic is reported as a violation.
@@ -390,7 +390,7 @@ impl World<'_> {
                     self.coverage.hit_if(Situation::CrashBetweenOutputs, position > 0);
                     let down_us = (!self.is_driven()).then_some(down_us);
                     self.crash_for(host, power, down_us)?;
-                    self.note_cut_off(host);
+                    self.report_mid_turn_crash(host);
                     return Ok(());
                 }
             }
@@ -404,7 +404,7 @@ impl World<'_> {
 
     fn carry_out(&mut self, host: usize, output: NodeOutput) -> CheckResult {
         let incarnation_number = self.hosts[host].incarnation;
-        let Some(output) = self.for_driver(host, output)? else { return Ok(()) };
+        let Some(output) = self.route_to_driver(host, output)? else { return Ok(()) };
         if let NodeOutput::Answer(ticket, outcome) = &output {
             self.check_operation_answer(host, *ticket, outcome)?;
         }
@@ -424,23 +424,23 @@ impl World<'_> {
                 let result = fate.result;
                 let done =
                     SimEvent::SnapshotDone { host, incarnation: incarnation_number, request, digest, frozen, result };
-                self.after(wait_us, done);
+                self.schedule(wait_us, done);
             }
             NodeOutput::Work(machine) => {
                 self.coverage.hit(Situation::MachineWorks);
                 let wait_us = 1 + self.timing.below(self.hosts[host].work_us.max(1));
-                self.after(wait_us, SimEvent::Work { host, incarnation: incarnation_number, machine });
+                self.schedule(wait_us, SimEvent::Work { host, incarnation: incarnation_number, machine });
             }
             // The safety checker has already verified the frozen state.
             NodeOutput::Frozen(..) => {}
             NodeOutput::Restore(meta) => {
                 incarnation.installing = true;
                 let wait_us = self.timing.below(self.plan.snapshot_us);
-                self.after(wait_us, SimEvent::Restore { host, incarnation: incarnation_number, meta });
+                self.schedule(wait_us, SimEvent::Restore { host, incarnation: incarnation_number, meta });
             }
             NodeOutput::ReadChunk(request) => {
                 let wait_us = self.timing.below(3_000);
-                self.after(wait_us, SimEvent::Chunk { host, incarnation: incarnation_number, request });
+                self.schedule(wait_us, SimEvent::Chunk { host, incarnation: incarnation_number, request });
             }
             NodeOutput::Answer(ticket, outcome) => {
                 let unknown = matches!(outcome, ClientOutcome::Unknown { .. });
@@ -457,15 +457,15 @@ impl World<'_> {
                     Err(TransferError::TookTooLong(_)) => Situation::TransferFailed,
                     Err(_) => Situation::TransferRefused,
                 });
-                self.operations.is_transfer_early = matches!(outcome, Err(TransferError::Behind(_)));
+                self.operations.was_transfer_target_behind = matches!(outcome, Err(TransferError::Behind(_)));
             }
             NodeOutput::Event(event) => {
-                self.trace.note([event.term.0]);
+                self.trace.add_to_fingerprint([event.term.0]);
                 if event.kind == EventKind::QuarantineLeft {
                     incarnation.queue.add(Job::EndQuarantine);
                 }
             }
-            NodeOutput::Applied { index, .. } => self.trace.note([index.0]),
+            NodeOutput::Applied { index, .. } => self.trace.add_to_fingerprint([index.0]),
         }
         Ok(())
     }

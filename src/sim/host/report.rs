@@ -9,7 +9,7 @@ use crate::sim::driven::DrivenReport;
 
 /// The state of a node's process, as its supervisor would see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Running {
+pub enum ProcessStatus {
     Up,
     Paused,
     Down,
@@ -20,7 +20,7 @@ pub enum Running {
 /// The observable state of one simulated node.
 #[derive(Clone, Debug)]
 pub struct ReportedNode {
-    pub running: Running,
+    pub running: ProcessStatus,
     /// The node's status and metrics, or `None` while it is down.
     pub report: Option<(Status, Metrics)>,
     pub heartbeat_ticks: Ticks,
@@ -36,10 +36,10 @@ impl Host {
     pub(in crate::sim) fn reported(&mut self, now_us: u64, normal_us: u64) -> ReportedNode {
         let clock_us = self.clock.now_us(now_us);
         let running = match &self.running {
-            None if self.dead || self.fence_lost => Running::Lost,
-            None => Running::Down,
-            Some(incarnation) if incarnation.paused => Running::Paused,
-            Some(_) => Running::Up,
+            None if self.dead || self.fence_lost => ProcessStatus::Lost,
+            None => ProcessStatus::Down,
+            Some(incarnation) if incarnation.paused => ProcessStatus::Paused,
+            Some(_) => ProcessStatus::Up,
         };
         let report = self.running.as_mut().map(|incarnation| {
             let status = incarnation.node.status();
@@ -80,7 +80,7 @@ impl Host {
     }
 
     /// Cancels the node's scheduled restart and any planned crash.
-    pub(in crate::sim) fn stay(&mut self) {
+    pub(in crate::sim) fn cancel_restart_and_crash(&mut self) {
         self.crash_after = None;
         if self.running.is_none() {
             self.incarnation += 1;

@@ -7,7 +7,7 @@ use crate::raft::{Configuration, Event, EventKind, Message, NodeId, Role};
 use crate::transport::faults::LinkRule;
 
 impl World<'_> {
-    pub(super) fn note_event(&mut self, host: usize, event: &Event) {
+    pub(super) fn count_event(&mut self, host: usize, event: &Event) {
         self.count_rare_event(host, event);
         let Some(incarnation) = &self.hosts[host].running else { return };
         let situation = match &event.kind {
@@ -35,8 +35,8 @@ impl World<'_> {
                 (_, VoteRefusal::JustStarted) => Situation::VoterJustStarted,
                 (true, VoteRefusal::AlreadyVoted(_)) | (false, VoteRefusal::OldTerm) => return,
             },
-            EventKind::TransferStarted { to } => return self.hosts[host].hands_over_to = Some(*to),
-            EventKind::TransferFailed { .. } => return self.hosts[host].hands_over_to = None,
+            EventKind::TransferStarted { to } => return self.hosts[host].transfer_target = Some(*to),
+            EventKind::TransferFailed { .. } => return self.hosts[host].transfer_target = None,
             EventKind::Removed { .. } => Situation::RemovedLearned,
             EventKind::MembersChanged { configuration } => return self.count_membership_change(host, configuration),
             EventKind::SteppedDown { why } => stepped_down(*why),
@@ -103,7 +103,7 @@ impl World<'_> {
         if std::mem::take(&mut self.leader_crashed) {
             self.coverage.hit(Situation::LeaderAfterCrash);
         }
-        self.hosts[host].hands_over_to = None;
+        self.hosts[host].transfer_target = None;
         let Some(incarnation) = &self.hosts[host].running else { return };
         let members = incarnation.members.index();
         self.coverage.hit_if(Situation::JointAtElection, incarnation.members.is_joint());
@@ -126,7 +126,7 @@ impl World<'_> {
     }
 
     /// Counts the situations that can occur when a message arrives.
-    pub(in crate::sim) fn note_arrival(&mut self, host: usize, message: &Message) {
+    pub(in crate::sim) fn count_arrival(&mut self, host: usize, message: &Message) {
         let Some(incarnation) = &self.hosts[host].running else { return };
         match message {
             Message::AppendEntries(append) if !append.entries.is_empty() => {

@@ -15,10 +15,10 @@ use super::engine::{EngineError, Fjall, KeyValues, Space, WriteBatch};
 use super::segments;
 use crate::raft::{Entry, HardState, Index, SnapshotMeta};
 use crate::storage::StorageError;
-use crate::storage::judge::VerifiedLog;
 use crate::storage::records::{
     Bounds, Owner, Unreadable, encode_segment, seal, segment_from_bytes, snapshot_from_bytes, snapshot_to_bytes, unseal,
 };
+use crate::storage::verify::VerifiedLog;
 
 /// The approximate size of each batch of entries when populating a new database.
 const FILL_BYTES: u64 = 4 << 20;
@@ -114,8 +114,8 @@ impl Database {
     }
 
     fn meta<T>(&self, key: &str, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Option<T>, Unreadable> {
-        let value = self.0.meta(key).map_err(|error| unreadable(error).of(&format!("`{key}`")))?;
-        value.map(|bytes| read(&bytes).map_err(|why| why.of(&format!("`{key}`")))).transpose()
+        let value = self.0.meta(key).map_err(|error| unreadable(error).with_subject(&format!("`{key}`")))?;
+        value.map(|bytes| read(&bytes).map_err(|why| why.with_subject(&format!("`{key}`")))).transpose()
     }
 
     fn read(&self) -> Result<Contents, Unreadable> {
@@ -154,7 +154,7 @@ impl Database {
     }
 
     /// Returns whether the log has the placeholder at key 0, which only the first format wrote.
-    pub(super) fn is_of_first_format(&self) -> bool {
+    pub(super) fn is_first_format(&self) -> bool {
         let mut found = false;
         self.0.log(0, 0, &mut |placeholder| {
             found = placeholder.is_ok();

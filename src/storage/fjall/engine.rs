@@ -18,7 +18,7 @@ use fjall::{AbstractTree as _, CompressionType, Keyspace, KeyspaceCreateOptions,
 
 use super::worker_failure;
 use crate::storage::StorageError;
-use crate::storage::files::Doing as _;
+use crate::storage::files::IoContext as _;
 use crate::util::{durable, random};
 
 /// The base memtable size that triggers a flush. A random amount up to [`FLUSH_SPREAD`] is added.
@@ -165,7 +165,7 @@ impl Fjall {
         meta.insert(LARGE_MEMTABLES, []).map_err(failed("creating a keyspace"))?;
         // fjall syncs this directory before it creates the keyspaces in it, and not afterwards.
         let keyspaces = path.join("keyspaces");
-        durable::sync_dir(&keyspaces).doing("syncing", &keyspaces)?;
+        durable::sync_dir(&keyspaces).context("syncing", &keyspaces)?;
         Ok(Self::new(inner, log, meta))
     }
 

@@ -9,7 +9,7 @@
 
 use super::database::Contents;
 use crate::raft::{Digest, LogPosition};
-use crate::storage::judge::{StoredLog, VerifiedLog, judge};
+use crate::storage::verify::{StoredLog, VerifiedLog, verify_log};
 
 /// The prefix of the quarantine reason that build 8ee281b wrote to the `fence` file.
 const REASON: &str = "entry 0 is empty";
@@ -28,14 +28,14 @@ pub(super) fn applies(reason: &str, is_mark_exact: bool) -> bool {
 pub(super) fn restore(log: &VerifiedLog, original: Contents, mark: (LogPosition, Digest)) -> Option<VerifiedLog> {
     let last = log.shape.last().index;
     let missing = original.entries.into_iter().filter(|entry| entry.index > last);
-    let restored = judge(StoredLog {
+    let restored = verify_log(StoredLog {
         base: log.shape.base(),
         last: original.bounds.last,
         chain: original.bounds.chain,
         entries: log.entries.iter().cloned().chain(missing).collect(),
         unreadable: original.unreadable,
         snapshot: log.snapshot.clone(),
-        promised: Some(mark),
+        acknowledged: Some(mark),
     });
     restored.quarantine.is_none().then_some(restored)
 }

@@ -36,10 +36,10 @@ pub use engine::{EachEntry, Engine, EngineError, KeyValues, Space, WriteBatch};
 use super::commit_bound::CommitBound;
 use super::fence::Fence;
 use super::files::{Files, OsFiles};
-use super::folder::{Folder, Lock};
 use super::log_shape::{LogShape, plan};
 use super::mark::{Mark, MarkRecord};
-use super::records::{Bounds, may_follow};
+use super::node_dir::{Lock, NodeDir};
+use super::records::{Bounds, check_transition};
 use super::snapshots::SnapshotFiles;
 use super::{Identity, Loaded, Snapshots, Storage, StorageError};
 use crate::raft::{Base, Configuration, Epoch, HardState, NodeId, Persist};
@@ -84,7 +84,7 @@ impl Default for FjallOptions {
 pub struct FjallStorage {
     // Field order matters: the database must be dropped first, and the lock last.
     database: Option<Database>,
-    node_dir: Folder,
+    node_dir: NodeDir,
     fence: Fence,
     mark: Mark,
     commit_bound: CommitBound,
@@ -117,7 +117,7 @@ impl FjallStorage {
     pub fn open(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<Self, StorageError> {
         let min_free_bytes = options.min_free_bytes;
         opening::open(dir, identity, options)
-            .map_err(|error| explain_full_disk(&Folder::new(dir), min_free_bytes, error))
+            .map_err(|error| explain_full_disk(&NodeDir::new(dir), min_free_bytes, error))
     }
 
     /// Returns the store ID and epoch.
@@ -201,16 +201,16 @@ impl FjallStorage {
             syncing.map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         })?;
         // Sync the mark here if no thread was spawned to do it.
-        self.mark.catch_up(now)
+        self.mark.sync_if_dirty(now)
     }
 
     fn change_hard_state(&mut self, writes: &[Persist]) -> Result<HardState, StorageError> {
         let hard_state = writes
             .iter()
             .filter_map(|write| write.hard_state)
-            .try_fold(self.fence.record().hard_state, |old, new| may_follow(old, new).map(|()| new))
+            .try_fold(self.fence.record().hard_state, |old, new| check_transition(old, new).map(|()| new))
             .map_err(|why| StorageError::Database { doing: "planning a write", why })?;
-        mutant!("vote_skips_fence", self.fence.change(|record| record.hard_state = hard_state)?);
+        mutant!("vote_skips_fence", self.fence.update(|record| record.hard_state = hard_state)?);
         Ok(hard_state)
     }
 
@@ -243,7 +243,7 @@ impl FjallStorage {
         let last = self.shape.last();
         let chain = self.shape.chain();
         self.mark.set(MarkRecord { store: self.fence.record().store, last, chain }, false, (self.now)())?;
-        self.fence.change(|record| record.quarantine = None)
+        self.fence.update(|record| record.quarantine = None)
     }
 }
 
@@ -278,7 +278,7 @@ impl Storage for FjallStorage {
 
     fn idle(&mut self) -> Result<(), StorageError> {
         self.usable()?;
-        let synced = self.mark.catch_up(Instant::now()).and_then(|()| self.commit_bound.sync());
+        let synced = self.mark.sync_if_dirty(Instant::now()).and_then(|()| self.commit_bound.sync());
         self.poison_on_error(synced)
     }
 
@@ -286,7 +286,7 @@ impl Storage for FjallStorage {
         self.usable()?;
         // Update the mark first: a quarantined node whose mark looks exact would vote.
         let begun =
-            self.mark.distrust().and_then(|()| self.fence.change(|record| record.quarantine = Some(why.to_owned())));
+            self.mark.set_inexact().and_then(|()| self.fence.update(|record| record.quarantine = Some(why.to_owned())));
         self.poison_on_error(begun)
     }
 
@@ -321,7 +321,7 @@ impl Drop for FjallStorage {
             .mark
             .sync((self.now)())
             .and_then(|()| self.commit_bound.sync())
-            .and_then(|()| self.fence.change(|record| record.clean = true))
+            .and_then(|()| self.fence.update(|record| record.clean = true))
             .and_then(|()| self.fence.settle());
         if let Err(error) = closed {
             tracing::warn!(%error, "the store was not closed cleanly");
@@ -331,9 +331,9 @@ impl Drop for FjallStorage {
 
 /// Replaces a disk-full error with one that reports the free space. Also checks the free space if
 /// background work failed for an unknown reason, since a full disk is the likely cause.
-fn explain_full_disk(node_dir: &Folder, min_free_bytes: u64, error: StorageError) -> StorageError {
-    let is_full = matches!(error, StorageError::Io { .. }) && error.is_no_space();
-    if is_full || matches!(error, StorageError::Poisoned(_)) {
+fn explain_full_disk(node_dir: &NodeDir, min_free_bytes: u64, error: StorageError) -> StorageError {
+    let mark_window_full = matches!(error, StorageError::Io { .. }) && error.is_no_space();
+    if mark_window_full || matches!(error, StorageError::Poisoned(_)) {
         return node_dir.check_space(min_free_bytes).err().unwrap_or(error);
     }
     error

@@ -17,19 +17,19 @@ use super::{Engine, FjallOptions, FjallStorage, Former, false_quarantine};
 use crate::raft::{Digest, HardState, LogPosition, Recovered};
 use crate::storage::commit_bound::CommitBound;
 use crate::storage::fence::{self, Fence, Stage};
-use crate::storage::files::{Doing, Files};
-use crate::storage::folder::{Folder, Lock, holds_nothing, remove_if_there};
-use crate::storage::judge::{StoredLog, VerifiedLog, judge};
+use crate::storage::files::{Files, IoContext};
 use crate::storage::mark::{Mark, MarkRecord};
+use crate::storage::node_dir::{Lock, NodeDir, holds_nothing, remove_if_exists};
 use crate::storage::records::{Bounds, Owner, Unreadable, reconcile, seal, unseal};
 use crate::storage::salvage::{self, Salvaged};
 use crate::storage::snapshots::SnapshotFiles;
+use crate::storage::verify::{StoredLog, VerifiedLog, verify_log};
 use crate::storage::{Identity, Loaded, StorageError};
 use crate::util::random;
 
 /// The state of a store that is being opened. Its directory is locked and belongs to this node.
 struct Opening {
-    node_dir: Folder,
+    node_dir: NodeDir,
     lock: Lock,
     files: Arc<dyn Files>,
     engine: Option<Arc<dyn Engine>>,
@@ -69,11 +69,11 @@ impl Opening {
     /// Validates and initializes the directory, and increments the epoch (steps 1 to 3).
     fn begin(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<Self, StorageError> {
         let FjallOptions { min_free_bytes, files, former, engine, now: clock } = options;
-        let node_dir = Folder::new(dir);
+        let node_dir = NodeDir::new(dir);
         if let Some(former) = former {
             refuse_outdated(files.as_ref(), &node_dir, former)?;
         }
-        let lock = node_dir.enter()?;
+        let lock = node_dir.lock()?;
         node_dir.check_space(min_free_bytes)?;
         let now = clock();
         if matches!(files.open(&node_dir.fence), Err(error) if error.kind() == ErrorKind::NotFound) {
@@ -89,17 +89,17 @@ impl Opening {
         let owner = Owner { cluster: identity.cluster, node: identity.node, store: fence.record().store };
         let mut was_closed = fence.record().clean;
         let mark_was_closed = was_closed && unreadable.is_none() && fence.record().quarantine.is_none();
-        if fence.record().stage == Stage::Forming {
+        if fence.record().stage == Stage::Initializing {
             initialize(files.as_ref(), engine.as_deref(), &node_dir, owner, now)?;
-            fence.change(|record| record.stage = Stage::Formed)?;
+            fence.update(|record| record.stage = Stage::Initialized)?;
             mark = open_mark(files.as_ref(), &node_dir, now)?;
             was_closed = true;
         }
-        fence.change(|record| {
+        fence.update(|record| {
             record.epoch = record.epoch.next();
             record.clean = false;
         })?;
-        files.create_dir(&node_dir.snapshots).doing("creating", &node_dir.snapshots)?;
+        files.create_dir(&node_dir.snapshots).context("creating", &node_dir.snapshots)?;
         let snapshots = Arc::new(SnapshotFiles::new(Arc::clone(&files), node_dir.snapshots.clone()));
         let fence_was_torn = unreadable.is_some();
         Ok(Self {
@@ -144,7 +144,7 @@ impl Opening {
                 hard_state: self.fence.record().hard_state,
             },
         };
-        self.fence.change(|record| record.hard_state = found.hard_state)?;
+        self.fence.update(|record| record.hard_state = found.hard_state)?;
         Ok((database, found))
     }
 
@@ -181,19 +181,19 @@ impl Opening {
         }
         // A quarantined log is already known to be incomplete, so don't compare it with the mark,
         // which still records how much was acknowledged.
-        let promised = if self.fence.record().quarantine.is_some() {
+        let acknowledged = if self.fence.record().quarantine.is_some() {
             Some((LogPosition::ZERO, Digest::default()))
         } else {
             self.mark.as_ref().map(|mark| (mark.record().last, mark.record().chain))
         };
-        let log = judge(StoredLog {
+        let log = verify_log(StoredLog {
             base: contents.bounds.base,
             last: contents.bounds.last,
             chain: contents.bounds.chain,
             entries: contents.entries,
             unreadable: contents.unreadable,
             snapshot,
-            promised,
+            acknowledged,
         });
         Ok(StoreContents { log, hard_state })
     }
@@ -206,11 +206,11 @@ impl Opening {
             return Ok(());
         }
         // An operator may have moved the original database back by hand.
-        let (path, original) = if database.is_of_first_format() {
+        let (path, original) = if database.is_first_format() {
             (self.node_dir.database.clone(), database.read_all())
         } else {
             let Some(path) = self.node_dir.newest_database_aside()? else { return Ok(()) };
-            let Salvaged::Usable(aside) = salvage::open_as_it_is(&path)? else { return Ok(()) };
+            let Salvaged::Usable(aside) = salvage::open_without_truncating(&path)? else { return Ok(()) };
             (path, aside.read_all())
         };
         let original = original.ok().filter(|original| original.owner == self.owner);
@@ -225,7 +225,7 @@ impl Opening {
         let last = log.shape.last();
         let chain = log.shape.chain();
         mark.set(MarkRecord { last, chain, ..mark.record() }, false, self.now)?;
-        self.fence.change(|record| record.quarantine = None)?;
+        self.fence.update(|record| record.quarantine = None)?;
         self.notes.push(format!(
             "an earlier release quarantined this node by mistake; its log was restored up to entry {last} from {}",
             path.display()
@@ -238,7 +238,7 @@ impl Opening {
     fn rebuild(&mut self, log: &VerifiedLog, hard_state: HardState) -> Result<Database, StorageError> {
         // Record the quarantine before changing anything else, in case of a crash.
         let why = log.quarantine.clone().unwrap_or_default();
-        self.fence.change(|record| record.quarantine = Some(why))?;
+        self.fence.update(|record| record.quarantine = Some(why))?;
         if let Some(aside) = self.node_dir.put_database_aside()? {
             self.notes.push(format!("the damaged database is kept as {}", aside.display()));
         }
@@ -278,7 +278,7 @@ impl Opening {
             promised = Some(mark.record().last);
         }
         self.fence.settle()?;
-        self.node_dir.tidy()?;
+        self.node_dir.remove_temp_files()?;
         self.snapshots.remove_others(log.snapshot.as_ref().map(|meta| meta.last), true)?;
         let recovered = Recovered {
             epoch: self.fence.record().epoch,
@@ -309,7 +309,7 @@ impl Opening {
 
 /// Rejects a directory that is empty, or older than the node's last known store. A corrupt `fence`
 /// file is detected later.
-fn refuse_outdated(files: &dyn Files, node_dir: &Folder, former: Former) -> Result<(), StorageError> {
+fn refuse_outdated(files: &dyn Files, node_dir: &NodeDir, former: Former) -> Result<(), StorageError> {
     let outdated = |why| Err(StorageError::Outdated { path: node_dir.path.clone(), why });
     let Some(found) = fence::peek(files, &node_dir.fence) else {
         return if holds_nothing(&node_dir.path) {
@@ -334,14 +334,14 @@ fn refuse_outdated(files: &dyn Files, node_dir: &Folder, former: Former) -> Resu
 /// Opens the fence and mark without modifying them, and rejects a directory of another store.
 fn check(
     files: &dyn Files,
-    node_dir: &Folder,
+    node_dir: &NodeDir,
     identity: &Identity,
     now: Instant,
 ) -> Result<(Fence, Option<Mark>), StorageError> {
     let fence = Fence::open(files, &node_dir.fence, identity)?;
     let mark = open_mark(files, node_dir, now)?;
     let wanted = Owner { cluster: identity.cluster, node: identity.node, store: fence.record().store };
-    if fence.record().stage == Stage::Formed {
+    if fence.record().stage == Stage::Initialized {
         if let Some(mark) = &mark
             && mark.record().store != wanted.store
         {
@@ -369,14 +369,14 @@ fn refuse_other_owner(path: &Path, found: Owner, wanted: Owner) -> Result<(), St
     if found == wanted { Ok(()) } else { Err(wrong_store(path, found.store, wanted.store)) }
 }
 
-fn open_mark(files: &dyn Files, node_dir: &Folder, now: Instant) -> Result<Option<Mark>, StorageError> {
+fn open_mark(files: &dyn Files, node_dir: &NodeDir, now: Instant) -> Result<Option<Mark>, StorageError> {
     match Mark::open(files, &node_dir.mark, now) {
         Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => Ok(None),
         opened => opened,
     }
 }
 
-fn new_mark(files: &dyn Files, node_dir: &Folder, owner: Owner, now: Instant) -> Result<Mark, StorageError> {
+fn new_mark(files: &dyn Files, node_dir: &NodeDir, owner: Owner, now: Instant) -> Result<Mark, StorageError> {
     let record = MarkRecord { store: owner.store, last: LogPosition::ZERO, chain: Digest::default() };
     Mark::create(files, &node_dir.mark, record, now)
 }
@@ -385,13 +385,13 @@ fn new_mark(files: &dyn Files, node_dir: &Folder, owner: Owner, now: Instant) ->
 fn initialize(
     files: &dyn Files,
     engine: Option<&dyn Engine>,
-    node_dir: &Folder,
+    node_dir: &NodeDir,
     owner: Owner,
     now: Instant,
 ) -> Result<(), StorageError> {
-    remove_if_there(&node_dir.database, |path| std::fs::remove_dir_all(path))?;
+    remove_if_exists(&node_dir.database, |path| std::fs::remove_dir_all(path))?;
     new_mark(files, node_dir, owner, now)?;
-    files.create_dir(&node_dir.snapshots).doing("creating", &node_dir.snapshots)?;
+    files.create_dir(&node_dir.snapshots).context("creating", &node_dir.snapshots)?;
     drop(create_database(engine, node_dir, owner, &VerifiedLog::default(), HardState::default())?);
     node_dir.sync()
 }
@@ -399,7 +399,7 @@ fn initialize(
 /// Creates a new database that contains `log`.
 fn create_database(
     engine: Option<&dyn Engine>,
-    node_dir: &Folder,
+    node_dir: &NodeDir,
     owner: Owner,
     log: &VerifiedLog,
     hard_state: HardState,
@@ -411,7 +411,7 @@ fn create_database(
     let database = Database::create(path)?.fill(owner, log, hard_state)?;
     // Write a hint that lets the next open reject the wrong database without opening it.
     let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
-    std::fs::write(path.join("owner"), sealed).doing("writing", path)?;
+    std::fs::write(path.join("owner"), sealed).context("writing", path)?;
     Ok(database)
 }
 

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 static CODE: AtomicI32 = AtomicI32::new(0);
 
 /// Records a logged error if it reports a crash of fjall's worker.
-pub fn note(target: &str, message: &str) {
+pub fn record(target: &str, message: &str) {
     if target == "fjall::worker_pool" && message.contains("crashed") {
         let code = message.split_once("Os { code: ").and_then(|(_, rest)| rest.split(',').next()?.parse().ok());
         CODE.store(code.unwrap_or(0), Ordering::Release);

@@ -50,7 +50,7 @@ macro_rules! for_every_store {
         mod fjall {
             $(#[test]
             fn $test() {
-                super::$test(&super::OnDisk(crate::support::folders::root_folder()));
+                super::$test(&super::OnDisk(crate::support::node_dirs::temp_root()));
             })*
         }
     };
@@ -346,7 +346,7 @@ fn memory_store_rejects_corrupt_snapshot() {
 fn built_in_stores_pass_contract() {
     contract::check(MemoryDisk::new, MemoryDisk::open);
     let options = || FjallOptions { min_free_bytes: 0, ..FjallOptions::default() };
-    contract::check(crate::support::folders::root_folder, |root, identity| {
+    contract::check(crate::support::node_dirs::temp_root, |root, identity| {
         FjallStorage::open(&root.path().join("node"), identity, options())
     });
 }

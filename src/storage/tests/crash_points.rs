@@ -36,7 +36,7 @@ fn fence_history(files: &RecordedFiles, settled: bool) -> Vec<(usize, FenceRecor
     let mut fence = Fence::create(files, path(), &identity(), 77).unwrap();
     let mut states = vec![(files.steps(), fence.record().clone())];
     let mut change = |change: &dyn Fn(&mut FenceRecord)| {
-        fence.change(change).unwrap();
+        fence.update(change).unwrap();
         if settled {
             fence.settle().unwrap();
         }
@@ -202,7 +202,7 @@ fn mark_stays_within_bounds_after_crash() {
                 history.push((files.steps(), to, durable));
             }
             Move::Idle => {
-                mark.catch_up(now).unwrap();
+                mark.sync_if_dirty(now).unwrap();
                 let log_end = history[history.len() - 1].1;
                 durable = log_end;
                 synced_at = now;

@@ -3,14 +3,15 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::storage::{Identity, StorageError};
 
 use crate::storage::contract::model::{Log, identity, put};
-use crate::support::folders::{
-    copy, lived, load_all, made, open, options, overwrite, recover, root_folder, tree, try_open, write_as_format,
+use crate::support::node_dirs::{
+    copy, created_dir, load_all, open, options, overwrite, populated_node_dir, recover, temp_root, tree, try_open,
+    write_as_format,
 };
 
 // Tests of permissions, ownership and locking.
@@ -18,8 +19,8 @@ use crate::support::folders::{
 #[test]
 fn files_are_private() {
     use std::os::unix::fs::PermissionsExt;
-    let root = root_folder();
-    let (dir, _) = lived(root.path());
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
     let mode = |path: PathBuf| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(dir.clone()), 0o700);
     assert_eq!(mode(dir.join("snap")), 0o700);
@@ -30,7 +31,7 @@ fn files_are_private() {
 
 #[test]
 fn foreign_directory_is_rejected_unchanged() {
-    let root = root_folder();
+    let root = temp_root();
     let dir = root.path().join("node-1");
     fs::create_dir(&dir).unwrap();
     fs::write(dir.join("thesis.tex"), "precious").unwrap();
@@ -43,8 +44,8 @@ fn foreign_directory_is_rejected_unchanged() {
 
 #[test]
 fn symlink_is_followed_and_file_is_rejected() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let link = root.path().join("link");
     std::os::unix::fs::symlink(&dir, &link).unwrap();
     for path in [link.clone(), link.join("")] {
@@ -63,7 +64,7 @@ fn symlink_is_followed_and_file_is_rejected() {
 
 #[test]
 fn empty_or_half_created_directory_is_accepted() {
-    let root = root_folder();
+    let root = temp_root();
     for names in [&[][..], &["lock"], &["lock", "fence.tmp"]] {
         let dir = root.path().join(format!("node-{}", names.len()));
         fs::create_dir(&dir).unwrap();
@@ -76,8 +77,8 @@ fn empty_or_half_created_directory_is_accepted() {
 
 #[test]
 fn locked_directory_is_rejected_unchanged() {
-    let root = root_folder();
-    let (dir, _) = lived(root.path());
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
     let store = open(&dir);
     let before = tree(&dir);
     let error = try_open(&dir).unwrap_err();
@@ -97,8 +98,8 @@ fn locked_directory_is_rejected_unchanged() {
 
 #[test]
 fn wrong_identity_is_rejected_unchanged() {
-    let root = root_folder();
-    let (dir, _) = lived(root.path());
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
     let before = tree(&dir);
     for other in [Identity { cluster: 5, ..identity() }, Identity { node: NodeId(2), ..identity() }] {
         let error = FjallStorage::open(&dir, &other, options()).unwrap_err();
@@ -110,10 +111,10 @@ fn wrong_identity_is_rejected_unchanged() {
 
 #[test]
 fn files_from_another_store_are_rejected() {
-    let root = root_folder();
-    let (dir, _) = lived(root.path());
-    let other_root = root_folder();
-    let (other, _) = lived(other_root.path());
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
+    let other_root = temp_root();
+    let (other, _) = populated_node_dir(other_root.path());
     for name in ["mark", "db"] {
         let mixed = root.path().join(format!("mixed-{name}"));
         copy(&dir, &mixed);
@@ -132,9 +133,9 @@ fn files_from_another_store_are_rejected() {
 
 #[test]
 fn newer_format_is_rejected_unchanged() {
-    let root = root_folder();
+    let root = temp_root();
     for (name, newest) in [("fence", 1), ("mark", 2)] {
-        let (dir, _) = lived(&made(root.path().join(name)));
+        let (dir, _) = populated_node_dir(&created_dir(root.path().join(name)));
         write_as_format(&dir.join(name), newest + 1);
         let before = tree(&dir);
         let error = try_open(&dir).unwrap_err();
@@ -157,14 +158,14 @@ fn write_as_version(dir: &Path, keyspace: &str, key: &[u8], version: impl Fn(u8)
 /// An older release must not mistake newer records for corruption and move the database aside.
 #[test]
 fn newer_database_records_are_rejected_intact() {
-    let root = root_folder();
+    let root = temp_root();
     for (keyspace, key) in [("meta", &b"hard"[..]), ("meta", b"bounds"), ("log", &1_u64.to_be_bytes())] {
-        let (dir, log) = lived(&made(root.path().join(format!("{keyspace}-{}", key.len()))));
+        let (dir, log) = populated_node_dir(&created_dir(root.path().join(format!("{keyspace}-{}", key.len()))));
         write_as_version(&dir, keyspace, key, |version| version + 1);
         for _ in 0..2 {
             let error = try_open(&dir).unwrap_err();
             assert!(matches!(error, StorageError::NewerData { .. }), "{error}");
-            assert_eq!(Trouble::of(&error), Trouble::Newer);
+            assert_eq!(HaltReason::of(&error), HaltReason::Newer);
         }
         assert!(!dir.join("db.broken-1").exists());
         write_as_version(&dir, keyspace, key, |version| version - 1);
@@ -176,8 +177,8 @@ fn newer_database_records_are_rejected_intact() {
 
 #[test]
 fn open_fails_unchanged_on_full_disk() {
-    let root = root_folder();
-    let (dir, mut log) = lived(root.path());
+    let root = temp_root();
+    let (dir, mut log) = populated_node_dir(root.path());
     let before = tree(&dir);
     let greedy = FjallOptions { min_free_bytes: u64::MAX, ..options() };
     let error = FjallStorage::open(&dir, &identity(), greedy).unwrap_err();
@@ -192,8 +193,8 @@ fn open_fails_unchanged_on_full_disk() {
 /// Some backup tools skip lock files, empty files and empty directories.
 #[test]
 fn missing_empty_files_are_recreated() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let mut removed = Vec::new();
     for (path, _) in tree(&dir).into_iter().rev() {
         let is_empty_dir = || fs::read_dir(&path).is_ok_and(|mut found| found.next().is_none());
@@ -216,8 +217,8 @@ fn missing_empty_files_are_recreated() {
 
 #[test]
 fn corrupt_fence_slot_is_repaired() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     for (incarnation, slot) in [(2, 0), (4, 1)] {
         overwrite(&dir.join("fence"), slot * 4096 + 40, &[0xAA; 8]);
         let loaded = load_all(&dir);
@@ -234,8 +235,8 @@ fn corrupt_fence_slot_is_repaired() {
 
 #[test]
 fn corrupt_fence_is_amnesia() {
-    let root = root_folder();
-    let (dir, _) = lived(root.path());
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
     for slot in 0..2 {
         overwrite(&dir.join("fence"), slot * 4096 + 40, &[0xAA; 8]);
     }
@@ -248,8 +249,8 @@ fn corrupt_fence_is_amnesia() {
 
 #[test]
 fn missing_fence_is_amnesia() {
-    let root = root_folder();
-    let (dir, _) = lived(root.path());
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
     fs::remove_file(dir.join("fence")).unwrap();
     let before = tree(&dir);
     assert!(matches!(try_open(&dir), Err(StorageError::Amnesia { .. })));
@@ -258,8 +259,8 @@ fn missing_fence_is_amnesia() {
 
 #[test]
 fn peers_file_without_fence_is_amnesia() {
-    let root = root_folder();
-    let dir = made(root.path().join("node-1"));
+    let root = temp_root();
+    let dir = created_dir(root.path().join("node-1"));
     fs::write(dir.join("peers"), "").unwrap();
     let before = tree(&dir);
     assert!(matches!(try_open(&dir), Err(StorageError::Amnesia { .. })));
@@ -270,8 +271,8 @@ fn peers_file_without_fence_is_amnesia() {
 /// missing later votes.
 #[test]
 fn fence_behind_database_is_amnesia() {
-    let root = root_folder();
-    let (dir, mut log) = lived(root.path());
+    let root = temp_root();
+    let (dir, mut log) = populated_node_dir(root.path());
     let old = fs::read(dir.join("fence")).unwrap();
     put(&mut open(&dir), &[log.vote(4, None), log.append(4, 1, 9)]);
     fs::write(dir.join("fence"), &old).unwrap();
@@ -282,8 +283,8 @@ fn fence_behind_database_is_amnesia() {
 
 #[test]
 fn two_votes_in_one_term_are_corruption() {
-    let root = root_folder();
-    let (dir, mut log) = lived(root.path());
+    let root = temp_root();
+    let (dir, mut log) = populated_node_dir(root.path());
     let other = root.path().join("other");
     copy(&dir, &other);
     put(&mut open(&dir), &[log.vote(4, Some(1)), log.append(4, 1, 9)]);

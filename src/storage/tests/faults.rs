@@ -1,7 +1,7 @@
 //! Tests of the disk fault model.
 
 use crate::storage::faults::{
-    DiskFate, DiskFaults, DiskRequest, DiskRules, DiskVerdict, Failure, Kind, Stall, Survival, TornTail, When,
+    DiskFaults, DiskOutcome, DiskRequest, DiskRules, DiskStatus, Failure, Kind, Stall, Survival, TornTail, When,
 };
 
 const REQUESTS: [DiskRequest; 4] =
@@ -13,13 +13,13 @@ fn disk(seed: u64, rules: DiskRules) -> DiskFaults {
     disk
 }
 
-fn outcomes(disk: &mut DiskFaults, count: usize) -> Vec<DiskFate> {
+fn outcomes(disk: &mut DiskFaults, count: usize) -> Vec<DiskOutcome> {
     (0..count).map(|at| disk.decide(REQUESTS[at % REQUESTS.len()])).collect()
 }
 
 #[test]
 fn default_rules_inject_no_faults() {
-    let good = DiskFate { delay_us: Some(0), result: DiskVerdict::Done, survives: Survival::Kept };
+    let good = DiskOutcome { delay_us: Some(0), result: DiskStatus::Done, survives: Survival::Kept };
     assert_eq!(outcomes(&mut DiskFaults::new(1), 100), [good; 100]);
     assert!(DiskFaults::new(1).rules() == &DiskRules::default());
     assert_eq!(DiskFaults::new(1).crash(5), [Survival::Kept; 5]);
@@ -71,12 +71,12 @@ fn nth_request_fails_once() {
     let failed: Vec<_> = outcomes(&mut disk, 40)
         .into_iter()
         .enumerate()
-        .filter(|(_, outcome)| outcome.result == DiskVerdict::Failed)
+        .filter(|(_, outcome)| outcome.result == DiskStatus::Failed)
         .map(|(at, _)| at)
         .collect();
     assert_eq!(failed, [9], "the third sync is the tenth request");
     disk.set_rules(disk.rules().clone());
-    assert_eq!(outcomes(&mut disk, 12)[9].result, DiskVerdict::Failed, "setting the rules should reset the counters");
+    assert_eq!(outcomes(&mut disk, 12)[9].result, DiskStatus::Failed, "setting the rules should reset the counters");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn random_sync_failures_may_keep_data() {
     let failures = vec![Failure { kind: Kind::Sync, when: When::PerMillion(250_000) }];
     let mut disk = disk(1, DiskRules { failures, ..DiskRules::default() });
     let outcomes: Vec<_> = (0..4_000).map(|_| disk.decide(DiskRequest::Sync)).collect();
-    let failed: Vec<_> = outcomes.iter().filter(|outcome| outcome.result == DiskVerdict::Failed).collect();
+    let failed: Vec<_> = outcomes.iter().filter(|outcome| outcome.result == DiskStatus::Failed).collect();
     assert!((900..1_100).contains(&failed.len()), "{}", failed.len());
     let kept = failed.iter().filter(|outcome| outcome.survives == Survival::Kept).count();
     assert!((400..600).contains(&kept), "{kept}");
@@ -96,13 +96,13 @@ fn disk_fills_at_space_limit() {
     let write = |disk: &mut DiskFaults| disk.decide(DiskRequest::Write { bytes: 10 }).result;
     assert_eq!(
         [write(&mut disk), write(&mut disk), write(&mut disk)],
-        [DiskVerdict::Done, DiskVerdict::Done, DiskVerdict::NoSpace]
+        [DiskStatus::Done, DiskStatus::Done, DiskStatus::NoSpace]
     );
-    assert_eq!(disk.decide(DiskRequest::Write { bytes: 5 }).result, DiskVerdict::Done, "a smaller write should fit");
-    assert_eq!(disk.decide(DiskRequest::Sync).result, DiskVerdict::Done, "a sync should need no space");
-    assert_eq!(disk.decide(DiskRequest::SnapshotWrite { bytes: 1 }).result, DiskVerdict::NoSpace);
+    assert_eq!(disk.decide(DiskRequest::Write { bytes: 5 }).result, DiskStatus::Done, "a smaller write should fit");
+    assert_eq!(disk.decide(DiskRequest::Sync).result, DiskStatus::Done, "a sync should need no space");
+    assert_eq!(disk.decide(DiskRequest::SnapshotWrite { bytes: 1 }).result, DiskStatus::NoSpace);
     disk.set_rules(DiskRules::default());
-    assert_eq!(write(&mut disk), DiskVerdict::Done);
+    assert_eq!(write(&mut disk), DiskStatus::Done);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn stall_ends_when_healed_or_elapsed() {
     let outcome = disk.decide(DiskRequest::Sync);
     assert_eq!(
         (outcome.delay_us, outcome.result),
-        (Some(501), DiskVerdict::Failed),
+        (Some(501), DiskStatus::Failed),
         "stalled requests should not count"
     );
     assert_eq!(disk.decide(DiskRequest::Sync).delay_us, Some(1));

@@ -158,13 +158,13 @@ proptest! {
             let before = fence.record().clone();
             match step {
                 Step::Change(change) => {
-                    fence.change(|record| apply(&change, record)).unwrap();
+                    fence.update(|record| apply(&change, record)).unwrap();
                     fence.settle().unwrap();
                     pages.extend([page(&files, 0), page(&files, 1)]);
                 }
                 Step::Torn { change, cut, image, damage } => {
                     let start = files.steps();
-                    fence.change(|record| apply(&change, record)).unwrap();
+                    fence.update(|record| apply(&change, record)).unwrap();
                     let after = fence.record().clone();
                     let acknowledged = files.steps();
                     fence.settle().unwrap();

@@ -7,17 +7,17 @@ use crate::raft::{Base, Entry, Index};
 use crate::storage::{Storage, StorageError};
 
 use crate::storage::contract::model::{Log, load, put, read_body, write_body};
-use crate::support::folders::{
-    assert_quarantined_then_healed, assert_takes_a_thousand_writes, copy, find, journal, journal_bytes, lived,
-    load_all, made, open, overwrite, recover, root_folder, tree,
+use crate::support::node_dirs::{
+    assert_quarantined_then_healed, assert_takes_a_thousand_writes, copy, created_dir, find, journal, journal_bytes,
+    load_all, open, overwrite, populated_node_dir, recover, temp_root, tree,
 };
 
 // Tests of log corruption.
 
 #[test]
 fn truncated_journal_quarantines() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
     // Truncate within the ninth batch, which leaves eight batches of two entries.
     let cut = find(&bytes, &log.entries[16].command);
@@ -29,8 +29,8 @@ fn truncated_journal_quarantines() {
 #[test]
 fn zeroed_journal_sector_quarantines() {
     for (cut, kept) in [(8, 8), (9, 8), (0, 0), (19, 18)] {
-        let root = root_folder();
-        let (dir, log) = lived(root.path());
+        let root = temp_root();
+        let (dir, log) = populated_node_dir(root.path());
         let at = find(&journal_bytes(&dir), &log.entries[cut].command) as u64;
         overwrite(&journal(&dir), at + 20, &[0; 512]);
         assert_quarantined_then_healed(&dir, &log, kept, "promised up to 20@3");
@@ -39,8 +39,8 @@ fn zeroed_journal_sector_quarantines() {
 
 #[test]
 fn flipped_journal_bit_quarantines() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
     let at = find(&bytes, &log.entries[11].command) + 300;
     overwrite(&journal(&dir), at as u64, &[bytes[at] ^ 4]);
@@ -52,8 +52,8 @@ fn flipped_journal_bit_quarantines() {
 /// refuses to open the database. The batch was never acknowledged, so nothing is lost.
 #[test]
 fn torn_unsynced_tail_loses_nothing() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let mut store = open(&dir);
     load(&mut store);
     let used = journal_bytes(&dir).len();
@@ -95,8 +95,8 @@ fn torn_unsynced_tail_loses_nothing() {
 /// Simulates power failures at various offsets of the journal's unacknowledged tail.
 #[test]
 fn truncated_tail_keeps_acknowledged_entries() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let mut store = open(&dir);
     let used = journal_bytes(&dir).len();
     let crashed = root.path().join("crashed");
@@ -116,8 +116,8 @@ fn truncated_tail_keeps_acknowledged_entries() {
 #[test]
 fn missing_keyspace_quarantines() {
     for keyspace in ["1", "2"] {
-        let root = root_folder();
-        let (dir, log) = lived(root.path());
+        let root = temp_root();
+        let (dir, log) = populated_node_dir(root.path());
         fs::remove_dir_all(dir.join("db/keyspaces").join(keyspace)).unwrap();
         assert_quarantined_then_healed(&dir, &log, 0, "is missing");
     }
@@ -126,8 +126,8 @@ fn missing_keyspace_quarantines() {
 #[test]
 fn missing_or_empty_database_quarantines() {
     for emptied in [false, true] {
-        let root = root_folder();
-        let (dir, log) = lived(root.path());
+        let root = temp_root();
+        let (dir, log) = populated_node_dir(root.path());
         fs::remove_dir_all(dir.join("db")).unwrap();
         if emptied {
             fs::create_dir(dir.join("db")).unwrap();
@@ -138,8 +138,8 @@ fn missing_or_empty_database_quarantines() {
 
 #[test]
 fn missing_database_file_is_detected() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let files: Vec<_> = tree(&dir.join("db")).into_iter().filter(|(path, _)| path.is_file()).collect();
     assert!(files.len() > 5);
     for (number, (path, _)) in files.iter().enumerate() {
@@ -159,8 +159,8 @@ fn missing_database_file_is_detected() {
 /// the log is long enough, but it isn't the log that was acknowledged.
 #[test]
 fn diverged_log_quarantines() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let other = root.path().join("other");
     copy(&dir, &other);
     let mut mine = log.clone();
@@ -176,8 +176,8 @@ fn diverged_log_quarantines() {
 #[test]
 fn unreadable_mark_quarantines() {
     for missing in [false, true] {
-        let root = root_folder();
-        let (dir, log) = lived(root.path());
+        let root = temp_root();
+        let (dir, log) = populated_node_dir(root.path());
         if missing {
             fs::remove_file(dir.join("mark")).unwrap();
         } else {
@@ -190,8 +190,8 @@ fn unreadable_mark_quarantines() {
 /// A bit flip anywhere in the synced journal must be harmless, repaired or quarantined.
 #[test]
 fn journal_corruption_is_never_silent() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
     let mut quarantined = 0;
     let count = 24;
@@ -218,7 +218,7 @@ fn journal_corruption_is_never_silent() {
 
 /// Creates a node directory with a snapshot at index 15 and a log compacted up to `compact_to`.
 fn with_snapshot(root: &Path, compact_to: u64) -> (PathBuf, Log) {
-    let (dir, mut log) = lived(root);
+    let (dir, mut log) = populated_node_dir(root);
     let mut store = open(&dir);
     let meta = log.meta(15, b"the state at fifteen");
     write_body(&store, meta.last, b"the state at fifteen");
@@ -233,7 +233,7 @@ fn body(dir: &Path) -> PathBuf {
 #[test]
 fn corrupt_snapshot_is_not_loaded() {
     for missing in [false, true] {
-        let root = root_folder();
+        let root = temp_root();
         let (dir, log) = with_snapshot(root.path(), 10);
         if missing {
             fs::remove_file(body(&dir)).unwrap();
@@ -251,7 +251,7 @@ fn corrupt_snapshot_is_not_loaded() {
         assert_eq!(body(&dir).with_extension("snap.broken").exists(), !missing, "a corrupt body should be kept");
 
         // The node recovers by installing a snapshot from the leader.
-        let mut theirs = lived(&made(root.path().join("theirs"))).1;
+        let mut theirs = populated_node_dir(&created_dir(root.path().join("theirs"))).1;
         theirs.append(3, 5, 10);
         let meta = theirs.meta(22, b"sent");
         let mut healed = Log { hard_state: log.hard_state, ..Log::default() };
@@ -267,7 +267,7 @@ fn corrupt_snapshot_is_not_loaded() {
 
 #[test]
 fn corrupt_snapshot_is_harmless_with_full_log() {
-    let root = root_folder();
+    let root = temp_root();
     let (dir, mut log) = with_snapshot(root.path(), 0);
     overwrite(&body(&dir), 5, b"?");
     log.snapshot = None;
@@ -281,7 +281,7 @@ fn corrupt_snapshot_is_harmless_with_full_log() {
 
 #[test]
 fn truncated_journal_loses_snapshot_pointer() {
-    let root = root_folder();
+    let root = temp_root();
     let (dir, log) = with_snapshot(root.path(), 10);
     let bytes = journal_bytes(&dir);
     fs::write(journal(&dir), &bytes[..find(&bytes, &log.entry(19).command)]).unwrap();
@@ -294,8 +294,8 @@ fn truncated_journal_loses_snapshot_pointer() {
 
 #[test]
 fn mismatched_snapshot_body_is_rejected() {
-    let root = root_folder();
-    let (dir, log) = lived(root.path());
+    let root = temp_root();
+    let (dir, log) = populated_node_dir(root.path());
     let mut theirs = log.clone();
     theirs.append(3, 20, 10);
     let meta = theirs.meta(30, b"announced");
@@ -309,7 +309,7 @@ fn mismatched_snapshot_body_is_rejected() {
 
 #[test]
 fn compaction_frees_space_and_keeps_tail() {
-    let root = root_folder();
+    let root = temp_root();
     let dir = root.path().join("node-1");
     let mut log = Log::default();
     let mut store = open(&dir);
@@ -339,7 +339,7 @@ fn compaction_frees_space_and_keeps_tail() {
 
 #[test]
 fn compacted_entries_stay_removed() {
-    let root = root_folder();
+    let root = temp_root();
     let dir = root.path().join("node-1");
     let mut log = Log::default();
     let mut store = open(&dir);
@@ -361,8 +361,8 @@ fn compacted_entries_stay_removed() {
 
 #[test]
 fn live_copy_has_all_acknowledged_writes() {
-    let root = root_folder();
-    let (dir, mut log) = lived(root.path());
+    let root = temp_root();
+    let (dir, mut log) = populated_node_dir(root.path());
     let mut store = open(&dir);
     for round in 0..10_u64 {
         put(&mut store, &[log.append(4 + round, 3, 100), log.vote(4 + round, Some(1))]);
@@ -382,8 +382,8 @@ fn live_copy_has_all_acknowledged_writes() {
 
 #[test]
 fn restarts_leave_no_extra_files() {
-    let root = root_folder();
-    let (dir, _) = lived(root.path());
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
     for _ in 0..5 {
         let recovered = recover(&dir);
         assert_eq!(recovered.entries.last().map(|entry: &Entry| entry.index), Some(Index(20)));
@@ -395,8 +395,8 @@ fn restarts_leave_no_extra_files() {
 
 #[test]
 fn leader_imposed_quarantine_survives_restart() {
-    let root = root_folder();
-    let (dir, _) = lived(root.path());
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
     open(&dir).begin_quarantine("the leader says so").unwrap();
     for _ in 0..2 {
         let recovered = recover(&dir);

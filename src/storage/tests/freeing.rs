@@ -6,7 +6,7 @@ use crate::storage::Storage;
 use crate::storage::files::{Files, OsFiles};
 
 use crate::storage::contract::model::{Log, put, read_body, write_body};
-use crate::support::folders::{open, root_folder};
+use crate::support::node_dirs::{open, temp_root};
 use crate::support::wait::until;
 
 /// A file size that takes more than one step to free.
@@ -14,7 +14,7 @@ const LARGE_BYTES: usize = 5 << 20;
 
 #[test]
 fn file_is_freed_after_last_unlink() {
-    let root = root_folder();
+    let root = temp_root();
     let path = root.path().join("file");
     let link = root.path().join("link");
     let file = OsFiles.create(&path).unwrap();
@@ -31,7 +31,7 @@ fn file_is_freed_after_last_unlink() {
 
 #[test]
 fn replaced_large_snapshot_is_freed() {
-    let root = root_folder();
+    let root = temp_root();
     let dir = root.path().join("node-1");
     let mut store = open(&dir);
     let mut log = Log::default();

@@ -14,7 +14,7 @@ use crate::storage::{Storage, StorageError};
 
 use crate::storage::contract::model::{Log, identity, put};
 use crate::storage::tests::gated_files::GatedFiles;
-use crate::support::folders::{copy, find_in, journal_bytes, options, recover, root_folder};
+use crate::support::node_dirs::{copy, find_in, journal_bytes, options, recover, temp_root};
 
 /// The number of file operations that succeed before a simulated power failure.
 #[derive(Clone, Debug)]
@@ -114,7 +114,7 @@ fn fresh(root: &Path) -> PathBuf {
 
 #[test]
 fn interrupted_creation_starts_over() {
-    let root = root_folder();
+    let root = temp_root();
     for changes in 0.. {
         let dir = root.path().join(format!("node-{changes}"));
         let budget = Budget::new(changes, changes % 2 == 0);
@@ -129,7 +129,7 @@ fn interrupted_creation_starts_over() {
 
 #[test]
 fn interrupted_write_leaves_log_intact() {
-    let root = root_folder();
+    let root = temp_root();
     let fresh = fresh(root.path());
     for torn in [false, true] {
         for changes in 4.. {
@@ -157,7 +157,7 @@ fn interrupted_write_leaves_log_intact() {
 /// Interrupts the opening of a populated directory, and of one whose database is lost.
 #[test]
 fn interrupted_open_recovers_same_state() {
-    let root = root_folder();
+    let root = temp_root();
     let template = fresh(root.path());
     let (log, _) = run(&template, &Budget::unlimited());
     for lost in [false, true] {
@@ -184,7 +184,7 @@ fn interrupted_open_recovers_same_state() {
 /// An interrupted `end_quarantine` must either take full effect or none.
 #[test]
 fn ending_quarantine_is_atomic() {
-    let root = root_folder();
+    let root = temp_root();
     let template = fresh(root.path());
     put(&mut open_with(&template, &Budget::unlimited()).unwrap(), &[Log::default().append(1, 5, 10)]);
     for changes in 0.. {
@@ -216,7 +216,7 @@ fn ending_quarantine_is_atomic() {
 /// The fence and snapshot body must be written before the database batch, and the mark after it.
 #[test]
 fn write_order_is_fence_log_mark() {
-    let root = root_folder();
+    let root = temp_root();
     let dir = root.path().join("node-1");
     let expected: Arc<Mutex<Option<Vec<u8>>>> = Arc::default();
     let seen: Arc<Mutex<Vec<&str>>> = Arc::default();
@@ -272,7 +272,7 @@ fn write_order_is_fence_log_mark() {
 
 #[test]
 fn failed_mark_sync_fails_concurrent_write() {
-    let root = root_folder();
+    let root = temp_root();
     let on_mark_thread = || std::thread::current().name() == Some("mark");
     let files = GatedFiles::new(move |_| if on_mark_thread() { Err(io::Error::other("no sync")) } else { Ok(()) });
     let options = FjallOptions { files: Arc::new(files), ..options() };

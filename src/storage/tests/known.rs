@@ -64,7 +64,7 @@ fn latest_peer_incarnation_is_recorded() {
 fn recent_local_incarnations_are_recorded() {
     let files = RecordedFiles::default();
     for epoch in 1..=40 {
-        open(&files).unwrap().begin(Epoch(epoch)).unwrap();
+        open(&files).unwrap().record_incarnation(Epoch(epoch)).unwrap();
     }
     let incarnations = open(&files).unwrap().incarnations();
     let epochs: Vec<_> = incarnations.iter().map(|incarnation| incarnation.epoch.0).collect();

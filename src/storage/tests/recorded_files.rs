@@ -294,7 +294,7 @@ impl Files for RecordedFiles {
         Ok(within.filter_map(|name| Some(name.file_name()?.to_string_lossy().into_owned())).collect())
     }
 
-    fn boot(&self) -> Option<u128> {
+    fn boot_id(&self) -> Option<u128> {
         Some(self.boot)
     }
 }

@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use crate::node::writer::{DiskAnswer, Job, run};
+use crate::node::writer::{DiskReply, Job, run};
 use crate::raft::rng::Rng;
 use crate::raft::{Entry, Epoch, LogPosition, Persist, Recovered};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
@@ -25,8 +25,8 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use crate::storage::contract::model::{Log, identity};
 use crate::storage::tests::journals::Journals;
 use crate::storage::tests::recorded_files::RecordedFiles;
-use crate::support::folders::root_folder;
 use crate::support::mutants;
+use crate::support::node_dirs::temp_root;
 
 /// The default number of simulated disks, each with its own seed.
 const DISKS: u64 = 8;
@@ -124,7 +124,7 @@ struct Watched {
     files: RecordedFiles,
     groups: std::vec::IntoIter<Group>,
     jobs: Option<mpsc::Sender<Job>>,
-    answers: UnboundedReceiver<DiskAnswer>,
+    answers: UnboundedReceiver<DiskReply>,
     history: Arc<std::sync::Mutex<History>>,
 }
 
@@ -134,12 +134,12 @@ impl Watched {
         let mut history = self.history.lock().unwrap();
         while let Ok(answer) = self.answers.try_recv() {
             match answer {
-                DiskAnswer::Persisted { point, .. } => {
+                DiskReply::Persisted { point, .. } => {
                     let place = history.logs.iter().rposition(|log| log.number == point.number).unwrap();
                     history.promised.push((self.files.steps(), place));
                 }
-                DiskAnswer::Opened(..) => {}
-                DiskAnswer::Failed(error) => panic!("a disk without faults should not fail: {error}"),
+                DiskReply::Opened(..) => {}
+                DiskReply::Failed(error) => panic!("a disk without faults should not fail: {error}"),
             }
         }
     }
@@ -411,7 +411,7 @@ fn describe(history: &History, steps: usize, found: &Recovered) -> String {
 
 fn try_disk(seed: u64, stats: &mut Stats) {
     let mut rng = Rng::new(seed);
-    let mut disk = Disk { dir: root_folder(), stats: std::mem::take(stats) };
+    let mut disk = Disk { dir: temp_root(), stats: std::mem::take(stats) };
     let mut files = RecordedFiles::default();
     drop(disk.open(&files).unwrap());
     files = files.copy();
@@ -444,7 +444,7 @@ fn acknowledged_writes_survive_any_crash() {
     for seed in seeds {
         let disk = std::panic::AssertUnwindSafe(|| try_disk(seed, &mut stats));
         if let Err(panic) = std::panic::catch_unwind(disk) {
-            eprintln!("to repeat it: RAFT_TUI_DISK={seed} tests/full.sh threads::storage_simulator");
+            eprintln!("to repeat it: RAFT_TUI_DISK={seed} tests/full.sh storage::tests::simulator");
             std::panic::resume_unwind(panic);
         }
     }

@@ -11,8 +11,10 @@ use crate::storage::Storage;
 use crate::storage::StorageError;
 
 use crate::storage::contract::model::{Log, put, read_body, write_body};
-use crate::support::folders::{assert_takes_a_thousand_writes, copy, lived, open, root_folder, tree, try_open, used};
 use crate::support::mutants;
+use crate::support::node_dirs::{
+    assert_takes_a_thousand_writes, copy, open, populated_node_dir, temp_root, tree, try_open, used_len,
+};
 use crate::util::sweep::sweep;
 
 #[derive(Debug, Default)]
@@ -25,7 +27,7 @@ struct Outcomes {
 
 /// Creates a node directory with a snapshot and a short log.
 fn small(root: &Path) -> (PathBuf, Log) {
-    let (dir, mut log) = lived(root);
+    let (dir, mut log) = populated_node_dir(root);
     let mut store = open(&dir);
     let body = b"a body that is long enough to be hit as often as other files are hit";
     let meta = log.meta(15, body);
@@ -40,7 +42,7 @@ fn small(root: &Path) -> (PathBuf, Log) {
 
 /// Creates a node directory whose log is large enough to have been flushed to tables.
 fn large(root: &Path) -> (PathBuf, Log) {
-    let (dir, mut log) = lived(root);
+    let (dir, mut log) = populated_node_dir(root);
     let tables = |dir: &Path| {
         let files = tree(&dir.join("db/keyspaces/1"));
         files
@@ -65,7 +67,7 @@ fn torture(template: &Path, log: &Log, count: u64, seed: u64, filter: impl Fn(&P
         .into_iter()
         .map(|(path, _)| path.strip_prefix(template).unwrap().to_owned())
         .filter(|path| template.join(path).is_file() && path.as_os_str() != "lock" && filter(path))
-        .filter(|path| used(&fs::read(template.join(path)).unwrap()) > 0)
+        .filter(|path| used_len(&fs::read(template.join(path)).unwrap()) > 0)
         .collect();
     assert!(files.len() > 3, "{files:?}");
     let mut rng = Rng::new(seed);
@@ -75,7 +77,7 @@ fn torture(template: &Path, log: &Log, count: u64, seed: u64, filter: impl Fn(&P
         copy(template, &target);
         let file = &files[rng.below(files.len() as u64) as usize];
         let mut bytes = fs::read(target.join(file)).unwrap();
-        let at = rng.below(used(&bytes) as u64) as usize;
+        let at = rng.below(used_len(&bytes) as u64) as usize;
         bytes[at] ^= 1 << rng.below(8);
         fs::write(target.join(file), &bytes).unwrap();
         let context = format!("injection {number}: byte {at} of {}", file.display());
@@ -145,7 +147,7 @@ fn report(what: &str, found: &Outcomes) {
 }
 
 fn run(count: u64) {
-    let root = root_folder();
+    let root = temp_root();
     let (dir, log) = small(root.path());
     let found = torture(&dir, &log, count, 1, |_| true);
     report("anywhere", &found);
@@ -155,7 +157,7 @@ fn run(count: u64) {
     report("in the database", &found);
     assert!(found.quarantined > 0, "{found:?}");
 
-    let root = root_folder();
+    let root = temp_root();
     let (dir, log) = large(root.path());
     let found = torture(&dir, &log, count / 4, 3, |path| path.starts_with("db/keyspaces"));
     report("in tables", &found);
@@ -173,7 +175,7 @@ fn bit_flips_are_never_silent() {
 /// Corrupts bytes throughout a keyspace's manifest, some of which would make fjall abort.
 #[test]
 fn manifest_corruption_is_never_silent() {
-    let root = root_folder();
+    let root = temp_root();
     let (dir, log) = small(root.path());
     let manifest = Path::new("db/keyspaces/1/v0");
     let bytes = fs::read(dir.join(manifest)).unwrap();
@@ -193,7 +195,7 @@ fn manifest_corruption_is_never_silent() {
 /// Deletes or empties each file of the database in turn.
 #[test]
 fn lost_files_are_never_silent() {
-    let root = root_folder();
+    let root = temp_root();
     let (dir, log) = small(root.path());
     let files = tree(&dir.join("db")).into_iter().map(|(path, _)| path).filter(|path| path.is_file());
     let mut outcomes = Outcomes::default();
@@ -217,7 +219,7 @@ fn lost_files_are_never_silent() {
 /// Checks that the directory used by the corruption tests is itself valid and writable.
 #[test]
 fn uncorrupted_template_is_valid() {
-    let root = root_folder();
+    let root = temp_root();
     let (dir, mut log) = small(root.path());
     let mut store = open(&dir);
     log.assert_is(&store.load().unwrap().recovered);

@@ -12,13 +12,13 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::about::About;
 use super::dialer::{FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT, PeerFrame, Pong, SILENCE_TIMEOUT, WRITE_TIMEOUT};
 use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, NonceProof, PeerHello, PeerRefusal};
+use super::node_info::NodeInfo;
 use super::peer::{Peer, count};
 use super::{Local, Shared};
 use crate::raft::{Envelope, NodeId};
-use crate::transport::admission::{GivenUp, Handshake, HandshakeLimits};
+use crate::transport::admission::{Handshake, HandshakeAborted, HandshakeLimits};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
 use crate::transport::net::Wire;
 
@@ -58,8 +58,8 @@ async fn serve(shared: Arc<Shared>, local: Arc<Local>, wire: Wire, from: SocketA
             }
         }
         Ok(Err((error, claimed))) => shared.note_failed_handshake(&error, claimed, from),
-        Err(GivenUp::TimedOut) => count(&shared.malformed, 1),
-        Err(GivenUp::Evicted) => {}
+        Err(HandshakeAborted::TimedOut) => count(&shared.malformed, 1),
+        Err(HandshakeAborted::Evicted) => {}
     }
 }
 
@@ -84,15 +84,15 @@ async fn accept_handshake(
     let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
     let ours = local.hello(shared, shared.spec.node);
     let check = |theirs: &PeerHello| {
-        if theirs.asks_before_founding() {
+        if theirs.is_bootstrap_check() {
             if shared.roster.remembers(theirs.from) {
                 return Err(PeerRefusal::StartedBefore);
             }
-        } else if theirs.asks_for_cluster() {
+        } else if theirs.is_cluster_id_request() {
             if !shared.roster.is_free(theirs.from) {
                 return Err(PeerRefusal::Store);
             }
-        } else if !shared.roster.admits(theirs.from, About::decode(&theirs.more).membership.as_ref()) {
+        } else if !shared.roster.admits(theirs.from, NodeInfo::decode(&theirs.more).membership.as_ref()) {
             return Err(PeerRefusal::NotAMember);
         }
         if name.is_some_and(|name| !name.is(theirs.from)) {
@@ -103,7 +103,7 @@ async fn accept_handshake(
     };
     let identify = async |theirs: PeerHello| {
         let host = from.ip().to_string();
-        let peer = shared.meet(&theirs, &host);
+        let peer = shared.get_or_add_peer(&theirs, &host);
         shared.identify(&peer, &theirs, &host).await
     };
     let echo = NonceProof::Echo(ours.nonce);
@@ -182,11 +182,11 @@ async fn read(
                 }
             }
             Ok(Some(PeerFrame::Addresses(addresses))) => {
-                shared.roster.hear(addresses);
+                shared.roster.record_reported(addresses);
                 continue;
             }
             Ok(Some(PeerFrame::Probe(probe))) => {
-                shared.hear_probe(peer, probe);
+                shared.receive_probe(peer, probe);
                 continue;
             }
             Ok(None) => return "the peer closed it".to_owned(),
@@ -201,7 +201,7 @@ async fn read(
             tracing::warn!("{} sent a message from {from} to {to} in epoch {}: connection closed", peer.id, epoch.0);
             return "it sent a message that is not its own".to_owned();
         }
-        if shared.exclusion.is_on() || !shared.line.lock().admits(&envelope) {
+        if shared.exclusion.is_active() || !shared.line.lock().admits(&envelope) {
             continue;
         }
         // Holding this borrow keeps a newer connection from taking over during delivery.

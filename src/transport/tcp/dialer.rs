@@ -19,7 +19,7 @@ use crate::transport::address;
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
 use crate::transport::probes::Probe;
-use crate::transport::tls::Distrust;
+use crate::transport::tls::CertificateRejection;
 use crate::util::text::sanitize_str;
 
 /// Longest frame after the handshake, in bytes.
@@ -138,7 +138,7 @@ const fn failed(reason: String) -> Ended {
 }
 
 fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) -> Ended {
-    let alarm = |reason| Ended::TlsFailed(Problem::of_peer(AlarmKind::Tls, peer, reason));
+    let alarm = |reason| Ended::TlsFailed(Problem::explain_refused_peer(AlarmKind::Tls, peer, reason));
     let refused = |refusal: &PeerRefusal, reason| Ended::Refused {
         problem: refusal.problem(peer, !matches!(error, HandshakeError::RefusedThere(_)), reason),
         is_misdirected: matches!(
@@ -147,12 +147,16 @@ fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) ->
         ),
     };
     let distrust = match error {
-        HandshakeError::RefusedHere(refusal) => return refused(refusal, refusal.of_peer(peer, peer_address)),
-        HandshakeError::OtherCluster(_) => {
-            return refused(&PeerRefusal::Cluster, PeerRefusal::Cluster.of_peer(peer, peer_address));
+        HandshakeError::RefusedHere(refusal) => {
+            return refused(refusal, refusal.explain_refused_peer(peer, peer_address));
         }
-        HandshakeError::RefusedThere(refusal) => return refused(refusal, refusal.of_this_node(peer, peer_address)),
-        HandshakeError::Frame(FrameError::Wire(error)) => Distrust::of(error),
+        HandshakeError::OtherCluster(_) => {
+            return refused(&PeerRefusal::Cluster, PeerRefusal::Cluster.explain_refused_peer(peer, peer_address));
+        }
+        HandshakeError::RefusedThere(refusal) => {
+            return refused(refusal, refusal.explain_refused_by_peer(peer, peer_address));
+        }
+        HandshakeError::Frame(FrameError::Wire(error)) => CertificateRejection::of(error),
         HandshakeError::Frame(FrameError::Tls) => {
             return alarm(format!("{peer} at {peer_address} uses TLS, but this node does not: {TLS_MISMATCH_ADVICE}"));
         }
@@ -164,10 +168,12 @@ fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) ->
         HandshakeError::Frame(_) | HandshakeError::Closed | HandshakeError::Introduced => None,
     };
     match distrust {
-        Some(Distrust::OfTheirs(reason)) => alarm(format!("the certificate of {peer} at {peer_address} {reason}")),
-        Some(Distrust::OfOurs(reason)) => {
+        Some(CertificateRejection::Theirs(reason)) => {
+            alarm(format!("the certificate of {peer} at {peer_address} {reason}"))
+        }
+        Some(CertificateRejection::Ours(reason)) => {
             let text = format!("{peer} at {peer_address} does not accept the certificate of this node: {reason}");
-            Ended::TlsFailed(Problem::own(AlarmKind::Tls, text))
+            Ended::TlsFailed(Problem::local(AlarmKind::Tls, text))
         }
         None => failed(format!("handshake with {peer_address}: {error}")),
     }
@@ -246,7 +252,7 @@ async fn dial_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, used:
 }
 
 /// Repeats the handshake with a peer, so that the peer receives this node's current metadata.
-pub(super) async fn greet_again(shared: &Arc<Shared>, local: &Local, peer: &Peer) {
+pub(super) async fn repeat_handshake(shared: &Arc<Shared>, local: &Local, peer: &Peer) {
     if let Err(error) = dial_any(shared, local, peer).await {
         tracing::debug!("{} was not told: {}", peer.id, error.into_reason());
     }

@@ -49,12 +49,12 @@ impl Directory {
     }
 
     /// Records the addresses that a verified peer has announced for itself.
-    pub(crate) fn hear_claim(&mut self, id: NodeId, addresses: Vec<String>) {
+    pub(crate) fn record_announced(&mut self, id: NodeId, addresses: Vec<String>) {
         self.claimed.insert(id, addresses);
     }
 
     /// Records an address that a peer has reported for node `id`.
-    pub(super) fn hear(&mut self, id: NodeId, address: String) {
+    pub(super) fn record_reported(&mut self, id: NodeId, address: String) {
         if self.reported.len() < REPORTED_MAX || self.reported.contains_key(&id) {
             self.locate(id, address);
         }

@@ -31,7 +31,7 @@ impl Exclusion {
         Self { known, refusals: watch::Sender::new(refusals), flag, storing: tokio::sync::Mutex::default() }
     }
 
-    pub(super) fn is_on(&self) -> bool {
+    pub(super) fn is_active(&self) -> bool {
         self.flag.load(Relaxed)
     }
 
@@ -41,7 +41,7 @@ impl Exclusion {
             // The sender lives as long as `self`.
             drop(self.refusals.subscribe().wait_for(Refusals::excludes_node).await);
             tokio::time::sleep(RECHECK_INTERVAL).await;
-            if self.is_on() {
+            if self.is_active() {
                 return;
             }
         }

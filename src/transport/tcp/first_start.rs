@@ -1,7 +1,7 @@
 //! Decides whether a node with an empty data directory may found its cluster. The server and the
 //! simulator share these rules.
 
-use super::introduction::Recollection;
+use super::introduction::BootstrapReply;
 use crate::raft::NodeId;
 use crate::transport::cluster_id;
 use crate::util::mutants::mutant;
@@ -25,16 +25,16 @@ impl<'a> FirstStart<'a> {
 
     /// Records a founding member's reply. Returns that member as the error if the reply shows that
     /// the cluster already existed.
-    pub(crate) fn on_reply(&mut self, peer: NodeId, reply: &Recollection) -> Result<(), NodeId> {
+    pub(crate) fn on_reply(&mut self, peer: NodeId, reply: &BootstrapReply) -> Result<(), NodeId> {
         match *reply {
-            Recollection::Remembered => Err(peer),
+            BootstrapReply::Remembered => Err(peer),
             // The cluster was recovered or restored without this node.
-            Recollection::New { cluster }
+            BootstrapReply::New { cluster }
                 if cluster >> 1 != self.cluster >> 1 && cluster_id::has_name(cluster, self.name) =>
             {
                 Err(peer)
             }
-            Recollection::New { .. } => {
+            BootstrapReply::New { .. } => {
                 self.is_expected = true;
                 Ok(())
             }

@@ -76,14 +76,14 @@ impl PeerHello {
 
     /// Whether the sender is a new node without a cluster that is requesting this cluster's id.
     #[must_use]
-    pub const fn asks_for_cluster(&self) -> bool {
+    pub const fn is_cluster_id_request(&self) -> bool {
         self.cluster == 0 && self.to.0 == 0
     }
 
     /// Whether the sender is a new node that is about to bootstrap itself as a founding member.
     #[must_use]
-    pub const fn asks_before_founding(&self) -> bool {
-        self.asks_for_cluster() && self.boot == 1
+    pub const fn is_bootstrap_check(&self) -> bool {
+        self.is_cluster_id_request() && self.boot == 1
     }
 
     /// Strips this hello down to what a new node may learn: the cluster id and the node ids.
@@ -180,15 +180,17 @@ impl PeerRefusal {
             Self::Certificate => (AlarmKind::Tls, true),
             Self::NotRemembered => (AlarmKind::Disk, false),
             Self::NotAMember | Self::Replayed | Self::Version { .. } => (AlarmKind::Identity, true),
-            Self::Cluster => return Problem::of_peer(AlarmKind::Identity, peer, text),
-            Self::NotAPeer | Self::WrongNode { .. } => return Problem::of_peer(AlarmKind::Address, peer, text),
+            Self::Cluster => return Problem::explain_refused_peer(AlarmKind::Identity, peer, text),
+            Self::NotAPeer | Self::WrongNode { .. } => {
+                return Problem::explain_refused_peer(AlarmKind::Address, peer, text);
+            }
         };
         Problem { kind, about: (refused_here == is_fault_of_refused).then_some(peer), text }
     }
 
     /// Explains why this node refused `peer` at `address`, and what to do.
     #[must_use]
-    pub fn of_peer(self, peer: NodeId, address: &str) -> String {
+    pub fn explain_refused_peer(self, peer: NodeId, address: &str) -> String {
         let at = format!("{peer} at {address}");
         match self {
             Self::NotAPeer => format!("{address} does not speak the peer protocol: check --peers for {peer}"),
@@ -233,7 +235,7 @@ impl PeerRefusal {
 
     /// Explains why `peer` at `address` refused this node, and what to do.
     #[must_use]
-    pub fn of_this_node(self, peer: NodeId, address: &str) -> String {
+    pub fn explain_refused_by_peer(self, peer: NodeId, address: &str) -> String {
         let at = format!("{peer} at {address}");
         match self {
             Self::NotAPeer => {
@@ -246,7 +248,7 @@ impl PeerRefusal {
                  compatible releases",
                 VERSIONS.0, VERSIONS.1
             ),
-            Self::Cluster | Self::WrongNode { .. } => self.of_peer(peer, address),
+            Self::Cluster | Self::WrongNode { .. } => self.explain_refused_peer(peer, address),
             Self::NotAMember => {
                 format!("{at} does not recognize this node as a member: check --id here and --peers there")
             }
@@ -404,7 +406,7 @@ pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     };
     let from = theirs.from;
     let claimed = |error: HandshakeError| (error, Some(from));
-    let is_new = theirs.asks_for_cluster();
+    let is_new = theirs.is_cluster_id_request();
     let claims = if is_new { check_version(&ours, &theirs) } else { check_claims(&ours, &theirs) };
     let version = match claims.and_then(|version| check(&theirs).map(|()| version)) {
         Ok(version) => version,

@@ -10,8 +10,8 @@
 //! directory is locked by one process at a time. Other peers may have seen them in the opposite
 //! order, so there is no way to pick the right one. Both are refused until one is restarted.
 
-use super::about::About;
 use super::handshake::{MAGIC, PeerHello, PeerRefusal};
+use super::node_info::NodeInfo;
 use crate::raft::{Incarnation, NodeId};
 use crate::util::mutants::mutant;
 
@@ -26,7 +26,7 @@ pub(super) struct KnownIncarnation {
 
 /// The result of comparing a peer's hello with the incarnation on record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Compared {
+pub(super) enum Comparison {
     /// The hello comes from the incarnation on record.
     Current,
     /// The hello comes from a newer incarnation than the one on record.
@@ -45,24 +45,24 @@ impl KnownIncarnation {
 
     /// Compares a verified hello with the record. `is_connected` says whether the incarnation on
     /// record is still connected.
-    pub(super) fn compare(&self, hello: &PeerHello, is_connected: bool) -> Compared {
+    pub(super) fn compare(&self, hello: &PeerHello, is_connected: bool) -> Comparison {
         if self.store.is_some_and(|store| mutant!("accept_wiped_node", store != hello.store, false)) {
-            return Compared::Refused(PeerRefusal::Store);
+            return Comparison::Refused(PeerRefusal::Store);
         }
-        let Some(newest) = self.newest else { return Compared::Newer };
-        let older = Compared::Refused(PeerRefusal::OldEpoch { newest: newest.epoch });
+        let Some(newest) = self.newest else { return Comparison::Newer };
+        let older = Comparison::Refused(PeerRefusal::OldEpoch { newest: newest.epoch });
         let is_rival = self.rival.is_some_and(|rival| rival == hello.incarnation());
         if is_rival || (self.rival.is_some() && hello.epoch == newest.epoch) {
-            Compared::Refused(PeerRefusal::Duplicate)
+            Comparison::Refused(PeerRefusal::Duplicate)
         } else if hello.epoch < newest.epoch {
             older
         } else if hello.epoch > newest.epoch {
-            let is_copy = mutant!("accept_old_data_dir", About::decode(&hello.more).contradicts(newest), false);
-            if is_copy { older } else { Compared::Newer }
+            let is_copy = mutant!("accept_old_data_dir", NodeInfo::decode(&hello.more).contradicts(newest), false);
+            if is_copy { older } else { Comparison::Newer }
         } else if hello.boot == newest.boot {
-            Compared::Current
+            Comparison::Current
         } else if is_connected {
-            Compared::Duplicate
+            Comparison::Duplicate
         } else {
             older
         }
@@ -92,11 +92,11 @@ impl KnownIncarnation {
 /// One node's record of a peer's store, for the simulator, which has no connections.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
-pub struct MetStore(KnownIncarnation);
+pub struct PeerStoreRecord(KnownIncarnation);
 
-impl MetStore {
+impl PeerStoreRecord {
     /// Checks a connecting node's store id and incarnations, of which the last is the current one.
-    pub fn meet(&mut self, store: u128, incarnations: &[Incarnation]) -> Result<(), PeerRefusal> {
+    pub fn check(&mut self, store: u128, incarnations: &[Incarnation]) -> Result<(), PeerRefusal> {
         let current = incarnations.last().ok_or(PeerRefusal::NotAPeer)?;
         let hello = PeerHello {
             magic: MAGIC,
@@ -109,16 +109,16 @@ impl MetStore {
             boot: current.boot,
             control: String::new(),
             nonce: 0,
-            more: About::new(incarnations, Vec::new(), String::new()).encode(),
+            more: NodeInfo::new(incarnations, Vec::new(), String::new()).encode(),
         };
         match self.0.compare(&hello, false) {
-            Compared::Current => Ok(()),
-            Compared::Newer => {
+            Comparison::Current => Ok(()),
+            Comparison::Newer => {
                 self.0.replace(&hello);
                 Ok(())
             }
-            Compared::Refused(refusal) => Err(refusal),
-            Compared::Duplicate => Err(PeerRefusal::Duplicate),
+            Comparison::Refused(refusal) => Err(refusal),
+            Comparison::Duplicate => Err(PeerRefusal::Duplicate),
         }
     }
 

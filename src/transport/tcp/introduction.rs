@@ -24,7 +24,7 @@ use crate::util::text::sanitize_str;
 
 /// The reason that a new node could not obtain the cluster id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotTold {
+pub enum ClusterIdError {
     /// The member did not respond. A retry may succeed.
     #[error("{0}")]
     NoAnswer(String),
@@ -51,7 +51,12 @@ fn request(node: NodeId, nonce: u128) -> PeerHello {
 }
 
 /// Requests the cluster id from the member at `address`. `node` is the id of the joining node.
-pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Result<u128, NotTold> {
+pub async fn request_cluster_id(
+    net: &dyn Net,
+    tls: Option<&Tls>,
+    node: NodeId,
+    address: &str,
+) -> Result<u128, ClusterIdError> {
     let reason = match exchange(net, tls, request(node, random::id()), address).await {
         Ok(Ok(cluster)) => return Ok(cluster),
         Ok(Err(HandshakeError::RefusedThere(refusal))) => match refusal {
@@ -70,10 +75,10 @@ pub async fn ask(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) 
         Ok(Err(HandshakeError::RefusedHere(_))) => {
             format!("the node at {address} presented another node's certificate: give each node its own certificate")
         }
-        Ok(Err(error)) => return Err(NotTold::NoAnswer(sanitize_str(&format!("{address}: {error}")))),
-        Err(_) => return Err(NotTold::NoAnswer(format!("{address}: no response in {HANDSHAKE_TIMEOUT:?}"))),
+        Ok(Err(error)) => return Err(ClusterIdError::NoAnswer(sanitize_str(&format!("{address}: {error}")))),
+        Err(_) => return Err(ClusterIdError::NoAnswer(format!("{address}: no response in {HANDSHAKE_TIMEOUT:?}"))),
     };
-    Err(NotTold::Refused(reason))
+    Err(ClusterIdError::Refused(reason))
 }
 
 async fn exchange(
@@ -107,17 +112,17 @@ async fn exchange(
 pub const LISTEN_FOR_MEMBERS: Duration = RETRY_MAX.saturating_add(Duration::from_secs(1));
 
 /// Whether a member has previously seen a node that is about to bootstrap.
-pub enum Recollection {
+pub enum BootstrapReply {
     New { cluster: u128 },
     Remembered,
 }
 
 /// Asks the member at `address` whether it has seen `node` before. Returns `None` if the member
 /// does not respond, or its release does not support the request.
-pub async fn recall(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Option<Recollection> {
+pub async fn check_bootstrap(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Option<BootstrapReply> {
     match exchange(net, tls, PeerHello { boot: 1, ..request(node, random::id()) }, address).await.ok()? {
-        Ok(cluster) => Some(Recollection::New { cluster }),
-        Err(HandshakeError::RefusedThere(PeerRefusal::StartedBefore)) => Some(Recollection::Remembered),
+        Ok(cluster) => Some(BootstrapReply::New { cluster }),
+        Err(HandshakeError::RefusedThere(PeerRefusal::StartedBefore)) => Some(BootstrapReply::Remembered),
         Err(_) => None,
     }
 }

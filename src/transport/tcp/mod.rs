@@ -7,7 +7,6 @@
 //!
 //! The transport never blocks the node, and accepts no message before a handshake has completed.
 
-pub mod about;
 mod acceptor;
 mod dialer;
 mod directory;
@@ -16,6 +15,7 @@ pub(crate) mod first_start;
 pub mod handshake;
 mod incarnation;
 pub mod introduction;
+pub mod node_info;
 mod peer;
 pub(crate) mod refusals;
 mod roster;
@@ -37,24 +37,24 @@ use super::alarm::{AlarmKind, Problem};
 use super::clock::ClusterClock;
 use super::delay_line::{DelayLine, Receivers as _};
 use super::faults::{Faults, Rules};
-use super::net::{Listener, Net, instead_of};
-use super::probes::{ClockReading, Probe, Probed};
+use super::net::{Listener, Net, bind_advice};
+use super::probes::{ClockReading, LinkMeasurements, Probe};
 use super::tls::Tls;
 use super::{Dropped, Link, cluster_id};
 use crate::raft::{Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId, VERSION};
 use crate::util::mutants::mutant;
 use crate::util::random;
 use crate::util::sync::lock;
-use about::{About, MemberIds};
 use exclusion::Exclusion;
 use handshake::{HandshakeError, MAGIC, PeerHello, PeerRefusal, VERSIONS};
+use node_info::{MemberIds, NodeInfo};
 use peer::{Peer, count};
 use roster::Roster;
 
 pub use acceptor::HANDSHAKE_LIMITS;
 pub use dialer::{FRAME_BYTES_MAX, PeerFrame, Pong};
 pub(crate) use directory::Directory;
-pub use incarnation::MetStore;
+pub use incarnation::PeerStoreRecord;
 pub use peer::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
 
 /// The capacity of the node's inbox, in messages.
@@ -79,7 +79,7 @@ pub struct TcpSpec {
     /// precedence.
     pub peers: BTreeMap<NodeId, String>,
     /// The members' addresses from the previous run. Addresses that peers report take precedence.
-    pub heard: BTreeMap<NodeId, String>,
+    pub previous_addresses: BTreeMap<NodeId, String>,
     /// Addresses of members whose ids are not known.
     pub seeds: Vec<String>,
     /// This node's control address. Peers replace a wildcard host with the host that they see.
@@ -152,7 +152,7 @@ pub enum KnownPeerError {
 #[derive(Debug, thiserror::Error)]
 pub enum TcpError {
     /// The address cannot be listened on.
-    #[error("listening on {address}: {source}; {} with --listen", instead_of(.source))]
+    #[error("listening on {address}: {source}; {} with --listen", bind_advice(.source))]
     Listen {
         address: String,
         /// The operating system's error.
@@ -195,7 +195,7 @@ pub struct PeerView {
 pub struct ListenerView {
     pub handshakes: usize,
     /// The number of handshakes that were evicted by newer connections.
-    pub turned_away: u64,
+    pub evicted: u64,
     /// The number of connections that sent invalid data or timed out in the handshake.
     pub malformed: u64,
 }
@@ -204,14 +204,14 @@ pub struct ListenerView {
 struct Local {
     incarnation: Incarnation,
     store: u128,
-    about: About,
+    about: NodeInfo,
     inbox: mpsc::Sender<Envelope>,
 }
 
 impl Local {
     fn hello(&self, shared: &Shared, to: NodeId) -> PeerHello {
         let listens = shared.address.to_string();
-        let mut about = self.about.with(shared.roster.claim(&listens));
+        let mut about = self.about.with_membership(shared.roster.claim(&listens));
         about.listens = Some(listens);
         about.committed_members = lock(&shared.committed).as_ref().map(MemberIds::of);
         if let Some((reason, is_violation)) = shared.halt.get() {
@@ -257,8 +257,8 @@ struct Shared {
 
 impl Shared {
     /// Builds this node's handshake metadata from the incarnations of its store.
-    fn about(&self, incarnations: &[Incarnation]) -> About {
-        About::new(incarnations, self.spec.settings.clone(), self.spec.program.clone())
+    fn node_info(&self, incarnations: &[Incarnation]) -> NodeInfo {
+        NodeInfo::new(incarnations, self.spec.settings.clone(), self.spec.program.clone())
     }
 
     /// Whether `sender` may send this message. The incarnation must be attached and not excluded,
@@ -270,13 +270,13 @@ impl Shared {
         if !is_ours {
             count(&peer.counts.unfit, 1);
         }
-        is_ours && !self.exclusion.is_on()
+        is_ours && !self.exclusion.is_active()
     }
 
     /// Returns the peer that sent this verified hello from `host`, adding and dialing it if it is
     /// new.
-    fn meet(self: &Arc<Self>, hello: &PeerHello, host: &str) -> Arc<Peer> {
-        let (peer, is_new) = self.roster.meet(hello.from);
+    fn get_or_add_peer(self: &Arc<Self>, hello: &PeerHello, host: &str) -> Arc<Peer> {
+        let (peer, is_new) = self.roster.get_or_add_guest(hello.from);
         if is_new {
             tracing::info!("accepted {} at {host}, which is not in this node's configuration yet", peer.id);
             self.dial(&peer);
@@ -296,7 +296,7 @@ impl Shared {
     async fn identify(self: &Arc<Self>, peer: &Peer, hello: &PeerHello, host: &str) -> Result<(), PeerRefusal> {
         let _guard = peer.identifying.lock().await;
         let is_new = peer.compare(hello)?;
-        if is_new && peer.is_still_there().await {
+        if is_new && peer.is_still_alive().await {
             return Err(peer.refuse_both(hello));
         }
         // An incarnation keeps its control address whichever node dialed. Reusing the known address
@@ -313,10 +313,10 @@ impl Shared {
             peer.replace(hello);
         }
         peer.set_control(control);
-        let about = About::decode(&hello.more);
+        let about = NodeInfo::decode(&hello.more);
         let claimed = about.membership.iter().map(|membership| &membership.address).chain(&about.listens);
-        self.roster.hear_claim(peer.id, claimed.map(|address| resolve_wildcard(address, host)).collect());
-        peer.set_about(about);
+        self.roster.record_announced(peer.id, claimed.map(|address| resolve_wildcard(address, host)).collect());
+        peer.set_info(about);
         Ok(())
     }
 
@@ -328,13 +328,13 @@ impl Shared {
 
     /// Records that a peer has completed a handshake with this node.
     async fn accepted_by(&self, hello: &PeerHello) {
-        let committed = About::decode(&hello.more).committed_members;
+        let committed = NodeInfo::decode(&hello.more).committed_members;
         let configuration = self.roster.configuration();
         self.exclusion.update(|refusals| refusals.accepted(hello.from, committed.as_ref(), &configuration)).await;
     }
 
     /// Records a probe from a peer, unless a local fault rule cuts the link.
-    fn hear_probe(&self, peer: &Peer, probe: Probe) {
+    fn receive_probe(&self, peer: &Peer, probe: Probe) {
         let is_cut = self.line.lock().rules().is_cut(peer.id, self.spec.node);
         if !is_cut {
             let now = ClockReading { now_us: self.spec.clock.now_us(), clock_us: self.roster.clock_us() };
@@ -381,12 +381,12 @@ impl Shared {
                 let difference = cluster_id::difference(self.spec.cluster, *theirs);
                 format!("{node} at {remote} belongs to another cluster: {difference}; check --data-dir on both nodes")
             }
-            _ if refused_here => refusal.of_peer(node, &remote),
-            _ => refusal.of_this_node(node, &remote),
+            _ if refused_here => refusal.explain_refused_peer(node, &remote),
+            _ => refusal.explain_refused_by_peer(node, &remote),
         };
         tracing::debug!("{reason}");
         if let Some(peer) = self.roster.get(node) {
-            if !refused_here && refusal.is_about_store() && !self.exclusion.is_on() {
+            if !refused_here && refusal.is_about_store() && !self.exclusion.is_active() {
                 // Earlier releases only prove that a refusal is not a replay when this node dials
                 // them.
                 peer.dial_now.notify_one();
@@ -490,17 +490,17 @@ impl Peers {
 
     /// Updates the set of peers from the newest configuration in the node's log. Call this when the
     /// configuration changes, and about once a second so that removed members eventually expire.
-    pub fn follow(&self, configuration: &Configuration) {
+    pub fn apply_configuration(&self, configuration: &Configuration) {
         let shared = self.shared();
-        self.need(configuration.version());
-        let roster::Changes { added, removed, settled } = shared.roster.follow(configuration);
+        self.require_version(configuration.version());
+        let roster::Changes { added, removed, promoted } = shared.roster.apply_configuration(configuration);
         for peer in &added {
             shared.dial(peer);
         }
         for peer in &removed {
-            peer.leave();
+            peer.close();
         }
-        for known in settled.iter().filter_map(|peer| peer.known()) {
+        for known in promoted.iter().filter_map(|peer| peer.known()) {
             let shared = Arc::clone(shared);
             // A peer whose store differs from the record is refused at its next handshake.
             tokio::spawn(async move { shared.remember(known).await });
@@ -514,7 +514,7 @@ impl Peers {
 
     /// Refuses peers older than `version` from now on, because they could not read this node's log
     /// or state.
-    pub fn need(&self, version: u16) {
+    pub fn require_version(&self, version: u16) {
         self.shared().oldest_version.fetch_max(version, Relaxed);
     }
 
@@ -556,7 +556,7 @@ impl Peers {
             incarnations.push(Incarnation { epoch, boot: random::id() });
         }
         let incarnation = incarnations[incarnations.len() - 1];
-        let about = shared.about(&incarnations);
+        let about = shared.node_info(&incarnations);
         let local = Arc::new(Local { incarnation, store, about, inbox });
         let mut tasks = lock(&shared.tasks);
         tasks.spawn({
@@ -585,7 +585,7 @@ impl Peers {
         shared.halt.get_or_init(|| (reason.to_owned(), is_violation));
         let Some(local) = lock(&shared.local).clone() else { return };
         let peers = shared.roster.all();
-        futures_util::future::join_all(peers.iter().map(|peer| dialer::greet_again(shared, &local, peer))).await;
+        futures_util::future::join_all(peers.iter().map(|peer| dialer::repeat_handshake(shared, &local, peer))).await;
     }
 
     /// Returns the alarm text if this node is excluded because a peer refuses its store.
@@ -625,10 +625,10 @@ impl Peers {
 
     /// Returns the link measurements for each peer that supports probes.
     #[must_use]
-    pub fn probed(&self) -> Vec<Probed> {
+    pub fn probed(&self) -> Vec<LinkMeasurements> {
         let now_us = self.shared().spec.clock.now_us();
         let peers = self.shared().roster.all();
-        let probed = peers.iter().filter(|peer| peer.reads_probes());
+        let probed = peers.iter().filter(|peer| peer.supports_probes());
         probed.filter_map(|peer| peer.prober().view(peer.id, now_us)).collect()
     }
 
@@ -653,7 +653,7 @@ impl Peers {
         let shared = self.shared();
         ListenerView {
             handshakes: shared.handshakes.count(),
-            turned_away: shared.handshakes.evicted(),
+            evicted: shared.handshakes.evicted(),
             malformed: shared.malformed.load(Relaxed),
         }
     }
@@ -675,7 +675,7 @@ impl Peers {
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         let shared = self.shared();
-        let ours = shared.about(&[]);
+        let ours = shared.node_info(&[]);
         // A removed member stays in the roster for a while, but needs no repair.
         let is_current = |peer: &&Arc<Peer>| !shared.roster.has_removed(peer.id);
         let mut alarms: Vec<_> =
@@ -684,9 +684,9 @@ impl Peers {
         let recent = non_members.iter().filter(|(.., at)| at.elapsed() < NON_MEMBER_ALARM_TTL);
         // An intruder may claim any id, so its alarm must not be read as one that excludes that
         // member.
-        alarms.extend(recent.map(|(_, reason, _)| Problem::own(AlarmKind::Access, reason.clone())));
+        alarms.extend(recent.map(|(_, reason, _)| Problem::local(AlarmKind::Access, reason.clone())));
         drop(non_members);
-        alarms.extend(self.exclusion().map(|text| Problem::own(AlarmKind::DataDirectory, text)));
+        alarms.extend(self.exclusion().map(|text| Problem::local(AlarmKind::DataDirectory, text)));
         alarms.sort_by(|one, other| one.text.cmp(&other.text));
         alarms.dedup_by(|one, other| one.text == other.text);
         alarms

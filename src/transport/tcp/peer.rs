@@ -14,9 +14,9 @@ use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
-use super::about::About;
 use super::handshake::{PROBES_SINCE, PeerHello, PeerRefusal};
-use super::incarnation::{Compared, KnownIncarnation};
+use super::incarnation::{Comparison, KnownIncarnation};
+use super::node_info::NodeInfo;
 use super::route::{Configured, Route};
 use super::{KnownPeer, PeerView};
 use crate::raft::{Envelope, NodeId};
@@ -142,7 +142,7 @@ pub(super) struct Peer {
     /// Held while a hello is compared with the peer's recorded identity and the record is updated.
     pub(super) identifying: tokio::sync::Mutex<()>,
     incarnation: Mutex<KnownIncarnation>,
-    about: Mutex<Option<(About, Instant)>>,
+    about: Mutex<Option<(NodeInfo, Instant)>>,
     errors: Mutex<Errors>,
     control: Mutex<Option<String>>,
 }
@@ -227,7 +227,7 @@ impl Peer {
     }
 
     /// Closes all connections to a node that is no longer a peer.
-    pub(super) fn leave(&self) {
+    pub(super) fn close(&self) {
         if let Some(dialer) = lock(&self.dialer).take() {
             dialer.abort();
         }
@@ -271,7 +271,7 @@ impl Peer {
     }
 
     /// Whether the peer's protocol version supports probes. True while the version is unknown.
-    pub(super) fn reads_probes(&self) -> bool {
+    pub(super) fn supports_probes(&self) -> bool {
         self.version().is_none_or(|version| version >= PROBES_SINCE)
     }
 
@@ -333,10 +333,10 @@ impl Peer {
     pub(super) fn compare(&self, hello: &PeerHello) -> Result<bool, PeerRefusal> {
         let compared = lock(&self.incarnation).compare(hello, self.is_connected());
         match compared {
-            Compared::Current => Ok(false),
-            Compared::Newer => Ok(true),
-            Compared::Refused(refusal) => Err(refusal),
-            Compared::Duplicate => Err(self.refuse_both(hello)),
+            Comparison::Current => Ok(false),
+            Comparison::Newer => Ok(true),
+            Comparison::Refused(refusal) => Err(refusal),
+            Comparison::Duplicate => Err(self.refuse_both(hello)),
         }
     }
 
@@ -356,7 +356,7 @@ impl Peer {
     /// connection is no proof, because it lingers after a power loss. Data must arrive, and the
     /// connection must stay open a little longer, because a dead process's last data can arrive
     /// just before the connection closes.
-    pub(super) async fn is_still_there(&self) -> bool {
+    pub(super) async fn is_still_alive(&self) -> bool {
         let received = || self.counts.bytes_in.load(Relaxed);
         let began = Instant::now();
         let before = received();
@@ -386,11 +386,11 @@ impl Peer {
 
     /// Whether the sender of `hello` is still the peer's current incarnation.
     pub(super) fn is_current(&self, hello: &PeerHello) -> bool {
-        lock(&self.incarnation).compare(hello, true) == Compared::Current
+        lock(&self.incarnation).compare(hello, true) == Comparison::Current
     }
 
     /// Stores the peer's metadata, and tracks how long the peer has run its current version.
-    pub(super) fn set_about(&self, about: About) {
+    pub(super) fn set_info(&self, about: NodeInfo) {
         let mut known = lock(&self.about);
         let since = known.take().filter(|(previous, _)| previous.program == about.program).map(|(_, since)| since);
         *known = Some((about, since.unwrap_or_else(Instant::now)));
@@ -410,7 +410,7 @@ impl Peer {
     /// Returns `None` if another incarnation has connected since the handshake.
     pub(super) fn open_inbound(&self, hello: &PeerHello) -> Option<u64> {
         let incarnation = lock(&self.incarnation);
-        if incarnation.compare(hello, true) != Compared::Current {
+        if incarnation.compare(hello, true) != Comparison::Current {
             return None;
         }
         self.inbound.send_modify(|number| *number += 1);
@@ -464,9 +464,9 @@ impl Peer {
     }
 
     /// Returns the current alarms about the peer. `ours` is this node's own metadata.
-    pub(super) fn problems(&self, ours: &About) -> Vec<Problem> {
+    pub(super) fn problems(&self, ours: &NodeInfo) -> Vec<Problem> {
         let id = self.id;
-        let of_peer = |kind, text| Problem::of_peer(kind, id, text);
+        let explain_refused_peer = |kind, text| Problem::explain_refused_peer(kind, id, text);
         let mut problems = Vec::new();
         if let Some((theirs, since)) = &*lock(&self.about) {
             if self.is_connected() {
@@ -477,34 +477,39 @@ impl Peer {
                         theirs.program, ours.program
                     ));
                 }
-                problems.extend(differences.into_iter().map(|text| of_peer(AlarmKind::Settings, text)));
+                problems.extend(differences.into_iter().map(|text| explain_refused_peer(AlarmKind::Settings, text)));
             }
             if let Some(evidence) = theirs.violation.as_deref().map(sanitize_str) {
                 let text = format!("{id} halted on a safety violation: {evidence}");
-                problems.push(of_peer(AlarmKind::Violation { evidence }, text));
+                problems.push(explain_refused_peer(AlarmKind::Violation { evidence }, text));
             }
             if let Some(why) = theirs.halted.as_deref().map(sanitize_str) {
                 let text = format!("{id} halted: {why}");
-                problems.push(of_peer(AlarmKind::Halted { why }, text));
+                problems.push(explain_refused_peer(AlarmKind::Halted { why }, text));
             }
         }
         if let Some((late, of)) = self.prober().often_late().filter(|_| self.is_connected()) {
             let text =
                 format!("{late} of the last {of} probes from {id} arrived late: look for packet loss or overload");
-            problems.push(of_peer(AlarmKind::LateMessages, text));
+            problems.push(explain_refused_peer(AlarmKind::LateMessages, text));
         }
         if lock(&self.incarnation).is_duplicated() {
-            problems.push(of_peer(AlarmKind::DataDirectory, PeerRefusal::Duplicate.of_peer(id, &self.address())));
+            problems.push(explain_refused_peer(
+                AlarmKind::DataDirectory,
+                PeerRefusal::Duplicate.explain_refused_peer(id, &self.address()),
+            ));
         }
         let errors = lock(&self.errors);
         let bypassed = errors.bypassed.as_ref().filter(|_| self.outbound.load(Relaxed) > 0);
-        problems.extend(bypassed.and_then(|(_, alarm)| alarm.clone()).map(|text| of_peer(AlarmKind::Address, text)));
+        problems.extend(
+            bypassed.and_then(|(_, alarm)| alarm.clone()).map(|text| explain_refused_peer(AlarmKind::Address, text)),
+        );
         match &errors.dialing {
             Some(DialError::Alarm(problem)) => problems.push(problem.clone()),
             Some(DialError::Transient(reason)) if errors.one_way >= ONE_WAY_DIALS => {
                 let advice = format!("if it has moved, run `member move {id} HOST:PORT`");
                 let text = format!("{id} can reach this node, but this node cannot reach {id} ({reason}): {advice}");
-                problems.push(of_peer(AlarmKind::Address, text));
+                problems.push(explain_refused_peer(AlarmKind::Address, text));
             }
             _ => {}
         }

@@ -8,8 +8,8 @@
 
 use std::collections::BTreeSet;
 
-use super::about::MemberIds;
 use super::handshake::PeerRefusal;
+use super::node_info::MemberIds;
 use crate::raft::{Configuration, NodeId};
 use crate::util::mutants::mutant;
 

@@ -14,8 +14,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
 
-use super::about::Membership;
 use super::directory::Directory;
+use super::node_info::Membership;
 use super::peer::Peer;
 use super::route::Route;
 use super::{KnownPeers, TcpSpec};
@@ -53,7 +53,7 @@ pub(super) struct Changes {
     pub(super) added: Vec<Arc<Peer>>,
     pub(super) removed: Vec<Arc<Peer>>,
     /// Guests that have become members, whose store ids must now be saved.
-    pub(super) settled: Vec<Arc<Peer>>,
+    pub(super) promoted: Vec<Arc<Peer>>,
 }
 
 impl State {
@@ -86,7 +86,7 @@ impl Roster {
             configuration: Configuration::unknown(),
             peers: BTreeMap::new(),
             guests: BTreeMap::new(),
-            directory: Directory::new(spec.peers.clone(), spec.heard.clone()),
+            directory: Directory::new(spec.peers.clone(), spec.previous_addresses.clone()),
             seeds: spec.seeds.clone(),
         };
         let roster = Self { node: spec.node, known: Arc::clone(&spec.known), state: Mutex::new(state) };
@@ -106,7 +106,7 @@ impl Roster {
     }
 
     /// Applies the newest configuration in the node's log, and expires disconnected guests.
-    pub(super) fn follow(&self, configuration: &Configuration) -> Changes {
+    pub(super) fn apply_configuration(&self, configuration: &Configuration) -> Changes {
         let mut changes = Changes::default();
         let state = &mut *lock(&self.state);
         if state.configuration != *configuration {
@@ -115,7 +115,7 @@ impl Roster {
                 if !state.peers.contains_key(&id) {
                     changes.added.push(self.add_peer(state, id));
                 } else if state.guests.remove(&id).is_some() {
-                    changes.settled.extend(state.peers.get(&id).cloned());
+                    changes.promoted.extend(state.peers.get(&id).cloned());
                 }
             }
             state.update_routes();
@@ -167,7 +167,7 @@ impl Roster {
     }
 
     /// Returns the peer with this verified id, and whether it was just added as a guest.
-    pub(super) fn meet(&self, id: NodeId) -> (Arc<Peer>, bool) {
+    pub(super) fn get_or_add_guest(&self, id: NodeId) -> (Arc<Peer>, bool) {
         let state = &mut *lock(&self.state);
         if let Some(peer) = state.peers.get(&id) {
             return (Arc::clone(peer), false);
@@ -177,17 +177,17 @@ impl Roster {
     }
 
     /// Records the addresses that a verified peer has announced for itself.
-    pub(super) fn hear_claim(&self, id: NodeId, addresses: Vec<String>) {
+    pub(super) fn record_announced(&self, id: NodeId, addresses: Vec<String>) {
         let state = &mut *lock(&self.state);
-        state.directory.hear_claim(id, addresses);
+        state.directory.record_announced(id, addresses);
         state.update_routes();
     }
 
     /// Records the addresses that a peer has reported for other nodes.
-    pub(super) fn hear(&self, addresses: Vec<(NodeId, String)>) {
+    pub(super) fn record_reported(&self, addresses: Vec<(NodeId, String)>) {
         let state = &mut *lock(&self.state);
         for (id, address) in addresses {
-            state.directory.hear(id, address);
+            state.directory.record_reported(id, address);
         }
         state.update_routes();
     }
@@ -254,7 +254,7 @@ impl Receivers for Arc<Roster> {
 
     fn probes(&mut self, now: ClockReading, rules: &Rules, all: bool) -> Vec<ProbeOnLink> {
         let mut probes = Vec::new();
-        for peer in self.all().into_iter().filter(|peer| peer.reads_probes()) {
+        for peer in self.all().into_iter().filter(|peer| peer.supports_probes()) {
             for _ in 0..due(rules, self.node, peer.id, all) {
                 let probe = peer.prober().next(now, rules.is_cut(peer.id, self.node));
                 probes.push(ProbeOnLink { from: self.node, to: peer.id, probe });

@@ -83,7 +83,7 @@ async fn running_waits_for_the_clock() {
 async fn node_clock_drifts_but_stops_with_cluster() {
     let cluster = ClusterClock::on_tokio_time(1, 1);
     advance_ms(100).await;
-    let node = cluster.of_node();
+    let node = cluster.for_node();
     assert_eq!(node.now_us(), 100_000);
     node.set_rate(ClockRate { own: 2, cluster: 1 });
     advance_ms(100).await;
@@ -98,7 +98,7 @@ async fn node_clock_drifts_but_stops_with_cluster() {
     node.set_rate(ClockRate { own: 1, cluster: 2 });
     advance_ms(100).await;
     assert_eq!((cluster.now_us(), node.now_us()), (400_000, 550_000));
-    node.set_rate(ClockRate::USUAL);
+    node.set_rate(ClockRate::NORMAL);
     advance_ms(100).await;
     assert_eq!(node.now_us(), 650_000, "the accumulated offset should remain");
     assert_eq!(node.at(500_000), 650_000);
@@ -106,7 +106,7 @@ async fn node_clock_drifts_but_stops_with_cluster() {
 
 #[tokio::test(start_paused = true)]
 async fn sleep_follows_rate_change() {
-    let node = ClusterClock::on_tokio_time(1, 1).of_node();
+    let node = ClusterClock::on_tokio_time(1, 1).for_node();
     let sleeper = tokio::spawn({
         let node = node.clone();
         async move { node.sleep_until(100_000).await }

@@ -1,7 +1,7 @@
 //! Tests of fault rules and the fates that they give to messages.
 
 use crate::raft::{MessageKind, NodeId};
-use crate::transport::faults::{DropWhy, Fate, Faults, LinkRule, Links, Rules};
+use crate::transport::faults::{DropReason, Fate, Faults, LinkRule, Links, Rules};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -15,7 +15,7 @@ fn five_nodes(base_delay_us: u64) -> Rules {
 fn due(fate: Fate) -> u64 {
     match fate {
         Fate::Deliver { due_us, .. } => due_us,
-        Fate::Drop { why } => panic!("dropped: {why:?}"),
+        Fate::Drop { reason } => panic!("dropped: {reason:?}"),
     }
 }
 
@@ -36,10 +36,10 @@ fn cut_applies_to_direction_and_kind() {
     rules.set(Links::One { from: N1, to: N2 }, CUT);
     rules.set(Links::One { from: N2, to: N3 }, LinkRule::Cut { kind: Some(MessageKind::RequestVoteReply) });
     let mut faults = Faults::new(1, rules);
-    let drop = |why| Fate::Drop { why };
-    assert_eq!(faults.decide(N1, N2, MessageKind::Heartbeat, 0), drop(DropWhy::Cut));
+    let drop = |reason| Fate::Drop { reason };
+    assert_eq!(faults.decide(N1, N2, MessageKind::Heartbeat, 0), drop(DropReason::Cut));
     assert_eq!(due(faults.decide(N2, N1, MessageKind::Heartbeat, 0)), 0);
-    assert_eq!(faults.decide(N2, N3, MessageKind::RequestVoteReply, 0), drop(DropWhy::CutKind));
+    assert_eq!(faults.decide(N2, N3, MessageKind::RequestVoteReply, 0), drop(DropReason::CutKind));
     assert_eq!(due(faults.decide(N2, N3, MessageKind::RequestVote, 0)), 0);
 }
 
@@ -185,7 +185,7 @@ fn damaged_messages_are_lost() {
     };
     let intact = fates(&[]);
     let damaged = fates(&[LinkRule::Corrupt { per_million: 100_000 }]);
-    let lost = damaged.iter().filter(|fate| **fate == Fate::Drop { why: DropWhy::Damage }).count();
+    let lost = damaged.iter().filter(|fate| **fate == Fate::Drop { reason: DropReason::Damage }).count();
     assert!((70..130).contains(&lost), "{lost}");
     assert!(intact.iter().all(|fate| matches!(fate, Fate::Deliver { .. })));
     assert!(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::raft::{MessageKind, NodeId};
-use crate::transport::faults::{DropWhy, Fate, Faults, LinkRule, Links, Rules};
+use crate::transport::faults::{DropReason, Fate, Faults, LinkRule, Links, Rules};
 use proptest::prelude::*;
 
 const NODES: u64 = 4;
@@ -115,13 +115,13 @@ proptest! {
             });
             let (delay_us, jitter_us) = delay.unwrap_or((0, 0));
             match fate {
-                Fate::Drop { why: DropWhy::Cut } => prop_assert!(cut),
-                Fate::Drop { why: DropWhy::CutKind } => prop_assert!(!cut && cut_kind),
-                Fate::Drop { why: DropWhy::Damage } => {
+                Fate::Drop { reason: DropReason::Cut } => prop_assert!(cut),
+                Fate::Drop { reason: DropReason::CutKind } => prop_assert!(!cut && cut_kind),
+                Fate::Drop { reason: DropReason::Damage } => {
                     let has_corrupt_rule = link_rules.iter().any(|rule| matches!(rule, LinkRule::Corrupt { .. }));
                     prop_assert!(has_corrupt_rule);
                 }
-                Fate::Drop { why: DropWhy::Loss } => prop_assert!(!cut && !cut_kind && loss > 0),
+                Fate::Drop { reason: DropReason::Loss } => prop_assert!(!cut && !cut_kind && loss > 0),
                 Fate::Deliver { due_us, again_us } => {
                     prop_assert!(!cut && !cut_kind && loss < 1_000_000);
                     let earliest_us = now_us.saturating_add(1_000).saturating_add(delay_us);

@@ -109,8 +109,8 @@ fn peer_frames_match_golden_files() {
     assert_golden("ping", "PeerFrame::Ping, seed 5", &framed(&PeerFrame::Ping(300), 5));
     let addresses = vec![(N1, "10.0.0.1:7001".to_owned()), (N2, "10.0.0.2:7001".to_owned())];
     assert_golden("addresses", "PeerFrame::Addresses, seed 5", &framed(&PeerFrame::Addresses(addresses), 5));
-    let heard = Some(ReceivedProbes { start: 9, number: 300, ago_us: 70_000, lost: ProbeLoss { lost: 3, of: 32 } });
-    let probe = Probe { start: 7, number: 300, clock_us: Some(1 << 50), heard };
+    let received = Some(ReceivedProbes { start: 9, number: 300, ago_us: 70_000, lost: ProbeLoss { lost: 3, of: 32 } });
+    let probe = Probe { start: 7, number: 300, clock_us: Some(1 << 50), received };
     assert_golden("probe", "PeerFrame::Probe, seed 5", &framed(&PeerFrame::Probe(probe), 5));
     assert_golden("pong", "Pong, seed 5", &framed(&Pong(300), 5));
 }
@@ -161,7 +161,7 @@ fn every_refusal_message_has_a_remedy() {
         PeerRefusal::Duplicate,
         PeerRefusal::NotRemembered,
     ] {
-        for message in [refusal.of_peer(N2, "here:1"), refusal.of_this_node(N2, "here:1")] {
+        for message in [refusal.explain_refused_peer(N2, "here:1"), refusal.explain_refused_by_peer(N2, "here:1")] {
             assert!(message.contains("n2") || message.contains("here:1"), "{message}");
             let remedies = ["check", "run", "restore", "stop", "give", "start"];
             assert!(message.contains(": ") && remedies.iter().any(|word| message.contains(word)), "{message}");

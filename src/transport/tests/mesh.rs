@@ -79,7 +79,7 @@ async fn delay_is_measured_in_cluster_time() {
     send(&one, N1, N2, [7]);
     assert_eq!(two.incoming.recv().await.unwrap().number, 7);
     assert_eq!(started.elapsed(), Duration::from_millis(75));
-    assert_eq!(mesh.under_way(), 0);
+    assert_eq!(mesh.in_flight(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -105,7 +105,7 @@ async fn stopped_clock_holds_messages() {
     send(&one, N1, N2, [2]);
     advance_ms(10_000).await;
     assert!(arrived(&mut two).is_empty());
-    assert_eq!(mesh.under_way(), 2);
+    assert_eq!(mesh.in_flight(), 2);
     clock.resume();
     advance_ms(5).await;
     assert_eq!(arrived(&mut two), [1]);
@@ -149,13 +149,13 @@ async fn link_capacity_bounds_messages_in_flight() {
         send(&one, N1, N2, round * 10..round * 10 + 10);
         settle().await;
     }
-    assert_eq!(mesh.under_way(), 16);
+    assert_eq!(mesh.in_flight(), 16);
     assert_eq!(mesh.counts(N1, N2, KIND).dropped_by_queue, 24);
     advance_ms(1_000).await;
     assert_eq!(arrived(&mut two).len(), 16);
     send(&one, N1, N2, [50]);
     settle().await;
-    assert_eq!(mesh.under_way(), 1, "the link is free again");
+    assert_eq!(mesh.in_flight(), 1, "the link is free again");
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use crate::cli::Exit;
 use crate::cli::certs::{self, CertsArguments};
 use crate::raft::NodeId;
 use crate::server::control::client::{Connection, ConnectionSpec, ConnectionState};
-use crate::transport::expiry::Ends;
+use crate::transport::expiry::Expiry;
 use crate::transport::net::{Net as _, Tcp};
 use crate::transport::renewal::Renewal;
 use crate::transport::tcp::TcpSpec;
@@ -49,14 +49,14 @@ fn tls_spec(book: &AddressBook, node: NodeId, tls: &Arc<Tls>) -> TcpSpec {
 }
 
 fn alarms(renewal: &Renewal, now: SystemTime) -> String {
-    renewal.look(now);
+    renewal.poll(now);
     alarm_texts(renewal).join("\n")
 }
 
 #[tokio::test]
 async fn renewal_keeps_connections_and_accepts_new_certificates() {
-    let authority = Authority::both(far_future());
-    let other = Authority::both(far_future());
+    let authority = Authority::with_two_nodes(far_future());
+    let other = Authority::with_two_nodes(far_future());
     let book = AddressBook::default();
     let tls_one = authority.load(N1);
     let tls_two = authority.load(N2);
@@ -87,7 +87,7 @@ async fn renewal_keeps_connections_and_accepts_new_certificates() {
 
 #[test]
 fn invalid_files_raise_alarm_and_keep_old_certificates() {
-    let authority = Authority::both(far_future());
+    let authority = Authority::with_two_nodes(far_future());
     let renewal = Renewal::new(authority.load(N1), N1);
     let poll = || alarms(&renewal, SystemTime::now());
     let cert = authority.file("n1.pem");
@@ -185,24 +185,24 @@ fn expiry_parses_only_from_valid_certificates() {
         params.not_before = date_time_ymd(1970, 1, 1);
         params.not_after = at;
         let der = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec();
-        let expiry = Ends::of(&der).unwrap();
+        let expiry = Expiry::of(&der).unwrap();
         assert_eq!(
             (expiry.to_string(), i64::try_from(expiry.seconds()).unwrap()),
             (text.to_owned(), at.unix_timestamp())
         );
         for length in 0..der.len() {
-            assert_eq!(Ends::of(&der[..length]), None, "cut to {length}");
+            assert_eq!(Expiry::of(&der[..length]), None, "cut to {length}");
             let mut altered = der.clone();
             altered[length] ^= 0xFF;
             // Any result is fine, as long as parsing does not panic.
-            let _ = Ends::of(&altered);
+            let _ = Expiry::of(&altered);
         }
     }
 }
 
 #[tokio::test]
 async fn expired_peer_certificate_raises_alarm() {
-    let authority = Authority::both(far_future());
+    let authority = Authority::with_two_nodes(far_future());
     let book = AddressBook::default();
     authority.sign(N2, yesterday());
     let mut one = Endpoint::open(&book, tls_spec(&book, N1, &authority.load(N1))).await;
@@ -236,7 +236,7 @@ async fn console_reports_expired_node_certificate() {
             assert!(tls.accept_console(wire).await.is_err());
         }
     });
-    until_async("the console reports the expiry", || match &line.heard().borrow().connection {
+    until_async("the console reports the expiry", || match &line.snapshot().borrow().connection {
         ConnectionState::Lost { why, .. } => why.contains("its certificate has expired: renew it there"),
         ConnectionState::Connecting | ConnectionState::Live => false,
     })
@@ -246,7 +246,7 @@ async fn console_reports_expired_node_certificate() {
 
 #[tokio::test]
 async fn console_reloads_ca_after_rejecting_node() {
-    let authority = Authority::both(far_future());
+    let authority = Authority::with_two_nodes(far_future());
     let other = Authority::new(far_future());
     let tls = authority.load(N1);
     let mut listener = Tcp.listen("127.0.0.1:0").await.unwrap();
@@ -264,7 +264,7 @@ async fn console_reloads_ca_after_rejecting_node() {
             }
         }
     });
-    until_async("the console rejects the certificate", || match &line.heard().borrow().connection {
+    until_async("the console rejects the certificate", || match &line.snapshot().borrow().connection {
         ConnectionState::Lost { why, .. } => why.contains("its certificate is not signed by a CA trusted here"),
         ConnectionState::Connecting | ConnectionState::Live => false,
     })

@@ -19,11 +19,11 @@ use crate::transport::tcp::handshake::{HandshakeError, PROBES_SINCE, PeerHello, 
 use crate::transport::tcp::{KnownPeer, KnownPeers, QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX, TcpSpec, open};
 use bytes::Bytes;
 
-use crate::support::folders::{copy, made};
 use crate::support::mutants;
+use crate::support::node_dirs::{copy, created_dir};
 use crate::support::wait::until_async;
 use crate::support::wire::{
-    AddressBook, Endpoint, MemoryPeers, N1, N2, N3, envelope, greeted, hello, spec, store, wait_for_delivery,
+    AddressBook, Endpoint, MemoryPeers, N1, N2, N3, envelope, handshake_as, hello, spec, store, wait_for_delivery,
 };
 
 type Ids = Vec<(NodeId, u64)>;
@@ -328,7 +328,7 @@ async fn duplicate_processes_are_refused_until_restart() {
 async fn start_on_dir(book: &AddressBook, dir: &Path, node: NodeId) -> Endpoint {
     let known = KnownStores::open(dir).unwrap();
     let epoch = known.incarnations().last().map_or(Epoch(1), |incarnation| incarnation.epoch.next());
-    known.begin(epoch).unwrap();
+    known.record_incarnation(epoch).unwrap();
     Endpoint::start(book, TcpSpec { known: Arc::new(known), ..spec(book.clone(), node) }, epoch).await
 }
 
@@ -336,7 +336,7 @@ async fn start_on_dir(book: &AddressBook, dir: &Path, node: NodeId) -> Endpoint 
 async fn restored_backup_stays_refused_across_restarts() {
     let book = AddressBook::default();
     let root = tempfile::tempdir().unwrap();
-    let [first, second, backup] = ["one", "two", "backup"].map(|name| made(root.path().join(name)));
+    let [first, second, backup] = ["one", "two", "backup"].map(|name| created_dir(root.path().join(name)));
     let mut two = start_on_dir(&book, &second, N2).await;
     let mut one = start_on_dir(&book, &first, N1).await;
     wait_for_delivery(&mut two, &mut one).await;
@@ -373,7 +373,7 @@ async fn restored_backup_stays_refused_across_restarts() {
 async fn copied_directory_cannot_replace_running_node() {
     let book = AddressBook::default();
     let root = tempfile::tempdir().unwrap();
-    let [first, second, copied] = ["one", "two", "copy"].map(|name| made(root.path().join(name)));
+    let [first, second, copied] = ["one", "two", "copy"].map(|name| created_dir(root.path().join(name)));
     let mut two = start_on_dir(&book, &second, N2).await;
     let mut one = start_on_dir(&book, &first, N1).await;
     wait_for_delivery(&mut two, &mut one).await;
@@ -542,14 +542,14 @@ async fn added_node_connects_to_lagging_members() {
     let mut four = newcomer(&book).await;
     let four_members = changed(7, &[add_four()]);
     // n1 is the leader and has the configuration entry, but n2 does not have it yet.
-    one.peers.follow(&four_members);
+    one.peers.apply_configuration(&four_members);
     wait_for_delivery(&mut one, &mut four).await;
     wait_for_delivery(&mut four, &mut one).await;
-    four.peers.follow(&four_members);
+    four.peers.apply_configuration(&four_members);
     // n4 has learned the address of n2 from n1.
     wait_for_delivery(&mut four, &mut two).await;
     wait_for_delivery(&mut two, &mut four).await;
-    two.peers.follow(&four_members);
+    two.peers.apply_configuration(&four_members);
     wait_for_delivery(&mut four, &mut two).await;
     assert!(one.peers.alarms().is_empty() && two.peers.alarms().is_empty(), "{:?}", two.peers.alarms());
 }
@@ -557,9 +557,9 @@ async fn added_node_connects_to_lagging_members() {
 #[tokio::test]
 async fn node_outside_configuration_is_refused() {
     let (book, mut one, _two, _three) = three().await;
-    one.peers.follow(&Configuration::first(3));
+    one.peers.apply_configuration(&Configuration::first(3));
     let mut stranger = Endpoint::open(&book, spec(book.clone(), N4)).await;
-    stranger.peers.follow(&Configuration::first(3));
+    stranger.peers.apply_configuration(&Configuration::first(3));
     until_async("n1 raises an alarm", || {
         stranger.send_to(N1);
         one.has_alarm("n4 at") && one.has_alarm("is not a member")
@@ -574,14 +574,14 @@ async fn removed_node_can_still_connect() {
     // The removed node may have the removal entry without knowing that it is committed.
     for configuration_of_removed in [Configuration::first(3), left.clone()] {
         let (book, mut one, two, mut three) = three().await;
-        one.peers.follow(&left);
+        one.peers.apply_configuration(&left);
         wait_for_delivery(&mut one, &mut three).await;
         drop((one, two));
         // Restart n1 without n3 among its peers, as if it had long since forgotten n3.
         let peers = [N1, N2].map(|id| (id, id.to_string())).into();
         let mut one = Endpoint::start(&book, TcpSpec { peers, ..spec(book.clone(), N1) }, Epoch(2)).await;
-        one.peers.follow(&left);
-        three.peers.follow(&configuration_of_removed);
+        one.peers.apply_configuration(&left);
+        three.peers.apply_configuration(&configuration_of_removed);
         wait_for_delivery(&mut three, &mut one).await;
         wait_for_delivery(&mut one, &mut three).await;
     }
@@ -593,7 +593,7 @@ async fn peer_version_is_known_while_connected() {
     let one = Endpoint::plain(&book, N1).await;
     assert_eq!(one.peers.versions(), BTreeMap::new());
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-    let old = greeted(wire, PeerHello { versions: (1, 3), ..hello(N2, N1) }).await.unwrap();
+    let old = handshake_as(wire, PeerHello { versions: (1, 3), ..hello(N2, N1) }).await.unwrap();
     until_async("the version is known", || one.peers.versions() == BTreeMap::from([(N2, 3)])).await;
     drop(old);
     until_async("the version is forgotten", || one.peers.versions().is_empty()).await;
@@ -606,11 +606,11 @@ async fn peer_too_old_for_log_is_refused() {
     let address = one.peers.address().to_string();
     let connect = async |newest| {
         let wire = Tcp.dial(&address).await.unwrap();
-        greeted(wire, PeerHello { versions: (1, newest), ..hello(N2, N1) }).await.map(drop)
+        handshake_as(wire, PeerHello { versions: (1, newest), ..hello(N2, N1) }).await.map(drop)
     };
-    one.peers.follow(&changed(5, &[MemberChange::Demote(N3)]));
+    one.peers.apply_configuration(&changed(5, &[MemberChange::Demote(N3)]));
     for needed in [3, 4] {
-        one.peers.need(needed);
+        one.peers.require_version(needed);
         let refused = connect(needed - 1).await;
         let expected = PeerRefusal::Version { supported: (needed, VERSIONS.1) };
         assert!(matches!(&refused, Err(HandshakeError::RefusedThere(refusal)) if *refusal == expected), "{refused:?}");
@@ -626,7 +626,7 @@ async fn moved_node_is_dialed_at_new_address() {
     book.put("elsewhere", moved.address());
     let link = moved.attach(Epoch(2), store(N3));
     let mut three = Endpoint { node: N3, epoch: Epoch(2), peers: moved, link, number: 0 };
-    one.peers.follow(&changed(5, &[MemberChange::Move { node: N3, address: "elsewhere".to_owned() }]));
+    one.peers.apply_configuration(&changed(5, &[MemberChange::Move { node: N3, address: "elsewhere".to_owned() }]));
     until_async("n3 is reached at its new address", || one.peers.address_of(N3).as_deref() == Some("elsewhere")).await;
     wait_for_delivery(&mut one, &mut three).await;
 }
@@ -650,7 +650,7 @@ async fn probes_detect_cuts_and_skip_old_peers() {
     until_async("n3 is disconnected", || !one.is_connected(N3)).await;
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let versions = (1, PROBES_SINCE - 1);
-    let _old = greeted(wire, PeerHello { versions, epoch: Epoch(2), boot: 9, ..hello(N3, N1) }).await.unwrap();
+    let _old = handshake_as(wire, PeerHello { versions, epoch: Epoch(2), boot: 9, ..hello(N3, N1) }).await.unwrap();
     until_async("n3 is no longer probed", || link(&one, N3).is_none()).await;
 }
 

@@ -118,7 +118,7 @@ fn check_accepts_only_own_signed_certificate() {
     let other = generate_certs();
     let tls = load(&dir, "n1");
     tls.check(N1).unwrap();
-    assert!(matches!(tls.check(N2), Err(TlsError::Another { node: N2, .. })));
+    assert!(matches!(tls.check(N2), Err(TlsError::WrongNode { node: N2, .. })));
     let path = |extension| file(&other, &format!("n1.{extension}"));
     let stranger = Tls::load(&file(&dir, "ca.pem"), &path("pem"), &path("key")).unwrap();
     assert!(matches!(stranger.check(N1), Err(TlsError::Unsigned { .. })));
@@ -185,10 +185,10 @@ fn load_errors_name_the_problem() {
     assert!(load_error(&file(&dir, "none.pem"), &cert, &key).to_string().contains("none.pem"));
     assert!(load_error(&ca, &cert, &file(&dir, "n2.key")).to_string().contains("its matching key"));
     assert!(matches!(load_error(&key, &cert, &key), TlsError::Pem { wanted: "certificate", .. }));
-    assert!(matches!(load_error(&ca, &cert, &ca), TlsError::Open { .. }));
+    assert!(matches!(load_error(&ca, &cert, &ca), TlsError::InsecureKey { .. }));
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
     let error = load_error(&ca, &cert, &key);
-    assert!(matches!(error, TlsError::Open { .. }) && error.to_string().contains("chmod 600"), "{error}");
+    assert!(matches!(error, TlsError::InsecureKey { .. }) && error.to_string().contains("chmod 600"), "{error}");
 }
 
 #[test]

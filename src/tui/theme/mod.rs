@@ -237,7 +237,7 @@ pub enum ThemeError {
 /// Where people keep themes: their configuration's `raft-tui/themes`, then `themes` here; `look` finds a variable.
 #[must_use]
 pub fn usual_folders(look: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
-    settings::config_folder(look)
+    settings::config_dir(look)
         .map(|config| config.join("themes"))
         .into_iter()
         .chain([PathBuf::from("themes")])

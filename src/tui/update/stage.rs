@@ -18,7 +18,7 @@ pub(super) fn open(state: &mut State) -> Vec<Effect> {
     let Some(stage) = &mut state.stage else {
         return toasted(state, "to show scenes, run raft-tui --present");
     };
-    stage.is_on = true;
+    stage.is_active = true;
     state.picture = true;
     step(state)
 }
@@ -38,7 +38,7 @@ pub(super) fn act(state: &mut State, action: StageAction, key: Key) -> Vec<Effec
         StageAction::Hold if view.stopped => return ask(state, Operation::Resume),
         StageAction::Hold => return ask(state, Operation::Stop),
         StageAction::Leave => {
-            stage.is_on = false;
+            stage.is_active = false;
             toast(state, Tone::Info, String::from("F5 resumes the scenes"));
         }
         StageAction::Guess => {
@@ -59,7 +59,7 @@ pub(super) fn act(state: &mut State, action: StageAction, key: Key) -> Vec<Effec
 /// Does what the show needs next, and tells the speaker where it is.
 pub(super) fn step(state: &mut State) -> Vec<Effect> {
     let (view, grammar) = (state.view.clone(), state.grammar);
-    let Some(stage) = state.stage.as_mut().filter(|stage| stage.is_on) else { return Vec::new() };
+    let Some(stage) = state.stage.as_mut().filter(|stage| stage.is_active) else { return Vec::new() };
     let was_ready = stage.show.is_ready();
     let next = stage.show.observe(&view, grammar);
     state.dirty |= next.is_some() || was_ready != stage.show.is_ready();

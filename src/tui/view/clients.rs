@@ -56,7 +56,7 @@ fn verdict(state: &State, theme: &Theme) -> Vec<Span> {
     let said = match &line.verdict {
         SafetyVerdict::Ok => format!("so far, in {}", checks(line.checks)),
         SafetyVerdict::Violated { evidence, .. } => format!("VIOLATED: {}", clean(evidence)),
-        SafetyVerdict::Unknown { why } => format!("unknown: {}", clean(why)),
+        SafetyVerdict::Unknown { reason } => format!("unknown: {}", clean(reason)),
     };
     vec![span("linearizable: ", muted), span(said, theme.style(safety::slot(&line.verdict)))]
 }

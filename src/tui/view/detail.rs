@@ -20,7 +20,7 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::overlay;
 use crate::tui::{filters, layout};
 use crate::util::text::utc;
-use crate::util::units::{age, clock, duration, known, percent, rate, size};
+use crate::util::units::{age, clock, duration, or_dash, percent, rate, size};
 
 type Line = Vec<Span>;
 
@@ -336,12 +336,15 @@ fn node_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line>
 
 /// What a polled member reports, and which of its sources are missing.
 fn polled_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
-    let time = |us: Option<u64>| known(us.map(duration));
+    let time = |us: Option<u64>| or_dash(us.map(duration));
     let (vitals, last) = (&node.vitals, node.last.map(|last| last.index));
     let mut facts: Vec<_> = node.label.iter().map(|label| ("id", clean(&label.native_id))).collect();
     facts.extend([
-        ("term", format!("{}, voted for {}, follows {}", known(node.term), known(node.voted_for), known(node.leader))),
-        ("log", format!("last {}  commit {}  apply {}", known(last), known(node.commit), known(node.applied))),
+        (
+            "term",
+            format!("{}, voted for {}, follows {}", or_dash(node.term), or_dash(node.voted_for), or_dash(node.leader)),
+        ),
+        ("log", format!("last {}  commit {}  apply {}", or_dash(last), or_dash(node.commit), or_dash(node.applied))),
         ("disk", format!("sync p50 {} p99 {}", time(vitals.sync.p50_us), time(vitals.sync.p99_us))),
     ]);
     facts.extend(vitals.database.map(|database| ("database", insight::database_words(&database))));
@@ -486,11 +489,11 @@ fn peer_lines(context: &Context<'_>, node: &NodeView) -> Vec<Line> {
         let text = format!(
             "{:<wide$}  {:>7} {:>7}  {:<9} {:>8} {:>7}",
             peer.id,
-            known(peer.match_index),
-            known(peer.next_index),
+            or_dash(peer.match_index),
+            or_dash(peer.next_index),
             cut(&mode, 9, context.glyphs),
-            known(peer.in_flight.map(|(messages, _)| messages)),
-            known(peer.silent_us.map(duration))
+            or_dash(peer.in_flight.map(|(messages, _)| messages)),
+            or_dash(peer.silent_us.map(duration))
         );
         let is_silent = peer.silent_us.zip(node.vitals.election_timeout_us).is_some_and(|(us, limit)| us >= 2 * limit);
         let slot = if peer.counted && !is_silent { Slot::Text } else { Slot::Warn };

@@ -18,7 +18,7 @@ use crate::tui::layout::Areas;
 use crate::tui::seek::{Position, SPEEDS};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::util::units::{age, known, minutes};
+use crate::util::units::{age, minutes, or_dash};
 
 /// From this width, the mode is written in full.
 const USUAL: u16 = 80;
@@ -86,7 +86,7 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> Statement {
     }
     let (short, more, slot) = match leaders[..] {
         [] if let Some((leader, term)) = view.unreachable_leader() => {
-            (format!("{leader} leads"), format!(" term {}, per its followers", known(term)), Slot::Warn)
+            (format!("{leader} leads"), format!(" term {}, per its followers", or_dash(term)), Slot::Warn)
         }
         [] if health::is_starting(view) => ("starting".into(), String::new(), Slot::Muted),
         [] if !insight::is_known(view) && view.session.hosting == Hosting::Attached => {
@@ -95,14 +95,14 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> Statement {
         [] if insight::is_electing(view) => ("electing a leader".into(), String::new(), Slot::Candidate),
         [] => ("no leader".into(), String::new(), Slot::Bad),
         [leader] if !insight::is_known(view) => {
-            (format!("{} led", leader.id), format!(" term {}", known(leader.term)), Slot::Muted)
+            (format!("{} led", leader.id), format!(" term {}", or_dash(leader.term)), Slot::Muted)
         }
         [leader] => {
             let star = Glyphs::of(state.ascii).leader;
-            (format!("{star} {} leads term {}", leader.id, known(leader.term)), String::new(), Slot::Leader)
+            (format!("{star} {} leads term {}", leader.id, or_dash(leader.term)), String::new(), Slot::Leader)
         }
         [..] => {
-            let each: Vec<_> = leaders.iter().map(|it| format!("{} in term {}", it.id, known(it.term))).collect();
+            let each: Vec<_> = leaders.iter().map(|it| format!("{} in term {}", it.id, or_dash(it.term))).collect();
             (format!("{} LEADERS", leaders.len()), format!(": {}", each.join(", ")), Slot::Bad)
         }
     };
@@ -168,7 +168,7 @@ fn mode(state: &State, theme: &Theme) -> Option<Statement> {
 fn report_age(state: &State, theme: &Theme) -> Span {
     let oldest = state.view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| state.age_us(node)).max();
     let slot = if oldest >= Some(STALE_US) { Slot::Warn } else { Slot::Muted };
-    span(format!("age {}", known(oldest.map(age))), theme.style(slot))
+    span(format!("age {}", or_dash(oldest.map(age))), theme.style(slot))
 }
 
 /// The position in the past, in cluster time.

@@ -124,11 +124,11 @@ impl<'a> Drawn<'a> {
             Reachability::Open { .. } => String::from("open"),
             Reachability::Unknown => String::from("not measured"),
         };
-        let is_usual =
+        let is_normal =
             matches!(link.reachability, Reachability::Open { lost: ProbeLoss { lost: 0, .. } } | Reachability::Unknown)
                 && rules.is_empty();
         let injected = if context.view.is_polled() { String::new() } else { format!("; {injected}") };
-        (!is_usual).then(|| format!("{from}{}{to}  {found}{injected}", context.glyphs.to))
+        (!is_normal).then(|| format!("{from}{}{to}  {found}{injected}", context.glyphs.to))
     }
 }
 

@@ -20,7 +20,7 @@ use crate::tui::layout::{self, Areas};
 use crate::tui::order;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::util::units::known;
+use crate::util::units::or_dash;
 
 fn cell_text(theme: &Theme, glyphs: &Glyphs, cell: Cell, label: Option<String>) -> (String, Style) {
     let is_own = label.as_ref().is_some_and(|label| label.starts_with('*'));
@@ -204,8 +204,8 @@ fn draw_leader_line(context: &Context<'_>, inner: Rect, buf: &mut Buffer) {
     let nexts: Vec<(NodeId, Option<Index>)> =
         leader.followers.iter().flatten().map(|peer| (peer.id, peer.next_index)).collect();
     pen.put(&format!("{} knows", leader.id), theme.style(Slot::Leader));
-    pen.put(&format!("  committed {}", known(leader.commit)), text);
-    let one = |(id, index): &(NodeId, Option<Index>)| format!(" {id} {}", known(*index));
+    pen.put(&format!("  committed {}", or_dash(leader.commit)), text);
+    let one = |(id, index): &(NodeId, Option<Index>)| format!(" {id} {}", or_dash(*index));
     for (word, values) in [("match", matches), ("next", nexts)] {
         let list: String = values.iter().map(one).collect();
         if u16::try_from(word.len() + list.len() + 3).unwrap_or(u16::MAX) > pen.left() {

@@ -67,7 +67,7 @@ impl<'a> Context<'a> {
     /// Scenes do not show the selection until the speaker uses it.
     pub(super) fn is_selected(&self, node: &NodeView) -> bool {
         self.state.selected == node.id
-            && self.state.stage.as_ref().is_none_or(|stage| !stage.is_on || stage.shows_selection)
+            && self.state.stage.as_ref().is_none_or(|stage| !stage.is_active || stage.shows_selection)
     }
 
     /// In which of the two majorities a node counts while voters change.

@@ -10,7 +10,7 @@ use crate::tui::elements::Pane;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::{layout, order};
-use crate::util::units::known;
+use crate::util::units::or_dash;
 
 /// A bar covers at least this many entries, so that a small lag looks small.
 const SPAN_MIN: u64 = 100;
@@ -31,7 +31,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         let name = [span(node.id.to_string(), context.role(node, true).1)];
         pen.skip(2).field(&name, layout::name_width(state), false).skip(1);
         let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
-        let (applied, commit) = (known(node.applied), known(node.commit));
+        let (applied, commit) = (or_dash(node.applied), or_dash(node.commit));
         pen.put(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));
         let room = u128::from(pen.left().saturating_sub(1));
         let cells = |index: u64| (u128::from(index - start) * room / u128::from((end - start).max(1))) as usize;

@@ -50,7 +50,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
             SafetyVerdict::Violated { evidence, at_us, .. } => {
                 (String::from(" VIOLATED "), Some(format!("{}, detected at {}", clean(evidence), clock(*at_us))))
             }
-            SafetyVerdict::Unknown { why } => (format!("unknown: {}", clean(why)), None),
+            SafetyVerdict::Unknown { reason } => (format!("unknown: {}", clean(reason)), None),
         };
         let style = theme.style(slot(&line.verdict));
         let mut spans = vec![span(format!("{:<NAME$}", line.rule.name()), text)];

@@ -14,7 +14,7 @@ use crate::tui::glyphs::Glyphs;
 use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::util::units::known;
+use crate::util::units::or_dash;
 
 /// Rows from which on there is room for larger letters.
 const TALL: u16 = 36;
@@ -99,7 +99,7 @@ pub(super) fn draw_headline(state: &State, theme: &Theme, area: Rect, dots: Dots
     let leaders = state.view.self_declared_leaders();
     let (text, slot) = match leaders[..] {
         [_, _, ..] => (format!("{} leaders", leaders.len()), Slot::Bad),
-        [leader] => (format!("{} leads  term {}", leader.id, known(leader.term)), Slot::Leader),
+        [leader] => (format!("{} leads  term {}", leader.id, or_dash(leader.term)), Slot::Leader),
         [] => (String::from("No leader"), Slot::Bad),
     };
     for (row, line) in (0..).zip(big::rows(&text, dots)) {

@@ -18,7 +18,7 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::timeline::{SPANS, Timeline, happened_us};
 use crate::util::text::utc;
-use crate::util::units::{age, clock, duration, exact_duration, known, rate};
+use crate::util::units::{age, clock, duration, exact_duration, or_dash, rate};
 
 /// Columns of a lane's name.
 const LABEL: u16 = 9;
@@ -361,7 +361,7 @@ impl Lanes<'_> {
         line.extend(unix_us.map(|us| span(format!("  {}", utc(Duration::from_micros(us))), muted)));
         if let Some(cell) = cell.filter(|cell| cell.term.is_some()) {
             let leads = cell.leader.map_or_else(|| String::from("no leader"), |leader| format!("{leader} leads"));
-            line.push(span(format!("  {leads} term {}", known(cell.term)), text));
+            line.push(span(format!("  {leads} term {}", or_dash(cell.term)), text));
         }
         if let Some(moment) = cell.and_then(|cell| cell.moment.as_ref()) {
             let written = moment.per_second.filter(|per_second| *per_second > 0.0);

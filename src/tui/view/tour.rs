@@ -11,7 +11,7 @@ use crate::tui::places;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::tour::{Tour, TourStep};
-use crate::util::units::known;
+use crate::util::units::or_dash;
 
 pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     let Some(tour) = state.tour.as_ref().filter(|_| !areas.tour.is_empty()) else { return };
@@ -51,7 +51,7 @@ fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
         let text = "There is no leader, so no heartbeats arrive. The first node whose timeout expires asks for votes.";
         return (text.into(), String::new(), None);
     };
-    let (id, old, term) = (leader.id, tour.leader.unwrap_or(leader.id), known(leader.term));
+    let (id, old, term) = (leader.id, tour.leader.unwrap_or(leader.id), or_dash(leader.term));
     let majority = format!("{} of {}", view.quorum(), view.members.voters().len());
     let key = |action| state.keymap.key_of(action);
     let write = |value: &str| format!("Press {}, type SET city {value}, and press Enter.", key(BrowseAction::Submit));

@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 
-use crate::util::secrets::{Unusable, open, read};
+use crate::util::secrets::{SecretFileError, open, read};
 
 fn is_insecure(path: &Path) -> bool {
     match read(path) {
@@ -12,8 +12,8 @@ fn is_insecure(path: &Path) -> bool {
             assert_eq!(bytes, b"secret");
             false
         }
-        Err(Unusable::Open(_)) => true,
-        Err(Unusable::Io(error)) => panic!("{}: {error}", path.display()),
+        Err(SecretFileError::Insecure(_)) => true,
+        Err(SecretFileError::Io(error)) => panic!("{}: {error}", path.display()),
     }
 }
 
@@ -39,7 +39,7 @@ fn only_private_modes_are_accepted() {
         assert_eq!(is_insecure(&mounted), refused, "{mode:o} behind a link");
     }
     assert!(
-        matches!(open(dir.path(), OpenOptions::new().read(true)), Err(Unusable::Open(message)) if message.starts_with("is not a file"))
+        matches!(open(dir.path(), OpenOptions::new().read(true)), Err(SecretFileError::Insecure(message)) if message.starts_with("is not a file"))
     );
 }
 

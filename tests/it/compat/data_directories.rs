@@ -15,7 +15,7 @@ use raft_tui::storage::{Identity, Storage as _, fence};
 use serde_json::json;
 
 use super::{RELEASES, fixture};
-use crate::support::folders::options;
+use crate::support::node_dirs::options;
 use crate::support::nodes::Nodes;
 use crate::support::program::Program;
 use crate::support::sweep::sweep;
@@ -229,7 +229,7 @@ fn every_line_of_a_journal_of_each_release_is_read() {
         let data = unpacked(&fixture(&format!("{release}/lab-members-closed.tar.gz")));
         let node = data.path().join("node-4");
         let lines = fs::read_to_string(node.join("milestones.jsonl")).expect("it has a journal").lines().count();
-        let journal = journal::read_folder(&node);
+        let journal = journal::read_recent(&node);
         assert_eq!((journal.entries.len(), journal.missing), (lines, 0));
         let entries = format!("{:?}", journal.entries);
         assert!(entries.contains("Snapshot"), "{entries}");

@@ -16,8 +16,8 @@ use raft_tui::session::{BackupError, BackupSpec};
 use raft_tui::transport::net::Tcp;
 use serde_json::Value;
 
-use crate::support::folders::tree;
 use crate::support::members::{Member, Running, alarm, ask, free_port, node, read, status, three, write};
+use crate::support::node_dirs::tree;
 use crate::support::scripted::spec;
 use crate::support::wait::{TIMEOUT, until};
 
@@ -148,9 +148,9 @@ fn in_session(control: u16, request: SessionRequest) -> ControlReply {
     runtime.block_on(async {
         let line = Connection::open(ConnectionSpec { access: Access::Operator, ..spec(at(control)) });
         let arm = ControlRequest::Arm { access: Access::Operator, duration_ms: 60_000, reason: "a test".into() };
-        let armed = line.client().ask(arm, None, TIMEOUT).await;
+        let armed = line.client().request(arm, None, TIMEOUT).await;
         assert!(matches!(armed, Ok(ControlReply::Done(_))), "{armed:?}");
-        line.client().ask(ControlRequest::InSession(request), None, TIMEOUT).await.expect("it runs")
+        line.client().request(ControlRequest::InSession(request), None, TIMEOUT).await.expect("it runs")
     })
 }
 

@@ -74,7 +74,7 @@ async fn replaced_certificates_are_shown_and_believed_without_a_restart() {
     assert!(before.is(NodeId(1)));
     let wire = Tcp.dial(&nodes.control(1)).await.unwrap();
     let (wire, _) = Tls::trusting(&old_ca).unwrap().connect(wire).await.unwrap();
-    let mut console = Console::enter(wire, Greeting::new(Access::Operator, Some(token(0xC4)))).await.unwrap();
+    let mut console = Console::connect(wire, Greeting::new(Access::Operator, Some(token(0xC4)))).await.unwrap();
 
     // Half of it is no more than an alarm.
     copy(&new, &live, &["n1.pem"]);
@@ -93,9 +93,9 @@ async fn replaced_certificates_are_shown_and_believed_without_a_restart() {
         assert!(shown(&nodes, id, &old_ca).await.is_err());
     }
     // Who was connected still is.
-    console.say(&FromConsole::Follow(FollowDetail::Everything { every_ms: 50 })).await;
-    assert_eq!(console.look().await.id, NodeId(1));
-    let _ = console.ask(ControlRequest::Disarm).await;
+    console.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 50 })).await;
+    assert_eq!(console.next_state().await.id, NodeId(1));
+    let _ = console.request(ControlRequest::Disarm).await;
 
     // A node that comes with the new certificate is let in by one that has not been restarted.
     let asking = nodes.pid(1);

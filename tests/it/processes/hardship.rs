@@ -88,7 +88,7 @@ fn stand(console: &mut Program) -> (usize, u64) {
     (leader.trim_start_matches('n').parse().expect("a number"), term)
 }
 
-/// A busy machine may leave nothing to judge; `pure::raft_slowness` has the same without one.
+/// A busy machine may leave nothing to judge; `raft::tests::slowness` has the same without one.
 #[test]
 #[expect(clippy::print_stdout, reason = "whether anything was judged is for people")]
 #[ignore = "slow"]

@@ -25,13 +25,13 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::support::consoles::{Console, Greeting, Refused, every_wish, token};
+use crate::support::consoles::{Console, Greeting, LoginError, sample_requests, token};
 use crate::support::members::{Running, three, write as submit};
 use crate::support::nodes::write_secret;
 use crate::support::require::{Need, require};
 use crate::support::second_machine::at;
 use crate::support::wait::{TIMEOUT, eventually_async, retry_async};
-use crate::support::wire::{greeted, hello};
+use crate::support::wire::{handshake_as, hello};
 
 /// How fast cluster time runs: a leader may hear nothing for many seconds before another is elected.
 const PACE: [&str; 2] = ["--pace", "1/16"];
@@ -200,9 +200,9 @@ async fn crowd(address: SocketAddr, count: usize, recorded: Arc<Vec<Vec<u8>>>) -
     came
 }
 
-async fn enter(port: u16, access: Access, number: u8) -> Result<Console, Refused> {
-    let wire = Tcp.dial(&format!("127.0.0.1:{port}")).await.map_err(|_| Refused::Closed)?;
-    Console::enter(wire, Greeting::new(access, Some(token(number)))).await
+async fn enter(port: u16, access: Access, number: u8) -> Result<Console, LoginError> {
+    let wire = Tcp.dial(&format!("127.0.0.1:{port}")).await.map_err(|_| LoginError::Closed)?;
+    Console::connect(wire, Greeting::new(access, Some(token(number)))).await
 }
 
 /// The same until it is let in: at the door it may have to give way to those who come after it.
@@ -218,8 +218,8 @@ async fn enter_at_last(port: u16, access: Access, number: u8) -> Console {
 
 async fn picture(port: u16) -> NodeState {
     let mut console = enter_at_last(port, Access::Viewer, 1).await;
-    console.say(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
-    console.look().await
+    console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
+    console.next_state().await
 }
 
 /// Says all that can be wished, without being allowed to do any of it but to look.
@@ -227,13 +227,13 @@ async fn wish_for_everything(port: u16) {
     for access in [Access::Operator, Access::Chaos] {
         // In a crowd the connection may close before there is an answer; let in he must not be.
         eventually_async!(
-            matches!(enter(port, access, 1).await.map(|console| console.welcome), Err(Refused::Said(_))),
+            matches!(enter(port, access, 1).await.map(|console| console.welcome), Err(LoginError::Rejected(_))),
             "{access:?} is not refused in words"
         );
     }
     let mut console = enter_at_last(port, Access::Viewer, 1).await;
-    for request in every_wish() {
-        let reply = console.ask(request.clone()).await;
+    for request in sample_requests() {
+        let reply = console.request(request.clone()).await;
         let may = matches!(request, ControlRequest::Read { .. } | ControlRequest::Disarm);
         assert!(may || matches!(reply, ControlReply::Refused { .. }), "{request:?} got {reply:?}");
     }
@@ -264,7 +264,7 @@ async fn write(mut console: Console, writer: u64, writes: Arc<Mutex<Writes>>, en
         }
         let line = format!("submit SET k{writer}-{} v{number}", number % 25);
         let Ok(Operation::Submit { command, .. }) = grammar::parse(&line) else { panic!("{line}") };
-        match console.ask(ControlRequest::Submit { command: command.clone() }).await {
+        match console.request(ControlRequest::Submit { command: command.clone() }).await {
             ControlReply::Client(ClientOutcome::Applied { position, .. }) => {
                 writes.lock().expect("nobody panicked").note(position.index.0, &command);
             }
@@ -484,7 +484,7 @@ async fn whoever_reaches_the_ports_brings_about_no_election_no_write_and_no_grow
 /// Greets a node by hand; how it ends.
 async fn claim(port: u16, hello: PeerHello) -> HandshakeError {
     let wire = Tcp.dial(&format!("127.0.0.1:{port}")).await.expect("it listens");
-    let greeted = timeout(TIMEOUT, greeted(wire, hello)).await.expect("it answers");
+    let greeted = timeout(TIMEOUT, handshake_as(wire, hello)).await.expect("it answers");
     greeted.err().expect("nobody is let in")
 }
 
@@ -551,10 +551,10 @@ async fn who_knows_the_clusters_id_is_not_yet_one_of_its_nodes() {
 async fn watch(port: u16) -> NodeState {
     retry_async(async || {
         if let Ok(wire) = Tcp.dial(&format!("127.0.0.1:{port}")).await
-            && let Ok(mut console) = Console::enter(wire, Greeting::new(Access::Viewer, None)).await
+            && let Ok(mut console) = Console::connect(wire, Greeting::new(Access::Viewer, None)).await
         {
-            console.say(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
-            let picture = console.look().await;
+            console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
+            let picture = console.next_state().await;
             if picture.status().is_some_and(|status| status.leader.is_some()) {
                 return Ok(picture);
             }

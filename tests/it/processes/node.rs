@@ -116,7 +116,7 @@ fn exit_of(mut process: Process) -> std::process::ExitStatus {
 
 async fn enter(process: &Process, greeting: Greeting) -> Console {
     let wire = Tcp.dial(&process.control.to_string()).await.expect("it listens");
-    Console::enter(wire, greeting).await.expect("it is let in")
+    Console::connect(wire, greeting).await.expect("it is let in")
 }
 
 fn operator() -> Greeting {
@@ -132,7 +132,7 @@ async fn ask_any(nodes: &BTreeMap<usize, Process>, line: &str) -> ControlReply {
     };
     retry_async(async || {
         for process in nodes.values() {
-            let reply = enter(process, operator()).await.ask(request.clone()).await;
+            let reply = enter(process, operator()).await.request(request.clone()).await;
             match reply {
                 ControlReply::Client(ClientOutcome::Applied { .. } | ClientOutcome::Value { .. }) => return Ok(reply),
                 ControlReply::Client(_) => {}
@@ -165,8 +165,8 @@ async fn three_processes_elect_keep_what_they_acknowledged_and_end_in_order() {
         let mut leaders = Vec::new();
         for (id, process) in &nodes {
             let mut console = enter(process, operator()).await;
-            console.say(&FromConsole::Follow(FollowDetail::Everything { every_ms: 50 })).await;
-            let picture = console.look().await;
+            console.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 50 })).await;
+            let picture = console.next_state().await;
             assert_eq!((picture.id, picture.members.len()), (NodeId(*id as u64), 3));
             leaders.extend(picture.status().is_some_and(|status| status.role == Role::Leader).then_some(*id));
         }
@@ -318,13 +318,13 @@ async fn with_certificates_and_tokens_it_is_open_beyond_this_machine() {
     let port = process.control.port();
     let dial = || async move { Tcp.dial(&format!("127.0.0.1:{port}")).await.expect("it listens") };
     let greeting = Greeting::new(Access::Operator, Some(token(2)));
-    assert!(Console::enter(dial().await, greeting.clone()).await.is_err(), "without encryption");
+    assert!(Console::connect(dial().await, greeting.clone()).await.is_err(), "without encryption");
     let trusting = raft_tui::transport::tls::Tls::trusting(&certs.join("ca.pem")).expect("a CA");
     let (wire, _) = trusting.connect(dial().await).await.expect("it shows its certificate");
     let without = Greeting::new(Access::Viewer, None);
-    assert!(Console::enter(wire, without).await.is_err(), "without a token");
+    assert!(Console::connect(wire, without).await.is_err(), "without a token");
     let (wire, _) = trusting.connect(dial().await).await.expect("it shows its certificate");
-    let console = Console::enter(wire, greeting).await.expect("it is let in");
+    let console = Console::connect(wire, greeting).await.expect("it is let in");
     assert_eq!((console.welcome.name.as_str(), console.welcome.insecure), ("from-the-file", false));
     signal(&process.child, rustix::process::Signal::TERM);
     assert_eq!(exit_of(process).code(), Some(0));
@@ -360,26 +360,26 @@ async fn a_console_with_a_token_breaks_a_node_and_the_folder_keeps_no_secret() {
     let process = places.start(1, &flags);
     let mut console = enter(&process, breaker()).await;
     assert!(console.welcome.chaos);
-    console.ask(arm(Access::Chaos)).await;
-    let put = console.ask(cut(1, 60_000)).await;
+    console.request(arm(Access::Chaos)).await;
+    let put = console.request(cut(1, 60_000)).await;
     assert!(matches!(put, ControlReply::Refused { .. }), "n3 is no member: {put:?}");
-    let crashed = console.ask(ControlRequest::Crash).await;
+    let crashed = console.request(ControlRequest::Crash).await;
     assert_eq!(crashed, ControlReply::Done("n1 is crashing".into()));
     assert_eq!(exit_of(process).signal(), Some(9));
 
     let process = places.start(1, &flags);
     let mut console = enter(&process, breaker()).await;
-    console.ask(arm(Access::Chaos)).await;
-    assert!(matches!(console.ask(ControlRequest::FailDisk).await, ControlReply::Done(_)));
+    console.request(arm(Access::Chaos)).await;
+    assert!(matches!(console.request(ControlRequest::FailDisk).await, ControlReply::Done(_)));
     let submit = ControlRequest::Submit { command: "SET a 1".into() };
-    console.say(&FromConsole::Ask { id: 99, if_unchanged: None, request: submit }).await;
+    console.send(&FromConsole::Request { id: 99, if_unchanged: None, request: submit }).await;
     assert_eq!(exit_of(process).code(), Some(74));
 
     let process = places.start(1, &flags);
     let mut console = enter(&process, Greeting::new(Access::Operator, Some(token(2)))).await;
-    console.ask(arm(Access::Operator)).await;
+    console.request(arm(Access::Operator)).await;
     assert!(
-        matches!(console.ask(ControlRequest::Crash).await, ControlReply::Refused { .. }),
+        matches!(console.request(ControlRequest::Crash).await, ControlReply::Refused { .. }),
         "an operator ends no node"
     );
     drop(process);

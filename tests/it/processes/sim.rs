@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use raft_tui::check::clients::judge;
+use raft_tui::check::clients::check_history;
 use raft_tui::check::history;
 
 /// A small run with crashes, several leaders and operations of unknown outcome.
@@ -49,8 +49,8 @@ fn the_history_of_a_seed_is_the_golden_one() {
     is_golden("history.jsonl", &text);
     assert_eq!(text, written("--history", &[]), "another process, another history");
     let records = history::read(&text).expect("it is a history");
-    let summary = judge(&records).expect("it is right");
-    assert!(summary.ok > 10 && summary.info > 0 && summary.too_hard.is_empty(), "{summary:?}");
+    let summary = check_history(&records).expect("it is right");
+    assert!(summary.ok > 10 && summary.info > 0 && summary.undecided.is_empty(), "{summary:?}");
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn the_history_of_a_variant_with_stale_reads_is_caught() {
         let seed = seed.to_string();
         sim(&["--mutants", "M22", "--seed", &seed, "--history", file.to_str().expect("text")]);
         let text = fs::read_to_string(&file).expect("it is there");
-        judge(&history::read(&text).expect("it is a history")).is_err()
+        check_history(&history::read(&text).expect("it is a history")).is_err()
     });
     assert!(caught.is_some(), "400 runs with stale reads look right");
 }

@@ -16,7 +16,7 @@ use raft_tui::server::control::tokens::Tokens;
 use raft_tui::storage::fjall::node_dir;
 use raft_tui::transport::net::{Net, Tcp};
 
-use crate::support::folders::{find, journal, journal_bytes};
+use crate::support::node_dirs::{find, journal, journal_bytes};
 use crate::support::nodes::Nodes;
 use crate::support::screen::Screen;
 use crate::support::session::Driven;

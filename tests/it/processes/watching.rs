@@ -12,14 +12,14 @@ use raft_tui::server::control::tokens::Tokens;
 use tokio::task::JoinSet;
 
 use crate::support::nodes::Nodes;
-use crate::support::scripted::{heard, spec};
+use crate::support::scripted::{spec, wait_for_snapshot};
 use crate::support::wait::{TIMEOUT, with_timeout};
 
 async fn follow(nodes: &Nodes, id: u64, detail: FollowDetail) -> Connection {
     let tokens = Tokens::read(&nodes.path("tokens")).expect("they were written");
     let token = Some(Arc::new(tokens.holders()[0].token.clone()));
     let connection = Connection::open(ConnectionSpec { token, detail, ..spec(nodes.control(id)) });
-    heard(&connection, |heard| heard.node_state.is_some()).await;
+    wait_for_snapshot(&connection, |heard| heard.node_state.is_some()).await;
     connection
 }
 
@@ -29,7 +29,7 @@ async fn leader_after(connection: &Connection, term: Term) -> (NodeId, Term) {
         let status = heard.node_state.as_ref()?.status()?;
         Some((status.leader?, status.hard_state.current_term)).filter(|(_, now)| *now > term)
     };
-    leader(&heard(connection, |heard| leader(heard).is_some()).await).expect("it was waited for")
+    leader(&wait_for_snapshot(connection, |heard| leader(heard).is_some()).await).expect("it was waited for")
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -462,7 +462,7 @@ fn bad_disks_and_networks_are_written_as_they_are_read() {
         ("stall-disk n2", Operation::SlowDisk { node: Target::Node(N2), delay_us: STALLED_US }),
         ("fill-disk leader", Operation::FillDisk(Target::Leader)),
         ("skew-clock n2 1/2", Operation::SkewClock { node: Target::Node(N2), rate: ClockRate { own: 1, cluster: 2 } }),
-        ("skew-clock all real", Operation::SkewClock { node: Target::All, rate: ClockRate::USUAL }),
+        ("skew-clock all real", Operation::SkewClock { node: Target::All, rate: ClockRate::NORMAL }),
         ("flip-byte n2 snapshot", Operation::FlipByte { node: N2, file: StoredFile::Snapshot }),
         (
             "bandwidth n2 1500B/s",

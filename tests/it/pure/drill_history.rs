@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use raft_tui::check::clients::judge;
+use raft_tui::check::clients::check_history;
 use raft_tui::check::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
 use raft_tui::drill::key_history::check_all;
 use raft_tui::drill::ledger::{Ledger, ToSend};
@@ -14,7 +14,7 @@ const CLIENTS: usize = 3;
 /// A store with lost replies, refusals and rare wrong reads.
 fn respond(store: &mut BTreeMap<Bytes, Vec<Bytes>>, sent: ToSend, rng: &mut Rng) -> HistoryEvent {
     if rng.below(20) == 0 {
-        return HistoryEvent::Fail { why: "refused".into() };
+        return HistoryEvent::Fail { reason: "refused".into() };
     }
     let versions = store.entry(sent.key).or_default();
     let result = match (sent.call, rng.below(1_500)) {
@@ -27,7 +27,7 @@ fn respond(store: &mut BTreeMap<Bytes, Vec<Bytes>>, sent: ToSend, rng: &mut Rng)
         _ => CallResult::Value(versions.last().cloned()),
     };
     if rng.below(100) == 0 {
-        HistoryEvent::Info { why: "timeout".into() }
+        HistoryEvent::Info { reason: "timeout".into() }
     } else {
         HistoryEvent::Ok { result, term: None, index: None }
     }
@@ -57,7 +57,7 @@ fn run(seed: u64) -> (Ledger, Vec<HistoryRecord>) {
 fn verdict_and_evidence_are_those_of_the_complete_history() {
     let is_violated = |seed: &u64| {
         let (mut ledger, records) = run(*seed);
-        let expected = judge(&records).map(|summary| summary.too_hard.len());
+        let expected = check_history(&records).map(|summary| summary.undecided.len());
         assert_eq!(check_all(ledger.take_histories()), expected, "seed {seed}");
         expected.is_err()
     };
@@ -72,7 +72,7 @@ fn outages_and_failures_count_from_the_start_of_the_step_however_often_they_are_
         for _ in ["write", "read"] {
             let sent = ledger.begin(0, at_us, at_us).expect("an operation");
             let ok = HistoryEvent::Ok { result: CallResult::Done, term: None, index: None };
-            ledger.end(sent.op, at_us, if is_ok { ok } else { HistoryEvent::Fail { why: "refused".into() } });
+            ledger.end(sent.op, at_us, if is_ok { ok } else { HistoryEvent::Fail { reason: "refused".into() } });
         }
         let figures = ledger.figures(since_us, at_us);
         assert_eq!(figures, ledger.figures(since_us, at_us));

@@ -231,7 +231,7 @@ fn stale_reads_and_lost_writes_are_counted() {
     answer(&mut ledger, &read, 3, None);
     assert_eq!(ledger.totals().stale_reads, 1, "the write was acknowledged before the read began");
     let second = ledger.begin(0, 4, 4).expect("a write");
-    ledger.end(second.op, 5, HistoryEvent::Info { why: "no answer".into() });
+    ledger.end(second.op, 5, HistoryEvent::Info { reason: "no answer".into() });
     let reads = ledger.last_reads(6);
     // What nobody knows may have taken effect.
     ledger.found(&reads[0].key, Some(&"2".into()));

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use raft_tui::check::live::{LiveJudge, SafetyReport, SafetyRule, SafetyVerdict, Silence};
+use raft_tui::check::live::{LiveChecker, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict};
 use raft_tui::model::LogFacts;
 use raft_tui::raft::rng::Rng;
 use raft_tui::raft::status::Status;
@@ -17,7 +17,7 @@ type PendingReports = VecDeque<(u64, Status, LogFacts, Vec<Event>)>;
 
 /// A console that receives each node's reports late, and loses two thirds of them.
 struct Console {
-    judge: LiveJudge,
+    judge: LiveChecker,
     rng: Rng,
     nodes: BTreeMap<NodeId, PendingReports>,
 }
@@ -56,11 +56,11 @@ fn live_checker_has_no_false_positives() {
         if plan.beyond_model {
             continue;
         }
-        let mut console = Console { judge: LiveJudge::default(), rng: Rng::new(seed), nodes: BTreeMap::new() };
+        let mut console = Console { judge: LiveChecker::default(), rng: Rng::new(seed), nodes: BTreeMap::new() };
         let mut sink = |report: &TurnReport<'_>| console.receive(report);
         let result = World::new(plan, None).with_reports(&mut sink).run();
         assert_eq!(result.violation, None, "seed {seed}");
-        let board = console.judge.view(Silence::default());
+        let board = console.judge.view(ReportCoverage::default());
         assert_eq!(board.verdict(), SafetyVerdict::Ok, "seed {seed}: {board:#?}");
         for line in board.rules {
             *checks.entry(line.rule).or_default() += line.checks;

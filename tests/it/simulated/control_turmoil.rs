@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use turmoil::{Builder, Sim};
 
 use super::wire_turmoil::{Simulated, until};
-use crate::support::consoles::{BOTH, Console, Fake, Greeting, cut, lock, server, token, tokens};
+use crate::support::consoles::{BOTH_KEYS, Console, FakeNode, Greeting, cut, lock, server, token, tokens};
 
 /// Session of the console, over all its connections.
 const SESSION: u128 = 77;
@@ -31,7 +31,7 @@ struct Seen {
 }
 
 /// One node, and one console that puts a long fault on it once and says each second that it is there.
-fn stage(node: &Arc<Fake>, seen: &Arc<Seen>) -> Sim<'static> {
+fn stage(node: &Arc<FakeNode>, seen: &Arc<Seen>) -> Sim<'static> {
     let mut sim = Builder::new()
         .rng_seed(11)
         .simulation_duration(Duration::from_mins(10))
@@ -42,7 +42,7 @@ fn stage(node: &Arc<Fake>, seen: &Arc<Seen>) -> Sim<'static> {
         let node = Arc::clone(&node);
         async move {
             let doorway = Simulated.listen("0.0.0.0:7000").await?;
-            let spec = server(node, BOTH, Some(tokens()), Audit::none(), EventBus::default());
+            let spec = server(node, BOTH_KEYS, Some(tokens()), Audit::disabled(), EventBus::default());
             serve(doorway, ServerState::new(spec)).await;
             Ok(())
         }
@@ -65,15 +65,15 @@ fn stage(node: &Arc<Fake>, seen: &Arc<Seen>) -> Sim<'static> {
 async fn visit(seen: &Seen) {
     let Ok(wire) = Simulated.dial("node:7000").await else { return };
     let greeting = Greeting { session: SESSION, ..Greeting::new(Access::Chaos, Some(token(3))) };
-    let Ok(mut console) = Console::enter(wire, greeting).await else { return };
+    let Ok(mut console) = Console::connect(wire, greeting).await else { return };
     seen.entered.fetch_add(1, Relaxed);
     // The same numbers over each connection: only the first of each acts.
     let arm = ControlRequest::Arm { access: Access::Chaos, duration_ms: 3_600_000, reason: "a test".into() };
-    console.ask_as(1, None, arm).await;
-    let put = console.ask_as(2, None, cut(1, 600_000)).await;
+    console.request_with_id(1, None, arm).await;
+    let put = console.request_with_id(2, None, cut(1, 600_000)).await;
     seen.put.lock().unwrap().push(put);
     while console.writer.send(&FromConsole::Alive { echo: 1 }).await.is_ok() {
-        match console.hear().await {
+        match console.receive().await {
             Some(FromNode::Alive { .. }) => seen.alive.fetch_add(1, Relaxed),
             Some(_) => continue,
             None => return,
@@ -84,7 +84,7 @@ async fn visit(seen: &Seen) {
 
 #[test]
 fn faults_heal_when_their_console_is_cut_off_and_stay_while_it_reconnects() {
-    let (node, seen) = (Arc::<Fake>::default(), Arc::<Seen>::default());
+    let (node, seen) = (Arc::<FakeNode>::default(), Arc::<Seen>::default());
     let mut sim = stage(&node, &seen);
     let is_cut = || lock(&node.rules).0.is_cut(NodeId(1), NodeId(3));
     until(&mut sim, 20, "the fault is put", is_cut);

@@ -129,7 +129,7 @@ fn a_fault_that_does_not_end_never_counts_as_survived() {
     let heals = |operation: &Operation| match operation {
         Operation::Heal | Operation::HealLinks(_) => true,
         Operation::SlowDisk { delay_us, .. } => *delay_us == 0,
-        Operation::SkewClock { rate, .. } => *rate == ClockRate::USUAL,
+        Operation::SkewClock { rate, .. } => *rate == ClockRate::NORMAL,
         _ => false,
     };
     each(&faults, |fault| {

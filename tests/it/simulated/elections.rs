@@ -1,13 +1,13 @@
 //! Tests the simulated election trials, which reproduce Figure 16 of the Raft paper.
 
-use raft_tui::sim::{ElectionSetting, ElectionTrial};
+use raft_tui::sim::{ElectionSettings, ElectionTrial};
 
 const MS: u64 = 1_000;
 const TRIALS: u64 = 60;
 
 /// Returns settings like those in the paper: five servers and a tick of one millisecond.
-fn setting(longest_ms: u64) -> ElectionSetting {
-    ElectionSetting {
+fn setting(longest_ms: u64) -> ElectionSettings {
+    ElectionSettings {
         seed: 1,
         nodes: 5,
         failed: 1,
@@ -18,7 +18,7 @@ fn setting(longest_ms: u64) -> ElectionSetting {
     }
 }
 
-fn run(setting: &ElectionSetting) -> Vec<ElectionTrial> {
+fn run(setting: &ElectionSettings) -> Vec<ElectionTrial> {
     (0..TRIALS).map(|number| setting.run(number)).collect()
 }
 
@@ -41,19 +41,19 @@ fn wider_timeout_range_speeds_up_elections() {
         assert!(trial.without_leader_us > Some(75 * MS) && trial.terms > trial.split_votes, "{trial:?}");
     }
     assert_eq!(run(&setting(155)), all[1], "the same seed should give the same trials");
-    assert_ne!(run(&ElectionSetting { seed: 2, ..setting(155) }), all[1]);
+    assert_ne!(run(&ElectionSettings { seed: 2, ..setting(155) }), all[1]);
 }
 
 #[test]
 fn remaining_majority_elects_with_pre_vote() {
-    let fewer = ElectionSetting { failed: 2, pre_vote: true, tick_us: 10 * MS, ..setting(300) };
+    let fewer = ElectionSettings { failed: 2, pre_vote: true, tick_us: 10 * MS, ..setting(300) };
     assert_eq!(fewer.check(), Ok(()));
     assert!(run(&fewer).iter().all(|trial| trial.without_leader_us.is_some()));
     for (invalid, expected) in [
-        (ElectionSetting { failed: 3, ..fewer }, "majority"),
-        (ElectionSetting { failed: 0, ..fewer }, "the leader must fail"),
-        (ElectionSetting { timeout_us: (155 * MS, 300 * MS), ..fewer }, "--tick"),
-        (ElectionSetting { latency_us: (2, 1), ..fewer }, "start with the lower time"),
+        (ElectionSettings { failed: 3, ..fewer }, "majority"),
+        (ElectionSettings { failed: 0, ..fewer }, "the leader must fail"),
+        (ElectionSettings { timeout_us: (155 * MS, 300 * MS), ..fewer }, "--tick"),
+        (ElectionSettings { latency_us: (2, 1), ..fewer }, "start with the lower time"),
     ] {
         assert!(invalid.check().is_err_and(|error| error.contains(expected)), "{invalid:?}");
     }

@@ -209,11 +209,11 @@ fn who_looks_on_changes_nothing_in_the_run_of_a_seed() {
         let plan = || RunPlan::draw(seed, Profile::Everything, &Limits { events: Some(3_000), ..Limits::default() });
         let ran = World::new(plan(), None).run();
         assert_eq!(ran.violation, None, "seed {seed}");
-        let mut looked_at = DrivenWorld::of_plan(plan());
+        let mut looked_at = DrivenWorld::from_plan(plan());
         let mut events = 0;
         for part in 1..=50 {
             looked_at.run_until(ran.virtual_us * part / 50);
-            events += looked_at.take_happened().len();
+            events += looked_at.take_events().len();
             assert!(looked_at.violation().is_none(), "seed {seed}");
         }
         assert!(events > 0, "seed {seed}: the observer saw no events");

@@ -135,7 +135,7 @@ impl Tally {
         let mut intervene = |cluster: &ReportedCluster, stage: InterventionStage| {
             let view = session.view(cluster);
             match stage {
-                InterventionStage::Free => {
+                InterventionStage::Ready => {
                     let operation = impact::resolve(&view, draw(&mut rng, &view)?);
                     let (predicted, intervention) =
                         (forecast(&view, &operation)?, intervention(&operation, &view, cluster)?);
@@ -160,7 +160,7 @@ impl Tally {
                     open = Some((predicted, said));
                     Some((intervention, watch_us))
                 }
-                InterventionStage::Over(followed) => {
+                InterventionStage::Finished(followed) => {
                     let (predicted, said) = open.take()?;
                     if followed.was_refused {
                         return None;

@@ -2,7 +2,7 @@
 
 mod board;
 mod control_turmoil;
-mod copied_folders;
+mod copied_dirs;
 mod drills;
 mod elections;
 mod exact;

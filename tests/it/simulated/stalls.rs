@@ -9,7 +9,7 @@ use std::io::Write as _;
 use raft_tui::insight::{Hold, Reason, Verdict, explain, verdict};
 use raft_tui::model::{ClusterView, NodeView, Operation, Target};
 use raft_tui::raft::{NodeId, Role};
-use raft_tui::sim::{Cure, Flow, Limits, Profile, ReportedCluster, RunPlan, Running, World};
+use raft_tui::sim::{Limits, ProcessStatus, Profile, ReportedCluster, RunPlan, StallRemedy, World, WriteProgress};
 
 use crate::support::reported::{self, Session, from_env};
 use crate::support::sweep::sweep;
@@ -24,9 +24,9 @@ fn objection(reason: &Reason, view: &ClusterView, cluster: &ReportedCluster) -> 
         |one: NodeId, other: NodeId| one == other || is_up(one) && is_up(other) && view.are_connected(one, other);
     let node = |node: NodeId| &cluster.nodes[node.0 as usize - 1];
     let of_nodes = reason.missing().iter().find(|(id, hold)| match hold {
-        Hold::Down => node(*id).running != Running::Down,
-        Hold::Halted => node(*id).running != Running::Lost,
-        Hold::Paused => node(*id).running != Running::Paused,
+        Hold::Down => node(*id).running != ProcessStatus::Down,
+        Hold::Halted => node(*id).running != ProcessStatus::Lost,
+        Hold::Paused => node(*id).running != ProcessStatus::Paused,
         Hold::Cut { from, to } => !view.is_cut(*from, *to),
         Hold::Link { from, to, .. } => view.rules_on(*from, *to).next().is_none(),
         Hold::Quarantined => !view.node(*id).is_some_and(NodeView::is_quarantined),
@@ -81,12 +81,12 @@ struct Case {
     is_wrong: bool,
 }
 
-fn cure(operation: &Operation) -> Option<Cure> {
+fn cure(operation: &Operation) -> Option<StallRemedy> {
     match operation {
-        Operation::Heal => Some(Cure::Heal),
-        Operation::Restart(Target::Node(node)) => Some(Cure::Restart(*node)),
-        Operation::Restart(Target::All) => Some(Cure::RestartAll),
-        Operation::Unpause(Target::Node(node)) => Some(Cure::Unpause(*node)),
+        Operation::Heal => Some(StallRemedy::Heal),
+        Operation::Restart(Target::Node(node)) => Some(StallRemedy::Restart(*node)),
+        Operation::Restart(Target::All) => Some(StallRemedy::RestartAll),
+        Operation::Unpause(Target::Node(node)) => Some(StallRemedy::Unpause(*node)),
         _ => None,
     }
 }
@@ -95,10 +95,10 @@ impl Tally {
     /// Runs a seed, and asks for the reason of each stall and for what to do.
     fn run(&mut self, seed: u64) {
         let (mut session, mut open) = (Session::default(), Case::default());
-        let mut look = |cluster: &ReportedCluster, flow: Flow| {
+        let mut look = |cluster: &ReportedCluster, flow: WriteProgress| {
             let view = session.view(cluster);
             match flow {
-                Flow::Stalled { before } => {
+                WriteProgress::Stalled { attempts } => {
                     let why = explain(&view);
                     let (name, sentence) = why.as_ref().map_or_else(
                         || ("none", "nothing is wrong".to_owned()),
@@ -110,7 +110,7 @@ impl Tally {
                         cluster.now_us as f64 / 1e6,
                         verdict(&view)
                     );
-                    if before == 0 {
+                    if attempts == 0 {
                         *self.reasons.entry(name).or_default() += 1;
                         let objection = why
                             .as_ref()
@@ -120,18 +120,18 @@ impl Tally {
                     }
                     return why.and_then(|why| cure(&why.remedy?));
                 }
-                Flow::Cured | Flow::Incurable => {
+                WriteProgress::Recovered | WriteProgress::Unrecoverable => {
                     let case = std::mem::take(&mut open);
                     self.stalls += 1;
-                    if case.is_wrong || flow == Flow::Incurable {
+                    if case.is_wrong || flow == WriteProgress::Unrecoverable {
                         self.misses.push(format!("seed {seed}, {flow:?}:{}", case.log));
                     }
                 }
-                Flow::Flows { .. } => {}
+                WriteProgress::Flowing { .. } => {}
             }
             None
         };
-        let ended = World::new(reported::plan(seed), None).with_onlooker(&mut look).run();
+        let ended = World::new(reported::plan(seed), None).with_stall_observer(&mut look).run();
         if !reported::plan(seed).beyond_model {
             assert_eq!(ended.violation, None, "seed {seed}");
         }
@@ -161,7 +161,7 @@ fn nothing_is_called_stalled_where_nothing_is_wrong() {
     let mut tally = Tally::default();
     for seed in 0..sweep(1, 16) {
         let (mut session, mut has_led) = (Session::default(), false);
-        let mut look = |cluster: &ReportedCluster, _: Flow| {
+        let mut look = |cluster: &ReportedCluster, _: WriteProgress| {
             let view = session.view(cluster);
             let verdict = verdict(&view);
             has_led |= verdict.is_good();
@@ -172,7 +172,7 @@ fn nothing_is_called_stalled_where_nothing_is_wrong() {
             None
         };
         let plan = RunPlan::draw(seed, Profile::Quiet, &Limits::default());
-        let ended = World::new(plan, None).with_onlooker(&mut look).run();
+        let ended = World::new(plan, None).with_stall_observer(&mut look).run();
         assert_eq!(ended.violation, None, "seed {seed}");
         assert!(has_led, "seed {seed}");
     }

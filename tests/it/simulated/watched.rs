@@ -2,10 +2,10 @@
 //! independent of the simulator.
 
 use raft_tui::check::Property;
-use raft_tui::check::clients::judge;
+use raft_tui::check::clients::check_history;
 use raft_tui::check::history::{self, Call, CallResult, HistoryEvent, HistoryRecord};
 use raft_tui::check::trace::TraceLine;
-use raft_tui::check::traces::TraceJudge;
+use raft_tui::check::traces::TraceChecker;
 use raft_tui::sim::swarm::run;
 use raft_tui::sim::{Limits, Profile, RunPlan, Situation, World};
 
@@ -49,8 +49,8 @@ fn client_histories_are_linearizable() {
         let records = history(seed);
         let text: String = records.iter().map(|record| history::line(record) + "\n").collect();
         assert_eq!(history::read(&text).as_ref(), Ok(&records), "seed {seed}");
-        let summary = judge(&records).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-        assert!(summary.too_hard.is_empty(), "seed {seed}: {summary:?}");
+        let summary = check_history(&records).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        assert!(summary.undecided.is_empty(), "seed {seed}: {summary:?}");
         let unended = records.len() as u64 - 2 * summary.operations;
         assert_eq!(unended, 0, "seed {seed}: every operation should end");
         ok += summary.ok;
@@ -92,7 +92,7 @@ fn injected_stale_read_is_detected() {
             unreachable!("the record should be a read result")
         };
         *result = CallResult::Value(old);
-        let Err(violation) = judge(&records) else { continue };
+        let Err(violation) = check_history(&records) else { continue };
         assert_eq!(violation.property, Property::Linearizability, "{violation}");
         caught += 1;
     }
@@ -147,7 +147,7 @@ fn trace_checker_accepts_only_valid_traces() {
         let Some(lines) = trace_if_undamaged(plan(seed)) else { continue };
         let lines: Vec<_> = lines.iter().map(|line| serde_json::to_string(&line.json()).unwrap()).collect();
         let check = |lines: &[String]| {
-            let mut checker = TraceJudge::default();
+            let mut checker = TraceChecker::default();
             checker.begin_file();
             for (position, line) in lines.iter().enumerate() {
                 checker.line(line).unwrap_or_else(|error| panic!("seed {seed}, line {}: {error}", position + 1))?;

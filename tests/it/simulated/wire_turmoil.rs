@@ -11,14 +11,14 @@ use std::time::Duration;
 use raft_tui::raft::{Epoch, NodeId};
 use raft_tui::transport::frame::frames;
 use raft_tui::transport::net::{BoxFuture, Listener, Net, Wire};
-use raft_tui::transport::probes::Probed;
+use raft_tui::transport::probes::LinkMeasurements;
 use raft_tui::transport::tcp::handshake::{HELLO_BYTES_MAX, Negotiated, PeerHello, PeerRefusal, VERSIONS, accept};
 use raft_tui::transport::tcp::{PeerFrame, PeerView, Pong, QUEUE_MESSAGES_MAX, TcpSpec, open};
 use tokio::time::{Instant, sleep};
 use turmoil::net::{TcpListener, TcpStream};
 use turmoil::{Builder, Sim};
 
-use crate::support::wire::{MemoryPeers, N1, N2, N3, envelope, greeted, hello, spec, store};
+use crate::support::wire::{MemoryPeers, N1, N2, N3, envelope, handshake_as, hello, spec, store};
 
 pub(super) const PORT: &str = "0.0.0.0:7000";
 
@@ -58,7 +58,7 @@ pub(super) struct Observations {
     pub(super) received: Mutex<BTreeMap<NodeId, Vec<(Epoch, u64)>>>,
     view: Mutex<Vec<PeerView>>,
     alarms: Mutex<Vec<String>>,
-    probed: Mutex<Vec<Probed>>,
+    probed: Mutex<Vec<LinkMeasurements>>,
 }
 
 impl Observations {
@@ -74,7 +74,7 @@ impl Observations {
         self.view.lock().unwrap().iter().find(|peer| peer.id == id).cloned()
     }
 
-    fn probed(&self, peer: NodeId) -> Option<Probed> {
+    fn probed(&self, peer: NodeId) -> Option<LinkMeasurements> {
         self.probed.lock().unwrap().iter().find(|link| link.peer == peer).copied()
     }
 
@@ -282,7 +282,7 @@ fn dialer(sim: &mut Sim<'static>, versions: (u16, u16)) -> Arc<Mutex<Option<Resu
                 }
             };
             let more = bytes::Bytes::from_static(b"what version 2 adds");
-            let handshake = greeted(wire, PeerHello { versions, more, ..hello(N2, N1) }).await;
+            let handshake = handshake_as(wire, PeerHello { versions, more, ..hello(N2, N1) }).await;
             match handshake {
                 Ok((_reader, mut writer, negotiated)) => {
                     *result.lock().unwrap() = Some(Ok(negotiated.version));

@@ -16,7 +16,7 @@ use super::wire::{N1, N2};
 
 /// A temporary CA that issues certificates with any expiry time.
 pub struct Authority {
-    pub folder: TempDir,
+    pub dir: TempDir,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -32,13 +32,13 @@ impl Authority {
         let mut params = params("an authority", &[], expiry);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("ca.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
-        Self { folder, issuer: Issuer::new(params, key) }
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("ca.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
+        Self { dir, issuer: Issuer::new(params, key) }
     }
 
     pub fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     /// Issues a certificate and key for `node`, overwriting its files. `expiry` counts from 1970.
@@ -57,7 +57,7 @@ impl Authority {
         Arc::new(Tls::load(&self.file("ca.pem"), &path("pem"), &path("key")).unwrap())
     }
 
-    pub fn both(expiry: Duration) -> Self {
+    pub fn with_two_nodes(expiry: Duration) -> Self {
         let authority = Self::new(expiry);
         authority.sign(N1, expiry);
         authority.sign(N2, expiry);

@@ -16,7 +16,7 @@ pub fn whole(members: usize) -> SafetyView {
 /// So many nodes have not reported lately, and cannot be judged.
 pub fn unheard(view: &mut ClusterView, nodes: usize, why: &str) {
     for line in view.safety.rules.iter_mut().filter(|line| line.rule != SafetyRule::Linearizability) {
-        line.verdict = SafetyVerdict::Unknown { why: why.into() };
+        line.verdict = SafetyVerdict::Unknown { reason: why.into() };
     }
     (view.safety.missing, view.safety.covered) = (Some(why.into()), view.nodes.len() - nodes);
 }
@@ -28,9 +28,9 @@ pub fn unsafe_cluster() -> ClusterView {
     let violated = SafetyVerdict::Violated { evidence: evidence.into(), node: Some(NodeId(1)), at_us: 41_200_000 };
     view.safety.rules[4].verdict = violated;
     for place in [8, 9] {
-        let why = "no writes from this console yet".into();
+        let reason = "no writes from this console yet".into();
         view.safety.rules[place] =
-            RuleView { verdict: SafetyVerdict::Unknown { why }, checks: 0, ..view.safety.rules[place].clone() };
+            RuleView { verdict: SafetyVerdict::Unknown { reason }, checks: 0, ..view.safety.rules[place].clone() };
     }
     let text = format!("{evidence}: this is a safety violation; stop the cluster and keep its disks and logs");
     view.alarms.push(Alarm::new(NodeId(1), text));

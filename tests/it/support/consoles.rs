@@ -37,7 +37,7 @@ use super::wait::TIMEOUT;
 pub const STATE_BYTES: usize = 800 << 10;
 
 /// A fake node that only records requests. It is n3 of three members, and follows n1 in term 8.
-pub struct Fake {
+pub struct FakeNode {
     pub standing: Mutex<(Precondition, Option<NodeId>)>,
     pub submitted: Mutex<Vec<Bytes>>,
     pub rules: Mutex<(Rules, Option<u64>)>,
@@ -52,14 +52,14 @@ pub fn clean() -> Rules {
     Rules::new((1..=3).map(NodeId), 0)
 }
 
-pub fn follows() -> Precondition {
+pub fn follower_precondition() -> Precondition {
     Precondition { epoch: Epoch(1), term: Term(8), role: Role::Follower }
 }
 
-impl Default for Fake {
+impl Default for FakeNode {
     fn default() -> Self {
         Self {
-            standing: Mutex::new((follows(), Some(NodeId(1)))),
+            standing: Mutex::new((follower_precondition(), Some(NodeId(1)))),
             submitted: Mutex::default(),
             rules: Mutex::new((clean(), None)),
             failed_disks: AtomicU64::new(0),
@@ -74,7 +74,7 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("the mutex should not be poisoned")
 }
 
-impl Fake {
+impl FakeNode {
     /// Returns whether the node has received no command and has no fault.
     pub fn is_untouched(&self) -> bool {
         let rules = lock(&self.rules);
@@ -86,8 +86,8 @@ impl Fake {
     }
 }
 
-impl NodeService for Fake {
-    fn standing(&self) -> Option<(Precondition, Option<NodeId>)> {
+impl NodeService for FakeNode {
+    fn leadership(&self) -> Option<(Precondition, Option<NodeId>)> {
         Some(*lock(&self.standing))
     }
 
@@ -108,7 +108,7 @@ impl NodeService for Fake {
             consoles: 0,
             console_bytes: 0,
             dropped_details: 0,
-            surroundings: Surroundings { certificate_days: Some(30), ..Surroundings::default() },
+            environment: Surroundings { certificate_days: Some(30), ..Surroundings::default() },
             sent: Vec::new(),
             tail: [].into(),
         }
@@ -178,7 +178,7 @@ impl NodeService for Fake {
         self.failed_disks.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn spare_disk(&self) {
+    fn cancel_disk_failure(&self) {
         self.failed_disks.store(0, Ordering::Relaxed);
     }
 
@@ -208,14 +208,14 @@ impl Listener for PipeListener {
 }
 
 /// A control server with a fake node, reachable over in-memory connections.
-pub struct Stand {
-    pub node: Arc<Fake>,
-    pub news: EventBus,
+pub struct ServerFixture {
+    pub node: Arc<FakeNode>,
+    pub events: EventBus,
     connections: mpsc::UnboundedSender<(Wire, SocketAddr)>,
 }
 
-pub const BOTH: ChaosKeys = ChaosKeys { cluster: true, node: true };
-pub const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+pub const BOTH_KEYS: ChaosKeys = ChaosKeys { cluster: true, node: true };
+pub const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// The buffer size of an in-memory connection.
 pub const PIPE_BYTES: usize = 16 << 10;
 
@@ -235,18 +235,18 @@ pub fn tokens() -> Tokens {
     ])
 }
 
-impl Stand {
+impl ServerFixture {
     pub fn new(keys: ChaosKeys, tokens: Option<Tokens>) -> Self {
-        Self::with(Fake::default(), keys, tokens, Audit::none())
+        Self::with(FakeNode::default(), keys, tokens, Audit::disabled())
     }
 
-    pub fn with(node: Fake, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit) -> Self {
+    pub fn with(node: FakeNode, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit) -> Self {
         let node = Arc::new(node);
-        let news = EventBus::default();
+        let events = EventBus::default();
         let (connections, receiver) = mpsc::unbounded_channel();
-        let spec = server(Arc::clone(&node), keys, tokens, audit, news.clone());
+        let spec = server(Arc::clone(&node), keys, tokens, audit, events.clone());
         tokio::spawn(serve(Box::new(PipeListener { connections: receiver }), ServerState::new(spec)));
-        Self { node, news, connections }
+        Self { node, events, connections }
     }
 
     /// Opens a connection to the server that appears to come from `ip`.
@@ -259,35 +259,35 @@ impl Stand {
     }
 
     pub fn dial(&self) -> Wire {
-        self.dial_from(HERE)
+        self.dial_from(LOCALHOST)
     }
 
-    pub async fn enter(&self, greeting: Greeting) -> Result<Console, Refused> {
-        Console::enter(self.dial(), greeting).await
+    pub async fn connect(&self, greeting: Greeting) -> Result<Console, LoginError> {
+        Console::connect(self.dial(), greeting).await
     }
 
     /// Connects a console with chaos access, and arms its session.
-    pub async fn breaker(&self, session: u128) -> Console {
+    pub async fn chaos_console(&self, session: u128) -> Console {
         let greeting = Greeting { session, ..Greeting::new(Access::Chaos, Some(token(3))) };
-        let mut console = self.enter(greeting).await.expect("the handshake should succeed");
+        let mut console = self.connect(greeting).await.expect("the handshake should succeed");
         let arm = ControlRequest::Arm { access: Access::Chaos, duration_ms: 3_600_000, reason: "a test".into() };
-        let reply = console.ask(arm).await;
+        let reply = console.request(arm).await;
         assert!(matches!(reply, ControlReply::Done(_)), "{reply:?}");
         console
     }
 }
 
-pub fn server(node: Arc<Fake>, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit, bus: EventBus) -> ServerSpec {
+pub fn server(node: Arc<FakeNode>, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit, bus: EventBus) -> ServerSpec {
     ServerSpec {
         node,
         id: NodeId(3),
         cluster: 12,
         name: "demo".into(),
         commands: raft_tui::machine::default_commands(),
-        clean: clean(),
+        base_rules: clean(),
         keys,
         tokens: tokens.map(Into::into),
-        secure: None,
+        tls_acceptor: None,
         insecure: false,
         audit,
         events: bus,
@@ -313,12 +313,12 @@ impl Greeting {
 
 /// The way in which a handshake failed.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Refused {
-    Said(Rejection),
+pub enum LoginError {
+    Rejected(Rejection),
     Closed,
 }
 
-impl From<FrameError> for Refused {
+impl From<FrameError> for LoginError {
     fn from(_: FrameError) -> Self {
         Self::Closed
     }
@@ -331,104 +331,104 @@ pub struct Console {
     pub welcome: Welcome,
     /// The HMAC that the console sent as its proof.
     pub proof: Vec<u8>,
-    pub heard: Vec<FromNode>,
-    pub picture: Option<NodeState>,
+    pub received: Vec<FromNode>,
+    pub state: Option<NodeState>,
     pub id: u64,
 }
 
 impl Console {
-    pub async fn enter(wire: Wire, greeting: Greeting) -> Result<Self, Refused> {
+    pub async fn connect(wire: Wire, greeting: Greeting) -> Result<Self, LoginError> {
         let token = greeting.token.clone();
-        Self::enter_with(wire, greeting, random_bytes(), |claim| {
+        Self::connect_with(wire, greeting, random_bytes(), |claim| {
             token.map(|token| proof(&token, claim)).unwrap_or_default()
         })
         .await
     }
 
     /// Performs the handshake with a fixed nonce, and with the proof that `prove` returns.
-    pub async fn enter_with(
+    pub async fn connect_with(
         wire: Wire,
         greeting: Greeting,
         nonce: [u8; 32],
         prove: impl FnOnce(&Claim) -> Vec<u8>,
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, LoginError> {
         let Greeting { versions, access, name, session, .. } = greeting;
         let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.send(&Hello { magic: MAGIC, versions, access, name, session, nonce }).await?;
-        let node_nonce = match reader.next::<Challenge>().await?.ok_or(Refused::Closed)? {
+        let node_nonce = match reader.next::<Challenge>().await?.ok_or(LoginError::Closed)? {
             Challenge::Prove { nonce, .. } => nonce,
-            Challenge::Refused(rejection) => return Err(Refused::Said(rejection)),
+            Challenge::Refused(rejection) => return Err(LoginError::Rejected(rejection)),
         };
         let hmac = prove(&Claim { console_nonce: nonce, node_nonce, session, access });
         writer.send(&Proof { hmac: hmac.clone() }).await?;
         writer.set_max_bytes(FRAME_BYTES_MAX);
-        match reader.next::<Admission>().await?.ok_or(Refused::Closed)? {
+        match reader.next::<Admission>().await?.ok_or(LoginError::Closed)? {
             Admission::Welcome(welcome) => {
-                Ok(Self { reader, writer, welcome: *welcome, proof: hmac, heard: Vec::new(), picture: None, id: 0 })
+                Ok(Self { reader, writer, welcome: *welcome, proof: hmac, received: Vec::new(), state: None, id: 0 })
             }
-            Admission::Refused(rejection) => Err(Refused::Said(rejection)),
+            Admission::Refused(rejection) => Err(LoginError::Rejected(rejection)),
         }
     }
 
-    pub async fn say(&mut self, message: &FromConsole) {
+    pub async fn send(&mut self, message: &FromConsole) {
         self.writer.send(message).await.expect("the message should be sent");
     }
 
     /// Receives the next message, or returns `None` if the node has closed the connection.
-    pub async fn hear(&mut self) -> Option<FromNode> {
+    pub async fn receive(&mut self) -> Option<FromNode> {
         let next = tokio::time::timeout(TIMEOUT, self.reader.next::<FromNode>())
             .await
             .expect("the node should send a message in time");
         let message = next.ok().flatten()?;
         match &message {
-            FromNode::State { state, .. } => self.picture = Some((**state).clone()),
+            FromNode::State { state, .. } => self.state = Some((**state).clone()),
             FromNode::StateWith { state, parts, .. } => {
                 let mut whole = (**state).clone();
                 apply(&mut whole, parts).expect("the state parts should apply");
-                self.picture = Some(whole);
+                self.state = Some(whole);
             }
             FromNode::Change { parts, .. } => {
-                let picture = self.picture.as_mut().expect("a full state should precede a delta");
+                let picture = self.state.as_mut().expect("a full state should precede a delta");
                 apply(picture, parts).expect("the state parts should apply");
             }
             _ => {}
         }
-        self.heard.push(message.clone());
+        self.received.push(message.clone());
         Some(message)
     }
 
-    pub async fn ask(&mut self, request: ControlRequest) -> ControlReply {
+    pub async fn request(&mut self, request: ControlRequest) -> ControlReply {
         self.id += 1;
-        self.ask_as(self.id, None, request).await
+        self.request_with_id(self.id, None, request).await
     }
 
-    pub async fn ask_as(
+    pub async fn request_with_id(
         &mut self,
         id: u64,
         if_unchanged: Option<Precondition>,
         request: ControlRequest,
     ) -> ControlReply {
-        self.say(&FromConsole::Ask { id, if_unchanged, request }).await;
-        self.answer(id).await
+        self.send(&FromConsole::Request { id, if_unchanged, request }).await;
+        self.wait_for_reply(id).await
     }
 
-    pub async fn answer(&mut self, wanted: u64) -> ControlReply {
+    pub async fn wait_for_reply(&mut self, wanted: u64) -> ControlReply {
         loop {
-            match self.hear().await.expect("the connection should stay open") {
-                FromNode::Answered { id, reply } if id == wanted => return reply,
+            match self.receive().await.expect("the connection should stay open") {
+                FromNode::Reply { id, reply } if id == wanted => return reply,
                 _ => {}
             }
         }
     }
 
     /// Waits for the next state update, and returns the resulting node state.
-    pub async fn look(&mut self) -> NodeState {
+    pub async fn next_state(&mut self) -> NodeState {
         while !matches!(
-            self.hear().await.expect("the connection should stay open"),
+            self.receive().await.expect("the connection should stay open"),
             FromNode::State { .. } | FromNode::StateWith { .. } | FromNode::Change { .. }
         ) {}
-        self.picture.clone().expect("a state should have arrived")
+        self.state.clone().expect("a state should have arrived")
     }
 }
 
@@ -448,7 +448,7 @@ pub fn cut(number: u64, ttl_ms: u64) -> ControlRequest {
 }
 
 /// Returns sample requests that cover every access level.
-pub fn every_wish() -> Vec<ControlRequest> {
+pub fn sample_requests() -> Vec<ControlRequest> {
     let fault = Fault {
         number: 9,
         text: "slow-disk n3 50ms".into(),

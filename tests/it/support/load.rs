@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
-use raft_tui::check::clients::{Summary, judge};
+use raft_tui::check::clients::{Summary, check_history};
 use raft_tui::check::history::{self, HistoryRecord};
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -37,12 +37,12 @@ impl Load {
         assert!(status.success(), "the load ended with {status}");
         let text = std::fs::read_to_string(&self.file).expect("a history");
         let records = history::read(&text).expect("a history");
-        let summary = judge(&records).unwrap_or_else(|violation| {
+        let summary = check_history(&records).unwrap_or_else(|violation| {
             let kept = std::env::temp_dir().join(format!("raft-tui-history-{}.jsonl", self.child.id()));
             let _ = std::fs::copy(&self.file, &kept);
             panic!("{violation:?}; the history is in {}", kept.display())
         });
-        assert!(summary.too_hard.is_empty(), "nothing is known of {:?}", summary.too_hard);
+        assert!(summary.undecided.is_empty(), "nothing is known of {:?}", summary.undecided);
         (records, summary)
     }
 }

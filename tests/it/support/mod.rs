@@ -10,8 +10,6 @@ pub mod consoles;
 pub mod drills;
 #[cfg(target_os = "linux")]
 pub mod etcd;
-#[allow(dead_code, reason = "the unit tests use the rest")]
-pub mod folders;
 pub mod golden;
 pub mod headless;
 #[cfg(target_os = "linux")]
@@ -23,6 +21,8 @@ pub mod load;
 pub mod members;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod mutants;
+#[allow(dead_code, reason = "the unit tests use the rest")]
+pub mod node_dirs;
 pub mod nodes;
 pub mod operator;
 pub mod past;

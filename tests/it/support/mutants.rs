@@ -6,65 +6,50 @@ pub use raft_tui::util::mutants::VARIANT;
 /// Mutants, each with a unit test that must fail under it.
 pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A lease does not expire while its leader is suspended.
-    ("lease_survives_suspension", "raft::tests::leases::t51_a_leader_that_was_suspended_does_not_trust_its_lease"),
+    ("lease_survives_suspension", "raft::tests::leases::t51_suspended_leader_loses_its_lease"),
     // A wiped node is accepted under its old id.
-    ("accept_wiped_node", "transport::tests::tcp::a_wiped_or_copied_store_is_refused_and_named_on_both_sides"),
+    ("accept_wiped_node", "transport::tests::tcp::node_with_different_store_is_refused"),
     // A node of another cluster is accepted.
-    ("accept_other_cluster", "transport::tests::tcp::another_cluster_is_refused_and_named_on_both_sides"),
+    ("accept_other_cluster", "transport::tests::tcp::node_of_other_cluster_is_refused"),
     // Frames of any length are read.
-    ("unbounded_frames", "transport::tests::handshake::a_frame_that_is_too_long_is_refused_by_its_length_alone"),
+    ("unbounded_frames", "transport::tests::handshake::oversized_frame_is_refused_by_length"),
     // A retried console request is executed twice.
-    ("execute_request_twice", "server::tests::control_port::a_request_acts_once_however_often_it_comes"),
+    ("execute_request_twice", "server::tests::control_port::repeated_request_executes_once"),
     // A fault outlives the console that injected it.
-    ("fault_outlives_console", "server::tests::leases::a_lease_ends_soon_after_its_session_fell_silent"),
+    ("fault_outlives_console", "server::tests::leases::lease_expires_when_session_is_silent"),
     // One key is enough to inject faults.
-    ("one_key_allows_faults", "server::tests::policy::without_both_keys_no_fault_is_injected_or_healed_by_anybody"),
+    ("one_key_allows_faults", "server::tests::policy::faults_require_both_chaos_keys"),
     // A voter that was restarted forgets what it promised its leader.
-    ("restart_forgets_lease", "raft::tests::leases::t51_a_voter_that_was_restarted_keeps_what_it_may_have_promised"),
+    ("restart_forgets_lease", "raft::tests::leases::t51_restarted_voter_honors_earlier_lease"),
     // A lease has no margin for clock drift.
-    ("lease_without_drift_margin", "raft::tests::leases::t51_a_leader_reads_by_its_lease_until_it_ends"),
+    ("lease_without_drift_margin", "raft::tests::leases::t51_leader_serves_reads_until_lease_expires"),
     // A leader keeps its lease after it has told another node to campaign.
-    (
-        "lease_survives_transfer",
-        "raft::tests::leases::t51_a_lease_does_not_survive_that_another_node_was_told_to_campaign",
-    ),
+    ("lease_survives_transfer", "raft::tests::leases::t51_leadership_transfer_voids_lease"),
     // A resumed node campaigns before it can receive its leader's heartbeat.
-    (
-        "campaign_on_resume",
-        "raft::tests::leases::f21_a_follower_that_was_suspended_hears_its_leader_before_it_campaigns",
-    ),
+    ("campaign_on_resume", "raft::tests::leases::f21_resumed_follower_does_not_campaign_immediately"),
     // A fence is changed again before its second slot has the last change.
-    ("overwrite_unsynced_fence", "storage::tests::crash_points::a_crash_leaves_the_fence_as_it_was_or_as_it_was_to_be"),
+    ("overwrite_unsynced_fence", "storage::tests::crash_points::fence_update_is_atomic"),
     // A vote is sent before a slot of the fence is synced.
-    ("vote_before_fence_sync", "storage::tests::crash_points::a_crash_leaves_the_fence_as_it_was_or_as_it_was_to_be"),
+    ("vote_before_fence_sync", "storage::tests::crash_points::fence_update_is_atomic"),
     // The mark is raised before the log is on the disk.
-    (
-        "raise_mark_before_sync",
-        "storage::tests::simulator::whatever_a_crash_leaves_of_a_disk_all_that_was_promised_is_there",
-    ),
+    ("raise_mark_before_sync", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
     // The log becomes shorter before the mark is lowered.
-    (
-        "truncate_before_lowering_mark",
-        "storage::tests::simulator::whatever_a_crash_leaves_of_a_disk_all_that_was_promised_is_there",
-    ),
+    ("truncate_before_lowering_mark", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
     // A write is acknowledged before it is done.
-    ("ack_before_write", "storage::tests::simulator::whatever_a_crash_leaves_of_a_disk_all_that_was_promised_is_there"),
+    ("ack_before_write", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
     // A vote is not written to the fence.
-    ("vote_skips_fence", "storage::tests::simulator::whatever_a_crash_leaves_of_a_disk_all_that_was_promised_is_there"),
+    ("vote_skips_fence", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
     // A mark from before the machine's restart counts as exact.
-    (
-        "trust_mark_after_reboot",
-        "storage::tests::simulator::whatever_a_crash_leaves_of_a_disk_all_that_was_promised_is_there",
-    ),
+    ("trust_mark_after_reboot", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
     // A damaged fence or mark page is read as intact.
-    ("accept_damaged_page", "storage::tests::crash_points::one_rotten_slot_of_the_fence_is_harmless_at_every_step"),
-    ("accept_damaged_page", "storage::tests::fence::what_a_fence_promised_outlives_crashes_and_one_bad_slot"),
+    ("accept_damaged_page", "storage::tests::crash_points::fence_tolerates_one_corrupt_slot"),
+    ("accept_damaged_page", "storage::tests::fence::fence_survives_crashes_and_one_bad_slot"),
     ("accept_damaged_page", "storage::tests::fence::two_bad_slots_are_amnesia"),
     // A log that ends before its mark is accepted as complete.
-    ("ignore_mark", "storage::tests::torture::no_rot_is_silent"),
+    ("ignore_mark", "storage::tests::torture::bit_flips_are_never_silent"),
     // A directory is not synced after a file is renamed.
-    ("skip_dir_sync", "storage::tests::crash_points::a_crash_leaves_the_fence_as_it_was_or_as_it_was_to_be"),
-    ("skip_dir_sync", "storage::tests::crash_points::a_snapshot_file_is_whole_or_not_there"),
+    ("skip_dir_sync", "storage::tests::crash_points::fence_update_is_atomic"),
+    ("skip_dir_sync", "storage::tests::crash_points::snapshot_write_is_atomic"),
 ];
 
 /// Mutants, each with an integration test that must fail under it.

@@ -1,6 +1,6 @@
 //! What probes measured, for views that tests make by hand.
 
-use raft_tui::model::{ClusterView, ProbeCounts, ProbeLoss, Probed};
+use raft_tui::model::{ClusterView, LinkMeasurements, ProbeCounts, ProbeLoss};
 use raft_tui::raft::NodeId;
 
 /// Gives all nodes probes that arrive, since a minute ago.
@@ -8,7 +8,7 @@ pub fn probe(view: &mut ClusterView) {
     let ids: Vec<_> = view.nodes.iter().map(|node| node.id).collect();
     for node in &mut view.nodes {
         node.reported_us = 100_000_000;
-        let probed = |peer: &NodeId| Probed {
+        let probed = |peer: &NodeId| LinkMeasurements {
             peer: *peer,
             due_since_us: 40_000_000,
             heard_at_us: Some(99_500_000),

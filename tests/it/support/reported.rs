@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use raft_tui::model::{ActiveFault, ClusterView, LinkState, LogFacts, NodeView, OwnReport, RunState, SessionMode};
 use raft_tui::raft::{Configuration, NodeId};
-use raft_tui::sim::{Limits, Profile, ReportedCluster, RunPlan, Running};
+use raft_tui::sim::{Limits, ProcessStatus, Profile, ReportedCluster, RunPlan};
 
 /// A session over a simulated cluster: it keeps what nodes reported last.
 #[derive(Default)]
@@ -17,7 +17,7 @@ impl Session {
     pub fn view(&mut self, cluster: &ReportedCluster) -> ClusterView {
         let mut nodes = Vec::new();
         for (id, node) in (1..).map(NodeId).zip(&cluster.nodes) {
-            if let (Running::Up, Some((status, metrics))) = (node.running, &node.report) {
+            if let (ProcessStatus::Up, Some((status, metrics))) = (node.running, &node.report) {
                 let report = OwnReport {
                     status: status.clone(),
                     metrics: metrics.clone(),
@@ -30,10 +30,10 @@ impl Session {
                 self.heard.insert(id, report);
             }
             let run_state = match node.running {
-                Running::Up => RunState::Running,
-                Running::Paused => RunState::Paused,
-                Running::Down => RunState::Crashed { at_us: 0 },
-                Running::Lost => RunState::Halted { why: "it has lost its vote".to_owned() },
+                ProcessStatus::Up => RunState::Running,
+                ProcessStatus::Paused => RunState::Paused,
+                ProcessStatus::Down => RunState::Crashed { at_us: 0 },
+                ProcessStatus::Lost => RunState::Halted { why: "it has lost its vote".to_owned() },
             };
             nodes.push(NodeView::new(id, run_state, self.heard.get(&id).cloned()));
         }

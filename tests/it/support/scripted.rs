@@ -16,17 +16,17 @@ use raft_tui::transport::net::{Listener, Net as _, Tcp};
 use super::views;
 use super::wait::with_timeout;
 
-pub struct Scripted {
-    pub door: Box<dyn Listener>,
+pub struct ScriptedNode {
+    pub listener: Box<dyn Listener>,
 }
 
-impl Scripted {
+impl ScriptedNode {
     pub async fn new() -> Self {
-        Self { door: Tcp.listen("127.0.0.1:0").await.expect("a loopback port should be free") }
+        Self { listener: Tcp.listen("127.0.0.1:0").await.expect("a loopback port should be free") }
     }
 
     pub fn address(&self) -> SocketAddr {
-        self.door.address()
+        self.listener.address()
     }
 
     pub fn spec(&self) -> ConnectionSpec {
@@ -34,31 +34,31 @@ impl Scripted {
     }
 
     /// Accepts the next connection and reads its `Hello`.
-    pub async fn greeted(&mut self) -> (Talk, Hello) {
-        let (wire, _) = with_timeout(self.door.accept()).await.expect("a console should connect");
+    pub async fn accept_hello(&mut self) -> (ConsoleConnection, Hello) {
+        let (wire, _) = with_timeout(self.listener.accept()).await.expect("a console should connect");
         let (mut reader, writer) = frames(wire, HELLO_BYTES_MAX);
         let hello = with_timeout(reader.next())
             .await
             .expect("the frame should be valid")
             .expect("the console should send a hello");
-        (Talk { reader, writer }, hello)
+        (ConsoleConnection { reader, writer }, hello)
     }
 
     /// Accepts the next connection and completes the handshake.
-    pub async fn accept(&mut self, welcome: &Welcome) -> Talk {
+    pub async fn accept(&mut self, welcome: &Welcome) -> ConsoleConnection {
         self.accept_as(VERSIONS.1, welcome).await
     }
 
     /// Like `accept`, but acts as a node whose newest protocol version is `version`.
-    pub async fn accept_as(&mut self, version: u16, welcome: &Welcome) -> Talk {
-        let (mut console, _) = self.greeted().await;
+    pub async fn accept_as(&mut self, version: u16, welcome: &Welcome) -> ConsoleConnection {
+        let (mut console, _) = self.accept_hello().await;
         let challenge = Challenge::Prove { version, nonce: [7; 32], proof_wanted: false };
         console.writer.send(&challenge).await.expect("the message should be sent");
         let _: Proof = with_timeout(console.reader.next())
             .await
             .expect("the frame should be valid")
             .expect("the console should send a proof");
-        console.let_in(welcome).await;
+        console.send_welcome(welcome).await;
         console
     }
 }
@@ -93,7 +93,7 @@ pub fn welcome(epoch: u64) -> Welcome {
     }
 }
 
-pub fn picture(epoch: u64, now_us: u64) -> NodeState {
+pub fn sample_state(epoch: u64, now_us: u64) -> NodeState {
     let mut own = views::report(1);
     own.status.epoch = Epoch(epoch);
     NodeState {
@@ -111,26 +111,26 @@ pub fn picture(epoch: u64, now_us: u64) -> NodeState {
         consoles: 1,
         console_bytes: 0,
         dropped_details: 0,
-        surroundings: Surroundings::default(),
+        environment: Surroundings::default(),
         sent: Vec::new(),
         tail: [].into(),
     }
 }
 
 /// The node's end of a connection to a console.
-pub struct Talk {
+pub struct ConsoleConnection {
     pub reader: FrameReader,
     pub writer: FrameWriter,
 }
 
-impl Talk {
-    pub async fn let_in(&mut self, welcome: &Welcome) {
+impl ConsoleConnection {
+    pub async fn send_welcome(&mut self, welcome: &Welcome) {
         self.reader.set_max_bytes(FRAME_BYTES_MAX);
         self.writer.set_max_bytes(FRAME_BYTES_MAX);
         self.writer.send(&Admission::Welcome(Box::new(welcome.clone()))).await.expect("the message should be sent");
     }
 
-    pub async fn say(&mut self, message: FromNode) {
+    pub async fn send(&mut self, message: FromNode) {
         self.writer.send(&message).await.expect("the message should be sent");
     }
 
@@ -143,10 +143,10 @@ impl Talk {
                 .expect("the frame should be valid")
                 .expect("the connection should stay open")
             {
-                FromConsole::Alive { echo } => self.say(FromNode::Alive { echo }).await,
-                FromConsole::Ask { id, request: ControlRequest::Journal, .. } => {
+                FromConsole::Alive { echo } => self.send(FromNode::Alive { echo }).await,
+                FromConsole::Request { id, request: ControlRequest::Journal, .. } => {
                     let reply = ControlReply::Refused { code: RefusalCode::Unsupported, why: "no journal".into() };
-                    self.say(FromNode::Answered { id, reply }).await;
+                    self.send(FromNode::Reply { id, reply }).await;
                 }
                 message => return message,
             }
@@ -171,9 +171,9 @@ impl Talk {
     }
 
     /// Waits for the console's next request, and returns its number.
-    pub async fn asked(&mut self) -> u64 {
+    pub async fn next_request_id(&mut self) -> u64 {
         loop {
-            if let FromConsole::Ask { id, .. } = self.next().await {
+            if let FromConsole::Request { id, .. } = self.next().await {
                 return id;
             }
         }
@@ -181,8 +181,8 @@ impl Talk {
 }
 
 /// Waits until the connection's snapshot of the node satisfies `condition`.
-pub async fn heard(connection: &Connection, condition: impl FnMut(&NodeSnapshot) -> bool) -> NodeSnapshot {
-    let mut watch = connection.heard();
+pub async fn wait_for_snapshot(connection: &Connection, condition: impl FnMut(&NodeSnapshot) -> bool) -> NodeSnapshot {
+    let mut watch = connection.snapshot();
     let snapshot = with_timeout(watch.wait_for(condition)).await.expect("the connection task should be running");
     snapshot.clone()
 }

@@ -112,7 +112,7 @@ pub fn body_of(machine: &impl StateMachine) -> Vec<u8> {
 }
 
 /// Asserts that `M` satisfies the [`StateMachine`] contract for these commands and queries.
-pub fn obeys_the_contract<M: StateMachine + Default>(commands: &[Bytes], queries: &[Bytes]) {
+pub fn assert_machine_contract<M: StateMachine + Default>(commands: &[Bytes], queries: &[Bytes]) {
     let answers = |machine: &M| queries.iter().map(|query| machine.query(query)).collect::<Vec<_>>();
     // `watched` is queried and snapshotted at every step, `plain` only applies commands, and
     // `rebuilt` is restored from a snapshot halfway through.

@@ -103,7 +103,7 @@ pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
         rules: Rules::new([N1, N2, N3], 0),
         tls: None,
         known: Arc::new(MemoryPeers::default()),
-        heard: BTreeMap::new(),
+        previous_addresses: BTreeMap::new(),
         seeds: Vec::new(),
         settings: Vec::new(),
         program: "0.1.0".to_owned(),
@@ -203,7 +203,10 @@ pub fn hello(from: NodeId, to: NodeId) -> PeerHello {
 }
 
 /// Performs the dialer's handshake, and returns a connection on which a test can send any frame.
-pub async fn greeted(wire: Wire, hello: PeerHello) -> Result<(FrameReader, FrameWriter, Negotiated), HandshakeError> {
+pub async fn handshake_as(
+    wire: Wire,
+    hello: PeerHello,
+) -> Result<(FrameReader, FrameWriter, Negotiated), HandshakeError> {
     let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
     let negotiated = connect(&mut reader, &mut writer, hello, async |_| Ok(())).await?;
     reader.set_max_bytes(FRAME_BYTES_MAX);

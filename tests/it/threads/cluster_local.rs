@@ -11,7 +11,7 @@ use raft_tui::model::{Answer, ClusterView, Observation, Request, grammar};
 use raft_tui::node::ClientOutcome;
 use raft_tui::raft::MessageKind;
 
-use crate::support::folders::copy;
+use crate::support::node_dirs::copy;
 use crate::support::session::Driven;
 
 fn fast(nodes: u64) -> Spec {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Parser as _;
-use raft_tui::check::clients::judge;
+use raft_tui::check::clients::check_history;
 use raft_tui::check::history::{self, Call, HistoryEvent};
 use raft_tui::cli::headless::load::mix::Mix;
 use raft_tui::cli::headless::load::{self, LoadArguments};
@@ -58,12 +58,12 @@ async fn a_history_with_a_crash_of_the_leader_in_it_is_linearizable() {
     assert_eq!(exit.expect("it is written"), Exit::Fine);
     guard.ended().await;
     let records = history::read(&std::fs::read_to_string(&file).expect("it is there")).expect("it is a history");
-    let summary = judge(&records).unwrap_or_else(|violation| panic!("{violation:?}"));
+    let summary = check_history(&records).unwrap_or_else(|violation| panic!("{violation:?}"));
     let told = json(&out);
     assert_eq!(summary.ok, told["ok"].as_u64().expect("a number"), "{told} {summary:?}");
     assert_eq!(summary.fail, told["failed"].as_u64().expect("a number"), "{told} {summary:?}");
     assert_eq!(summary.info, told["unknown"].as_u64().expect("a number"), "{told} {summary:?}");
-    assert!(summary.ok > 100 && summary.too_hard.is_empty(), "{summary:?}");
+    assert!(summary.ok > 100 && summary.undecided.is_empty(), "{summary:?}");
     // New keys take over: no key has more operations than a checker can bear; no value is written twice.
     let mut uses = std::collections::BTreeMap::<_, u64>::new();
     let mut values = std::collections::BTreeSet::new();

@@ -11,12 +11,12 @@ use raft_tui::model::milestones::JournalPart;
 use raft_tui::model::narrate::sentence;
 use raft_tui::model::{ClusterEvent, ClusterEventKind, ClusterView, RefusalCode, RunState};
 use raft_tui::raft::{Cause, Configuration, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};
-use raft_tui::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal, read_folder};
+use raft_tui::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal, read_recent};
 use raft_tui::server::control::port::EventBus;
 use raft_tui::server::control::protocol::{ControlReply, ControlRequest};
 use raft_tui::transport::net::Tcp;
 
-use crate::support::scripted::{Scripted, welcome};
+use crate::support::scripted::{ScriptedNode, welcome};
 use crate::support::served::Served;
 use crate::support::session::Driven;
 use crate::support::wait::{TIMEOUT, with_timeout};
@@ -40,10 +40,10 @@ fn ended() -> ClusterEventKind {
 fn run(folder: &Path, what: impl IntoIterator<Item = ClusterEventKind>, ends: bool) {
     let journal = Journal::open(N1, folder).expect("a journal");
     for (at_us, what) in (0..).zip(what) {
-        journal.tell(at_us, what, false);
+        journal.record(at_us, what, false);
     }
     if ends {
-        journal.tell(99, ended(), true);
+        journal.record(99, ended(), true);
     }
     journal.close();
 }
@@ -58,14 +58,14 @@ fn a_later_run_reads_what_was_before_and_whether_it_ended_well() {
     let folder = tempfile::tempdir().expect("a folder");
     let members = EventKind::MembersChanged { configuration: Configuration::first(3) };
     run(folder.path(), [started(1), happened(3, EventKind::BecameLeader), happened(3, members)], true);
-    let first = read_folder(folder.path());
+    let first = read_recent(folder.path());
     assert_eq!((first.entries.len(), first.missing), (4, 0), "{first:#?}");
     assert!(first.entries.windows(2).all(|pair| pair[0].unix_us <= pair[1].unix_us), "{first:#?}");
     assert!(first.now_unix_us >= first.entries[3].unix_us);
 
     run(folder.path(), [started(2)], false);
     run(folder.path(), [started(3)], true);
-    let all = sentences(&read_folder(folder.path()));
+    let all = sentences(&read_recent(folder.path()));
     let sudden: Vec<_> = (0..).zip(&all).filter(|(_, text)| text.contains("stopped unexpectedly")).collect();
     assert_eq!(sudden.len(), 1, "only the second run was killed: {all:#?}");
     assert_eq!(sudden[0].0, 5, "it is told when the next begins: {all:#?}");
@@ -87,10 +87,10 @@ fn damaged_and_torn_lines_cost_only_themselves() {
     let torn: String = lines[0].chars().take(40).collect();
     fs::write(&file, lines.join("\n") + "\n" + &torn).expect("written");
 
-    let part = read_folder(folder.path());
+    let part = read_recent(folder.path());
     assert_eq!((part.entries.len(), part.missing), (3, 3), "a changed term, a stranger, a torn end: {part:#?}");
     run(folder.path(), [happened(4, EventKind::BecameLeader)], true);
-    let part = read_folder(folder.path());
+    let part = read_recent(folder.path());
     assert!(sentences(&part).iter().any(|text| text.contains("leads term 4")), "the torn line has an end now");
     assert_eq!(part.missing, 3);
 }
@@ -102,7 +102,7 @@ fn lines_of_a_later_version_are_counted_and_left_alone() {
     run(folder.path(), [started(1)], false);
     let later = LINE.replace("\"version\":1", "\"version\":2");
     fs::write(&file, format!("{}{later}\n", fs::read_to_string(&file).expect("a journal"))).expect("written");
-    let part = read_folder(folder.path());
+    let part = read_recent(folder.path());
     assert_eq!((part.entries.len(), part.missing), (1, 1), "{part:#?}");
     run(folder.path(), [happened(4, EventKind::BecameLeader)], true);
     assert!(
@@ -118,7 +118,7 @@ fn a_journal_stays_small_and_keeps_the_newest() {
     let note = |number: u64| ClusterEventKind::Note { node: N1, note: format!("{number} {}", "x".repeat(200)) };
     let journal = Journal::open(N1, folder.path()).expect("a journal");
     for number in 0..2 * BYTES_MAX / 300 {
-        journal.tell(number, note(number), false);
+        journal.record(number, note(number), false);
         if number % 500 == 0 {
             // The queue is bounded: whoever writes faster than any node loses lines.
             assert!(journal.read().blocking_recv().is_ok());
@@ -128,7 +128,7 @@ fn a_journal_stays_small_and_keeps_the_newest() {
     let sizes: Vec<u64> =
         FILES.iter().map(|name| fs::metadata(folder.path().join(name)).expect("a half").len()).collect();
     assert!(sizes.iter().sum::<u64>() <= BYTES_MAX, "{sizes:?}");
-    let part = read_folder(folder.path());
+    let part = read_recent(folder.path());
     assert!(part.entries.len() > 500 && part.entries.len() <= ENTRIES_MAX, "{}", part.entries.len());
     assert_eq!(part.entries.last().map(|entry| entry.at_us), Some(2 * BYTES_MAX / 300 - 1));
 }
@@ -138,7 +138,7 @@ fn a_journal_that_cannot_be_written_says_so_and_stops_nobody() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::create_dir(folder.path().join(FILES[0])).expect("something else has its name");
     let journal = Journal::open(N1, folder.path()).expect("a thread");
-    journal.tell(1, started(1), false);
+    journal.record(1, started(1), false);
     assert_eq!(journal.read().blocking_recv().map(|part| part.entries.len()), Ok(0));
     assert!(journal.alarm().is_some_and(|text| text.contains("cannot write")));
     journal.close();
@@ -146,10 +146,10 @@ fn a_journal_that_cannot_be_written_says_so_and_stops_nobody() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_of_an_older_version_is_not_asked_for_what_it_does_not_know() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let line = raft_tui::server::control::client::Connection::open(node.spec());
     let mut talk = node.accept_as(3, &welcome(1)).await;
-    let refused = with_timeout(line.ask(ControlRequest::Journal, None, TIMEOUT)).await.expect("an answer");
+    let refused = with_timeout(line.request(ControlRequest::Journal, None, TIMEOUT)).await.expect("an answer");
     assert!(matches!(refused, ControlReply::Refused { code: RefusalCode::Unsupported, .. }), "{refused:?}");
     let said = talk.until_alive().await;
     assert!(!said.iter().any(|said| format!("{said:?}").contains("Journal")), "{said:?}");
@@ -159,12 +159,12 @@ async fn a_node_of_an_older_version_is_not_asked_for_what_it_does_not_know() {
 fn nothing_is_kept_of_clients_commands() {
     let folder = tempfile::tempdir().expect("a folder");
     let events = EventBus::default();
-    events.keep_journal(N1, folder.path());
+    events.open_journal(N1, folder.path());
     let command =
         ClusterEventKind::Applied { node: N1, index: Index(8), after: Index(7), command: "SET secret 1".into() };
-    events.tell(1, command);
-    events.tell(2, happened(4, EventKind::Committed { index: Index(8) }));
-    events.tell(
+    events.emit(1, command);
+    events.emit(2, happened(4, EventKind::Committed { index: Index(8) }));
+    events.emit(
         3,
         ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { why: "its disk failed".into() } },
     );
@@ -217,5 +217,5 @@ async fn an_attached_console_reads_the_journal_over_the_wire() {
     assert!(was_before(&view).iter().any(|text| text.contains("n1 leads term 1")), "{:#?}", was_before(&view));
     second.end().await;
     node.stop().await;
-    assert!(read_folder(&data).entries.last().is_some_and(|entry| entry.last), "it says that it ended");
+    assert!(read_recent(&data).entries.last().is_some_and(|entry| entry.last), "it says that it ended");
 }

@@ -15,7 +15,7 @@ use raft_tui::session::Session;
 use raft_tui::transport::net::Tcp;
 use tokio::sync::mpsc;
 
-use crate::support::scripted::{Scripted, Talk, picture, welcome};
+use crate::support::scripted::{ConsoleConnection, ScriptedNode, sample_state, welcome};
 use crate::support::wait::with_timeout;
 
 /// Node `id` of three: answers what it is asked with `reply`, and tells what it was asked.
@@ -31,14 +31,14 @@ fn of_three(id: u64, addresses: &[String], leader: bool) -> (Welcome, OwnReport)
     };
     let members = addresses.iter().enumerate().map(member).collect();
     let welcome = Welcome { node: NodeId(id), access: Access::Chaos, chaos: true, members, ..welcome(1) };
-    let mut own = picture(1, 1).own.expect("it reports");
+    let mut own = sample_state(1, 1).own.expect("it reports");
     own.status.id = NodeId(id);
     own.status.role = if leader { Role::Leader } else { Role::Follower };
     own.status.hard_state.current_term = Term(4);
     (welcome, own)
 }
 
-fn serve(mut node: Scripted, welcome: Welcome, own: OwnReport, reply: fn(&ControlRequest) -> ControlReply) -> Node {
+fn serve(mut node: ScriptedNode, welcome: Welcome, own: OwnReport, reply: fn(&ControlRequest) -> ControlReply) -> Node {
     let (tell, asked) = mpsc::unbounded_channel();
     tokio::spawn(async move {
         loop {
@@ -50,19 +50,19 @@ fn serve(mut node: Scripted, welcome: Welcome, own: OwnReport, reply: fn(&Contro
 }
 
 async fn answer(
-    mut talk: Talk,
+    mut talk: ConsoleConnection,
     own: OwnReport,
     members: Vec<Member>,
     reply: fn(&ControlRequest) -> ControlReply,
     tell: mpsc::UnboundedSender<FromConsole>,
 ) {
-    let mut whole = picture(1, 1);
+    let mut whole = sample_state(1, 1);
     (whole.id, whole.own, whole.members) = (own.status.id, Some(own), members);
     while let Ok(Some(said)) = talk.reader.next::<FromConsole>().await {
         let back = match &said {
             FromConsole::Follow(_) => FromNode::State { number: 1, state: Box::new(whole.clone()) },
             FromConsole::Alive { echo } => FromNode::Alive { echo: *echo },
-            FromConsole::Ask { id, request, .. } => FromNode::Answered { id: *id, reply: reply(request) },
+            FromConsole::Request { id, request, .. } => FromNode::Reply { id: *id, reply: reply(request) },
         };
         let commands = matches!(said, FromConsole::Follow(FollowDetail::Everything { .. }));
         // A test that is over listens no more.
@@ -95,7 +95,7 @@ fn no_faults(request: &ControlRequest) -> ControlReply {
 }
 
 async fn three(replies: [fn(&ControlRequest) -> ControlReply; 3]) -> (Session, Vec<Node>) {
-    let nodes = [Scripted::new().await, Scripted::new().await, Scripted::new().await];
+    let nodes = [ScriptedNode::new().await, ScriptedNode::new().await, ScriptedNode::new().await];
     let addresses: Vec<_> = nodes.iter().map(|node| node.address().to_string()).collect();
     let mut served = Vec::new();
     for (at, (node, reply)) in nodes.into_iter().zip(replies).enumerate() {
@@ -119,7 +119,7 @@ async fn ask(session: &mut Session, line: &str) -> Answer {
 async fn wished(node: &mut Node, sort: fn(&ControlRequest) -> bool) -> FromConsole {
     loop {
         let said = with_timeout(node.asked.recv()).await.expect("the node is there");
-        if matches!(&said, FromConsole::Ask { request, .. } if sort(request)) {
+        if matches!(&said, FromConsole::Request { request, .. } if sort(request)) {
             return said;
         }
     }
@@ -169,14 +169,14 @@ async fn a_fault_that_one_node_refuses_is_taken_from_the_others_again() {
     let answer = ask(&mut session, "isolate n2").await;
     assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains("n3: not here") && why.contains("undone")));
     for node in &mut nodes {
-        let FromConsole::Ask { request: ControlRequest::Fault(fault), .. } =
+        let FromConsole::Request { request: ControlRequest::Fault(fault), .. } =
             wished(node, |request| matches!(request, ControlRequest::Fault(_))).await
         else {
             panic!("a fault was asked for")
         };
         let healed = wished(node, |request| matches!(request, ControlRequest::HealFault { .. })).await;
         assert!(
-            matches!(healed, FromConsole::Ask { request: ControlRequest::HealFault { fault: number }, .. } if number == fault.number)
+            matches!(healed, FromConsole::Request { request: ControlRequest::HealFault { fault: number }, .. } if number == fault.number)
         );
     }
 }
@@ -188,7 +188,7 @@ async fn faults_that_take_the_majority_away_are_short_and_all_end_with_the_sessi
     for (line, ttl_ms) in [("isolate n2", 60_000), ("partition 1/2/3", 30_000)] {
         assert!(ask(&mut session, line).await.is_good());
         let said = wished(&mut nodes[0], |request| matches!(request, ControlRequest::Fault(_))).await;
-        let FromConsole::Ask { request: ControlRequest::Fault(fault), .. } = said else {
+        let FromConsole::Request { request: ControlRequest::Fault(fault), .. } = said else {
             panic!("a fault was asked for")
         };
         assert!((ttl_ms - 5_000..=ttl_ms).contains(&fault.ttl_ms), "{line}: {fault:?}");
@@ -207,13 +207,13 @@ async fn a_crash_carries_the_facts_on_which_it_was_decided() {
     let answer = ask(&mut session, "crash leader").await;
     assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains("is still responding")), "{answer:?}");
     let said = wished(&mut nodes[0], |request| matches!(request, ControlRequest::Crash)).await;
-    let FromConsole::Ask { if_unchanged: Some(standing), .. } = said else { panic!("{said:?}") };
+    let FromConsole::Request { if_unchanged: Some(standing), .. } = said else { panic!("{said:?}") };
     assert_eq!((standing.term, standing.role), (Term(4), Role::Leader));
 }
 
 #[tokio::test]
 async fn a_node_of_another_cluster_is_left_out_and_two_leaders_of_one_term_are_an_alarm() {
-    let nodes = [Scripted::new().await, Scripted::new().await, Scripted::new().await];
+    let nodes = [ScriptedNode::new().await, ScriptedNode::new().await, ScriptedNode::new().await];
     let addresses: Vec<_> = nodes.iter().map(|node| node.address().to_string()).collect();
     for (at, node) in nodes.into_iter().enumerate() {
         let (mut welcome, view) = of_three(at as u64 + 1, &addresses, at < 2);
@@ -243,7 +243,7 @@ async fn a_node_of_another_cluster_is_left_out_and_two_leaders_of_one_term_are_a
 #[tokio::test(flavor = "multi_thread")]
 async fn masked_values_are_in_nothing_that_a_session_tells() {
     for (said, told) in [(Some(true), "SET a ‹1 byte›"), (None, "SET a 1")] {
-        let node = Scripted::new().await;
+        let node = ScriptedNode::new().await;
         let addresses = [node.address().to_string()];
         let (welcome, view) = of_three(1, &addresses, true);
         let _served = serve(node, welcome, view, yes);
@@ -263,11 +263,11 @@ async fn masked_values_are_in_nothing_that_a_session_tells() {
 
 #[tokio::test]
 async fn a_node_that_opens_its_store_is_waited_for_longer_than_one_that_is_not_there() {
-    let mut node = Scripted::new().await;
+    let mut node = ScriptedNode::new().await;
     let spec = AttachSpec::new(Arc::new(Tcp), vec![node.address().to_string()]);
     tokio::spawn(async move {
         loop {
-            let (mut talk, _) = node.greeted().await;
+            let (mut talk, _) = node.accept_hello().await;
             let _ = talk.writer.send(&Challenge::Refused(Rejection::Starting)).await;
         }
     });

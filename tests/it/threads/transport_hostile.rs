@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use crate::support::mutants;
 use crate::support::require::{Need, require};
 use crate::support::wait::until_async;
-use crate::support::wire::{AddressBook, Endpoint, N1, N2, N3, envelope, greeted, hello, spec, wait_for_delivery};
+use crate::support::wire::{AddressBook, Endpoint, N1, N2, N3, envelope, handshake_as, hello, spec, wait_for_delivery};
 
 /// Messages that must be rejected are numbered from here, far above any legitimate message.
 const BAD: u64 = 1 << 40;
@@ -88,7 +88,7 @@ async fn oversized_length_prefix_closes_connection() {
     // After the handshake, the frame limit is higher but still enforced.
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let (mut raw, tapped) = tap(wire);
-    let (mut reader, writer, _) = greeted(tapped, hello(N3, N1)).await.unwrap();
+    let (mut reader, writer, _) = handshake_as(tapped, hello(N3, N1)).await.unwrap();
     raw.write(&(FRAME_BYTES_MAX as u32 + 1).to_be_bytes()).await;
     let frame = timeout(CLOSE_TIMEOUT, reader.next::<PeerFrame>()).await.expect("the node should close the connection");
     assert!(!matches!(frame, Ok(Some(_))));
@@ -144,7 +144,7 @@ async fn slow_handshake_times_out() {
 async fn wrong_checksum_closes_connection() {
     let (one, two) = pair().await;
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-    let (mut reader, mut writer, negotiated) = greeted(wire, hello(N3, N1)).await.unwrap();
+    let (mut reader, mut writer, negotiated) = handshake_as(wire, hello(N3, N1)).await.unwrap();
     let before = one.peers.listener().malformed;
     // Using a different seed produces a wrong checksum.
     writer.set_seed(negotiated.seed ^ 1);
@@ -168,7 +168,7 @@ async fn forged_message_closes_connection_and_is_counted() {
     ];
     for (count, forged) in (1..).zip(forgeries) {
         let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-        let (mut reader, mut writer, _) = greeted(wire, hello(N3, N1)).await.unwrap();
+        let (mut reader, mut writer, _) = handshake_as(wire, hello(N3, N1)).await.unwrap();
         writer.send(&PeerFrame::Message(forged)).await.unwrap();
         // Later messages on that connection are not delivered either.
         let _ = writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD + 1))).await;
@@ -198,9 +198,9 @@ async fn replayed_traffic_is_rejected() {
 
     // Frames of an earlier connection are also rejected after a valid handshake.
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-    let (_, _, former) = greeted(wire, hello(N3, N1)).await.unwrap();
+    let (_, _, former) = handshake_as(wire, hello(N3, N1)).await.unwrap();
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-    let (mut reader, mut writer, _) = greeted(wire, hello(N3, N1)).await.unwrap();
+    let (mut reader, mut writer, _) = handshake_as(wire, hello(N3, N1)).await.unwrap();
     writer.set_seed(former.seed);
     writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD))).await.unwrap();
     assert!(!matches!(
@@ -216,7 +216,7 @@ async fn distinct_refusals_raise_one_alarm_each() {
     for _ in 0..3 {
         for wrong in [PeerHello { cluster: 9, ..hello(N3, N1) }, PeerHello { versions: (7, 9), ..hello(N3, N1) }] {
             let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-            assert!(greeted(wire, wrong).await.is_err());
+            assert!(handshake_as(wire, wrong).await.is_err());
         }
     }
     let both =
@@ -230,8 +230,8 @@ async fn distinct_refusals_raise_one_alarm_each() {
 async fn new_connection_replaces_old_one() {
     let (mut one, two) = pair().await;
     let wire = || async { Tcp.dial(&one.peers.address().to_string()).await.unwrap() };
-    let (mut old_reader, mut old, _) = greeted(wire().await, hello(N3, N1)).await.unwrap();
-    let (_reader, mut new, _) = greeted(wire().await, hello(N3, N1)).await.unwrap();
+    let (mut old_reader, mut old, _) = handshake_as(wire().await, hello(N3, N1)).await.unwrap();
+    let (_reader, mut new, _) = handshake_as(wire().await, hello(N3, N1)).await.unwrap();
     new.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), 10))).await.unwrap();
     let mut received = Vec::new();
     until_async("the new connection delivers a message", || {
@@ -253,7 +253,7 @@ async fn hello_with_unsafe_control_address_is_refused() {
     let (one, two) = pair().await;
     for control in ["\u{1b}[2J:1".to_owned(), "x".repeat(256), "a\nb:1".to_owned(), "\u{202e}:1".to_owned()] {
         let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-        assert!(greeted(wire, PeerHello { control, ..hello(N3, N1) }).await.is_err());
+        assert!(handshake_as(wire, PeerHello { control, ..hello(N3, N1) }).await.is_err());
     }
     assert!(one.peers.view().iter().all(|peer| peer.id != N3 || peer.control.is_none()));
     assert_unharmed(one, two).await;
@@ -288,7 +288,7 @@ async fn connection_flood_does_not_block_peers() {
         streams
     });
     let mut peak = 0;
-    until_async("handshakes are evicted", || one.peers.listener().turned_away > 50).await;
+    until_async("handshakes are evicted", || one.peers.listener().evicted > 50).await;
     let mut two = Endpoint::plain(&book, N2).await;
     until_async("a node gets through", || {
         two.send_to(N1);
@@ -317,7 +317,7 @@ async fn handshakes_are_limited_per_address() {
         streams.push(dial(&one).await);
     }
     until_async("excess handshakes are evicted", || {
-        one.peers.listener().turned_away >= 40 - HANDSHAKE_LIMITS.per_address as u64
+        one.peers.listener().evicted >= 40 - HANDSHAKE_LIMITS.per_address as u64
     })
     .await;
     assert!(one.peers.listener().handshakes <= HANDSHAKE_LIMITS.per_address);
@@ -328,7 +328,7 @@ async fn handshakes_are_limited_per_address() {
 async fn recorded(end: &mut Endpoint, from: NodeId) -> Vec<u8> {
     let wire = Tcp.dial(&end.peers.address().to_string()).await.unwrap();
     let (tap, tapped) = tap(wire);
-    let (reader, mut writer, _) = greeted(tapped, hello(from, N1)).await.unwrap();
+    let (reader, mut writer, _) = handshake_as(tapped, hello(from, N1)).await.unwrap();
     writer.send(&PeerFrame::Message(envelope(from, N1, Epoch(1), BAD))).await.unwrap();
     until_async("the original message is delivered", || !nothing_bad(end)).await;
     drop((reader, writer));

@@ -210,10 +210,12 @@ impl Picker {
         let HistoryEvent::Ok { result, .. } = outcome.what() else { return };
         let Some(slot) = self.slots.get_mut(slot) else { return };
         slot.seen = match (call, result) {
-            (Call::Set(value), CallResult::Done) | (Call::Cas { new: value, .. }, CallResult::Yes(true)) => Some(value),
+            (Call::Set(value), CallResult::Done) | (Call::Cas { new: value, .. }, CallResult::Bool(true)) => {
+                Some(value)
+            }
             (Call::Get, CallResult::Value(current)) => current,
             // After a failed swap nothing is known: the next read tells.
-            (Call::Del, _) | (_, CallResult::Yes(false)) => None,
+            (Call::Del, _) | (_, CallResult::Bool(false)) => None,
             _ => return,
         };
     }

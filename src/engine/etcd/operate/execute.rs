@@ -60,7 +60,7 @@ impl Step {
             Self::CheckStoredMembers(_) => {
                 let failed = |source| EtcdError::File { what: format!("checking the snapshot of {name}"), source };
                 // It holds all data. Without a name, it is gone however this process ends.
-                let mut file = tempfile::tempfile_in(durable::temporary()).map_err(failed)?;
+                let mut file = tempfile::tempfile_in(durable::temp_dir()).map_err(failed)?;
                 snapshot::download(api, &mut file).await?;
                 let found = upgrade::differences(&file, survey).map_err(failed)?;
                 if !found.is_empty() {

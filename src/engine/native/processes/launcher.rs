@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::{CAPABILITIES, CLUSTER, Supervisor};
 use crate::machine::{self, CommandSet};
 use crate::model::{Capabilities, Hosting, NodeView, Pace, RunState, StoredFile};
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId};
 use crate::session::NODES_MAX;
 use crate::session::clock::SessionClock;
@@ -116,7 +116,7 @@ impl Launcher for Processes {
         Box::pin(self.supervisor.end())
     }
 
-    fn worst(&self) -> Option<Trouble> {
+    fn worst(&self) -> Option<HaltReason> {
         self.supervisor.worst
     }
 }

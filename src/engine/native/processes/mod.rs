@@ -28,7 +28,7 @@ use super::Spec;
 use super::folder::{Folder, Ports};
 use crate::engine::attach::AttachSpec;
 use crate::model::{Access, Can, Capabilities, NodeView, RunState};
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, Epoch, NodeId};
 use crate::server::control::tokens::Token;
 use crate::server::control::validate;
@@ -194,7 +194,7 @@ pub(super) struct Supervisor {
     exits: mpsc::UnboundedSender<Exited>,
     clock: ClusterClock,
     started: Instant,
-    worst: Option<Trouble>,
+    worst: Option<HaltReason>,
 }
 
 impl Supervisor {
@@ -414,7 +414,7 @@ impl Supervisor {
         let text = String::from_utf8_lossy(&bytes);
         let last = text.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
         let mut last = last.strip_prefix("raft-tui: ").unwrap_or(last).to_owned();
-        validate::clean(&mut last, 400);
+        validate::sanitize(&mut last, 400);
         last
     }
 
@@ -442,15 +442,15 @@ impl Supervisor {
         process.signals = None;
         process.paused = false;
         process.exit_code = code;
-        let trouble = if was_removed { Some(Trouble::Removed) } else { code.and_then(trouble) };
-        let is_wished = process.halts_on_purpose || was_removed;
+        let trouble = if was_removed { Some(HaltReason::Removed) } else { code.and_then(trouble) };
+        let is_intentional = process.halts_on_purpose || was_removed;
         process.ended = Some(match (process.killed_at_us, trouble) {
             (Some(at_us), _) => RunState::Crashed { at_us },
             (None, Some(_)) if !words.is_empty() => RunState::Halted { why: words },
             (None, Some(_)) => RunState::Halted { why: how.clone() },
             (None, None) => RunState::Crashed { at_us: now_us },
         });
-        if process.killed_at_us.is_none() && !is_wished && self.worst != Some(Trouble::Violation) {
+        if process.killed_at_us.is_none() && !is_intentional && self.worst != Some(HaltReason::Violation) {
             self.worst = trouble.or(self.worst);
         }
         let why = if process.killed_at_us.is_some() { String::new() } else { how };
@@ -583,7 +583,7 @@ impl Supervisor {
             }
             self.wait_for_ends(KILL_WITHIN).await;
         }
-        self.worst = worst.or_else(|| self.worst.filter(|trouble| *trouble == Trouble::Violation));
+        self.worst = worst.or_else(|| self.worst.filter(|trouble| *trouble == HaltReason::Violation));
         crate::session::launcher::ALL_ENDED.to_owned()
     }
 
@@ -609,15 +609,15 @@ impl Supervisor {
 const ADDRESS_IN_USE: i32 = 69;
 
 /// What a node's exit code says, where it stopped itself.
-const fn trouble(code: i32) -> Option<Trouble> {
+const fn trouble(code: i32) -> Option<HaltReason> {
     Some(match code {
-        65 => Trouble::Corrupt,
-        70 => Trouble::Violation,
-        73 => Trouble::Locked,
-        ADDRESS_IN_USE | 74 => Trouble::Disk,
-        75 => Trouble::NoSpace,
-        76 => Trouble::WrongStore,
-        64 | 77 | 78 => Trouble::Newer,
+        65 => HaltReason::Corrupt,
+        70 => HaltReason::Violation,
+        73 => HaltReason::Locked,
+        ADDRESS_IN_USE | 74 => HaltReason::Disk,
+        75 => HaltReason::NoSpace,
+        76 => HaltReason::WrongStore,
+        64 | 77 | 78 => HaltReason::Newer,
         _ => return None,
     })
 }

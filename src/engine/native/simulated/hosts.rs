@@ -13,10 +13,10 @@ use tokio::time::Instant;
 
 use crate::engine::native::own::merged;
 use crate::model::{ClusterEventKind, RunState};
-use crate::node::driver::{self, AnswerTo, Observed, PendingRequest, PendingTransfer, Report, Trouble};
+use crate::node::driver::{self, HaltReason, Observed, PendingRequest, PendingTransfer, Report, Responder};
 use crate::node::{ClientOutcome, FailureReason, FrozenState, NodeInput};
 use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term, Ticket, TransferError};
-use crate::server::host::service::{Asker, HostedNode};
+use crate::server::host::service::{Caller, HostedNode};
 use crate::sim::{DrivenWorld, HostEvent, HostEventKind, MessageLabel};
 use crate::storage::faults::DiskRules;
 use crate::transport::Link;
@@ -31,7 +31,7 @@ const DROPS_EVERY: Duration = Duration::from_secs(1);
 /// A simulated host, through the starts of its node.
 pub(super) struct Host {
     pub(super) service: Arc<HostedNode>,
-    pub(super) requests: mpsc::Sender<PendingRequest<Asker>>,
+    pub(super) requests: mpsc::Sender<PendingRequest<Caller>>,
     pub(super) transfers: mpsc::Sender<PendingTransfer>,
     pub(super) report: watch::Sender<Option<Arc<Report>>>,
     pub(super) reported_at: Option<Instant>,
@@ -48,7 +48,7 @@ pub(super) struct Host {
     pub(super) last_command: Option<Index>,
     /// Its place in the network of the probes.
     pub(super) link: Option<Link>,
-    pub(super) clients: BTreeMap<Ticket, Asker>,
+    pub(super) clients: BTreeMap<Ticket, Caller>,
     pub(super) backups: BTreeMap<Ticket, mpsc::Sender<FrozenState>>,
     pub(super) operators: BTreeMap<Ticket, oneshot::Sender<Result<NodeId, TransferError>>>,
 }
@@ -80,7 +80,7 @@ pub(super) struct Inner {
     pub(super) dropped: BTreeMap<(NodeId, NodeId), u64>,
     pub(super) drops_told: Instant,
     pub(super) started: Instant,
-    pub(super) worst: Option<Trouble>,
+    pub(super) worst: Option<HaltReason>,
 }
 
 pub(super) struct Shared {
@@ -122,7 +122,7 @@ impl Shared {
     pub(super) async fn serve(
         &self,
         node: NodeId,
-        mut requests: mpsc::Receiver<PendingRequest<Asker>>,
+        mut requests: mpsc::Receiver<PendingRequest<Caller>>,
         mut transfers: mpsc::Receiver<PendingTransfer>,
     ) {
         loop {
@@ -180,25 +180,25 @@ impl Inner {
     }
 
     /// Asks a node for a client.
-    fn ask(&mut self, node: NodeId, PendingRequest { request, asker }: PendingRequest<Asker>) {
+    fn ask(&mut self, node: NodeId, PendingRequest { request, responder }: PendingRequest<Caller>) {
         let mut backup = None;
-        let ticket = self.world.ask(node, |ticket| {
+        let ticket = self.world.request(node, |ticket| {
             let (input, to) = request.input(ticket);
             backup = to;
             input
         });
         match (ticket, self.hosts.get_mut(&node)) {
             (Some(ticket), Some(host)) => {
-                host.clients.insert(ticket, asker);
+                host.clients.insert(ticket, responder);
                 host.backups.extend(backup.map(|to| (ticket, to)));
             }
-            _ => asker.answer(ClientOutcome::NotApplied { why: FailureReason::NotRunning }),
+            _ => responder.answer(ClientOutcome::NotApplied { why: FailureReason::NotRunning }),
         }
         self.settle();
     }
 
     fn transfer(&mut self, node: NodeId, PendingTransfer { to, answer }: PendingTransfer) {
-        let ticket = self.world.ask(node, |ticket| NodeInput::Transfer { ticket, to });
+        let ticket = self.world.request(node, |ticket| NodeInput::Transfer { ticket, to });
         if let (Some(ticket), Some(host)) = (ticket, self.hosts.get_mut(&node)) {
             host.operators.insert(ticket, answer);
         }
@@ -233,30 +233,30 @@ impl Inner {
     /// Tells everybody what happened.
     pub(super) fn settle(&mut self) {
         let now = Instant::now();
-        let happened = self.world.take_happened();
-        for HostEvent { node, what, .. } in &happened {
+        let happened = self.world.take_events();
+        for HostEvent { node, kind: what, .. } in &happened {
             match what {
                 HostEventKind::Started => self.begin(*node),
                 HostEventKind::Event(event) if event.kind.is_about_leadership() => self.publish(*node, None),
                 _ => {}
             }
         }
-        for HostEvent { node, at_us, what } in happened {
+        for HostEvent { node, at_us, kind: what } in happened {
             self.hear(node, at_us, what);
         }
-        for MessageLabel { from, to, kind } in self.world.take_kept() {
+        for MessageLabel { from, to, kind } in self.world.take_newly_held() {
             if let Some(host) = self.hosts.get(&from) {
                 let note = format!("its {kind} to {to} is being held: use release, release drop or release twice");
-                host.service.tell(ClusterEventKind::Note { node: from, note });
+                host.service.emit(ClusterEventKind::Note { node: from, note });
             }
         }
         if let Some((violation, node)) = self.world.violation().cloned()
-            && self.worst != Some(Trouble::Violation)
+            && self.worst != Some(HaltReason::Violation)
         {
-            self.worst = Some(Trouble::Violation);
+            self.worst = Some(HaltReason::Violation);
             self.violated(node, &violation.to_string());
         }
-        let is_due = |host: &Host| host.reported_at.is_none_or(|at| now.duration_since(at) >= driver::REPORT_EVERY);
+        let is_due = |host: &Host| host.reported_at.is_none_or(|at| now.duration_since(at) >= driver::REPORT_INTERVAL);
         let reports = |node: NodeId, host: &Host| host.is_up && !host.paused && !self.world.is_paused(node);
         let due = self.hosts.iter().filter(|(node, host)| reports(**node, host) && is_due(host));
         for node in due.map(|(node, _)| *node).collect::<Vec<_>>() {
@@ -329,10 +329,10 @@ impl Inner {
             }
             HostEventKind::Planned(fault) => self.planned.push((at_us, fault)),
             HostEventKind::Halted(why, trouble) => self.halted(node, why, trouble),
-            HostEventKind::Event(event) => host.service.observed(Observed::Event { node, at_us, event }),
+            HostEventKind::Event(event) => host.service.forward_event(Observed::Event { node, at_us, event }),
             HostEventKind::Applied(index, command) => {
                 let after = host.last_command.replace(index);
-                host.service.observed(Observed::Applied { node, at_us, index, after, command });
+                host.service.forward_event(Observed::Applied { node, at_us, index, after, command });
             }
             HostEventKind::Answered(ticket, outcome) => {
                 host.backups.remove(&ticket);
@@ -353,12 +353,12 @@ impl Inner {
     }
 
     /// A node has stopped itself.
-    fn halted(&mut self, node: NodeId, why: String, trouble: Trouble) {
+    fn halted(&mut self, node: NodeId, why: String, trouble: HaltReason) {
         // What a seed does to a node on purpose is for its judge alone.
         let is_planned = self.world.follows_plan();
-        let is_wished =
-            is_planned || trouble.is_wished() || self.hosts.get(&node).is_some_and(|host| host.halts_on_purpose);
-        if !is_wished && self.worst != Some(Trouble::Violation) {
+        let is_intentional =
+            is_planned || trouble.is_intentional() || self.hosts.get(&node).is_some_and(|host| host.halts_on_purpose);
+        if !is_intentional && self.worst != Some(HaltReason::Violation) {
             self.worst = Some(trouble);
         }
         self.end(node, RunState::Halted { why });
@@ -371,7 +371,7 @@ impl Inner {
         if let Some(host) = self.hosts.get(&node) {
             let kind = EventKind::Violated { evidence: evidence.to_owned() };
             let event = Event { term, cause: Cause::Tick, kind };
-            host.service.observed(Observed::Event { node, at_us: self.clock.now_us(), event });
+            host.service.forward_event(Observed::Event { node, at_us: self.clock.now_us(), event });
         }
         let why = format!("the simulation stopped on a safety violation: {evidence}");
         let is_alive = |host: &Host| matches!(host.service.run_state(), RunState::Starting | RunState::Running);
@@ -385,7 +385,7 @@ impl Inner {
         for ((from, to, kind), count) in self.world.take_dropped() {
             *self.dropped.entry((from, to)).or_default() += count;
             if let Some(host) = self.hosts.get(&from) {
-                host.service.tell(ClusterEventKind::Dropped { from, to, kind, count });
+                host.service.emit(ClusterEventKind::Dropped { from, to, kind, count });
             }
         }
     }

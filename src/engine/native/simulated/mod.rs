@@ -26,10 +26,10 @@ use super::own::{self, OwnNode};
 use super::{Spec, in_process};
 use crate::machine::{self, CommandSet};
 use crate::model::{
-    Access, Can, Capabilities, Dropped, Hosting, NodeView, Pace, PeerTraffic, Probed, RunState, SentMessage,
+    Access, Can, Capabilities, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState, SentMessage,
     StoredFile, Traffic,
 };
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId, Term};
 #[cfg(feature = "console")]
 use crate::server::Timing;
@@ -133,8 +133,8 @@ impl ControlPort for Dated {
     fn snapshot(&self) -> NodeSnapshot {
         // While time stands still nothing is new, and nothing grows old.
         let is_stopped = self.service.spec.clock.is_stopped();
-        let heard_at = if is_stopped { Some(Instant::now()) } else { self.service.reported_at() };
-        NodeSnapshot { heard_at, over_wire: true, ..self.direct.snapshot() }
+        let last_seen_at = if is_stopped { Some(Instant::now()) } else { self.service.reported_at() };
+        NodeSnapshot { last_seen_at, is_remote: true, ..self.direct.snapshot() }
     }
 
     fn leads(&self) -> Option<Term> {
@@ -184,7 +184,7 @@ impl Network for Place {
     fn traffic(&self) -> Traffic {
         let (peers, malformed) = self.ask(|inner| {
             let peers = inner.hosts.keys().copied().filter(|peer| *peer != self.node);
-            let of_peer = |id| PeerTraffic {
+            let explain_refused_peer = |id| PeerTraffic {
                 id,
                 bytes: None,
                 received: inner.world.received(id, self.node).messages,
@@ -193,12 +193,12 @@ impl Network for Place {
                     ..Dropped::default()
                 },
             };
-            (peers.map(of_peer).collect(), inner.world.damaged(self.node))
+            (peers.map(explain_refused_peer).collect(), inner.world.damaged(self.node))
         });
         Traffic { peers, malformed, ..Traffic::default() }
     }
 
-    fn probed(&self) -> Vec<Probed> {
+    fn probed(&self) -> Vec<LinkMeasurements> {
         let probed = self.ask(|inner| {
             let mut probed = inner.probes.probed(self.node);
             for link in &mut probed {
@@ -259,7 +259,7 @@ impl Simulated {
         };
         let spec = Spec { nodes: plan.nodes, link_delay_us: plan.base_delay_us, timing, ..spec.clone() };
         let nodes = plan.all_nodes();
-        let mut simulated = Self::over(spec.clone(), session_of(&spec), DrivenWorld::of_plan(plan));
+        let mut simulated = Self::over(spec.clone(), session_of(&spec), DrivenWorld::from_plan(plan));
         for node in (1..=nodes).map(NodeId) {
             simulated.make(node);
         }
@@ -305,7 +305,7 @@ impl Simulated {
 
     /// Makes a host whose node does not run yet.
     fn make(&mut self, id: NodeId) {
-        let clock = self.shared.clock.of_node();
+        let clock = self.shared.clock.for_node();
         let place =
             Place { node: id, clock: clock.clone(), clean: self.clean.clone(), shared: Arc::downgrade(&self.shared) };
         let node = OwnNode {
@@ -329,7 +329,7 @@ impl Simulated {
         self.tasks.spawn(async move { shared.serve(id, asked, wanted).await });
         let host = Host {
             disk: service.spec.disk.rules(),
-            clock_rate: ClockRate::USUAL,
+            clock_rate: ClockRate::NORMAL,
             service,
             requests,
             transfers,
@@ -469,7 +469,7 @@ impl Launcher for Simulated {
         Box::pin(std::future::ready(crate::session::launcher::ALL_ENDED.to_owned()))
     }
 
-    fn worst(&self) -> Option<Trouble> {
+    fn worst(&self) -> Option<HaltReason> {
         lock(&self.shared.inner).worst
     }
 }
@@ -501,6 +501,6 @@ mod tests {
         let is_halted = |node: &NodeView| matches!(node.run_state, RunState::Halted { .. });
         assert!(broken.nodes.iter().all(is_halted), "{:#?}", broken.nodes);
         drop((session, view));
-        assert_eq!(guard.ended().await, Some(Trouble::Violation));
+        assert_eq!(guard.ended().await, Some(HaltReason::Violation));
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! For a longer run, use `FUZZ_CASES=20000 cargo test --release --lib raft::tests::fuzz`.
 
-mod said;
+mod strategies;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::raft::tests::cores::{log_of, n};
 use crate::util::sweep::sweep;
-use said::{Action, SHAPES, action, body_of, reply_to};
+use strategies::{Action, SHAPES, action, body_of, reply_to};
 
 /// Earlier inputs that could justify a reported safety violation.
 #[derive(Debug, Default)]
@@ -497,7 +497,7 @@ mod found {
 
     #[test]
     fn maximum_prev_index_is_rejected() {
-        let append = crate::raft::tests::forge::append(&[1, 1], 0, 1, 0);
+        let append = crate::raft::tests::messages::append(&[1, 1], 0, 1, 0);
         assert_malformed(5, Message::AppendEntries(AppendEntries { prev: LogPosition::new(u64::MAX, 5), ..append }));
     }
 
@@ -559,7 +559,7 @@ mod found {
 
     #[test]
     fn chunk_at_maximum_offset_can_be_displayed() {
-        let (meta, body) = crate::raft::tests::forge::snapshot(&[1, 1], 3);
+        let (meta, body) = crate::raft::tests::messages::snapshot(&[1, 1], 3);
         let piece = InstallSnapshot {
             meta,
             offset: u64::MAX,

@@ -22,9 +22,9 @@ use crate::model::event::{ClusterEvent, ClusterEventKind};
 use crate::model::own_report::Surroundings;
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{
-    ALARM_KINDS_SINCE, ControlReply, FollowDetail, FromConsole, FromNode, NodeState, SURROUNDINGS_SINCE,
+    ALARM_KINDS_SINCE, ControlReply, ENVIRONMENT_SINCE, FollowDetail, FromConsole, FromNode, NodeState,
 };
-use crate::server::control::state_parts::{ALARM_KINDS_PART, LATER_PARTS, PARTS, changes};
+use crate::server::control::state_parts::{ALARM_KINDS_PART, FIRST_EXTENSION_PART, PARTS, changes};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 
 /// A console that reads nothing for this long is disconnected.
@@ -111,7 +111,7 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
                 state.add_bytes(reader.bytes() - counted);
                 counted = reader.bytes();
                 let now = Instant::now();
-                frame_started = reader.is_midway().then(|| frame_started.unwrap_or(now));
+                frame_started = reader.has_partial_frame().then(|| frame_started.unwrap_or(now));
                 let is_frame_late = frame_started.is_some_and(|started| now - started >= FRAME_TIMEOUT);
                 if is_frame_late || (has_capacity && now - last_seen >= IDLE_TIMEOUT) {
                     return;
@@ -121,17 +121,17 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
         };
         last_seen = Instant::now();
         frame_started = None;
-        state.alive(peer.session);
+        state.keep_alive(peer.session);
         match message {
             FromConsole::Follow(detail) => outbox.follow(detail),
             FromConsole::Alive { echo } => outbox.send(FromNode::Alive { echo }),
             // The request is never started, so it is not recorded for deduplication.
-            FromConsole::Ask { id, .. } if outbox.is_busy() => {
+            FromConsole::Request { id, .. } if outbox.is_busy() => {
                 let reply = ControlReply::Client(ClientOutcome::Busy { uncommitted_bytes: 0 });
-                outbox.send(FromNode::Answered { id, reply });
+                outbox.send(FromNode::Reply { id, reply });
             }
-            FromConsole::Ask { id, if_unchanged, request } => {
-                state.ask(peer, id, if_unchanged, request, Waiter::console(outbox, id));
+            FromConsole::Request { id, if_unchanged, request } => {
+                state.handle_request(peer, id, if_unchanged, request, Waiter::console(outbox, id));
             }
         }
         busy += last_seen.elapsed();
@@ -203,7 +203,7 @@ async fn write_loop(
                     for item in items.drain(..) {
                         match item {
                             OutboxItem::Send(message) => {
-                                outbox.taken(&message);
+                                outbox.release(&message);
                                 write_message(&mut writer, message).await?;
                             }
                             OutboxItem::Follow(detail) => subscription.follow(state, detail),
@@ -242,7 +242,7 @@ async fn next_event(listener: Option<&mut Listener>, at: Instant) -> ReceivedEve
 /// Buffers a message for writing. A reply that does not fit in a frame is replaced by an error.
 async fn write_message(writer: &mut FrameWriter, message: FromNode) -> Result<(), FrameError> {
     match (writer.feed(&message).await, message) {
-        (Err(FrameError::TooLong { .. }), FromNode::Answered { id, reply }) => {
+        (Err(FrameError::TooLong { .. }), FromNode::Reply { id, reply }) => {
             let reply = match reply {
                 ControlReply::Client(ClientOutcome::Value { .. }) => ControlReply::Client(ClientOutcome::ReadFailed {
                     why: "the response exceeds the frame size limit: request less data".into(),
@@ -251,7 +251,7 @@ async fn write_message(writer: &mut FrameWriter, message: FromNode) -> Result<()
                     why: "the command was applied, but its response exceeds the frame size limit".into(),
                 }),
             };
-            writer.feed(&FromNode::Answered { id, reply }).await
+            writer.feed(&FromNode::Reply { id, reply }).await
         }
         (result, _) => result,
     }
@@ -277,8 +277,8 @@ impl Subscription {
     /// Sends the newest state: in full the first time, and as a delta afterwards.
     async fn send_state(&mut self, state: &ServerState, writer: &mut FrameWriter) -> Result<(), FrameError> {
         let mut state = state.node_state();
-        if self.version < SURROUNDINGS_SINCE {
-            state = Arc::new(NodeState { surroundings: Surroundings::default(), ..(*state).clone() });
+        if self.version < ENVIRONMENT_SINCE {
+            state = Arc::new(NodeState { environment: Surroundings::default(), ..(*state).clone() });
         }
         let mut parts = changes(self.last.as_deref(), &state)?;
         let is_whole = self.last.is_none() || parts.len() == usize::from(PARTS);
@@ -292,10 +292,10 @@ impl Subscription {
         let number = self.number;
         let message = if is_whole {
             let state = Box::new((*state).clone());
-            if self.version < SURROUNDINGS_SINCE {
+            if self.version < ENVIRONMENT_SINCE {
                 FromNode::State { number, state }
             } else {
-                let parts = parts.into_iter().filter(|(part, _)| *part >= LATER_PARTS).collect();
+                let parts = parts.into_iter().filter(|(part, _)| *part >= FIRST_EXTENSION_PART).collect();
                 FromNode::StateWith { number, state, parts }
             }
         } else {

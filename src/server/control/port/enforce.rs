@@ -53,7 +53,7 @@ impl ServerState {
     /// Heals the faults of all sessions.
     pub(super) fn heal_all(&self, peer: &Peer) -> String {
         let healed = self.lock().leases.heal_all();
-        self.spec.node.spare_disk();
+        self.spec.node.cancel_disk_failure();
         self.apply_leases();
         self.emit_fault_event(format!("heal (by {})", peer.who));
         format!("all faults are healed on {} ({} in total)", self.spec.id, healed.len())
@@ -77,12 +77,12 @@ impl ServerState {
 
     fn emit_fault_event(&self, what: String) {
         let at_us = self.spec.node.node_state().now_us;
-        self.spec.events.tell(at_us, ClusterEventKind::Faults { what });
+        self.spec.events.emit(at_us, ClusterEventKind::Faults { what });
     }
 
     /// Returns the union of the current members and the members at startup.
     fn members(&self) -> Vec<NodeId> {
-        let mut members: Vec<_> = self.spec.clean.members().collect();
+        let mut members: Vec<_> = self.spec.base_rules.members().collect();
         members.extend(self.spec.node.members().into_iter().map(|member| member.id));
         members.sort_unstable();
         members.dedup();
@@ -91,11 +91,11 @@ impl ServerState {
 
     /// Applies the combined effect of all live leases to the node.
     fn apply_leases(&self) {
-        let clean = Rules::new(self.members(), self.spec.clean.base_delay_us());
+        let clean = Rules::new(self.members(), self.spec.base_rules.base_delay_us());
         let inner = self.lock();
         let rules = inner.leases.rules(&clean);
         // Keep holding the lock, so that concurrent changes reach the node in order.
-        let disk = LeasedDisk { delay_us: inner.leases.disk_delay_us(), is_full: inner.leases.is_disk_full() };
+        let disk = LeasedDisk { delay_us: inner.leases.disk_delay_us(), mark_window_full: inner.leases.is_disk_full() };
         self.spec.node.set_faults(rules, disk, inner.leases.clock_rate());
         drop(inner);
         self.changed.notify_one();
@@ -133,11 +133,11 @@ impl ServerState {
 
     fn lease_ended(&self, (session, _): LeaseId, lease: &Lease, reason: LeaseEnd) {
         let reason = match reason {
-            LeaseEnd::Time => "it expired",
-            LeaseEnd::Silence => "its console stopped responding",
+            LeaseEnd::Expired => "it expired",
+            LeaseEnd::SessionSilent => "its console stopped responding",
         };
         self.emit_fault_event(format!("healed: {} of {}: {reason}", lease.text, lease.by));
-        self.tell(AuditEntry {
+        self.audit(AuditEntry {
             who: "node".into(),
             address: String::new(),
             access: String::new(),

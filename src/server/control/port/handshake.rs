@@ -12,7 +12,7 @@ use crate::server::control::audit::AuditEntry;
 use crate::server::control::protocol::{
     Admission, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, Proof, Rejection, VERSIONS, Welcome,
 };
-use crate::server::control::tokens::{Claim, Holder, is_name, random_bytes};
+use crate::server::control::tokens::{Claim, Holder, is_valid_name, random_bytes};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
 use crate::transport::net::Wire;
 
@@ -31,12 +31,12 @@ pub(super) struct Peer {
 }
 
 /// Performs the handshake with a console. Returns `None` if it fails or the console is rejected.
-pub(super) async fn enter(
+pub(super) async fn accept(
     state: &Arc<ServerState>,
     wire: Wire,
     from: SocketAddr,
 ) -> Option<(Peer, FrameReader, FrameWriter)> {
-    let wire = match &state.spec.secure {
+    let wire = match &state.spec.tls_acceptor {
         Some(secure) => match secure(wire).await {
             Ok(wire) => wire,
             Err(error) => {
@@ -48,7 +48,7 @@ pub(super) async fn enter(
     };
     let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
     let hello = match reader.next::<Hello>().await {
-        Ok(Some(hello)) if hello.magic == MAGIC && is_name(&hello.name) => hello,
+        Ok(Some(hello)) if hello.magic == MAGIC && is_valid_name(&hello.name) => hello,
         Ok(None) => return None,
         Ok(Some(_)) | Err(_) => {
             // Ignore write errors, since an unknown client may not be reading.
@@ -75,7 +75,7 @@ pub(super) async fn enter(
             Some((peer, reader, writer))
         }
         Err(rejection) => {
-            state.tell(AuditEntry {
+            state.audit(AuditEntry {
                 who: format!("~{}", hello.name),
                 address: from.to_string(),
                 access: hello.access.to_string(),
@@ -113,7 +113,7 @@ fn authenticate(
     }
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
     let who = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
-    let guard = state.enter(hello.session, verified_name.as_deref(), hello.access)?;
+    let guard = state.join_session(hello.session, verified_name.as_deref(), hello.access)?;
     let peer = Peer { who, from, session: hello.session, access: hello.access, holder, version, _guard: guard };
     Ok((peer, welcome))
 }

@@ -40,7 +40,7 @@ impl LocalConsole {
     /// Creates a console for the given session.
     pub fn new(server: Arc<ServerState>, session: u128, name: &str) -> Result<Self, Rejection> {
         let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let guard = server.enter(session, None, Access::Chaos)?;
+        let guard = server.join_session(session, None, Access::Chaos)?;
         let peer = Peer {
             who: name.to_owned(),
             from,
@@ -68,27 +68,27 @@ impl LocalConsole {
 
     /// Returns the node's term if the node considers itself the leader.
     #[must_use]
-    pub fn leads(&self) -> Option<Term> {
-        let (now, _) = self.server.spec.node.standing()?;
+    pub fn leader_term(&self) -> Option<Term> {
+        let (now, _) = self.server.spec.node.leadership()?;
         (now.role == Role::Leader).then_some(now.term)
     }
 
     /// Returns the node's current state, and keeps the session alive.
     #[must_use]
     pub fn node_state(&self) -> Arc<NodeState> {
-        self.server.alive(self.peer.session);
+        self.server.keep_alive(self.peer.session);
         self.server.node_state()
     }
 
     /// Sends a request to the node. Must be called within a Tokio runtime.
-    pub fn ask(
+    pub fn request(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
     ) -> impl Future<Output = ControlReply> + Unpin + use<> {
         let number = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
         let (waiter, reply) = Waiter::local();
-        self.server.ask(&self.peer, number, if_unchanged, request, waiter);
+        self.server.handle_request(&self.peer, number, if_unchanged, request, waiter);
         // A waiter replies even when it is dropped, so this fallback should not be needed.
         reply.unwrap_or_else(|_| ControlReply::Client(ClientOutcome::Unknown { why: "the server has stopped".into() }))
     }

@@ -6,9 +6,9 @@
 //! console can consume is bounded. A slow console misses events and is sent the number missed;
 //! newer states replace the ones it has not read.
 
-mod ask;
 mod backup;
 mod console;
+mod dispatch;
 mod enforce;
 mod handshake;
 mod local;
@@ -55,15 +55,15 @@ pub use state::ServerState;
 /// The maximum number of connected consoles.
 pub const CONSOLES_MAX: usize = 64;
 /// The maximum number of connections from one non-loopback address.
-pub const CONSOLES_OF_ONE_ADDRESS_MAX: usize = 8;
+pub const CONSOLES_PER_ADDRESS_MAX: usize = 8;
 /// The maximum number of concurrent handshakes.
 pub const HANDSHAKES_MAX: usize = 64;
 
 /// The timeout for a console's handshake.
-pub const HANDSHAKE: Duration = Duration::from_secs(2);
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of events buffered for each console. On overflow, the oldest events are dropped.
-pub const NEWS_WAITING: usize = 4_096;
+pub const EVENT_BUFFER_CAPACITY: usize = 4_096;
 
 /// The delay after a failed accept, such as when the process is out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -72,7 +72,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 pub trait NodeService: Send + Sync + 'static {
     /// Returns the node's epoch, term and role, and the leader it knows of. Returns `None` while
     /// the node is opening its store.
-    fn standing(&self) -> Option<(Precondition, Option<NodeId>)>;
+    fn leadership(&self) -> Option<(Precondition, Option<NodeId>)>;
 
     /// Returns the time of the node's latest report, if known. The state returned by `node_state`
     /// is at least that recent.
@@ -113,7 +113,7 @@ pub trait NodeService: Send + Sync + 'static {
     fn fail_disk(&self);
 
     /// Cancels a pending failure requested by [`fail_disk`](Self::fail_disk).
-    fn spare_disk(&self);
+    fn cancel_disk_failure(&self);
 
     /// Terminates the node as if it had been killed.
     fn crash(&self);
@@ -126,7 +126,7 @@ pub struct LeasedDisk {
     /// stalls the disk indefinitely.
     pub delay_us: Option<u64>,
     /// Whether the disk has no space left.
-    pub is_full: bool,
+    pub mark_window_full: bool,
 }
 
 /// Broadcasts a node's events to subscribers, and writes milestones to the journal.
@@ -148,7 +148,7 @@ struct Subscribers {
 
 impl Default for EventBus {
     fn default() -> Self {
-        let sender = broadcast::channel(NEWS_WAITING).0;
+        let sender = broadcast::channel(EVENT_BUFFER_CAPACITY).0;
         Self(Arc::new(Subscribers {
             sender,
             number: AtomicU64::new(0),
@@ -161,9 +161,9 @@ impl Default for EventBus {
 
 impl EventBus {
     /// Broadcasts an event to all subscribers without blocking.
-    pub fn tell(&self, at_us: u64, what: ClusterEventKind) {
+    pub fn emit(&self, at_us: u64, what: ClusterEventKind) {
         if milestones::is_milestone(&what) {
-            self.write_down(at_us, what.clone(), false);
+            self.write_journal(at_us, what.clone(), false);
         }
         let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;
         // Sending fails if there are no subscribers, which is fine.
@@ -172,7 +172,7 @@ impl EventBus {
 
     /// Sends the node's state to consoles immediately. Call this after the node has published a
     /// report with a new role or leader.
-    pub fn tell_leadership(&self) {
+    pub fn notify_leadership_change(&self) {
         self.0.leadership.notify_waiters();
     }
 
@@ -183,7 +183,7 @@ impl EventBus {
     }
 
     /// Opens or creates the journal in the node's data directory, unless it is already open.
-    pub fn keep_journal(&self, node: NodeId, dir: &Path) {
+    pub fn open_journal(&self, node: NodeId, dir: &Path) {
         let mut journal = lock(&self.0.journal);
         if journal.is_none() {
             match Journal::open(node, dir) {
@@ -195,9 +195,9 @@ impl EventBus {
 
     /// Writes an event to the journal, if there is one, without broadcasting it. `last` marks the
     /// end of the node's run.
-    pub fn write_down(&self, at_us: u64, what: ClusterEventKind, last: bool) {
+    pub fn write_journal(&self, at_us: u64, what: ClusterEventKind, last: bool) {
         if let Some(journal) = &*lock(&self.0.journal) {
-            journal.tell(at_us, what, last);
+            journal.record(at_us, what, last);
         }
     }
 
@@ -265,7 +265,7 @@ const fn commands_wanted(detail: FollowDetail) -> bool {
 }
 
 /// A function that performs the TLS handshake on an accepted connection.
-pub type Secure = Arc<dyn Fn(Wire) -> BoxFuture<'static, io::Result<Wire>> + Send + Sync>;
+pub type TlsAcceptor = Arc<dyn Fn(Wire) -> BoxFuture<'static, io::Result<Wire>> + Send + Sync>;
 
 /// The configuration of a control server.
 pub struct ServerSpec {
@@ -276,12 +276,12 @@ pub struct ServerSpec {
     /// The command syntax of the node's state machine.
     pub commands: &'static dyn CommandSet,
     /// The link rules that apply when no fault is active.
-    pub clean: Rules,
+    pub base_rules: Rules,
     /// Whether the cluster and this node allow fault injection.
     pub keys: ChaosKeys,
     /// The accepted tokens. If `None`, anyone may connect with viewer or operator access.
     pub tokens: Option<LiveTokens>,
-    pub secure: Option<Secure>,
+    pub tls_acceptor: Option<TlsAcceptor>,
     /// Whether other machines can connect without authentication or encryption.
     pub insecure: bool,
     pub audit: Audit,
@@ -320,7 +320,7 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
     let mut consoles = JoinSet::new();
     let leases = Arc::clone(&state);
     consoles.spawn(async move { leases.run_expiry().await });
-    let limits = HandshakeLimits { total: HANDSHAKES_MAX, per_address: HANDSHAKES_MAX, duration: HANDSHAKE };
+    let limits = HandshakeLimits { total: HANDSHAKES_MAX, per_address: HANDSHAKES_MAX, duration: HANDSHAKE_TIMEOUT };
     let pending = Arc::new(PendingHandshakes::new(limits));
     loop {
         let (wire, from) = tokio::select! {
@@ -339,7 +339,7 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
         let handshake = pending.admit(from.ip());
         let state = Arc::clone(&state);
         consoles.spawn(async move {
-            if let Ok(Some((peer, reader, writer))) = handshake.run(handshake::enter(&state, wire, from)).await {
+            if let Ok(Some((peer, reader, writer))) = handshake.run(handshake::accept(&state, wire, from)).await {
                 console::serve(state, peer, reader, writer).await;
             }
             drop(permit);

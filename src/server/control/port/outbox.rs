@@ -49,7 +49,7 @@ impl Outbox {
     }
 
     /// Releases the queue capacity of a message that is about to be written.
-    pub(super) fn taken(&self, message: &FromNode) {
+    pub(super) fn release(&self, message: &FromNode) {
         let size = size(message);
         let before = self.queued_bytes.fetch_sub(size, Ordering::Relaxed);
         if before >= QUEUED_BYTES_MAX && before - size < QUEUED_BYTES_MAX {
@@ -85,12 +85,12 @@ impl Outbox {
 /// Estimates the memory used by a queued message, in bytes.
 fn size(message: &FromNode) -> usize {
     match message {
-        FromNode::Answered {
+        FromNode::Reply {
             reply: ControlReply::Client(ClientOutcome::Applied { reply, .. } | ClientOutcome::Value { reply, .. }),
             ..
         } => 64 + reply.len(),
-        FromNode::Answered { reply: ControlReply::Backup(BackupPart::Piece(bytes)), .. } => 64 + bytes.len(),
-        FromNode::Answered { reply: ControlReply::Journal(part), .. } => 64 + 128 * part.entries.len(),
+        FromNode::Reply { reply: ControlReply::Backup(BackupPart::Piece(bytes)), .. } => 64 + bytes.len(),
+        FromNode::Reply { reply: ControlReply::Journal(part), .. } => 64 + 128 * part.entries.len(),
         _ => 64,
     }
 }

@@ -43,7 +43,7 @@ impl Waiter {
         Self(Some(Recipient::Console { outbox: Arc::clone(outbox), id }))
     }
 
-    pub(super) fn tell(mut self, reply: ControlReply) {
+    pub(super) fn reply(mut self, reply: ControlReply) {
         self.deliver(|| reply);
     }
 
@@ -55,7 +55,7 @@ impl Waiter {
             }
             Some(Recipient::Console { outbox, id }) => {
                 outbox.end();
-                outbox.send(FromNode::Answered { id, reply: reply() });
+                outbox.send(FromNode::Reply { id, reply: reply() });
             }
             None => {}
         }
@@ -101,7 +101,7 @@ impl ReplyTo {
 
     fn deliver(&mut self, reply: ControlReply) {
         match self.destination.take() {
-            Some(Destination::Direct(waiter)) => waiter.tell(reply),
+            Some(Destination::Direct(waiter)) => waiter.reply(reply),
             Some(Destination::Session { session, number, reply_tx }) => {
                 // Sending only fails once the server has stopped, when no client is left.
                 let _ = reply_tx.send(Settled { session, number, reply });
@@ -148,7 +148,7 @@ impl ServerState {
         }
         drop(inner);
         for (waiter, reply) in deliveries {
-            waiter.tell(reply);
+            waiter.reply(reply);
         }
     }
 

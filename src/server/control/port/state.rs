@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::backup::BackupStream;
 use super::reply::{Settled, Waiter};
 use super::requests::{REPLIES_MAX, Requests};
-use super::{CONSOLES_MAX, CONSOLES_OF_ONE_ADDRESS_MAX, HANDSHAKES_MAX, ServerSpec, is_local};
+use super::{CONSOLES_MAX, CONSOLES_PER_ADDRESS_MAX, HANDSHAKES_MAX, ServerSpec, is_local};
 use crate::model::operation::Access;
 use crate::model::policy::Armed;
 use crate::server::control::audit::AuditEntry;
@@ -139,7 +139,7 @@ impl ServerState {
         let inner = Inner {
             sessions: BTreeMap::new(),
             addresses: BTreeMap::new(),
-            leases: Leases::new(spec.clean.members().collect::<Vec<_>>()),
+            leases: Leases::new(spec.base_rules.members().collect::<Vec<_>>()),
             cached_state: None,
         };
         Arc::new(Self {
@@ -165,7 +165,7 @@ impl ServerState {
     /// Reserves a connection slot for the address, or returns `None` if it has reached its limit.
     pub(super) fn admit(self: &Arc<Self>, from: SocketAddr) -> Option<ConnectionPermit> {
         let ip = from.ip().to_canonical();
-        let max = if is_local(ip) { CONSOLES_MAX + HANDSHAKES_MAX } else { CONSOLES_OF_ONE_ADDRESS_MAX };
+        let max = if is_local(ip) { CONSOLES_MAX + HANDSHAKES_MAX } else { CONSOLES_PER_ADDRESS_MAX };
         let mut inner = self.lock();
         let count = inner.addresses.entry(ip).or_default();
         if *count >= max {
@@ -185,7 +185,7 @@ impl ServerState {
     }
 
     /// Adds a connection to a session, creating the session if necessary.
-    pub(super) fn enter(
+    pub(super) fn join_session(
         self: &Arc<Self>,
         session: u128,
         verified_name: Option<&str>,
@@ -218,14 +218,14 @@ impl ServerState {
         }
         known.connections += 1;
         known.last_seen_ms = now_ms;
-        inner.leases.alive(session, now_ms);
+        inner.leases.keep_alive(session, now_ms);
         Ok(SessionGuard { state: Arc::clone(self), session })
     }
 
     /// Builds the welcome message for a console, or returns `None` while the node is opening its
     /// store.
     pub(super) fn welcome(&self, access: Access) -> Option<Welcome> {
-        let (now, _) = self.spec.node.standing()?;
+        let (now, _) = self.spec.node.leadership()?;
         Some(Welcome {
             node: self.spec.id,
             cluster: self.spec.cluster,
@@ -245,10 +245,10 @@ impl ServerState {
     }
 
     /// Records a message from the session, which keeps the session and its leases alive.
-    pub(super) fn alive(&self, session: u128) {
+    pub(super) fn keep_alive(&self, session: u128) {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
-        inner.leases.alive(session, now_ms);
+        inner.leases.keep_alive(session, now_ms);
         if let Some(session) = inner.sessions.get_mut(&session) {
             session.last_seen_ms = now_ms;
         }
@@ -258,8 +258,8 @@ impl ServerState {
         self.console_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(super) fn tell(&self, entry: AuditEntry) {
-        self.spec.audit.tell(entry);
+    pub(super) fn audit(&self, entry: AuditEntry) {
+        self.spec.audit.record(entry);
     }
 
     /// Reserves `bytes` of the in-flight budget for a request. Returns `None` if the budget is

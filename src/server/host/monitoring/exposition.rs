@@ -19,7 +19,7 @@ use crate::raft::{NodeId, Role, TICK_US};
 use crate::server::control::port::NodeService as _;
 use crate::server::control::protocol::NodeState;
 use crate::server::host::service::HostedNode;
-use crate::transport::expiry::Ends;
+use crate::transport::expiry::Expiry;
 
 /// The prefix of all metric names.
 const PREFIX: &str = "raft_tui";
@@ -29,7 +29,7 @@ const PREFIX: &str = "raft_tui";
 struct Scrape {
     state: NodeState,
     report: Option<Arc<Report>>,
-    certificate: Option<Ends>,
+    certificate: Option<Expiry>,
 }
 
 /// A text format for metrics.
@@ -61,7 +61,7 @@ pub(super) fn text(node: &HostedNode, cluster: &str, format: Format) -> Result<S
     let cluster = cluster.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
     let labels = [("node".into(), node.spec.id.to_string().into()), ("cluster".into(), cluster.into())];
     let mut registry = Registry::with_prefix_and_labels(PREFIX, labels.into_iter());
-    let certificate = node.spec.renewal.as_ref().and_then(|renewal| renewal.first_end());
+    let certificate = node.spec.renewal.as_ref().and_then(|renewal| renewal.earliest_expiry());
     registry.register_collector(Box::new(Scrape { state: node.node_state(), report: node.report(), certificate }));
     let mut text = String::new();
     text::encode(&mut text, &registry)?;
@@ -166,7 +166,7 @@ impl Collector for Scrape {
             followers(&mut metrics, own)?;
             traffic(&mut metrics, own)?;
         }
-        if let Some(disk) = self.state.surroundings.disk {
+        if let Some(disk) = self.state.environment.disk {
             metrics.gauge_of(
                 &Unit::Bytes,
                 "disk_free",

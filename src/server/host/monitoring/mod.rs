@@ -181,7 +181,9 @@ impl Server {
         let bearer =
             header.and_then(|value| value.split_once(' ')).filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
         let token = bearer.and_then(|(_, hex)| Token::from_hex(hex.trim()));
-        token.is_some_and(|token| self.tokens.as_ref().is_some_and(|tokens| tokens.with(|tokens| tokens.has(&token))))
+        token.is_some_and(|token| {
+            self.tokens.as_ref().is_some_and(|tokens| tokens.with(|tokens| tokens.contains(&token)))
+        })
     }
 
     async fn respond(&self, method: &Method, path: &str, format: Format) -> Response<Full<Bytes>> {
@@ -234,7 +236,7 @@ impl Server {
             return result.clone();
         }
         let read = ClientRequest::Read { query: Bytes::new(), by_lease: false };
-        let result = match timeout(READINESS_TIMEOUT, self.node.ask(read)).await {
+        let result = match timeout(READINESS_TIMEOUT, self.node.request(read)).await {
             Ok(Ok(ClientOutcome::Value { .. })) => Ok(()),
             Ok(Ok(ClientOutcome::ReadFailed { why })) => Err(why.to_string()),
             Ok(_) => Err("no leader is known to this node".to_owned()),

@@ -65,8 +65,9 @@ fn warnings_start_in_the_last_quarter_of_the_lifetime() {
         issue(&shell, "P-256", NAME, days);
         let tls =
             Tls::load(&shell.path("ca.pem"), &shell.path("own.pem"), &shell.path("own.key")).expect("valid files");
-        let warnings =
-            |hours_left| tls.endings(SystemTime::now() + Duration::from_hours(u64::from(days) * 24 - hours_left)).len();
+        let warnings = |hours_left| {
+            tls.expiry_warnings(SystemTime::now() + Duration::from_hours(u64::from(days) * 24 - hours_left)).len()
+        };
         assert_eq!((warnings(warned_hours + 1), warnings(warned_hours - 1)), (0, 1), "{days} days");
     }
 }

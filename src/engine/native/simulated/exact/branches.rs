@@ -19,7 +19,7 @@ use crate::model::{
     Answer, Breakpoint, ClusterEvent, ClusterEventKind, ClusterView, Observation, Operation, OperationId, RefusalCode,
     Request, SimulationOperation,
 };
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::raft::{MessageKind, NodeId};
 use crate::sim::MessageLabel;
 use crate::util::sync::lock;
@@ -95,7 +95,7 @@ impl Branches {
     }
 
     /// Does again what the script has, then goes on at the speed of real time, until the console or the cluster ends.
-    pub(super) fn serve(mut self) -> Option<Trouble> {
+    pub(super) fn serve(mut self) -> Option<HaltReason> {
         let until = Moment::Real(self.script.live_from_ms());
         let asked = std::mem::take(&mut self.script.asked);
         let Self { present, console, .. } = &mut self;

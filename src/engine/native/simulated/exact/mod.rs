@@ -33,7 +33,7 @@ use run::Run;
 pub use script::{RunScript, RunScriptError, SeedPlan};
 
 use crate::engine::native::Spec;
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::session::hub::backups::Backups;
 use crate::session::hub::clients::SessionClients;
 use crate::session::{ClusterError, Guard, NODES_MAX, Session};
@@ -81,6 +81,6 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
     let (clients, backups) = (SessionClients::default(), Backups::default());
     let session = Session { operations, observations, view: seen, capabilities, commands, clients, backups };
     // A thread that panicked has found a defect.
-    let ended = tokio::task::spawn_blocking(move || thread.join().unwrap_or(Some(Trouble::Violation)));
+    let ended = tokio::task::spawn_blocking(move || thread.join().unwrap_or(Some(HaltReason::Violation)));
     Ok((session, Guard::new(ended), scripts))
 }

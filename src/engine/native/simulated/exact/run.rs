@@ -20,7 +20,7 @@ use crate::model::{
     Answer, Breakpoint, Capabilities, ClusterEvent, ClusterEventKind, Observation, Operation, OperationId, RefusalCode,
     Release, Request, SimulationOperation, grammar,
 };
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::raft::{NodeId, Role};
 use crate::session::{ClusterError, Guard, Session};
 use crate::sim::MessageLabel;
@@ -275,7 +275,7 @@ impl Run {
     pub(super) fn is_reached(&self, breakpoint: Breakpoint) -> bool {
         let mut inner = lock(&self.shared.inner);
         let nodes: Vec<NodeId> = inner.hosts.keys().copied().collect();
-        let mut standing = nodes.iter().filter_map(|node| inner.world.standing(*node));
+        let mut standing = nodes.iter().filter_map(|node| inner.world.progress(*node));
         match breakpoint {
             Breakpoint::LeadersOver(count) => {
                 standing.filter(|standing| standing.role == Role::Leader).count() as u64 > count
@@ -283,7 +283,7 @@ impl Run {
             Breakpoint::Term(term) => standing.any(|standing| standing.term.0 >= term),
             Breakpoint::Commit(index) => standing.any(|standing| standing.commit.0 >= index),
             Breakpoint::Becomes { node, role } => {
-                nodes.contains(&node) && inner.world.standing(node).is_some_and(|standing| standing.role == role)
+                nodes.contains(&node) && inner.world.progress(node).is_some_and(|standing| standing.role == role)
             }
             Breakpoint::Message(_) => inner.world.was_seen(),
             Breakpoint::Violation => inner.world.violation().is_some(),
@@ -297,7 +297,7 @@ impl Run {
     }
 
     /// Ends it; gives the worst trouble of any node.
-    pub(super) fn end(self) -> Option<Trouble> {
+    pub(super) fn end(self) -> Option<HaltReason> {
         let Self { runtime, session, guard, .. } = self;
         drop(session);
         runtime.block_on(guard.ended())

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Facts, ROUNDING_TICKS, Step, Turn, is_quorum};
+use super::{NodeFacts, ROUNDING_TICKS, Step, Turn, is_quorum};
 use crate::check::{CheckResult, Property};
 use crate::raft::event::StepDownReason;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
@@ -24,7 +24,7 @@ pub(super) struct Follower {
     /// clock when it sent that round.
     pub(super) round: u64,
     round_sent_us: Option<u64>,
-    /// The value of `Facts::awake_us` at the follower's last reply.
+    /// The value of `NodeFacts::awake_us` at the follower's last reply.
     replied_us: Option<u64>,
     /// The number of the current replication stream. `in_flight` holds the last index and size of
     /// each unacknowledged message in the stream.
@@ -35,7 +35,7 @@ pub(super) struct Follower {
 }
 
 /// The state needed to check a leader during one term.
-pub(super) struct Leading {
+pub(super) struct LeaderTerm {
     pub(super) term: Term,
     followers: BTreeMap<NodeId, Follower>,
     /// Recent heartbeat rounds, each with the leader's clock when it was sent.
@@ -51,7 +51,7 @@ pub(super) struct Leading {
     settled_us: u64,
 }
 
-impl Leading {
+impl LeaderTerm {
     pub(super) fn new(step: &Step<'_>, campaign_began_us: u64) -> Self {
         let awake_us = step.facts.awake_us;
         Self {
@@ -71,7 +71,7 @@ impl Leading {
     }
 
     /// Returns the awake time from which a follower counts as silent.
-    pub(super) fn heard_us(&self, id: NodeId) -> u64 {
+    pub(super) fn silent_since_us(&self, id: NodeId) -> u64 {
         self.follower(id).and_then(|follower| follower.replied_us).unwrap_or(0).max(self.silence_from_us)
     }
 
@@ -88,7 +88,7 @@ impl Leading {
 
     /// Returns whether a majority of `members` is still bound not to vote for another node, even if
     /// their clocks run at the maximum drift.
-    pub(super) fn has_lease(&self, facts: &Facts, members: &Configuration) -> bool {
+    pub(super) fn has_lease(&self, facts: &NodeFacts, members: &Configuration) -> bool {
         let options = &facts.options;
         let promised_us = (options.election_timeout_ticks - 1) * TICK_US;
         let lasts_us = promised_us * u64::from(1000 - options.clock_drift_permille.min(1000)) / 1000;
@@ -97,7 +97,7 @@ impl Leading {
         options.leases && options.check_quorum && !self.has_yielded && is_quorum(members, protects)
     }
 
-    pub(super) fn receive(&mut self, facts: &Facts, envelope: &Envelope, has_restarted: bool) {
+    pub(super) fn receive(&mut self, facts: &NodeFacts, envelope: &Envelope, has_restarted: bool) {
         let Some(follower) = self.followers.get_mut(&envelope.from) else { return };
         if has_restarted {
             follower.acknowledged = Index::ZERO;
@@ -174,7 +174,7 @@ impl Leading {
         Ok(())
     }
 
-    fn record_round(&mut self, facts: &Facts, round: u64) {
+    fn record_round(&mut self, facts: &NodeFacts, round: u64) {
         if round > self.round() {
             let oldest_us = facts.clock_us.saturating_sub(facts.options.election_timeout_ticks * TICK_US);
             while let Some((expired, _)) = self.rounds.pop_front_if(|(_, sent_us)| *sent_us < oldest_us) {

@@ -17,13 +17,13 @@ mod voting;
 use std::collections::{BTreeMap, VecDeque};
 
 use changes::Changes;
-use leading::Leading;
+use leading::LeaderTerm;
 use requests::Requests;
 use voting::Voting;
 pub(super) use voting::VotingPromise;
 
 use crate::check::{CheckResult, LogBytes, Property, broken};
-use crate::node::inspection::Held;
+use crate::node::inspection::CollectionSizes;
 use crate::node::{NodeInput, NodeOutput};
 use crate::raft::{
     Configuration, Envelope, Epoch, Event, EventKind, FixedLimits, NodeId, Options, Role, Status, TICK_US, Term,
@@ -44,7 +44,7 @@ pub(super) struct Turn<'a> {
     /// Whether a peer has refused this node's store in a handshake.
     pub(super) is_excluded: bool,
     pub(super) holds_lease: bool,
-    pub(super) held: Held,
+    pub(super) held: CollectionSizes,
 }
 
 /// The inputs of the current turn.
@@ -59,7 +59,7 @@ struct Inputs {
 }
 
 /// The facts about a node that all invariant checks share.
-struct Facts {
+struct NodeFacts {
     options: Options,
     limits: FixedLimits,
     /// The node's clock in microseconds. Unlike the clock that the node sees, this one continues
@@ -79,7 +79,7 @@ struct Facts {
 
 /// One turn of a node, with its status before and after, as passed to each check.
 struct Step<'a> {
-    facts: &'a Facts,
+    facts: &'a NodeFacts,
     before: &'a Status,
     after: &'a Status,
     outputs: &'a [NodeOutput],
@@ -87,11 +87,11 @@ struct Step<'a> {
 
 /// The invariant checks for one incarnation of a node.
 pub(super) struct Invariants {
-    facts: Facts,
+    facts: NodeFacts,
     ticked_at_us: u64,
     epochs: BTreeMap<NodeId, Epoch>,
     voting: Voting,
-    leading: Option<Leading>,
+    leading: Option<LeaderTerm>,
     sending: sending::Sending,
     promptness: promptness::Promptness,
     requests: Requests,
@@ -116,7 +116,7 @@ impl Invariants {
             promptness: promptness::Promptness::default(),
             requests: Requests::default(),
             changes: Changes::default(),
-            facts: Facts {
+            facts: NodeFacts {
                 options,
                 limits,
                 clock_us,
@@ -190,7 +190,7 @@ impl Invariants {
         let step = Step { facts, before: &facts.before, after, outputs: turn.outputs };
         self.voting.check(&step, turn)?;
         if after.role == Role::Leader && self.leading.as_ref().is_none_or(|leading| leading.term != step.term()) {
-            self.leading = Some(Leading::new(&step, self.voting.campaign_began_us()));
+            self.leading = Some(LeaderTerm::new(&step, self.voting.campaign_began_us()));
         }
         self.sending.check(&step)?;
         self.changes.check(&step, self.leading.as_ref())?;
@@ -212,7 +212,7 @@ impl Invariants {
     }
 }
 
-impl Facts {
+impl NodeFacts {
     /// Returns the number of whole ticks that the node has been awake since `awake_us`.
     const fn ticks_since(&self, awake_us: u64) -> u64 {
         self.awake_us.saturating_sub(awake_us) / TICK_US

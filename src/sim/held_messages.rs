@@ -42,7 +42,7 @@ pub(super) struct HeldMessages {
 
 /// The role, term and commit index of a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct NodeProgress {
     pub role: Role,
     pub term: Term,
     pub commit: Index,
@@ -62,13 +62,13 @@ impl DrivenWorld {
         for envelope in std::iter::repeat_n(envelope, copies) {
             // Deliver a microsecond later, because the simulation may be paused at the current
             // time.
-            self.world.after(1, SimEvent::Deliver { envelope, receiver_incarnation });
+            self.world.schedule(1, SimEvent::Deliver { envelope, receiver_incarnation });
         }
         Some(label)
     }
 
     /// Returns the messages that were held since the last call.
-    pub fn take_kept(&mut self) -> Vec<MessageLabel> {
+    pub fn take_newly_held(&mut self) -> Vec<MessageLabel> {
         self.with_held_messages(|state| std::mem::take(&mut state.newly_held)).unwrap_or_default()
     }
 
@@ -103,16 +103,16 @@ impl DrivenWorld {
 
     /// Returns a node's role, term and commit index, or `None` if it is not running.
     #[must_use]
-    pub fn standing(&self, node: NodeId) -> Option<Standing> {
+    pub fn progress(&self, node: NodeId) -> Option<NodeProgress> {
         let host = self.world.hosts.get(node.0 as usize - 1)?;
-        Some(Standing { role: host.role()?, term: host.term()?, commit: host.commit()? })
+        Some(NodeProgress { role: host.role()?, term: host.term()?, commit: host.commit()? })
     }
 
     /// Advances a node's clock until its election timeout fires. Returns the reason as an error if
     /// the node cannot campaign.
     pub fn campaign(&mut self, node: NodeId) -> Result<(), &'static str> {
         let host = node.0 as usize - 1;
-        match self.standing(node).map(|standing| standing.role) {
+        match self.progress(node).map(|standing| standing.role) {
             None => return Err("is not running"),
             Some(_) if self.world.hosts[host].is_paused() => return Err("is paused"),
             Some(Role::Leader) => return Err("is the leader, so it has no election timer"),
@@ -122,8 +122,8 @@ impl DrivenWorld {
         let longest = self.world.plan.options.longest_election_timeout_after(u32::MAX);
         for _ in 0..=longest {
             self.world.hosts[host].clock.skip_tick();
-            self.change(|world| world.give(host, NodeInput::Tick));
-            if self.standing(node).is_none_or(|standing| standing.role != Role::Follower) {
+            self.change(|world| world.send_input(host, NodeInput::Tick));
+            if self.progress(node).is_none_or(|standing| standing.role != Role::Follower) {
                 return Ok(());
             }
         }
@@ -137,14 +137,14 @@ impl DrivenWorld {
 
 impl World<'_> {
     /// Notifies the driver that a node has crashed between two outputs.
-    pub(super) fn note_cut_off(&mut self, host: usize) {
+    pub(super) fn report_mid_turn_crash(&mut self, host: usize) {
         if self.is_driven() {
-            self.tell_driver(host, HostEventKind::Crashed);
+            self.notify_driver(host, HostEventKind::Crashed);
         }
     }
 
     /// Holds a message if it matches a pending pattern, and returns whether it did.
-    pub(super) fn keeps(&mut self, envelope: &Envelope) -> bool {
+    pub(super) fn try_hold(&mut self, envelope: &Envelope) -> bool {
         let Some(driven) = &mut self.driven else { return false };
         let label = MessageLabel::of(envelope);
         let is_match = |pattern: &MessagePattern| pattern.covers(label.from, label.to, label.kind);
@@ -157,7 +157,7 @@ impl World<'_> {
         true
     }
 
-    pub(super) fn note_arrived(&mut self, envelope: &Envelope) {
+    pub(super) fn record_delivery(&mut self, envelope: &Envelope) {
         if let Some(arrived) = self.driven.as_mut().and_then(|driven| driven.held_messages.arrived.as_mut()) {
             arrived.push(MessageLabel::of(envelope));
         }

@@ -68,7 +68,7 @@ impl MemberIds {
 
 /// The metadata that a node sends about itself in a handshake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct About {
+pub struct NodeInfo {
     /// The most recent incarnations of the node's store, oldest first.
     incarnations: Vec<ShortIncarnation>,
     /// Settings that should be the same on all nodes, by name.
@@ -88,7 +88,7 @@ pub struct About {
     pub committed_members: Option<MemberIds>,
 }
 
-impl About {
+impl NodeInfo {
     /// Creates the metadata of a node. `incarnations` must be ordered oldest first.
     #[must_use]
     pub fn new(incarnations: &[Incarnation], settings: Vec<(String, String)>, program: String) -> Self {
@@ -102,7 +102,7 @@ impl About {
 
     /// Returns a copy with the given membership.
     #[must_use]
-    pub fn with(&self, membership: Option<Membership>) -> Self {
+    pub fn with_membership(&self, membership: Option<Membership>) -> Self {
         Self { membership, ..self.clone() }
     }
 
@@ -182,7 +182,7 @@ impl About {
 
 #[cfg(test)]
 mod tests {
-    use super::{About, BYTES_MAX, Membership};
+    use super::{BYTES_MAX, Membership, NodeInfo};
     use crate::raft::{Epoch, Incarnation, Index};
     use crate::util::codec;
 
@@ -194,20 +194,23 @@ mod tests {
     fn round_trips_and_skips_unknown_parts() {
         let settings = vec![("--pace".to_owned(), "real".to_owned())];
         let membership = Some(Membership { index: Index(7), address: "127.0.0.1:7101".to_owned() });
-        let about = About::new(&[incarnation(1, 10), incarnation(2, 20)], settings, "0.1.0".to_owned());
-        let about =
-            About { listens: Some("[::]:1".to_owned()), violation: Some("why".to_owned()), ..about.with(membership) };
-        assert_eq!(About::decode(&about.encode()), about);
+        let about = NodeInfo::new(&[incarnation(1, 10), incarnation(2, 20)], settings, "0.1.0".to_owned());
+        let about = NodeInfo {
+            listens: Some("[::]:1".to_owned()),
+            violation: Some("why".to_owned()),
+            ..about.with_membership(membership)
+        };
+        assert_eq!(NodeInfo::decode(&about.encode()), about);
         let mut parts: Vec<(u8, Vec<u8>)> = codec::decode(&about.encode()).unwrap();
         parts.insert(0, (200, vec![1, 2, 3]));
-        assert_eq!(About::decode(&codec::encode(&parts).unwrap()), about);
-        assert_eq!(About::decode(b"later"), About::default());
-        assert_eq!(About::decode(b""), About::default());
+        assert_eq!(NodeInfo::decode(&codec::encode(&parts).unwrap()), about);
+        assert_eq!(NodeInfo::decode(b"later"), NodeInfo::default());
+        assert_eq!(NodeInfo::decode(b""), NodeInfo::default());
     }
 
     #[test]
     fn different_boot_in_same_epoch_is_contradiction() {
-        let about = About::new(&[incarnation(1, 10), incarnation(3, 30)], Vec::new(), String::new());
+        let about = NodeInfo::new(&[incarnation(1, 10), incarnation(3, 30)], Vec::new(), String::new());
         assert!(about.contradicts(incarnation(1, 11)) && !about.contradicts(incarnation(1, 10)));
         assert!(!about.contradicts(incarnation(2, 11)), "an unlisted epoch is no contradiction");
     }
@@ -215,10 +218,10 @@ mod tests {
     #[test]
     fn oversized_parts_are_omitted() {
         let incarnations: Vec<_> = (0..32).map(|epoch| incarnation(u64::MAX - epoch, u128::MAX)).collect();
-        let about = About::new(&incarnations, vec![("--x".repeat(100), "y".repeat(200))], "0.1.0".to_owned());
+        let about = NodeInfo::new(&incarnations, vec![("--x".repeat(100), "y".repeat(200))], "0.1.0".to_owned());
         let encoded = about.encode();
         assert!(encoded.len() <= BYTES_MAX);
-        let read = About::decode(&encoded);
+        let read = NodeInfo::decode(&encoded);
         assert_eq!((read.incarnations, read.settings.len(), read.program), (about.incarnations, 0, about.program));
     }
 }

@@ -13,7 +13,7 @@ use raft_tui::storage::contract::model::{Log, identity, load, put};
 
 /// Creates a temporary directory, in memory if possible. These tests sync thousands of times and
 /// don't depend on real durability.
-pub fn root_folder() -> tempfile::TempDir {
+pub fn temp_root() -> tempfile::TempDir {
     raft_tui::util::open_files::raise_limit();
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a temporary directory should be created")
 }
@@ -39,7 +39,7 @@ pub fn recover(dir: &Path) -> Recovered {
 }
 
 /// Creates a node directory that contains a vote and twenty entries, written in ten batches.
-pub fn lived(root: &Path) -> (PathBuf, Log) {
+pub fn populated_node_dir(root: &Path) -> (PathBuf, Log) {
     let dir = root.join("node-1");
     let mut log = Log::default();
     let mut store = open(&dir);
@@ -50,7 +50,7 @@ pub fn lived(root: &Path) -> (PathBuf, Log) {
     (dir, log)
 }
 
-pub fn made(path: PathBuf) -> PathBuf {
+pub fn created_dir(path: PathBuf) -> PathBuf {
     fs::create_dir_all(&path).expect("the directory should be created");
     path
 }
@@ -84,7 +84,7 @@ pub fn copy(from: &Path, to: &Path) {
             // Journals are mostly preallocated zeros, so copy them as sparse files.
             let mut bytes = fs::read(&path).expect("the file should be readable");
             let length = bytes.len() as u64;
-            bytes.truncate(used(&bytes));
+            bytes.truncate(used_len(&bytes));
             fs::write(&target, &bytes).expect("the file should be writable");
             fs::OpenOptions::new()
                 .write(true)
@@ -112,7 +112,7 @@ pub fn journal(dir: &Path) -> PathBuf {
 }
 
 /// Returns the length of `bytes` without trailing zeros, skipping long runs of them quickly.
-pub fn used(bytes: &[u8]) -> usize {
+pub fn used_len(bytes: &[u8]) -> usize {
     let zeros = [0; 4096];
     let mut end = bytes.len();
     while end >= zeros.len() && bytes[end - zeros.len()..end] == zeros {
@@ -128,7 +128,7 @@ pub fn journal_bytes(dir: &Path) -> Vec<u8> {
         .expect("the file should open")
         .read_to_end(&mut bytes)
         .expect("the file should be readable");
-    bytes.truncate(used(&bytes));
+    bytes.truncate(used_len(&bytes));
     bytes
 }
 

@@ -54,7 +54,7 @@ impl Baseline {
     }
 
     /// Returns whether the network loses no messages, so that a healthy leader is never deposed.
-    pub(super) fn keeps_leaders(&self) -> bool {
+    pub(super) fn is_lossless(&self) -> bool {
         self.loss_per_million == 0
     }
 
@@ -64,7 +64,7 @@ impl Baseline {
     }
 
     /// Applies the baseline message loss to the given links, which must have no other rules.
-    pub(super) fn settle(&self, rules: &mut Rules, pairs: &[(NodeId, NodeId)]) {
+    pub(super) fn apply_loss(&self, rules: &mut Rules, pairs: &[(NodeId, NodeId)]) {
         if self.loss_per_million > 0 {
             for (from, to) in pairs {
                 let loss = LinkRule::Loss { per_million: self.loss_per_million };
@@ -78,7 +78,7 @@ impl World<'_> {
     pub(super) fn schedule_cpu_stall(&mut self) {
         if self.plan.baseline.stall_us > 0 {
             let wait_us = 1 + self.timing.below(500_000);
-            self.after(wait_us, SimEvent::CpuStall);
+            self.schedule(wait_us, SimEvent::CpuStall);
         }
     }
 

@@ -1,11 +1,11 @@
 //! Passes each turn of a node to the safety checker and to the node's invariant checks.
 
 use crate::check::CheckResult;
-use crate::node::driver::Trouble;
+use crate::node::driver::HaltReason;
 use crate::node::{ClientOutcome, NodeOutput};
 use crate::raft::{EventKind, Index, Status};
-use crate::sim::conduct::Turn;
 use crate::sim::coverage::Situation;
+use crate::sim::invariants::Turn;
 use crate::sim::workload::Response;
 use crate::sim::world::World;
 
@@ -16,7 +16,7 @@ impl World<'_> {
         !self.is_disaster && !self.is_replaced(host)
     }
 
-    pub(super) fn judge_turn(&mut self, host: usize, led_before: bool, outputs: &[NodeOutput]) -> CheckResult {
+    pub(super) fn check_turn(&mut self, host: usize, led_before: bool, outputs: &[NodeOutput]) -> CheckResult {
         let is_modeled = self.is_checked(host) && !self.is_damaged_in_memory();
         let is_excluded = self.is_excluded(host);
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
@@ -36,7 +36,7 @@ impl World<'_> {
             if let NodeOutput::Event(event) = output {
                 self.check_damage_event(host, &event.kind)?;
                 self.check_operation_event(host, &event.kind)?;
-                self.note_moment(host, &event.kind);
+                self.fire_trigger(host, &event.kind);
                 if matches!(event.kind, EventKind::BecameCandidate | EventKind::BecameLeader) {
                     self.replay_earlier_terms(host);
                 }
@@ -47,11 +47,11 @@ impl World<'_> {
         let may_lead = is_modeled && status.as_ref().is_some_and(|status| self.checker.may_lead(status));
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         // A node that has halted on a violation abandons its pending work, so skip its checks.
-        if matches!(incarnation.node.ended(), Some((_, Trouble::Violation))) {
+        if matches!(incarnation.node.ended(), Some((_, HaltReason::Violation))) {
             return Ok(());
         }
         let holds_lease = incarnation.node.holds_lease();
-        let held = incarnation.node.held();
+        let held = incarnation.node.collection_sizes();
         incarnation.invariants.check(&Turn {
             outputs,
             status: status.as_ref(),
@@ -90,14 +90,14 @@ impl World<'_> {
         for output in outputs {
             match output {
                 NodeOutput::Event(event) => {
-                    self.note_event(host, event);
-                    self.note_trial(&event.kind);
+                    self.count_event(host, event);
+                    self.count_trial_event(&event.kind);
                     self.trace.line(now_us, || format!("{id}@{} {}", event.term, event.kind));
                     self.checker.event(id, event)?;
                 }
                 NodeOutput::Applied { index, command } => self.checker.command_applied(id, *index, command)?,
                 NodeOutput::TakeSnapshot { request, digest, .. } => {
-                    self.checker.snapshot_taken(id, request, *digest)?
+                    self.checker.snapshot_taken(id, request, *digest)?;
                 }
                 NodeOutput::Frozen(_, state) => self.checker.state_frozen(id, &state.covers, state.digest)?,
                 NodeOutput::Send(_)
@@ -116,7 +116,7 @@ impl World<'_> {
         }
         self.check_session_answers(host, applied_before, outputs)?;
         self.checker.status(id, status, led_before)?;
-        self.tell_report(host, status, outputs);
+        self.emit_turn_report(host, status, outputs);
         Ok(())
     }
 

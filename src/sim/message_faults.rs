@@ -50,7 +50,7 @@ impl MessageFaults {
     }
 
     /// Saves a sent message for possible replay.
-    pub(super) fn note(&mut self, envelope: &Envelope) {
+    pub(super) fn save_for_replay(&mut self, envelope: &Envelope) {
         if let Some((rng, archive)) = &mut self.archive {
             let kept = &mut archive[envelope.message.kind() as usize];
             if kept.len() < ARCHIVED_MAX {
@@ -117,7 +117,7 @@ impl World<'_> {
         for envelope in late {
             if self.timing.chance(1, 2) {
                 let wait_us = self.timing.below(within_us);
-                self.after(wait_us, SimEvent::Deliver { envelope, receiver_incarnation: 0 });
+                self.schedule(wait_us, SimEvent::Deliver { envelope, receiver_incarnation: 0 });
             }
         }
     }
@@ -133,13 +133,13 @@ impl World<'_> {
         let late: Vec<_> = archive.iter().flatten().filter(is_old).filter_map(drawn).collect();
         self.coverage.hit_if(Situation::MessageOfEarlierTerm, !late.is_empty());
         for (wait_us, envelope) in late {
-            self.after(wait_us, SimEvent::Deliver { envelope, receiver_incarnation: 0 });
+            self.schedule(wait_us, SimEvent::Deliver { envelope, receiver_incarnation: 0 });
         }
     }
 
     /// Applies the message faults to a message that is due at `due_us`, and returns its new
     /// delivery time.
-    pub(super) fn meddle(&mut self, envelope: &mut Envelope, due_us: u64) -> u64 {
+    pub(super) fn apply_message_faults(&mut self, envelope: &mut Envelope, due_us: u64) -> u64 {
         if self.message_faults.corrupt(envelope) {
             self.coverage.hit(Situation::EntryGarbled);
         }
@@ -150,7 +150,7 @@ impl World<'_> {
         {
             let within_us = 20_000 << rng.below(7);
             let wait_us = rng.below(within_us);
-            self.after(wait_us, SimEvent::Deliver { envelope: envelope.clone(), receiver_incarnation: 0 });
+            self.schedule(wait_us, SimEvent::Deliver { envelope: envelope.clone(), receiver_incarnation: 0 });
         }
         let Some(until_us) = self.message_faults.held_until(envelope) else { return due_us };
         self.coverage.hit_if(Situation::MessageHeld, until_us > due_us + 150_000);

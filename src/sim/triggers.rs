@@ -77,7 +77,7 @@ impl Trigger {
 
 impl World<'_> {
     /// Schedules the first armed fault that is waiting for this event.
-    pub(super) fn note_moment(&mut self, host: usize, event: &EventKind) {
+    pub(super) fn fire_trigger(&mut self, host: usize, event: &EventKind) {
         let Some((trigger, involved)) = Trigger::of(Self::id(host), event) else { return };
         let Some(armed) =
             self.armed.iter().position(|fault_index| self.plan.faults[*fault_index].trigger == Some(trigger))
@@ -88,6 +88,6 @@ impl World<'_> {
         self.coverage.hit(Situation::TriggeredFault);
         let within_us = 100 << self.timing.below(9);
         let wait_us = self.timing.below(within_us);
-        self.after(wait_us, SimEvent::Fault { fault_index, involved: Some(involved.0 as usize - 1) });
+        self.schedule(wait_us, SimEvent::Fault { fault_index, involved: Some(involved.0 as usize - 1) });
     }
 }

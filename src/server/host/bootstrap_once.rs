@@ -15,7 +15,7 @@ use super::{HostError, HostSpec};
 use crate::raft::NodeId;
 use crate::transport::net::{Listener, Net};
 use crate::transport::tcp::first_start::FirstStart;
-use crate::transport::tcp::introduction::{LISTEN_FOR_MEMBERS, caller, recall};
+use crate::transport::tcp::introduction::{LISTEN_FOR_MEMBERS, caller, check_bootstrap};
 use crate::transport::tls::Tls;
 use crate::util::sync::lock;
 
@@ -62,7 +62,7 @@ async fn query_until(
 ) -> Result<(), NodeId> {
     loop {
         let is_last = Instant::now() >= deadline;
-        match recall(net, tls, spec.id, &spec.peers[&peer]).await {
+        match check_bootstrap(net, tls, spec.id, &spec.peers[&peer]).await {
             Some(reply) => return lock(evidence).on_reply(peer, &reply),
             None if is_last => return Ok(()),
             None => sleep(RETRY_INTERVAL).await,

@@ -5,7 +5,7 @@ use crate::storage::StorageError;
 
 /// The category of a node's halt. Each category maps to one process exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum HaltReason {
     /// A read, write or sync failed.
     Disk,
     /// The disk is full.
@@ -28,10 +28,10 @@ pub enum Trouble {
     OnPurpose,
 }
 
-impl Trouble {
+impl HaltReason {
     /// Whether an operator caused the halt deliberately.
     #[must_use]
-    pub const fn is_wished(self) -> bool {
+    pub const fn is_intentional(self) -> bool {
         matches!(self, Self::OnPurpose | Self::Removed)
     }
 
@@ -72,11 +72,11 @@ mod tests {
     fn full_disk_errors_map_to_no_space() {
         let io = |kind: ErrorKind| StorageError::Io { doing: "writing", path: "fence".into(), source: kind.into() };
         for kind in [ErrorKind::StorageFull, ErrorKind::QuotaExceeded] {
-            assert_eq!(Trouble::of(&io(kind)), Trouble::NoSpace);
+            assert_eq!(HaltReason::of(&io(kind)), HaltReason::NoSpace);
         }
-        assert_eq!(Trouble::of(&io(ErrorKind::Other)), Trouble::Disk);
+        assert_eq!(HaltReason::of(&io(ErrorKind::Other)), HaltReason::Disk);
         let checked = StorageError::NoSpace { path: "n1".into(), free_bytes: 100 << 20, needed_bytes: 256 << 20 };
-        assert_eq!(Trouble::of(&checked), Trouble::NoSpace);
+        assert_eq!(HaltReason::of(&checked), HaltReason::NoSpace);
         let expected = "the disk is full: 100.0 MiB are free for n1, but a node needs 256.0 MiB; free some space";
         assert_eq!(checked.to_string(), expected);
     }

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::leading::Leading;
-use super::{Facts, ROUNDING_TICKS, Step};
+use super::leading::LeaderTerm;
+use super::{NodeFacts, ROUNDING_TICKS, Step};
 use crate::check::{CheckResult, Property};
 use crate::node::{ClientOutcome, FailureReason, NodeInput, NodeOutput};
 use crate::raft::{
@@ -67,7 +67,7 @@ struct Change {
     /// The leader's last index and heartbeat round when the request arrived. A learner must reach
     /// both before it is promoted.
     goal: (Index, u64),
-    /// The value of `Facts::awake_us` when the request arrived.
+    /// The value of `NodeFacts::awake_us` when the request arrived.
     requested_us: u64,
     /// Whether the request arrived in the current turn, during a leadership transfer.
     is_during_transfer: bool,
@@ -110,7 +110,7 @@ impl Changes {
         self.transfer.is_some()
     }
 
-    pub(super) fn input(&mut self, facts: &Facts, leading: Option<&Leading>, input: &NodeInput) {
+    pub(super) fn input(&mut self, facts: &NodeFacts, leading: Option<&LeaderTerm>, input: &NodeInput) {
         match input {
             NodeInput::ChangeMembers { ticket, changes, decided_on } => {
                 let change = Change {
@@ -131,7 +131,7 @@ impl Changes {
         }
     }
 
-    pub(super) fn check(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
+    pub(super) fn check(&mut self, step: &Step<'_>, leading: Option<&LeaderTerm>) -> CheckResult {
         self.check_transfers(step, leading)?;
         let answers = step.outputs.iter().filter_map(|output| match output {
             NodeOutput::Answer(ticket, outcome) => Some((ticket, outcome)),
@@ -162,7 +162,7 @@ impl Changes {
     }
 
     /// Checks that every configuration appended by a leader has a valid cause.
-    fn check_configurations(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
+    fn check_configurations(&mut self, step: &Step<'_>, leading: Option<&LeaderTerm>) -> CheckResult {
         let mut leads = step.before.role == Role::Leader;
         let mut before = &step.before.configuration;
         for event in step.events() {
@@ -187,7 +187,7 @@ impl Changes {
     fn check_configuration(
         &mut self,
         step: &Step<'_>,
-        leading: Option<&Leading>,
+        leading: Option<&LeaderTerm>,
         before: &Configuration,
         next: &Configuration,
     ) -> CheckResult {
@@ -219,7 +219,7 @@ impl Changes {
         Ok(())
     }
 
-    fn check_transfers(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
+    fn check_transfers(&mut self, step: &Step<'_>, leading: Option<&LeaderTerm>) -> CheckResult {
         let earlier = self.transfer;
         let mut targets: Vec<NodeId> = earlier.iter().map(|transfer| transfer.to).collect();
         let mut started: Vec<Transfer> = earlier.into_iter().collect();
@@ -264,7 +264,7 @@ impl Changes {
 
 /// Checks that a change that is neither answered nor appended is only waiting to promote learners
 /// that still respond.
-fn check_waiting(step: &Step<'_>, leading: Option<&Leading>, change: &Change) -> CheckResult {
+fn check_waiting(step: &Step<'_>, leading: Option<&LeaderTerm>, change: &Change) -> CheckResult {
     if change.is_answered || change.appended_at.is_some() {
         return Ok(());
     }
@@ -274,8 +274,9 @@ fn check_waiting(step: &Step<'_>, leading: Option<&Leading>, change: &Change) ->
     let max_ticks = step.facts.options.longest_election_timeout_ticks() + 3 * ROUNDING_TICKS;
     let after = Roles::of(&step.after.configuration).after(&change.changes);
     let promoted = after.iter().flat_map(|after| &after.voters).filter(|it| !step.after.configuration.is_voter(**it));
-    let silent =
-        promoted.copied().find(|it| step.facts.ticks_since(leading.heard_us(*it).max(change.requested_us)) > max_ticks);
+    let silent = promoted
+        .copied()
+        .find(|it| step.facts.ticks_since(leading.silent_since_us(*it).max(change.requested_us)) > max_ticks);
     step.require(RULE, silent.is_none(), || format!("still waits to promote {silent:?}, which does not reply"))
 }
 
@@ -298,7 +299,12 @@ fn is_accurate(step: &Step<'_>, transfer: Option<Transfer>, outcome: Result<Node
 
 /// Checks that a leader sends `TimeoutNow` only to its transfer target, and only once the target
 /// has the whole log. A leader that is no longer a voter may choose any voter.
-fn check_timeout_now(step: &Step<'_>, leading: Option<&Leading>, targets: &[NodeId], sent: &Envelope) -> CheckResult {
+fn check_timeout_now(
+    step: &Step<'_>,
+    leading: Option<&LeaderTerm>,
+    targets: &[NodeId],
+    sent: &Envelope,
+) -> CheckResult {
     let Message::TimeoutNow { last } = sent.message else { return Ok(()) };
     let members = &step.after.configuration;
     let follower = leading.and_then(|leading| leading.follower(sent.to));

@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use super::files::Doing;
+use super::files::IoContext;
 use super::{StorageError, founding};
 use crate::util::durable;
 
@@ -17,7 +17,7 @@ const ASIDE: &str = "db.broken-";
 
 /// The paths in a node's directory.
 #[derive(Clone, Debug)]
-pub(super) struct Folder {
+pub(super) struct NodeDir {
     pub(super) path: PathBuf,
     pub(super) fence: PathBuf,
     pub(super) mark: PathBuf,
@@ -36,7 +36,7 @@ pub(super) struct Lock {
     _file: File,
 }
 
-impl Folder {
+impl NodeDir {
     pub(super) fn new(path: &Path) -> Self {
         Self {
             path: path.to_owned(),
@@ -51,7 +51,7 @@ impl Folder {
     }
 
     /// Validates the directory, creates it if it is missing, and locks it.
-    pub(super) fn enter(&self) -> Result<Lock, StorageError> {
+    pub(super) fn lock(&self) -> Result<Lock, StorageError> {
         // Follow symbolic links, since the directory itself may be one.
         match fs::metadata(&self.path) {
             Ok(meta) if meta.is_dir() => self.refuse_foreign()?,
@@ -59,9 +59,9 @@ impl Folder {
                 return Err(StorageError::Foreign { path: self.path.clone(), why: "it is not a directory".into() });
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                DirBuilder::new().mode(0o700).create(&self.path).doing("creating", &self.path)?;
+                DirBuilder::new().mode(0o700).create(&self.path).context("creating", &self.path)?;
                 let parent = durable::parent(&self.path);
-                durable::sync_dir(parent).doing("syncing", parent)?;
+                durable::sync_dir(parent).context("syncing", parent)?;
             }
             Err(source) => return Err(StorageError::Io { doing: "reading", path: self.path.clone(), source }),
         }
@@ -74,7 +74,7 @@ impl Folder {
             .mode(0o600)
             .custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed())
             .open(&path)
-            .doing("opening", &path)?;
+            .context("opening", &path)?;
         match durable::lock(&file) {
             Ok(()) => Ok(Lock { _file: file }),
             Err(TryLockError::WouldBlock) => Err(StorageError::Locked { path: self.path.clone() }),
@@ -85,14 +85,14 @@ impl Folder {
     /// Rejects a directory without a `fence` file, unless it is empty or the node stopped while
     /// creating that file.
     fn refuse_foreign(&self) -> Result<(), StorageError> {
-        if !self.fence.exists() && self.path.join(founding::ASIDE).exists() {
+        if !self.fence.exists() && self.path.join(founding::STAGING_DIR).exists() {
             let why = "`snapshot restore` or `recover` was interrupted here; run that command again".to_owned();
             return Err(StorageError::Foreign { path: self.path.clone(), why });
         }
         let mut lost = None;
-        for found in fs::read_dir(&self.path).doing("listing", &self.path)? {
-            let name = found.doing("listing", &self.path)?.file_name();
-            if durable::is_of_file_system(&name) {
+        for found in fs::read_dir(&self.path).context("listing", &self.path)? {
+            let name = found.context("listing", &self.path)?.file_name();
+            if durable::is_system_entry(&name) {
                 continue;
             }
             let name = name.to_string_lossy().into_owned();
@@ -129,7 +129,7 @@ impl Folder {
     /// Fails when less than `needed_bytes` are free.
     pub(super) fn check_space(&self, needed_bytes: u64) -> Result<(), StorageError> {
         let space = rustix::fs::statvfs(&self.path).map_err(io::Error::from);
-        let space = space.doing("checking the data directory", &self.path)?;
+        let space = space.context("checking the data directory", &self.path)?;
         let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
         // Some file systems, such as ramfs, report no size at all.
         if space.f_blocks > 0 && free_bytes < needed_bytes {
@@ -140,7 +140,7 @@ impl Folder {
 
     /// Makes the directory's entries durable.
     pub(super) fn sync(&self) -> Result<(), StorageError> {
-        durable::sync_dir(&self.path).doing("syncing", &self.path)
+        durable::sync_dir(&self.path).context("syncing", &self.path)
     }
 
     /// Moves a corrupt database aside, along with its original journal, and returns the new path.
@@ -152,9 +152,9 @@ impl Folder {
             .map(|number| self.path.join(format!("{ASIDE}{number}")))
             .find(|path| !path.exists())
             .unwrap_or_else(|| self.path.join(format!("{ASIDE}0")));
-        fs::rename(&self.database, &aside).doing("renaming", &self.database)?;
+        fs::rename(&self.database, &aside).context("renaming", &self.database)?;
         if self.journal_aside.exists() {
-            fs::rename(&self.journal_aside, aside.join("journal.aside")).doing("renaming", &self.journal_aside)?;
+            fs::rename(&self.journal_aside, aside.join("journal.aside")).context("renaming", &self.journal_aside)?;
         }
         self.sync()?;
         Ok(Some(aside))
@@ -163,8 +163,8 @@ impl Folder {
     /// Returns the path of the highest-numbered database that was moved aside, if any.
     pub(super) fn newest_database_aside(&self) -> Result<Option<PathBuf>, StorageError> {
         let mut newest = None;
-        for found in fs::read_dir(&self.path).doing("listing", &self.path)? {
-            let found = found.doing("listing", &self.path)?;
+        for found in fs::read_dir(&self.path).context("listing", &self.path)? {
+            let found = found.context("listing", &self.path)?;
             let number = found.file_name().to_str().and_then(|name| name.strip_prefix(ASIDE)?.parse::<u32>().ok());
             newest = newest.max(number.map(|number| (number, found.path())));
         }
@@ -172,9 +172,9 @@ impl Folder {
     }
 
     /// Removes the temporary files that are only needed during recovery.
-    pub(super) fn tidy(&self) -> Result<(), StorageError> {
-        remove_if_there(&self.journal_aside, |path| fs::remove_file(path))?;
-        remove_if_there(&self.scratch, |path| fs::remove_dir_all(path))
+    pub(super) fn remove_temp_files(&self) -> Result<(), StorageError> {
+        remove_if_exists(&self.journal_aside, |path| fs::remove_file(path))?;
+        remove_if_exists(&self.scratch, |path| fs::remove_dir_all(path))
     }
 }
 
@@ -186,13 +186,13 @@ pub fn holds_nothing(path: &Path) -> bool {
     entries
         .flatten()
         .map(|entry| entry.file_name())
-        .all(|name| durable::is_of_file_system(&name) || ["lock", "fence.tmp"].iter().any(|left| name == *left))
+        .all(|name| durable::is_system_entry(&name) || ["lock", "fence.tmp"].iter().any(|left| name == *left))
 }
 
 /// Calls `remove` on `path`, ignoring the error if the path doesn't exist.
-pub(super) fn remove_if_there(path: &Path, remove: impl Fn(&Path) -> io::Result<()>) -> Result<(), StorageError> {
+pub(super) fn remove_if_exists(path: &Path, remove: impl Fn(&Path) -> io::Result<()>) -> Result<(), StorageError> {
     match remove(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        done => done.doing("removing", path),
+        done => done.context("removing", path),
     }
 }

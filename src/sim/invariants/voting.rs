@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Facts, ROUNDING_TICKS, Step, Turn, is_quorum, knows_removed};
+use super::{NodeFacts, ROUNDING_TICKS, Step, Turn, is_quorum, knows_removed};
 use crate::check::{CheckResult, Property};
 use crate::raft::event::VoteRefusal;
 use crate::raft::{Cause, Envelope, Event, EventKind, Message, MessageKind, NodeId, Role, Status, TICK_US, Term};
@@ -86,7 +86,7 @@ impl Voting {
         self.campaign_began_us
     }
 
-    pub(super) fn receive(&mut self, facts: &Facts, envelope: &Envelope) {
+    pub(super) fn receive(&mut self, facts: &NodeFacts, envelope: &Envelope) {
         if let Message::PreVoteReply { campaign_term, granted: true } = envelope.message {
             self.pre_votes.insert((campaign_term, envelope.from));
         }
@@ -146,7 +146,7 @@ impl Voting {
 
     /// Renews the promise not to vote if the node received a message from its leader in this turn.
     fn renew_promise(&mut self, step: &Step<'_>) {
-        let Facts { options, clock_us, inputs, .. } = step.facts;
+        let NodeFacts { options, clock_us, inputs, .. } = step.facts;
         let Some(leader) = step.after.leader else { return };
         let is_from_current_leader =
             |it: &Envelope| is_from_leader(&it.message) && (it.from, it.term) == (leader, step.term());

@@ -61,7 +61,7 @@ pub(crate) fn snapshot(terms: &[u64], members: u64) -> (SnapshotMeta, Vec<u8>) {
 }
 
 /// Builds an InstallSnapshot message with the bytes `from..to` of a snapshot.
-pub(crate) fn piece(snapshot: &(SnapshotMeta, Vec<u8>), from: usize, to: usize) -> Message {
+pub(crate) fn snapshot_chunk(snapshot: &(SnapshotMeta, Vec<u8>), from: usize, to: usize) -> Message {
     Message::InstallSnapshot(InstallSnapshot {
         meta: snapshot.0.clone(),
         offset: from as u64,

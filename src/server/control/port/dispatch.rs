@@ -27,7 +27,7 @@ const CRASH_DELAY: Duration = Duration::from_millis(50);
 
 impl ServerState {
     /// Handles a request and sends its reply to `waiter`. Must be called within a Tokio runtime.
-    pub(super) fn ask(
+    pub(super) fn handle_request(
         self: &Arc<Self>,
         peer: &Peer,
         number: u64,
@@ -46,7 +46,7 @@ impl ServerState {
         ) {
             return match self.authorize(peer, &request, if_unchanged) {
                 Ok(()) => self.read(peer, request, waiter),
-                Err(Refused { code, why }) => waiter.tell(ControlReply::Refused { code, why }),
+                Err(Refused { code, why }) => waiter.reply(ControlReply::Refused { code, why }),
             };
         }
         let lookup = match self.lock().sessions.get_mut(&peer.session) {
@@ -55,11 +55,11 @@ impl ServerState {
         };
         match lookup {
             Lookup::InFlight => return,
-            Lookup::Completed(waiter, reply) => return waiter.tell(reply),
+            Lookup::Completed(waiter, reply) => return waiter.reply(reply),
             Lookup::TooOld(waiter) => {
                 let why = "this request number is too old and its response was discarded: check the cluster's state before \
                  you try again";
-                return waiter.tell(ControlReply::Client(ClientOutcome::Unknown { why: why.into() }));
+                return waiter.reply(ControlReply::Client(ClientOutcome::Unknown { why: why.into() }));
             }
             Lookup::New => {}
         }
@@ -82,7 +82,7 @@ impl ServerState {
                 let result = allowed.and_then(|()| self.execute(peer, request));
                 if audited {
                     let result = result.as_ref().map_or_else(|refusal| format!("refused: {refusal}"), Clone::clone);
-                    self.tell(entry(peer, what, result));
+                    self.audit(entry(peer, what, result));
                 }
                 let reply =
                     result.map_or_else(|Refused { code, why }| ControlReply::Refused { code, why }, ControlReply::Done);
@@ -96,9 +96,9 @@ impl ServerState {
         match request {
             ControlRequest::Read { query, level } => match self.reserve_bytes(query.len()) {
                 Some(budget) => self.spec.node.read(query, level, ReplyTo::direct(waiter, budget)),
-                None => waiter.tell(busy()),
+                None => waiter.reply(busy()),
             },
-            ControlRequest::Translate(translation) => waiter.tell(match translation.answer(self.spec.commands) {
+            ControlRequest::Translate(translation) => waiter.reply(match translation.translate(self.spec.commands) {
                 Ok(reply) => ControlReply::Client(ClientOutcome::Value { index: Index::ZERO, reply }),
                 Err(why) => ControlReply::Refused { code: RefusalCode::Invalid, why },
             }),
@@ -116,7 +116,7 @@ impl ServerState {
     fn read_journal(self: &Arc<Self>, waiter: Waiter) {
         let Some(part) = self.spec.events.journal() else {
             let why = "this node has no data directory, so it has no journal".into();
-            return waiter.tell(ControlReply::Refused { code: RefusalCode::Unsupported, why });
+            return waiter.reply(ControlReply::Refused { code: RefusalCode::Unsupported, why });
         };
         // The journal drops the read if its queue is full.
         let busy = || {
@@ -154,7 +154,7 @@ impl ServerState {
                 format!("{}: {refusal}", if refusal.may_take_effect() { "unknown" } else { "refused" })
             };
             entry.result = result.as_ref().map_or_else(failed, Clone::clone);
-            state.tell(entry);
+            state.audit(entry);
             let refused = |Refused { code, why }| ControlReply::Refused { code, why };
             state.settle(session, number, result.map_or_else(refused, ControlReply::Done));
         });
@@ -177,7 +177,7 @@ impl ServerState {
                 ControlReply::Client(ClientOutcome::Unknown { why }) => format!("unknown: {why}"),
                 _ => "refused: this node is not the leader".to_owned(),
             };
-            state.tell(entry);
+            state.audit(entry);
             state.settle(session, number, reply);
         });
     }
@@ -188,11 +188,11 @@ impl ServerState {
         reply: impl Future<Output = ControlReply> + Send + 'static,
         waiter: Waiter,
     ) {
-        let Some(budget) = self.reserve_bytes(bytes) else { return waiter.tell(busy()) };
+        let Some(budget) = self.reserve_bytes(bytes) else { return waiter.reply(busy()) };
         tokio::spawn(async move {
             let reply = reply.await;
             drop(budget);
-            waiter.tell(reply);
+            waiter.reply(reply);
         });
     }
 
@@ -201,7 +201,7 @@ impl ServerState {
     fn reject_busy(&self, session: u128, number: u64) {
         let waiting = self.lock().sessions.get_mut(&session).and_then(|session| session.requests.forget(number));
         for waiter in waiting.into_iter().flatten() {
-            waiter.tell(busy());
+            waiter.reply(busy());
         }
     }
 
@@ -218,7 +218,7 @@ impl ServerState {
         access::check(request, peer.access, self.spec.keys, armed, now_ms).map_err(|error| forbidden(&error))?;
         drop(inner);
         let Some(if_unchanged) = if_unchanged else { return Ok(()) };
-        match self.spec.node.standing() {
+        match self.spec.node.leadership() {
             Some((now, leader)) if !if_unchanged.holds(now) => {
                 Err(Refused::new(RefusalCode::Changed, describe_change(self.spec.id, if_unchanged, now, leader)))
             }

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::leading::Leading;
-use super::{Facts, Step, Turn};
+use super::leading::LeaderTerm;
+use super::{NodeFacts, Step, Turn};
 use crate::check::{CheckResult, LogBytes, Property};
 use crate::node::{ClientOutcome, NodeInput, NodeOutput};
 use crate::raft::{Envelope, Epoch, Index, Message, NodeId, TICK_US, Term, Ticket};
@@ -71,11 +71,11 @@ pub(super) struct Requests {
 }
 
 impl Confirmation {
-    fn needed(leading: Option<&Leading>) -> Self {
-        Self::AfterRound(leading.map(|leading| leading.term), leading.map_or(0, Leading::round))
+    fn needed(leading: Option<&LeaderTerm>) -> Self {
+        Self::AfterRound(leading.map(|leading| leading.term), leading.map_or(0, LeaderTerm::round))
     }
 
-    fn update(&mut self, step: &Step<'_>, leading: &Leading) {
+    fn update(&mut self, step: &Step<'_>, leading: &LeaderTerm) {
         if let Self::AfterRound(term, round) = *self
             && leading.is_confirmed_after(step, if term == Some(leading.term) { round } else { 0 })
         {
@@ -85,7 +85,13 @@ impl Confirmation {
 }
 
 impl Requests {
-    pub(super) fn input(&mut self, facts: &Facts, leading: Option<&Leading>, timeout_us: u64, input: &NodeInput) {
+    pub(super) fn input(
+        &mut self,
+        facts: &NodeFacts,
+        leading: Option<&LeaderTerm>,
+        timeout_us: u64,
+        input: &NodeInput,
+    ) {
         let (ticket, kind) = match input {
             NodeInput::Submit { ticket, command } => {
                 self.record_command(command.len());
@@ -97,8 +103,9 @@ impl Requests {
             }
             NodeInput::Read { ticket, by_lease, .. } => {
                 // Earlier inputs of the same turn may have changed the membership.
-                let has_lease =
-                    |leading: &Leading| leading.has_lease(facts, &facts.before.configuration) || facts.inputs.count > 1;
+                let has_lease = |leading: &LeaderTerm| {
+                    leading.has_lease(facts, &facts.before.configuration) || facts.inputs.count > 1
+                };
                 let needed = if *by_lease && facts.options.leases && leading.is_some_and(has_lease) {
                     Confirmation::At(Index::ZERO)
                 } else {
@@ -122,7 +129,7 @@ impl Requests {
         self.commands += 1;
     }
 
-    pub(super) fn receive(&mut self, facts: &Facts, leading: Option<&Leading>, envelope: &Envelope) {
+    pub(super) fn receive(&mut self, facts: &NodeFacts, leading: Option<&LeaderTerm>, envelope: &Envelope) {
         match envelope.message {
             Message::ReadIndex { ticket } => {
                 self.forwarded
@@ -144,7 +151,7 @@ impl Requests {
     pub(super) fn check(
         &mut self,
         step: &Step<'_>,
-        leading: Option<&Leading>,
+        leading: Option<&LeaderTerm>,
         turn: &Turn<'_>,
         is_transferring: bool,
     ) -> CheckResult {
@@ -182,7 +189,7 @@ impl Requests {
         self.check_memory(step, turn)
     }
 
-    fn check_forwarded(&mut self, step: &Step<'_>, leading: Option<&Leading>) -> CheckResult {
+    fn check_forwarded(&mut self, step: &Step<'_>, leading: Option<&LeaderTerm>) -> CheckResult {
         let mut answered = Vec::new();
         for sent in step.sent() {
             let Message::ReadIndexReply { ticket, your_epoch, .. } = sent.message else { continue };
@@ -208,7 +215,7 @@ impl Requests {
         };
         let options = &step.facts.options;
         let before = step.before;
-        let is_full = bytes.last - bytes.applied >= options.uncommitted_bytes_max
+        let mark_window_full = bytes.last - bytes.applied >= options.uncommitted_bytes_max
             || before.commit.min(before.durable).0.saturating_sub(before.applied.0) >= options.unapplied_entries_max;
         let is_busy =
             step.outputs.iter().any(|output| matches!(output, NodeOutput::Answer(_, ClientOutcome::Busy { .. })));
@@ -223,9 +230,9 @@ impl Requests {
             }
             HeldBytes::NoTransfer => {}
         }
-        step.require(RULE, is_full || !is_busy, || "refuses a command as busy, but is not".to_owned())?;
+        step.require(RULE, mark_window_full || !is_busy, || "refuses a command as busy, but is not".to_owned())?;
         let is_appended = step.after.last.index > before.last.index;
-        step.require(Property::Bounds, !(is_appended && is_full), || {
+        step.require(Property::Bounds, !(is_appended && mark_window_full), || {
             format!(
                 "accepts a command with a backlog of {} bytes after entry {}",
                 bytes.last - bytes.applied,

@@ -25,7 +25,7 @@ pub(super) struct StoredLog {
     /// The latest snapshot, whose body has already been verified.
     pub(super) snapshot: Option<SnapshotMeta>,
     /// The last acknowledged position and its hash, or `None` if the `mark` file is unreadable.
-    pub(super) promised: Option<(LogPosition, Digest)>,
+    pub(super) acknowledged: Option<(LogPosition, Digest)>,
 }
 
 /// The part of a stored log that passed verification.
@@ -38,7 +38,7 @@ pub(super) struct VerifiedLog {
     pub(super) quarantine: Option<String>,
 }
 
-pub(super) fn judge(stored: StoredLog) -> VerifiedLog {
+pub(super) fn verify_log(stored: StoredLog) -> VerifiedLog {
     let mut shape = LogShape::new(stored.base);
     let mut entries = Vec::with_capacity(stored.entries.len());
     let mut problems = Vec::new();
@@ -55,7 +55,7 @@ pub(super) fn judge(stored: StoredLog) -> VerifiedLog {
     if problems.is_empty() && (shape.last(), shape.chain()) != (stored.last, stored.chain) {
         problems.push(format!("the log ends at {}, its bounds say {}", shape.last(), stored.last));
     }
-    match stored.promised {
+    match stored.acknowledged {
         None => problems.push("the mark is unreadable, so it is unknown how far the log was promised".to_owned()),
         Some((mark, _)) if mutant!("ignore_mark", mark.index > shape.last().index, false) => {
             problems.push(format!("the log ends at {}, it was promised up to {mark}", shape.last()));
@@ -120,7 +120,7 @@ mod tests {
             entries: entries.to_vec(),
             unreadable: None,
             snapshot: None,
-            promised: Some((LogPosition::new(mark, 1), entries[mark as usize - 1].chain)),
+            acknowledged: Some((LogPosition::new(mark, 1), entries[mark as usize - 1].chain)),
         }
     }
 
@@ -139,10 +139,10 @@ mod tests {
     #[test]
     fn intact_log_is_trusted() {
         let log = log(9);
-        let verified = judge(stored(&log, &log[8], 9));
+        let verified = verify_log(stored(&log, &log[8], 9));
         assert_eq!((verified.quarantine, verified.entries), (None, log.clone()));
         assert_eq!(
-            judge(stored(&log, &log[8], 4)).quarantine,
+            verify_log(stored(&log, &log[8], 4)).quarantine,
             None,
             "a mark behind the log is usual after a power cut"
         );
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn missing_tail_quarantines_despite_stale_mark() {
         let log = log(9);
-        let verified = judge(stored(&log[..6], &log[8], 4));
+        let verified = verify_log(stored(&log[..6], &log[8], 4));
         assert_eq!(verified.quarantine.as_deref(), Some("the log ends at 6@1, its bounds say 9@1"));
         assert_eq!(verified.entries, log[..6]);
     }
@@ -160,8 +160,8 @@ mod tests {
     fn hash_mismatch_at_mark_quarantines() {
         let log = log(9);
         let mut other = stored(&log, &log[8], 5);
-        other.promised = Some((LogPosition::new(5, 1), Digest(5)));
-        assert_eq!(judge(other).quarantine.as_deref(), Some("the log differs from what was promised at 5@1"));
+        other.acknowledged = Some((LogPosition::new(5, 1), Digest(5)));
+        assert_eq!(verify_log(other).quarantine.as_deref(), Some("the log differs from what was promised at 5@1"));
     }
 
     #[test]
@@ -170,7 +170,8 @@ mod tests {
         let last = holed[8].clone();
         let full = holed.clone();
         holed.remove(3);
-        let verified = judge(StoredLog { promised: Some((last.position(), last.chain)), ..stored(&holed, &last, 1) });
+        let verified =
+            verify_log(StoredLog { acknowledged: Some((last.position(), last.chain)), ..stored(&holed, &last, 1) });
         assert_eq!(verified.entries, full[..3]);
         assert!(verified.quarantine.is_some_and(|why| why.contains("entry 5@1 does not follow 3@1")));
     }
@@ -180,7 +181,7 @@ mod tests {
         let log = log(9);
         let mut cut = stored(&log[..6], &log[8], 4);
         cut.snapshot = Some(snapshot(&log[7]));
-        let verified = judge(cut);
+        let verified = verify_log(cut);
         assert!(verified.quarantine.is_some());
         assert_eq!((verified.entries, verified.shape.last()), (Vec::new(), log[7].position()));
         assert!(verified.snapshot.is_some());
@@ -192,12 +193,12 @@ mod tests {
         let mut late = stored(&log, &log[8], 9);
         late.base = Base { position: log[4].position(), chain: log[4].chain };
         late.entries.drain(..5);
-        let kept = judge(StoredLog { snapshot: Some(snapshot(&log[4])), ..clone(&late) });
+        let kept = verify_log(StoredLog { snapshot: Some(snapshot(&log[4])), ..clone(&late) });
         assert_eq!((kept.quarantine, kept.entries.len()), (None, 4));
-        let gap = judge(StoredLog { snapshot: Some(snapshot(&log[2])), ..clone(&late) });
+        let gap = verify_log(StoredLog { snapshot: Some(snapshot(&log[2])), ..clone(&late) });
         assert!(gap.quarantine.is_some_and(|why| why.contains("are missing")));
         assert_eq!((gap.entries, gap.shape.last()), (Vec::new(), log[2].position()));
-        let bare = judge(late);
+        let bare = verify_log(late);
         assert!(bare.quarantine.is_some_and(|why| why.contains("there is no snapshot before it")));
         assert_eq!(bare.shape, LogShape::default());
     }
@@ -210,7 +211,7 @@ mod tests {
             entries: stored.entries.clone(),
             unreadable: stored.unreadable.clone(),
             snapshot: stored.snapshot.clone(),
-            promised: stored.promised,
+            acknowledged: stored.acknowledged,
         }
     }
 }
