@@ -23,7 +23,7 @@ pub(super) struct Addresses {
     /// The `--peers` flag of each host.
     peer_flags: Vec<BTreeMap<NodeId, String>>,
     directories: Vec<Directory>,
-    /// The incarnations of both ends when a connection was made, indexed by sender and receiver.
+    /// For each sender and receiver, the incarnation numbers that the two had when they connected.
     connections: Vec<Vec<Option<(u64, u64)>>>,
     moves: u64,
 }

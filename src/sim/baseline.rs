@@ -58,7 +58,8 @@ impl Baseline {
         self.loss_per_million == 0
     }
 
-    /// Returns a host's tick length without clock faults, in thousandths of the normal length.
+    /// Returns a host's tick length when no clock fault is active, in thousandths of the normal
+    /// length.
     pub(super) fn clock_permille(&self, host: usize) -> u64 {
         self.clock.filter(|(skewed, _)| *skewed == host).map_or(1000, |(_, permille)| permille)
     }

@@ -1,4 +1,4 @@
-//! Counts the situations that a batch of runs must reach to have tested what it should.
+//! Coverage counters: how often a batch of simulated runs reached each situation worth testing.
 //!
 //! Every situation is counted somewhere in the simulator. The printed names must stay stable.
 
@@ -201,8 +201,8 @@ situations! {
 }
 
 impl Situation {
-    /// The situations that are rare enough for a batch to miss. `tests/it/simulated/regressions.rs`
-    /// has a seed for each.
+    /// The situations that are so rare that a batch of runs may miss them.
+    /// `tests/it/simulated/regressions.rs` has a seed for each.
     pub const RARE: [Self; 10] = [
         Self::SnapshotTakenWhileInstalling,
         Self::VoteRequestOvertaken,

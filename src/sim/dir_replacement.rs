@@ -54,7 +54,8 @@ impl DirReplacement {
         self.is_done && self.victim == host
     }
 
-    /// Returns whether every peer has seen the victim's newest start, and a replacement exists.
+    /// Returns whether every peer has seen the victim's latest start, and a replacement directory
+    /// is available.
     fn is_ready(&self, Handshakes { records, .. }: &Handshakes) -> bool {
         let newest = records[self.victim].starts.last().copied();
         let mut others = (0..records.len()).filter(|host| *host != self.victim);
@@ -86,7 +87,7 @@ impl World<'_> {
         self.dir_replacement.as_ref().is_some_and(|copies| copies.is_replaced(host))
     }
 
-    /// Records that a node starts, after possibly copying its data directory.
+    /// Records a node's start. May first save a copy of the node's data directory.
     pub(super) fn record_store_start(&mut self, host: usize) {
         let Some(handshakes) = &mut self.handshakes else { return };
         if let Some(copies) = &mut self.dir_replacement

@@ -44,7 +44,7 @@ pub struct DrivenPlan {
     pub spares: u64,
     /// The Raft options of every node. Each node substitutes its own id.
     pub options: Options,
-    /// The number of ticks after which a node answers a waiting client with an unknown outcome.
+    /// The number of ticks after which a node tells a waiting client that the outcome is unknown.
     pub client_timeout_ticks: Ticks,
     /// How long each message takes, in microseconds.
     pub link_delay_us: u64,
@@ -65,7 +65,7 @@ pub enum HostEventKind {
     Started,
     /// The node crashed because of a planned fault.
     Crashed,
-    /// The run's plan injected the fault that this text describes.
+    /// The run's plan injected a fault. The string describes the fault.
     Planned(String),
     /// The node stopped itself for the given reason.
     Halted(String, HaltReason),
@@ -134,7 +134,7 @@ pub struct Received {
     pub bytes: u64,
 }
 
-/// The extra state of a world that has an external driver.
+/// The extra state that a `World` needs when an external driver controls it.
 #[derive(Default)]
 pub(super) struct DriverState {
     pub(super) events: Vec<HostEvent>,
@@ -150,9 +150,9 @@ pub(super) struct DriverState {
     /// The session commands, by session id and sequence number.
     session_commands: BTreeMap<(u64, u64), SessionCommand>,
     operations: u64,
-    /// The host that ran the most recent turn.
+    /// The host whose node most recently processed inputs.
     last_host: usize,
-    /// Whether clients and faults come from a seeded plan, which the driver observes or adds to.
+    /// Whether a seeded plan supplies clients and faults. The driver may still add its own.
     follows_plan: bool,
     pub(super) held_messages: HeldMessages,
 }
@@ -224,13 +224,13 @@ impl DrivenWorld {
         Self { world, violation: None }
     }
 
-    /// Creates a cluster that follows a seeded plan, with its clients and faults. Unless the driver
+    /// Creates a cluster whose clients and faults come from a seeded plan. Unless the driver
     /// intervenes, the run is identical to [`World::run`] of that plan.
     #[must_use]
     pub fn from_plan(plan: RunPlan) -> Self {
         let mut world = World::new(plan, None);
-        // Number the driver's operations far above those of the plan's clients, because the safety
-        // checker identifies operations by number.
+        // The safety checker identifies operations by number, so start the driver's numbers far
+        // above any that the plan's clients use.
         world.driven = Some(DriverState { follows_plan: true, operations: 1 << 40, ..DriverState::default() });
         world.schedule_plan();
         Self { world, violation: None }
@@ -259,7 +259,7 @@ impl DrivenWorld {
         self.world.hosts[host_index(node)].is_paused()
     }
 
-    /// Returns the first violation, if any, and the node that ran the last turn before it.
+    /// Returns the first violation, if any, and the node that was the last to run before it.
     #[must_use]
     pub const fn violation(&self) -> Option<&(Violation, NodeId)> {
         self.violation.as_ref()
@@ -326,8 +326,9 @@ impl DrivenWorld {
         self.world.driven.as_mut().map(|driven| std::mem::take(&mut driven.dropped)).unwrap_or_default()
     }
 
-    /// Sends a request to a node, which `input` builds from a new ticket. Returns the ticket, or
-    /// `None` if the node is not running or a violation has stopped the cluster.
+    /// Builds a request by calling `input` with a new ticket (request id), and sends it to a node.
+    /// Returns the ticket, or `None` if the node is not running or a violation has stopped the
+    /// cluster.
     pub fn request(&mut self, node: NodeId, input: impl FnOnce(Ticket) -> NodeInput) -> Option<Ticket> {
         let host = host_index(node);
         if self.violation.is_some() || !self.world.hosts[host].is_up() {
@@ -578,7 +579,8 @@ impl World<'_> {
         }
     }
 
-    /// Reports an output to the driver, and returns it if the world must still carry it out.
+    /// Reports a node's output to the driver. Returns the output if the simulator must still
+    /// execute it.
     pub(super) fn route_to_driver(
         &mut self,
         host: usize,
@@ -590,7 +592,7 @@ impl World<'_> {
                 &output
             && !driven.pending.contains_key(&(host, *ticket))
         {
-            // This answers a request of the plan's simulated clients, not one of the driver.
+            // This answer is for one of the plan's simulated clients, not for the driver.
             return Ok(Some(output));
         }
         let kind = match output {

@@ -134,8 +134,8 @@ struct Race {
     campaigns: BTreeMap<Term, u64>,
     /// The first heartbeat from the initial leader to each follower.
     heartbeats: BTreeMap<NodeId, Envelope>,
-    /// Whether the initial leader is still being elected. Until then, messages have no latency and
-    /// heartbeats are withheld.
+    /// Whether the initial leader is still being elected. During that election, messages have no
+    /// latency and heartbeats are withheld.
     is_warming_up: bool,
 }
 

@@ -19,13 +19,13 @@ pub enum Victim {
     Follower(u64),
     /// The n-th node, counting from 0 and wrapping around.
     Node(u64),
-    /// The node involved in the event that triggered the fault, or the leader if there is no
-    /// trigger.
+    /// The node involved in the protocol event that the fault waited for. If the fault waited for
+    /// no event, this is the leader.
     Involved,
 }
 
-/// The nodes that stay connected to a leader that is cut off. Each choice could make an incorrect
-/// quorum calculation find a majority.
+/// The nodes that stay on the leader's side of a partition. Each variant is a group that a buggy
+/// quorum calculation could mistake for a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Companions {
     /// Every non-voter, and one voter fewer than a majority.
@@ -83,15 +83,15 @@ pub enum NodeFault {
         inward: bool,
         outward: bool,
     },
-    /// Crashes the node, immediately or after `after_outputs` more outputs. If `power` is set,
-    /// unsynced writes may be lost.
+    /// Crashes the node, either immediately or after it has produced `after_outputs` more outputs.
+    /// If `power` is set, unsynced writes may be lost.
     Crash {
         power: bool,
         after_outputs: Option<u64>,
     },
     Pause,
-    /// Pauses the node and cuts its links. The links heal `isolated_us` after the node resumes, so
-    /// it wakes up unaware of what happened.
+    /// Pauses the node and cuts its links. The links heal only `isolated_us` after the node
+    /// resumes, so the node first runs on outdated information.
     Sleep {
         isolated_us: u64,
     },
@@ -104,7 +104,7 @@ pub enum NodeFault {
         kind: MessageKind,
         inward: bool,
     },
-    /// Corrupts a running node's snapshots on disk. The node notices when it sends one.
+    /// Corrupts a running node's snapshots on disk. The node notices when it next sends a snapshot.
     RotSnapshots,
     /// Makes the node's state machine take up to `work_us` for each batch of work.
     SlowMachine {
@@ -127,8 +127,8 @@ pub enum FaultKind {
     IsolateLeader {
         others: u64,
     },
-    /// Cuts the leader and some companions off, and then asks it for a leadership transfer or a
-    /// membership change.
+    /// Partitions the leader and a few other nodes from the rest, and then asks the leader for a
+    /// leadership transfer or a membership change.
     Strand {
         companions: Companions,
     },
@@ -154,7 +154,7 @@ pub enum FaultKind {
         to: u64,
         kind: Option<MessageKind>,
     },
-    /// Puts a rule on the links of one node, or on all links.
+    /// Applies a link rule, such as delay or loss, to one node's links or to all links.
     Links {
         victim: Option<Victim>,
         rule: LinkRule,
@@ -198,7 +198,7 @@ pub struct PlannedFault {
     pub at_us: u64,
     pub for_us: u64,
     pub kind: FaultKind,
-    /// If set, the fault waits for the first such event after `at_us`.
+    /// If set, the fault is delayed until this protocol event first occurs after `at_us`.
     pub trigger: Option<Trigger>,
 }
 

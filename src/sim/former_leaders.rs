@@ -14,7 +14,7 @@ use super::world::World;
 use crate::raft::rng::Rng;
 use crate::raft::{LogPosition, NodeId};
 
-/// The random stream that times the reads from outdated nodes.
+/// The random number generator that chooses when to read from nodes that missed a leader change.
 pub(super) struct FormerLeaders {
     rng: Rng,
 }

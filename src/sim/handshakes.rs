@@ -16,8 +16,8 @@ const CLUSTER_NAME: &str = "sim";
 /// The handshake records that a data directory holds in addition to the store.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeerRecords {
-    /// The starts of the store, oldest first. The random number of the first start serves as the
-    /// store's id.
+    /// One record for each time the node started on this store, oldest first. The random number in
+    /// the first record serves as the store's id.
     pub(super) starts: Vec<Incarnation>,
     /// The last known state of each peer's store, by host.
     pub(super) met: BTreeMap<usize, PeerStoreRecord>,
@@ -110,8 +110,8 @@ impl World<'_> {
         }
     }
 
-    /// Runs the `--bootstrap-once` check for a host with an empty data directory. Returns the
-    /// objecting member as the error.
+    /// Runs the `--bootstrap-once` check for a host with an empty data directory. On failure,
+    /// returns the member that shows that the cluster already exists.
     pub(super) fn check_first_start(&self, host: usize) -> Result<(), NodeId> {
         let founders = &self.hosts[host].options.configuration;
         let cluster = cluster_id::of(CLUSTER_NAME, founders, false);

@@ -28,7 +28,7 @@ impl MessageLabel {
 /// The messages that are being held or watched for.
 #[derive(Debug, Default)]
 pub(super) struct HeldMessages {
-    /// Each pattern holds the next message that matches it.
+    /// The patterns of the messages to hold back. Each pattern applies only to its next match.
     patterns: Vec<MessagePattern>,
     /// The held messages, oldest first.
     held: VecDeque<Envelope>,
@@ -49,7 +49,7 @@ pub struct NodeProgress {
 }
 
 impl DrivenWorld {
-    /// Holds the next message that matches `pattern` until it is released.
+    /// Holds back the next message that matches `pattern`, until `release` delivers the message.
     pub fn hold_next(&mut self, pattern: MessagePattern) {
         self.with_held_messages(|state| state.patterns.push(pattern));
     }
@@ -143,7 +143,7 @@ impl World<'_> {
         }
     }
 
-    /// Holds a message if it matches a pending pattern, and returns whether it did.
+    /// Holds back a message if it matches a pending pattern. Returns true if the message was held.
     pub(super) fn try_hold(&mut self, envelope: &Envelope) -> bool {
         let Some(driven) = &mut self.driven else { return false };
         let label = MessageLabel::of(envelope);

@@ -34,7 +34,8 @@ const MAX_PENDING_WRITES: u64 = 4;
 /// in microseconds. A slow baseline extends the limit.
 const STALL_THRESHOLD_US: u64 = 700_000;
 
-/// The number of extra disk writes and round trips allowed for under a slow baseline.
+/// The extra time allowed in runs with slow disks or links, as a number of disk writes and round
+/// trips.
 const SLACK_STEPS: u64 = 6;
 
 /// An action that the callback can take on the cluster. Its `Debug` output appears in traces.
@@ -240,7 +241,8 @@ impl World<'_> {
         }
     }
 
-    /// Freezes the current faults, and cancels pending disk faults that no node could report.
+    /// Keeps the active faults from expiring, and cancels pending disk faults that would not show
+    /// in any node's report.
     fn end_hidden_faults(&mut self) -> CheckResult {
         self.freeze_faults();
         for host in 0..self.hosts.len() {

@@ -21,7 +21,8 @@ use crate::transport::faults::{LinkRule, Links, Rules};
 /// The time within which the healed nodes must make progress again, in virtual microseconds.
 const RECOVERY_TIMEOUT_US: u64 = 20_000_000;
 
-/// The number of extra disk writes and round trips allowed for under a slow baseline.
+/// The extra time allowed in runs with slow disks or links, as a number of disk writes and round
+/// trips.
 const SLACK_STEPS: u64 = 100;
 
 /// The interval between two progress checks, in virtual microseconds.
@@ -47,11 +48,11 @@ pub(super) struct Healing {
     pub(super) requires_progress: bool,
     /// The time at which the healed nodes became stable, with their term and configuration index.
     stable: Option<(u64, Term, Index)>,
-    /// The last time that the healed nodes were seen working while a leftover from the fault phase
-    /// could still raise their term.
+    /// The last time at which the healed nodes were working but an old message or fault could still
+    /// raise their term.
     worked_us: u64,
     next_probe_us: u64,
-    /// The final trial that is running on the recovered cluster, if any.
+    /// The final partition or corruption test that is running on the recovered cluster, if any.
     pub(super) trial: Option<Trial>,
 }
 
@@ -109,7 +110,7 @@ impl World<'_> {
         self.message_faults.end();
         self.armed.clear();
         self.healing.begun_us = Some(self.now_us);
-        // The last late message may need a slow disk write and a reply before it raises a term.
+        // The last delayed message may raise a term only after a slow disk write and a reply.
         self.healing.quiet_from_us = self.last_disruption_us() + self.plan.baseline.slack_us(2);
         let count = self.hosts.len();
         let majority = count / 2 + 1;
@@ -121,8 +122,8 @@ impl World<'_> {
         self.trace.line(self.now_us, || format!("healed: {}", names.join(" ")));
         let mut rules = Rules::new((0..count).map(Self::id), self.plan.base_delay_us);
         self.plan.baseline.apply_loss(&mut rules, &self.pairs(|_, _| true));
-        // A node that can send but not receive must not disrupt the healed nodes, but only PreVote
-        // and CheckQuorum together guarantee that.
+        // Only PreVote and CheckQuorum together keep a node that can send but not receive from
+        // disrupting the healed nodes.
         let protected = self.plan.options.pre_vote && self.plan.options.check_quorum;
         // The unhealed nodes may stay connected to each other, but are too few to elect a leader.
         let together = self.healing.rng.chance(1, 2);
@@ -270,8 +271,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Returns the time limit for recovery under the run's baseline. It grows with the log, because
-    /// a follower may need every entry and receive them one at a time.
+    /// Returns the time limit for recovery, allowing for the run's slow disks and links. The limit
+    /// grows with the log, because a follower may have to receive every entry one at a time.
     pub(super) fn recovery_timeout_us(&self) -> u64 {
         RECOVERY_TIMEOUT_US + self.plan.baseline.slack_us(SLACK_STEPS + self.checker.frontier().0)
     }
@@ -363,8 +364,8 @@ impl World<'_> {
         Some(format!("{} probes answered; {}", self.workload.probes_answered(), lines.join("; ")))
     }
 
-    /// Returns whether a removed node is still running, although it knows a healthy voter that
-    /// could notify it of the removal.
+    /// Returns whether a removed node is still running even though it knows a healthy voter that
+    /// could report the removal.
     fn must_learn_of_removal(&self, host: usize) -> bool {
         let id = Self::id(host);
         let this = &self.hosts[host];
@@ -392,7 +393,8 @@ impl World<'_> {
         }
     }
 
-    /// Runs the final checks on the whole cluster, and then starts a damage trial or ends the run.
+    /// Runs the final checks on the whole cluster, and then either starts an in-memory corruption
+    /// test or ends the run.
     fn end(&mut self) -> CheckResult {
         self.no_leader_outside_core()?;
         if self.healing.requires_progress {

@@ -1,9 +1,9 @@
 //! Clients that read one node's applied state, whether or not that node can reach a leader.
 //!
-//! Most local reads happen between two turns, as in the real driver. A node does not answer these
-//! while it is down or paused, or while its state machine is busy. Some local reads, and all backup
-//! requests, are instead passed as inputs of a turn. Every answer between turns and every backup is
-//! checked immediately.
+//! As on a real node, most local reads bypass the node's input queue. These are not answered while
+//! the node is down or paused, or while its state machine is busy. The other local reads, and all
+//! backup requests, go through the input queue. Every answer that bypasses the queue and every
+//! backup is checked immediately.
 
 use super::coverage::Situation;
 use super::plan::{RunPlan, Stream};
@@ -49,7 +49,8 @@ impl World<'_> {
             choice => KvQuery::Get { key: self.workload.key(slot, if choice < 3 { 'c' } else { 'k' }) },
         };
         if rng.chance(1, 16) && self.hosts[host_index].is_up() {
-            // The real driver uses a turn input for backups and when the state machine may be busy.
+            // A real node uses its input queue for backups, and whenever the state machine may be
+            // busy.
             let ticket = self.hosts[host_index].new_ticket();
             let input = if rng.chance(1, 4) {
                 NodeInput::Freeze(ticket)

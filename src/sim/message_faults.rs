@@ -86,8 +86,8 @@ impl MessageFaults {
         self.holds.iter().filter(held).map(|hold| hold.until_us).max()
     }
 
-    /// Flips a bit in a message's last entry if its sender is marked for corruption, and returns
-    /// whether it did. The sender's copy of the entry is unaffected.
+    /// Flips a bit in a message's last entry if a fault calls for corrupting this sender's next
+    /// entry. Returns true if a bit was flipped. The sender's copy of the entry is unaffected.
     fn corrupt(&mut self, envelope: &mut Envelope) -> bool {
         let Some(position) = self.garbled.iter().position(|sender| *sender == envelope.from) else { return false };
         let Message::AppendEntries(append) = &mut envelope.message else { return false };
@@ -112,7 +112,7 @@ impl World<'_> {
         let Some(recent) = &self.message_faults.recent else { return };
         let involves_node = |envelope: &&Envelope| envelope.from == id || envelope.to == id;
         let late: Vec<Envelope> = recent.iter().filter(involves_node).cloned().collect();
-        // Most replays arrive early, before the node has sent messages of its new incarnation.
+        // Most replayed messages arrive early, before the restarted node has sent any new ones.
         let within_us = 5_000 << self.timing.below(7);
         for envelope in late {
             if self.timing.chance(1, 2) {

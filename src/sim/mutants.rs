@@ -24,8 +24,9 @@ pub struct Mutant {
 }
 
 impl Mutant {
-    /// Returns whether `property` may be the first one that the mutant violates. The per-node
-    /// invariants are always allowed, because they catch most bugs before the consequences appear.
+    /// Returns whether `property` is an acceptable first violation for this mutant. The per-node
+    /// invariants are always acceptable, because they catch most bugs before the consequences
+    /// appear.
     #[must_use]
     pub fn may_be_found_by(&self, property: Property) -> bool {
         self.found_by.contains(&property) || matches!(property, Protocol | Confirmation | Answers)
@@ -530,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_and_names_are_unique() {
+    fn mutant_ids_and_names_are_unique() {
         let distinct: BTreeSet<_> = CATALOG.iter().flat_map(|mutant| [mutant.id, mutant.name]).collect();
         assert_eq!(distinct.len(), 2 * CATALOG.len());
     }

@@ -69,7 +69,8 @@ impl World<'_> {
         self.schedule(for_us, SimEvent::Heal { heal, era });
     }
 
-    /// Injects the plan's fault at `fault_index`, or arms it if its trigger has not yet fired.
+    /// Injects the plan's fault at `fault_index`. If the fault waits for a protocol event that has
+    /// not yet occurred, registers the fault for that event instead.
     pub(super) fn inject(&mut self, fault_index: usize, involved: Option<usize>) -> CheckResult {
         if self.healing.has_begun() || self.stalls.is_recovering() || self.interventions.is_in_progress() {
             return Ok(());
@@ -185,7 +186,8 @@ impl World<'_> {
         self.set_rule(pairs, LinkRule::Cut { kind: None }, for_us);
     }
 
-    /// Cuts off the leader together with a minority chosen by their roles in its configuration.
+    /// Partitions the leader and a minority from the other nodes. `companions` selects the minority
+    /// by membership role.
     fn strand(&mut self, companions: Companions, for_us: u64) {
         let Some(leader) = self.leader() else { return };
         let Some(members) = self.hosts[leader].members().cloned() else { return };
@@ -250,7 +252,8 @@ impl World<'_> {
         this.dead || this.damaged || self.is_replaced(host) || self.checker.is_quarantined(Self::id(host))
     }
 
-    /// Returns whether the fault model allows this host's disk to be damaged as well.
+    /// Returns whether this host's disk can be damaged without exceeding the number of damaged
+    /// disks that the cluster tolerates.
     pub(super) fn may_damage(&self, host: usize) -> bool {
         let mut unsound = self.unsound();
         unsound.push(Self::id(host));

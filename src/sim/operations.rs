@@ -1,9 +1,9 @@
-//! Routine operations on a healed cluster. Each must succeed promptly and without an election
-//! timeout.
+//! Maintenance operations, such as leadership transfers and membership changes, on a healed
+//! cluster. Each must succeed promptly and without an election timeout.
 //!
-//! During the fault phase, any refusal or unknown outcome is acceptable, but on a healthy cluster
-//! none is. One client writes throughout. Runs with a slow or lossy baseline skip these operations,
-//! because timeouts are legitimate there.
+//! Refusals and unknown outcomes are acceptable during the fault phase, but are errors on a healthy
+//! cluster. One client writes throughout. Runs with permanently slow disks or slow or lossy links
+//! skip these operations, because timeouts are legitimate there.
 
 use super::baseline::Baseline;
 use super::coverage::Situation;
@@ -20,7 +20,8 @@ const STEP_TIMEOUT_US: u64 = 20_000_000;
 /// A node with a shorter client timeout than this may answer "unknown" during a transfer.
 const MIN_CLIENT_TIMEOUT_TICKS: u64 = 100;
 
-/// One step of an operator's routine operation. Its `Debug` output appears in traces.
+/// One step of a maintenance operation, such as replacing a member. Its `Debug` output appears in
+/// traces.
 #[derive(Clone, Debug)]
 enum Step {
     /// Waits until all members agree and have applied everything.
@@ -43,7 +44,7 @@ enum Step {
     RestoreDisk(usize),
 }
 
-/// The state of the routine operations at the end of a run.
+/// The state of the maintenance operations, such as leadership transfers, at the end of a run.
 #[derive(Default)]
 pub(super) struct Operations {
     /// The remaining steps, in reverse order.
@@ -52,14 +53,14 @@ pub(super) struct Operations {
     current: Option<(Step, u64, Index)>,
     /// The host and ticket of the operator's request that must succeed.
     request: Option<(usize, Ticket)>,
-    /// The number of client operations started before this routine operation. They may still time
-    /// out.
+    /// The number of client operations started before this maintenance operation. Those client
+    /// operations are still allowed to time out.
     invoked_before: u64,
     copy: Option<MemoryDisk>,
     /// Whether the last transfer was refused because its target lacked entries. This is legitimate,
     /// because one entry can be larger than a small replication window.
     pub(super) was_transfer_target_behind: bool,
-    /// The number of operations that may still be drawn, or `None` before the first one.
+    /// How many more maintenance operations may start, or `None` before the first one.
     remaining: Option<u64>,
 }
 
@@ -70,7 +71,8 @@ impl Operations {
 }
 
 impl World<'_> {
-    /// Begins the next routine operation. Returns false if there is none.
+    /// Begins the next maintenance operation, such as a leadership transfer. Returns false if there
+    /// is none.
     pub(super) fn try_operation(&mut self) -> Result<bool, Box<Violation>> {
         let Self { plan, healing, operations, .. } = self;
         let is_healthy = plan.baseline == Baseline::default() && !plan.upgrades && !healing.has_stalled_disk();
@@ -216,7 +218,7 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Checks a node's answer to the operator or to a client during a routine operation.
+    /// Checks a node's answer to the operator or to a client during a maintenance operation.
     pub(super) fn check_operation_answer(
         &mut self,
         host: usize,
@@ -241,7 +243,7 @@ impl World<'_> {
         if is_wrong { self.fail(&format!("{} answers {outcome:?}", Self::id(host))) } else { Ok(()) }
     }
 
-    /// Checks that no healthy voter's election timeout fires during a routine operation.
+    /// Checks that no healthy voter's election timeout fires during a maintenance operation.
     pub(super) fn check_operation_event(&mut self, host: usize, event: &EventKind) -> CheckResult {
         let times_out = self.operations.is_busy() && matches!(event, EventKind::ElectionTimeout { .. });
         if times_out && self.working_voters().contains(&host) {

@@ -21,8 +21,8 @@ impl World<'_> {
         self.request_change(host, &mut rng)
     }
 
-    /// Asks a leader that was cut off for a transfer, or for a membership change if the run has
-    /// any.
+    /// Asks a partitioned leader to transfer leadership or, if the run allows it, to change the
+    /// membership.
     pub(super) fn request_from_stranded_leader(&mut self, host: usize) -> CheckResult {
         let mut rng = Rng::new(self.timing.next_u64());
         if self.healing.has_begun() {

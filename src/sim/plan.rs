@@ -93,11 +93,11 @@ pub struct RunPlan {
     pub options: Options,
     /// The limits that are not configurable on real nodes.
     pub(crate) limits: FixedLimits,
-    /// Whether each node draws different limits and timeouts.
+    /// Whether each node gets its own random limits and timeouts.
     pub mixed: bool,
     /// The conditions that last for the whole run. `base_delay_us` and `disk` already include them.
     pub baseline: Baseline,
-    /// The number of ticks after which a node answers a waiting client with an unknown outcome.
+    /// The number of ticks after which a node tells a waiting client that the outcome is unknown.
     pub client_timeout_ticks: u64,
     /// The number of clients that use sessions and retry a command until they learn its outcome.
     pub session_clients: u64,
@@ -115,7 +115,8 @@ pub struct RunPlan {
     pub base_delay_us: u64,
     /// The behavior of every disk without faults.
     pub disk: DiskRules,
-    /// Inputs that arrive within this many microseconds share a turn. Zero disables batching.
+    /// Inputs that arrive within this many microseconds are processed together. Zero disables
+    /// batching.
     pub batch_us: u64,
     /// The maximum extra time to write or restore a snapshot, in microseconds.
     pub snapshot_us: u64,
@@ -143,7 +144,7 @@ pub struct RunPlan {
 pub(super) const MS: u64 = 1000;
 pub(super) const SECOND: u64 = 1_000_000;
 
-/// Draws a number between `low` and `high` such that each power of two is equally likely.
+/// Draws a number between `low` and `high` from a roughly log-uniform distribution.
 pub(super) fn spread(rng: &mut Rng, low: u64, high: u64) -> u64 {
     let octaves = u64::from((high / low).ilog2()) + 1;
     let base = low << rng.below(octaves);
@@ -238,7 +239,8 @@ impl RunPlan {
         if self.options.leases { permille.clamp(900, 1100) } else { permille }
     }
 
-    /// Returns a host's tick length without clock faults, in thousandths of the normal length.
+    /// Returns a host's tick length when no clock fault is active, in thousandths of the normal
+    /// length.
     pub(super) fn clock_permille(&self, host: usize) -> u64 {
         self.clamp_drift(self.baseline.clock_permille(host))
     }
@@ -305,8 +307,8 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
     options.window_messages = [1, 2, 8, 64][rng.below(4) as usize];
     options.window_bytes = spread(rng, 256, 1 << 22);
     options.chunk_bytes = spread(rng, 256, 64 << 10) as usize;
-    // With short logs, a leader compacts entries that a follower or deposed leader missed only
-    // briefly.
+    // Frequent snapshots make a leader compact entries that a follower or deposed leader still
+    // needs after only a brief outage.
     options.snapshot_entries = if rng.chance(1, 4) { 1 + rng.below(16) } else { spread(rng, 8, 4096) };
     options.keep_entries = rng.below(options.snapshot_entries.min(200));
     options.snapshot_bytes = if rng.chance(1, 4) { spread(rng, 512, 1 << 16) } else { 64 << 20 };
@@ -320,7 +322,8 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
     }
 }
 
-/// Draws the limits that real nodes cannot configure. Each is small in one seed of four.
+/// Draws the limits that are fixed on real nodes. Each limit is made small in a quarter of the
+/// seeds.
 fn draw_fixed_limits(rng: &mut Rng) -> FixedLimits {
     let default = FixedLimits::DEFAULT;
     let mut draw = |default: u64, low: u64, high: u64| if rng.chance(1, 4) { spread(rng, low, high) } else { default };

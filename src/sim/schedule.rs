@@ -51,7 +51,8 @@ pub(super) fn draw_faults(
         let quick = (matches!(class, 8 | 9 | 15) && stream.chance(1, 3)) || (class == 24 && stream.chance(2, 3));
         let duration_us =
             if quick { spread(&mut stream, MS, 50 * MS) } else { spread(&mut stream, 20 * MS, 2 * SECOND) };
-        // A stranded leader needs time to receive a request, and the rest to elect a successor.
+        // A partitioned leader needs time to receive a request, and the other nodes need time to
+        // elect a successor.
         let (interval_us, duration_us) =
             if class == 22 { (interval_us + 2 * SECOND, duration_us + SECOND / 2) } else { (interval_us, duration_us) };
         let is_triggered = stream.chance(1, 4);

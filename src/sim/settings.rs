@@ -22,10 +22,10 @@ const fn promised_ticks(options: &Options) -> Ticks {
 pub(super) struct Settings {
     /// How long the running node promises not to vote.
     current_ticks: Ticks,
-    /// The promise duration on disk, and the host's clock time at which `current_ticks` may replace
-    /// it.
+    /// The duration of the promise not to vote as stored on disk, and the host's clock time from
+    /// which `current_ticks` may replace the stored value.
     stored: (Ticks, u64),
-    /// The promise duration that each peer last announced.
+    /// How long each peer promises not to vote, as last announced by that peer.
     peer_ticks: BTreeMap<NodeId, Ticks>,
 }
 
@@ -65,7 +65,7 @@ impl World<'_> {
         self.crash_for(host, false, Some(down_us))
     }
 
-    /// Records the sender's lease settings at the receiver of a message, as a handshake would have.
+    /// Tells a message's receiver the sender's lease settings, as a real handshake would.
     pub(super) fn record_peer_settings(&mut self, from: usize, to: usize) {
         if self.plan.options.leases {
             let ticks = self.hosts[from].settings.current_ticks;

@@ -28,11 +28,12 @@ const REMEDY_TIMEOUT_US: u64 = 1_500_000;
 /// The total time allowed for resolving a stall, in microseconds.
 const RECOVERY_TIMEOUT_US: u64 = 30_000_000;
 
-/// This many commits end a stall even without an acknowledged write, because the clients may have
-/// timed out. It must exceed the single entry that a new leader commits.
+/// The number of commits that ends a stall even if no write is acknowledged, since the clients may
+/// have timed out. It must be more than one, because a new leader commits one entry by itself.
 const RECOVERY_COMMITS: u64 = 5;
 
-/// The number of extra disk writes and round trips allowed for under a slow baseline.
+/// The extra time allowed in runs with slow disks or links, as a number of disk writes and round
+/// trips.
 const SLACK_STEPS: u64 = 8;
 
 /// The observable state of all nodes and links.

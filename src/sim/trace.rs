@@ -26,17 +26,17 @@ pub type TextSink<'a> = &'a mut (dyn FnMut(&str) + Send);
 /// Receives the lines of the nodes' traces.
 pub type LineSink<'a> = &'a mut (dyn FnMut(&TraceLine) + Send);
 
-/// The report that a node could send to a console after a turn.
+/// The report that a node could send to a console after processing a batch of inputs.
 pub struct TurnReport<'a> {
     /// Virtual time in microseconds.
     pub at_us: u64,
     pub status: &'a Status,
     pub facts: LogFacts,
-    /// The events that the node emitted in the turn.
+    /// The events that the node emitted for this batch of inputs.
     pub events: Vec<&'a Event>,
 }
 
-/// Receives a report after every turn of a node.
+/// Receives a report each time a node has processed a batch of inputs.
 pub type ReportSink<'a> = &'a mut (dyn FnMut(&TurnReport<'_>) + Send);
 
 impl World<'_> {

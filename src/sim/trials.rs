@@ -25,7 +25,7 @@ use crate::transport::faults::{LinkRule, Links};
 /// The value of `Trial::Damage::what` when the end of the log is corrupted.
 const LOG: &str = "log";
 
-/// A final trial that is in progress.
+/// A partition or corruption test that is running on the recovered cluster at the end of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trial {
     Outsiders { leader: usize, term: Term, until_us: u64 },
@@ -51,8 +51,9 @@ impl World<'_> {
         matches!(self.healing.trial, Some(Trial::Damage { .. }))
     }
 
-    /// Returns the deadline of a trial that starts now: ten of the longest election timeouts on the
-    /// slowest clock, plus slack for the baseline.
+    /// Returns the deadline of a partition or corruption test that starts now. The test gets ten
+    /// times the longest election timeout on the slowest clock, plus extra time for slow disks and
+    /// links.
     fn trial_ends_us(&self) -> u64 {
         let longest_us = self.hosts.iter().map(Host::longest_election_timeout_us).max().unwrap_or(0);
         self.now_us + 10 * longest_us + self.plan.baseline.slack_us(8)
@@ -63,8 +64,8 @@ impl World<'_> {
         self.plan.options.check_quorum && self.plan.baseline.is_lossless()
     }
 
-    /// Cuts as many voters off from the leader as its majority allows. Returns false if the trial
-    /// is skipped.
+    /// Disconnects as many voters from the leader as possible while leaving it a majority. Returns
+    /// false if this test is skipped.
     pub(super) fn try_outsiders(&mut self) -> bool {
         let members = self.working_voters();
         let majority = self.checker.members().majority();
@@ -91,7 +92,8 @@ impl World<'_> {
         let mut rules = self.net.rules().clone();
         for (position, outsider) in outsiders.iter().enumerate() {
             let outsider = Self::id(*outsider);
-            // Unless the outsiders receive nothing at all, they stay connected to one follower.
+            // The disconnected voters stay connected to one follower, unless they are to receive no
+            // messages at all.
             let cut = others.iter().skip(usize::from(!deaf)).chain([&leader]).map(|host| Self::id(*host));
             for other in cut {
                 rules.set(Links::One { from: other, to: outsider }, LinkRule::Cut { kind: None });
@@ -116,8 +118,8 @@ impl World<'_> {
         true
     }
 
-    /// Corrupts a member's state machine or log in memory. Returns false if the trial is skipped,
-    /// for example because no other member could notice.
+    /// Corrupts a member's state machine or log in memory. Returns false if this test is skipped,
+    /// for example because no other member could notice the corruption.
     pub(super) fn try_damage(&mut self) -> bool {
         let members = self.working_voters();
         if members.len() < 2 || !self.healing.requires_progress || !self.healing.rng.chance(1, 4) {
@@ -144,7 +146,8 @@ impl World<'_> {
         // If messages can be lost, allow extra time for elections.
         let until_us =
             self.trial_ends_us() + if self.plan.baseline.is_lossless() { 0 } else { self.recovery_timeout_us() };
-        // A corrupted leader may spread its state through snapshots, so that no majority disagrees.
+        // A corrupted leader may spread its state through snapshots, so a majority may end up with
+        // the corrupted state.
         let is_outvoted = self.leader() != Some(host) && self.plan.baseline.is_lossless();
         // A node with a damaged log does not vote, so the others must be able to elect a leader
         // without it.
@@ -159,7 +162,7 @@ impl World<'_> {
         true
     }
 
-    /// Checks the trial in progress, and returns whether it is over.
+    /// Checks the running partition or corruption test, and returns whether it is over.
     pub(super) fn check_trial(&mut self, trial: Trial) -> Result<bool, Box<crate::check::Violation>> {
         match trial {
             Trial::Outsiders { leader, term, until_us } => {
@@ -206,13 +209,13 @@ impl World<'_> {
         nodes.all(|node| node.status().configuration.is_voter(Self::id(host)))
     }
 
-    /// Counts vote refusals that protect a leader from members that are cut off from it.
+    /// Counts the votes that are refused to disconnected members because the leader is still alive.
     pub(super) fn count_trial_event(&mut self, event: &EventKind) {
         let refuses = matches!(event, EventKind::VoteRefused { why: VoteRefusal::HearsLeader(_), .. });
         self.coverage.hit_if(Situation::StickinessNeeded, refuses && self.healing.trial.is_some());
     }
 
-    /// Checks a node's event during a trial that has corrupted one node in memory.
+    /// Checks a node's event after one node was deliberately corrupted in memory.
     pub(super) fn check_damage_event(&mut self, host: usize, event: &EventKind) -> CheckResult {
         let Some(Trial::Damage { host: damaged, what, until_us, second }) = self.healing.trial else { return Ok(()) };
         match event {

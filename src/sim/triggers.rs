@@ -29,7 +29,8 @@ pub enum Trigger {
 }
 
 impl Trigger {
-    /// The triggers to draw from. The longest and most complex phases are listed twice.
+    /// The events that a fault may be chosen to wait for. Events of the longest and most complex
+    /// protocol phases are listed twice, to make them more likely.
     const DRAWN: [Self; 16] = [
         Self::Start,
         Self::Campaign,
@@ -53,8 +54,8 @@ impl Trigger {
         Self::DRAWN[rng.below(Self::DRAWN.len() as u64) as usize]
     }
 
-    /// Returns the trigger that matches an event of `node`, and the node most affected by the
-    /// event.
+    /// Returns the `Trigger` variant that matches an event of `node`, and the node most affected by
+    /// the event.
     const fn of(node: NodeId, event: &EventKind) -> Option<(Self, NodeId)> {
         Some(match *event {
             EventKind::Started { .. } => (Self::Start, node),
@@ -76,7 +77,7 @@ impl Trigger {
 }
 
 impl World<'_> {
-    /// Schedules the first armed fault that is waiting for this event.
+    /// Schedules the first of the faults that are waiting for this protocol event.
     pub(super) fn fire_trigger(&mut self, host: usize, event: &EventKind) {
         let Some((trigger, involved)) = Trigger::of(Self::id(host), event) else { return };
         let Some(armed) =

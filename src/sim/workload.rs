@@ -113,8 +113,8 @@ impl Workload {
     pub(super) fn new(plan: &RunPlan) -> Self {
         Self {
             rng: plan.rng(Stream::Clients),
-            // One extra client probes the cluster after healing, and one per node reads from that
-            // node after a leader change.
+            // Add one client that probes the cluster after healing, and one client per node that
+            // reads from that node after a leader change.
             clients: vec![Client::default(); (plan.clients + 1 + plan.all_nodes()) as usize],
             operations: BTreeMap::new(),
             invoked: 0,
@@ -136,7 +136,8 @@ impl Workload {
         self.answered
     }
 
-    /// Returns the current key of `slot`. Counter keys begin with `c`, and other keys with `k`.
+    /// Returns the key that is currently in use at position `slot` of the key set. Counter keys
+    /// begin with `c`, and other keys with `k`.
     pub(super) fn key(&self, slot: u64, letter: char) -> Bytes {
         let generation = self.used[slot as usize] / OPERATIONS_PER_KEY;
         Bytes::from(format!("{letter}{slot}.{generation}"))
@@ -472,7 +473,7 @@ impl World<'_> {
         }
     }
 
-    /// Counts the coverage situations that a key-value reply reveals.
+    /// Updates the coverage counters from a key-value reply.
     fn count_reply(&mut self, reply: &KvReply) {
         let situation = match reply {
             KvReply::Swapped { swapped: true, .. } => Situation::CasSwapped,

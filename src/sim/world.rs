@@ -2,7 +2,7 @@
 //!
 //! Virtual time jumps from one event to the next. Events that are due at the same time run in the
 //! order in which they were scheduled, so a run depends only on its plan. The safety checker
-//! verifies each turn of a node, and the first violation ends the run.
+//! verifies every batch of outputs from a node, and the first violation ends the run.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -188,17 +188,18 @@ pub struct World<'a> {
     pub(super) operations: Operations,
     pub(super) dir_replacement: Option<DirReplacement>,
     pub(super) handshakes: Option<Handshakes>,
-    /// Whether a disaster script drives this world and checks the results in place of the safety
-    /// checker.
+    /// Whether a script from the `disasters` module controls this run. The script then checks the
+    /// results instead of the safety checker.
     pub(super) is_disaster: bool,
     pub(super) addresses: Option<Addresses>,
-    /// The indexes into the plan's faults of those that are waiting for their trigger.
+    /// The faults that are waiting for a protocol event, as indexes into the plan's fault list.
     pub(super) armed: Vec<usize>,
     pub(super) stalls: Stalls<'a>,
     pub(super) interventions: Interventions<'a>,
     /// The state kept for an external driver, if there is one.
     pub(super) driven: Option<DriverState>,
-    /// A counter that is incremented to cancel the scheduled ends of all active faults.
+    /// A generation counter. Incrementing it keeps all active faults from ending at their scheduled
+    /// time.
     pub(super) era: u64,
     pub(super) faults: u64,
     pub(super) leader_crashed: bool,
@@ -288,7 +289,7 @@ impl<'a> World<'a> {
         self
     }
 
-    /// Passes a node's report to `sink` after each of its turns.
+    /// Passes a node's report to `sink` each time the node has processed a batch of inputs.
     #[must_use]
     pub fn with_reports(mut self, sink: ReportSink<'a>) -> Self {
         self.reports = Some(sink);
@@ -519,8 +520,8 @@ impl<'a> World<'a> {
         self.send_input(host, NodeInput::Receive(envelope))
     }
 
-    /// Returns whether a stall observer or an intervention callback is installed. Either must
-    /// explain or predict the run from the nodes' reports alone.
+    /// Returns whether a stall observer or an intervention callback is installed. Such callbacks
+    /// see only the nodes' reports, and must explain or predict the run from those.
     pub(super) const fn is_observed(&self) -> bool {
         self.stalls.has_observer() || self.interventions.are_enabled()
     }
@@ -569,7 +570,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Returns an empty output buffer, whose allocation is reused between turns.
+    /// Returns an empty buffer for a node's outputs, reusing an earlier allocation.
     pub(super) fn take_outputs(&mut self) -> Vec<NodeOutput> {
         std::mem::take(&mut self.outputs)
     }

@@ -30,7 +30,8 @@ pub const fn required_access(request: &ControlRequest) -> Access {
     }
 }
 
-/// Returns the access level for which the session must be armed, if the request requires arming.
+/// Returns the access level that the session must first unlock with an `Arm` request, if `request`
+/// needs that.
 #[must_use]
 pub const fn required_arming(request: &ControlRequest) -> Option<Access> {
     match request {
@@ -66,8 +67,8 @@ pub const fn is_audited(request: &ControlRequest) -> bool {
     )
 }
 
-/// Checks that a connection with the access level `has` may make `request` at `now_ms`, given the
-/// arming state of its session.
+/// Checks that a connection with the access level `has` may make `request` at `now_ms`. Disruptive
+/// requests also need an unexpired `Arm` request in the session.
 pub fn check(
     request: &ControlRequest,
     has: Access,

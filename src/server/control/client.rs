@@ -46,8 +46,8 @@ pub struct ConnectionSpec {
     pub net: Arc<dyn Net>,
     /// The node's control address, as `host:port`.
     pub address: String,
-    /// The access level to request. Chaos access falls back to operator access if the node has
-    /// fault injection disabled.
+    /// The access level to request. If the node has fault injection disabled, `Access::Chaos` falls
+    /// back to `Access::Operator`.
     pub access: Access,
     /// The name of this console.
     pub name: String,
@@ -55,7 +55,8 @@ pub struct ConnectionSpec {
     pub session: u128,
     /// The token that authenticates the console.
     pub token: Option<Arc<Token>>,
-    /// A file from which to take a new token once `token` is no longer in it.
+    /// The token file. If `token` is removed from this file, the client switches to another token
+    /// from the file.
     pub token_file: Option<PathBuf>,
     /// The TLS configuration. Without it, the connection is unencrypted.
     pub tls: Option<Arc<Tls>>,
@@ -81,7 +82,7 @@ pub struct NodeSnapshot {
     pub node_state: Option<Arc<NodeState>>,
     /// The time at which the last message was received from the node.
     pub last_seen_at: Option<Instant>,
-    /// A lower bound on the time at which `node_state` was accurate.
+    /// The state in `node_state` was accurate at this time or later.
     pub current_at: Option<Instant>,
     /// Whether the node is reached over the network, as opposed to running in this process.
     pub is_remote: bool,

@@ -38,12 +38,12 @@ const PING_INTERVAL: Duration = Duration::from_secs(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The initial and maximum delay between connection attempts. Up to half of it is random jitter.
 const BACK_OFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
-/// The maximum age of a state when a node sends it. Nodes sample their state about 30 times per
-/// second, and send changes at most 20 times per second.
+/// How old a node's state can be when the node sends it. Nodes sample their state about 30 times
+/// per second, and send changes at most 20 times per second.
 const MAX_REPORT_AGE: Duration = Duration::from_millis(100);
 /// The maximum number of requests batched into one write.
 const MAX_BATCH: usize = 256;
-/// The minimum interval between snapshot updates that are caused only by replies.
+/// The minimum interval between updates of the `NodeSnapshot` while only replies are arriving.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(10);
 /// The next request number. The counter is global because a session has many connections, and may
 /// open a new one to the same node.
@@ -259,8 +259,8 @@ impl ConnectionTask {
         Ok(connection)
     }
 
-    /// Fails all requests that were already sent. Called when the port is closed, which means that
-    /// the incarnation that received them is gone and no other can reply for it.
+    /// Fails all requests that were already sent. Called when the node's port is closed: the
+    /// process that received the requests is gone, and a restarted node cannot answer them.
     fn fail_sent_requests(&mut self) {
         for (_, pending) in self.pending.extract_if(.., |_, pending| pending.sent_to.is_some()) {
             let why = "the connection to the node was lost before it responded".into();
@@ -364,7 +364,7 @@ impl ConnectionTask {
                         FromNode::Alive { echo: echoed } if *echoed == echo => Some(echo_sent.elapsed()),
                         _ => None,
                     };
-                    // Under a stream of replies, avoid waking the snapshot's watchers for each one.
+                    // Do not wake the watchers of the `NodeSnapshot` for every reply in a burst.
                     let is_reply = matches!(message, FromNode::Reply { .. });
                     let should_publish = !is_reply || received_at - published_at >= SNAPSHOT_INTERVAL;
                     let resubscribe = self.handle_message(message, &mut subscription)?;
@@ -396,8 +396,8 @@ impl ConnectionTask {
         }
     }
 
-    /// Subscribes to the node's state, and resends the requests that this incarnation has not
-    /// answered. Requests sent to another incarnation fail.
+    /// Subscribes to the node's state, and resends the unanswered requests. Requests that were sent
+    /// before the node restarted fail instead.
     async fn begin(&mut self, writer: &mut FrameWriter, incarnation: Incarnation) -> Result<(), ConnectError> {
         self.follow(writer).await?;
         let sent_to_other =
@@ -555,7 +555,8 @@ struct Subscription {
 }
 
 impl Subscription {
-    /// Returns whether to resubscribe. Returns true only once until a full state arrives.
+    /// Returns whether to resubscribe. After returning true, returns false until a full state has
+    /// arrived.
     const fn should_resubscribe(&mut self) -> bool {
         !std::mem::replace(&mut self.resubscribed, true)
     }

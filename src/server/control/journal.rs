@@ -1,5 +1,5 @@
-//! A node's journal, which stores its milestones on disk so that a console can see what happened
-//! before it connected.
+//! A node's journal, which stores important events (milestones) on disk so that a console can see
+//! what happened before it connected.
 //!
 //! The journal consists of two files in the data directory, with one JSON object per line. When the
 //! newer file is full, it replaces the older one, so together they take at most [`BYTES_MAX`]
@@ -182,10 +182,11 @@ impl Writer {
         }
     }
 
-    /// Writes a note if the previous run has no end marker, meaning that it was killed or lost
-    /// power.
+    /// Writes a note if the journal does not record the end of the previous run, which means that
+    /// the node was killed or lost power.
     fn record_unclean_shutdown(&mut self) {
-        // Events logged during shutdown can follow the end marker, so search the entire last run.
+        // Shutdown events can follow the line that records the end of a run, so search the entire
+        // last run.
         let starts = |entry: &JournalEntry| {
             matches!(&entry.what, ClusterEventKind::Node { event: Event { kind: EventKind::Started { .. }, .. }, .. })
         };

@@ -21,8 +21,9 @@ pub const TTL_MS_MAX: u64 = 10 * 60 * 1_000;
 /// A session's faults are healed once it has been silent for this many milliseconds.
 pub const SILENCE_MS_MAX: u64 = 10_000;
 
-/// The maximum number of live faults per session. A drill may put a fault on each of the 42 links
-/// and 7 disks of a seven-node cluster. One session can use at most half of [`ALL_FAULTS_MAX`].
+/// The maximum number of live faults per session. This is enough for a fault on each of the 42
+/// links and 7 disks of a seven-node cluster. One session can use at most half of
+/// [`ALL_FAULTS_MAX`].
 pub const FAULTS_MAX: usize = 64;
 /// The maximum number of live faults across all sessions, which bounds the size of a node's state.
 pub const ALL_FAULTS_MAX: usize = 128;
@@ -101,7 +102,7 @@ impl LeaseError {
     }
 }
 
-/// The reason why a lease ended without being healed.
+/// The reason why a fault's lease ended by itself rather than on request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseEnd {
     /// The lease's TTL expired.
@@ -121,7 +122,7 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// Updates the members that the link rules of new faults apply to.
+    /// Sets the cluster members. The link rules of faults added later apply to these members.
     pub fn set_members(&mut self, members: Vec<NodeId>) {
         self.members = members;
     }
@@ -171,7 +172,7 @@ impl Leases {
         let lease = Lease {
             by: by.to_owned(),
             text: sanitize_str(text),
-            // A renewal keeps its original order, so it does not override later faults.
+            // A renewed lease keeps its sequence number, so that it does not override later faults.
             sequence: self.live.get(&(session, *number)).map_or(self.sequence, |lease| lease.sequence),
             rules,
             disk_delay_us: *disk_delay_us,

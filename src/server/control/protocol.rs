@@ -189,14 +189,15 @@ pub enum ControlRequest {
         query: Bytes,
         level: Level,
     },
-    /// Arms the session for disruptive requests. The reason is recorded in the audit log.
+    /// Unlocks disruptive requests for this session for a limited time. The reason is recorded in
+    /// the audit log.
     Arm {
         access: Access,
-        /// How long the session stays armed, in milliseconds.
+        /// How long disruptive requests stay unlocked, in milliseconds.
         duration_ms: u64,
         reason: String,
     },
-    /// Disarms the session, so that its disruptive requests are refused.
+    /// Undoes `Arm`, so that the session's disruptive requests are refused again.
     Disarm,
     /// Activates or renews a fault.
     Fault(Fault),
@@ -217,8 +218,8 @@ pub enum ControlRequest {
         /// The new leader, or `None` to choose the best-prepared follower.
         to: Option<NodeId>,
     },
-    /// Changes the membership. The reply has the same form as a command's, and is sent once the new
-    /// configuration is committed.
+    /// Changes the membership. The reply has the same form as the reply to a command, and is sent
+    /// once the new configuration is committed.
     ChangeMembers {
         /// The membership changes, which take effect together.
         changes: Vec<MemberChange>,
@@ -234,13 +235,14 @@ pub enum ControlRequest {
         /// The piece number, starting at 0. Requesting a piece acknowledges the previous one.
         piece: u64,
     },
-    /// Opens a replicated client session, or submits a command that is applied at most once within
-    /// one, regardless of which node receives it.
+    /// Opens a replicated client session, or submits a command in such a session. The command is
+    /// applied at most once, regardless of which node receives it.
     InSession(SessionRequest),
     /// Translates between text and the state machine's binary encoding. The reply has the same form
-    /// as a read's.
+    /// as the reply to a read.
     Translate(Translation),
-    /// Reads the node's newest milestones, including those from before this console connected.
+    /// Reads the newest events in the node's journal, including those from before this console
+    /// connected.
     Journal,
 }
 
@@ -295,8 +297,8 @@ pub struct NodeState {
     /// because the version 3 encoding has no such field.
     #[serde(skip)]
     pub environment: Surroundings,
-    /// The messages that the node has just sent. Only available in process, since on a real network
-    /// messages are too fast to display.
+    /// The messages that the node has just sent. Only available for nodes in the console's own
+    /// process, because messages on a real network are too fast to display.
     #[serde(skip)]
     pub sent: Vec<SentMessage>,
     /// The newest entries of the node's log, if it reports them. Sent as a separate state part.
@@ -354,8 +356,8 @@ pub enum FromNode {
     Reply { id: u64, reply: ControlReply },
     /// The reply to a ping.
     Alive { echo: u64 },
-    /// Like [`Self::State`], plus the parts that are not in the encoding of a full state. Added in
-    /// version 4.
+    /// Like [`Self::State`], but also carries the fields that the encoding of `NodeState` omits.
+    /// Added in version 4.
     StateWith {
         /// The sequence number of this state update on the connection.
         number: u64,

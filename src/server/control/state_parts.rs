@@ -12,8 +12,8 @@ use bytes::Bytes;
 use super::protocol::NodeState;
 use crate::util::codec::{self, CodecError};
 
-/// Parts from this number on are not in the encoding of a full state, because version 3 consoles do
-/// not know them.
+/// The first part number that is sent separately from a full state, because version 3 consoles do
+/// not know these parts.
 pub const FIRST_EXTENSION_PART: u8 = 21;
 
 /// The first of the parts that consoles before version 5 do not know.
@@ -24,7 +24,7 @@ pub const ALARM_KINDS_PART: u8 = 22;
 pub enum StatePartError {
     #[error("unknown state part {0}: use the same raft-tui release as the node")]
     NoSuchPart(u8),
-    /// The delta expects the state to have a node report and it has none, or vice versa.
+    /// The delta and the state disagree on whether `NodeState::own` is present.
     #[error("state part {0} belongs to a different run of the node")]
     OtherReport(u8),
     /// The bytes of a part could not be decoded.

@@ -22,7 +22,7 @@ pub use crate::util::random::{bytes as random_bytes, id as random_session};
 use crate::util::secrets::{self, SecretFileError};
 use crate::util::text::{Untrusted, without_bom};
 
-/// The domain separation prefix of every signed claim.
+/// The domain separation prefix of the data that a console signs.
 const PURPOSE: &[u8] = b"raft-tui control 1";
 
 /// The maximum number of tokens in a file.
@@ -178,7 +178,8 @@ impl Tokens {
         let file = open_to_append(path)?;
         // Lock the file, so that concurrent appends see each other's names.
         rustix::fs::flock(&file, rustix::fs::FlockOperation::LockExclusive).map_err(|error| io(error.into()))?;
-        // The text is not converted: a UTF-8 line would corrupt a file in another encoding.
+        // Do not convert the file's encoding, because appending a UTF-8 line would corrupt a file
+        // in another encoding.
         let text = input::read_rest(&file, input::CREDENTIALS, Vec::new()).and_then(input::into_text).map_err(io)?;
         let existing = match Self::parse(path, &text) {
             Ok(existing) => existing.holders,
@@ -220,8 +221,8 @@ impl Tokens {
         Ok(Self { holders })
     }
 
-    /// Keeps only the tokens whose lines are still in an otherwise invalid token file. Keeps all
-    /// tokens if the file cannot be read.
+    /// Handles an invalid token file by keeping only the tokens whose lines are still in it. Keeps
+    /// all tokens if the file cannot be read.
     #[must_use]
     pub(super) fn retain_present(mut self, path: &Path) -> Self {
         if path.is_file()

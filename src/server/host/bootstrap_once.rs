@@ -22,7 +22,7 @@ use crate::util::sync::lock;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const CALLERS_MAX: usize = 64;
 
-/// Fails if a reachable member shows that the cluster `cluster` has had this node before.
+/// Fails if a reachable member shows that this node has been part of `cluster` before.
 pub(super) async fn check_first_start(
     net: &dyn Net,
     tls: Option<&Tls>,

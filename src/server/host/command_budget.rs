@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn allows_burst_then_thousand_per_second() {
+    fn command_event_limiter_allows_burst_then_thousand_per_second() {
         let mut budget = CommandBudget::default();
         let mut allowed = |now_us| (0..10_000).filter(|_| budget.take(now_us)).count();
         assert_eq!([allowed(0), allowed(0), allowed(1_000_000), allowed(60_000_000)], [2_000, 0, 1_000, 2_000]);

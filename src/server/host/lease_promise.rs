@@ -49,13 +49,14 @@ impl LeasePromise {
         self.previous_ms.saturating_mul(1_000).div_ceil(self.tick_us)
     }
 
-    /// Persists the promised duration if it has grown. Must be called before the node replies to
-    /// any leader.
+    /// Stores how long this node promises not to vote, if that is longer than in the previous run.
+    /// Must be called before the node replies to any leader.
     pub(super) fn extend(&self) -> Result<(), StorageError> {
         if self.current_ms > self.previous_ms { self.store() } else { Ok(()) }
     }
 
-    /// Persists the promised duration if it has shrunk, once the previous promise has expired.
+    /// If this run promises not to vote for a shorter time than the previous run did, waits until
+    /// the old promise has expired and then stores the shorter duration.
     pub(super) async fn shorten(self) -> Infallible {
         if self.current_ms < self.previous_ms {
             tracing::info!("lease reads were allowed with a longer timeout; not voting for {} ms", self.previous_ms);

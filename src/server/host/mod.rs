@@ -477,8 +477,8 @@ fn driver_spec(
         }),
         machine: Arc::clone(&spec.machine),
         clock: node.spec.clock.clone(),
-        // Reporting the log tail is only useful for demos, so it stops after the first entries and
-        // costs a production cluster nothing.
+        // Reporting the newest log entries is only useful for demos. Stop once the log is no longer
+        // short, so that a production cluster does not pay for it.
         reports_tail_until: crate::raft::Index(crate::node::TAIL_ENTRIES),
         idle_timer: Timer::system(),
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
@@ -571,7 +571,8 @@ impl Host {
     }
 
     /// Runs until `stop` completes, a console crashes the node, or the node halts, and then closes
-    /// the store. On `stop`, a leader first transfers leadership, unless `immediate` completes.
+    /// the store. After `stop`, a leader first transfers leadership. If `immediate` completes, the
+    /// node stops without waiting for the transfer.
     pub async fn run(self, stop: impl Future<Output = ()>, immediate: impl Future<Output = ()>) -> Ended {
         let Self { node, peers, mut handle, server, audit_writer, mut crashes, mut observed, files, .. } = self;
         let SideFiles { data_dir, addresses, lease, token_file } = files;
@@ -682,8 +683,8 @@ async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &
     if *trouble == HaltReason::Removed {
         preflight::record_removal(data_dir, why);
     } else {
-        // Only a removed leader stays attached, so that its leadership transfer can still be
-        // delivered.
+        // Disconnect from the peers now. A removed node skips this, because it may be a leader
+        // whose `TimeoutNow` must still be delivered.
         peers.detach();
     }
     tokio::time::sleep(HALT_GRACE).await;

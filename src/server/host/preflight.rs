@@ -29,7 +29,7 @@ pub(super) const REMOVED: &str = "removed";
 /// evidence, and only an operator deletes it.
 const HALTED: &str = "halted";
 
-/// Reads the fence record in a data directory.
+/// Reads the file that holds a node's identity, term and vote from its data directory.
 pub(super) fn fence_record(data_dir: &Path) -> Option<FenceRecord> {
     fence::peek(&OsFiles, &data_dir.join("fence"))
 }
@@ -179,7 +179,7 @@ pub(super) fn resolve_cluster(spec: &HostSpec) -> Result<(Option<u128>, Configur
         return Ok((Some(spec.cluster_id.unwrap_or(record.cluster)), record.configuration));
     }
     check_not_nested(path)?;
-    // An unreadable fence is left for the store to diagnose.
+    // If the file with the term and vote is unreadable, let the store report the error.
     let joins = !spec.join.is_empty();
     if !spec.bootstrap && !joins && holds_nothing(path) {
         return Err(HostError::NotBootstrapped { path: path.clone() });
@@ -193,9 +193,9 @@ pub(super) fn resolve_cluster(spec: &HostSpec) -> Result<(Option<u128>, Configur
     Ok((Some(cluster), members))
 }
 
-/// Refuses to create a node directly inside the data directory of another. This happens when the
-/// settings name `DIR/data` on a host that keeps its data in `DIR`, and could start an empty
-/// cluster.
+/// Refuses to create a node directly inside another node's data directory, because that could start
+/// an empty cluster. This happens when the settings name `DIR/data` on a host that keeps its data
+/// in `DIR`.
 fn check_not_nested(path: &Path) -> Result<(), HostError> {
     let parent = durable::parent(path);
     if holds_nothing(path) && identity(parent).is_some() {

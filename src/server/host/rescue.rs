@@ -41,8 +41,8 @@ pub fn read_backup(file: &Path) -> Result<Backup, HostError> {
     Ok(Backup::open(file)?)
 }
 
-/// Creates a data directory from this backup, unless an earlier call has already created the same
-/// one.
+/// Creates a data directory from a backup. Does nothing if an earlier call has already created the
+/// same directory.
 pub fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), HostError> {
     let RestoreOptions { data_dir, id, members, cluster } = options;
     if !members.contains(id) {
@@ -106,8 +106,8 @@ fn origin(record: &FenceRecord, name: Option<&str>) -> String {
     )
 }
 
-/// Returns the survivor's ID if `to` was already recovered from the current state of `data_dir` and
-/// has not been started since.
+/// Returns the surviving node's ID if the directory `to` was already created from the current
+/// contents of `data_dir`, and no node has started in `to` since.
 #[must_use]
 pub fn recovered_before(data_dir: &Path, to: &Path, name: Option<&str>) -> Option<NodeId> {
     preflight::fence_record(data_dir)

@@ -1,4 +1,4 @@
-//! The adapter between a node and its control port, which outlives restarts of the node.
+//! The adapter between a node and its control port. The adapter outlives restarts of the node.
 //!
 //! No request handler blocks, and the state shown to consoles comes only from the node's reports
 //! and its network.
@@ -48,8 +48,8 @@ const TERM_RUNS_MAX: usize = 4_096;
 /// The delay between attempts to transfer leadership on shutdown.
 const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long the members of a new cluster get to connect before clients must continue without
-/// sessions.
+/// How long a leader waits for the members of a new cluster to connect before it tells clients that
+/// sessions are unsupported.
 const SESSION_GRACE: Duration = Duration::from_secs(1);
 
 /// A node's view of its cluster's network.
@@ -162,7 +162,8 @@ pub(crate) struct HostedNodeSpec {
     pub(crate) data_dir: Option<PathBuf>,
 }
 
-/// The channels to the most recent incarnation of the node that has opened its store.
+/// The channels to the node's driver task. After a restart, they are replaced once the node has
+/// opened its store.
 struct DriverChannels {
     requests: mpsc::Sender<PendingRequest<Caller>>,
     transfers: mpsc::Sender<PendingTransfer>,

@@ -86,7 +86,7 @@ fn damaged_or_truncated_backup_is_refused() {
 }
 
 #[test]
-fn backup_replaces_files_atomically_and_only_on_request() {
+fn backup_overwrites_existing_file_only_if_allowed_and_complete() {
     let root = temp_root();
     let path = root.path().join("a.backup");
     fs::write(&path, "mine").unwrap();
@@ -114,7 +114,7 @@ fn initial() -> InitialState {
 }
 
 #[test]
-fn new_data_dir_contains_initial_state() {
+fn created_data_dir_contains_the_given_snapshot() {
     let root = temp_root();
     let dir = root.path().join("new");
     create_node_dir(&dir, &identity(), initial(), options()).unwrap();
@@ -136,7 +136,7 @@ fn new_data_dir_contains_initial_state() {
 }
 
 #[test]
-fn survivor_is_unchanged_and_refused_when_empty() {
+fn disaster_recovery_leaves_source_unchanged_and_refuses_missing_database() {
     let root = tempfile::tempdir().unwrap();
     let (dir, _) = populated_node_dir(root.path());
     let before = tree(&dir);
@@ -153,10 +153,10 @@ fn survivor_is_unchanged_and_refused_when_empty() {
     assert!(!to.exists());
 }
 
-/// After a crash between any two steps, the directory can be created again, but no node can start
-/// in it.
+/// If creating a data directory is interrupted at any step, no node can start in it, but the
+/// creation can be repeated.
 #[test]
-fn partial_data_dir_cannot_be_opened() {
+fn partially_created_data_dir_cannot_be_opened() {
     let root = temp_root();
     let whole = root.path().join("whole");
     create_node_dir(&whole, &identity(), initial(), options()).unwrap();

@@ -32,7 +32,7 @@ fn is_lost(snapshot: &NodeSnapshot) -> bool {
 }
 
 #[tokio::test]
-async fn reconnects_and_keeps_last_state() {
+async fn client_reconnects_and_keeps_last_known_node_state() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let mut console = node.accept(&welcome(1)).await;
@@ -47,7 +47,7 @@ async fn reconnects_and_keeps_last_state() {
 }
 
 #[tokio::test]
-async fn request_is_resent_with_same_number() {
+async fn client_resends_request_with_same_id_after_reconnecting() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let client = connection.client();
@@ -78,7 +78,7 @@ async fn request_is_not_resent_after_node_restart() {
 }
 
 #[tokio::test]
-async fn request_fails_early_when_node_is_gone() {
+async fn pending_request_fails_before_timeout_when_node_is_gone() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let client = connection.client();
@@ -91,7 +91,7 @@ async fn request_fails_early_when_node_is_gone() {
 }
 
 #[tokio::test]
-async fn unsent_request_reports_no_effect() {
+async fn error_for_unsent_request_says_it_had_no_effect() {
     let node = ScriptedNode::new().await;
     let address = node.address().to_string();
     drop(node);
@@ -101,7 +101,7 @@ async fn unsent_request_reports_no_effect() {
 }
 
 #[tokio::test]
-async fn timed_out_request_may_have_acted() {
+async fn timeout_error_says_request_may_have_taken_effect() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let _talk = node.accept(&welcome(1)).await;
@@ -111,7 +111,7 @@ async fn timed_out_request_may_have_acted() {
 }
 
 #[tokio::test]
-async fn resubscribes_after_gap_in_deltas() {
+async fn client_resubscribes_after_missing_a_state_delta() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let mut console = node.accept(&welcome(1)).await;
@@ -133,7 +133,7 @@ async fn resubscribes_after_gap_in_deltas() {
 }
 
 #[tokio::test]
-async fn chaos_access_falls_back_to_operator() {
+async fn client_requests_operator_access_if_fault_injection_is_disabled() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(ConnectionSpec { access: Access::Chaos, ..node.spec() });
     let (mut console, hello) = node.accept_hello().await;
@@ -145,7 +145,7 @@ async fn chaos_access_falls_back_to_operator() {
 }
 
 #[tokio::test]
-async fn token_is_proved_but_never_sent() {
+async fn client_authenticates_without_sending_its_token() {
     let mut node = ScriptedNode::new().await;
     let token = Token::random();
     let connection = Connection::open(ConnectionSpec { token: Some(Arc::new(token.clone())), ..node.spec() });
@@ -161,7 +161,7 @@ async fn token_is_proved_but_never_sent() {
 }
 
 #[tokio::test]
-async fn hostile_node_only_breaks_its_connection() {
+async fn client_recovers_from_malformed_messages_sent_by_node() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     // The node sends garbage instead of a challenge.
@@ -269,8 +269,7 @@ async fn strings_from_a_node_are_sanitized() {
         .await;
     shown.push(format!("{:?}", with_timeout(reply).await.unwrap()));
     for shown in shown {
-        // `Debug` writes a raw control character as `\u{…}` with one backslash, and a sanitized one
-        // with two.
+        // `Debug` prints a raw control character as `\u{…}`, but a sanitized character as `\\u{…}`.
         let bare = shown.replace("\\\\", "");
         for wrong in ["\\u{1b}", "\\u{7}", "\\u{9b}", "\\u{202e}", "\\r", "\\n"] {
             assert!(!bare.contains(wrong), "{wrong} in {shown}");
@@ -279,7 +278,7 @@ async fn strings_from_a_node_are_sanitized() {
 }
 
 #[tokio::test]
-async fn silent_node_triggers_reconnect() {
+async fn client_reconnects_when_node_stops_responding() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let _silent = node.accept(&welcome(1)).await;

@@ -54,7 +54,7 @@ async fn is_closed(wire: &mut Wire) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn welcome_identifies_the_node() {
+async fn handshake_tells_console_the_node_identity() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let console = fixture.connect(viewer()).await.unwrap();
     let welcome = console.welcome;
@@ -64,7 +64,7 @@ async fn welcome_identifies_the_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn versions_must_overlap() {
+async fn console_without_common_protocol_version_is_rejected() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let newer = fixture.connect(Greeting { versions: (VERSIONS.1 + 1, 9), ..viewer() }).await.err();
     assert_eq!(newer, Some(LoginError::Rejected(Rejection::Version)));
@@ -83,7 +83,7 @@ async fn invalid_console_name_is_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn viewer_cannot_change_anything() {
+async fn console_with_viewer_access_cannot_change_anything() {
     for tokens in [None, Some(tokens())] {
         let with_token = tokens.is_some().then(|| token(1));
         let fixture = ServerFixture::new(BOTH_KEYS, tokens);
@@ -147,7 +147,7 @@ async fn backup_streams_to_one_session_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn operator_can_submit_but_not_inject_faults() {
+async fn operator_can_submit_commands_but_not_inject_faults() {
     let fixture = ServerFixture::new(BOTH_KEYS, None);
     let mut console = fixture.connect(operator()).await.unwrap();
     assert!(matches!(console.request(set("SET a 1")).await, ControlReply::Client(ClientOutcome::Applied { .. })));
@@ -161,7 +161,7 @@ async fn operator_can_submit_but_not_inject_faults() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn faults_require_keys_token_and_arming() {
+async fn fault_injection_requires_opt_in_token_and_unlocked_session() {
     for (cluster, node) in [(false, false), (true, false), (false, true)] {
         let fixture = ServerFixture::new(ChaosKeys { cluster, node }, Some(tokens()));
         let refused = fixture.connect(Greeting::new(Access::Chaos, Some(token(3)))).await.err();
@@ -189,7 +189,7 @@ async fn faults_require_keys_token_and_arming() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn token_limits_access_level() {
+async fn console_cannot_get_more_access_than_its_token_grants() {
     let fixture = ServerFixture::new(BOTH_KEYS, Some(tokens()));
     let refused = Some(LoginError::Rejected(Rejection::NotAllowed));
     for (access, number) in [(Access::Operator, 1), (Access::Chaos, 1), (Access::Chaos, 2), (Access::Viewer, 99)] {
@@ -206,7 +206,7 @@ async fn token_limits_access_level() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replayed_proof_is_rejected() {
+async fn replayed_authentication_proof_is_rejected() {
     let fixture = ServerFixture::new(BOTH_KEYS, Some(tokens()));
     let greeting = Greeting::new(Access::Operator, Some(token(2)));
     let nonce = [7; 32];
@@ -218,7 +218,7 @@ async fn replayed_proof_is_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn session_is_bound_to_its_token() {
+async fn session_cannot_be_joined_with_a_different_token() {
     let fixture = ServerFixture::new(BOTH_KEYS, Some(tokens()));
     let cora = fixture.chaos_console(5).await;
     let carl = Greeting { session: 5, ..Greeting::new(Access::Chaos, Some(token(4))) };
@@ -253,7 +253,7 @@ async fn repeated_request_executes_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn retry_joins_in_flight_request() {
+async fn retry_of_in_flight_request_waits_for_original_reply() {
     let gate = Arc::<Notify>::default();
     let node = FakeNode { gate: Some(Arc::clone(&gate)), ..FakeNode::default() };
     let fixture = ServerFixture::with(node, NO_KEYS, None, Audit::disabled());
@@ -273,7 +273,7 @@ async fn retry_joins_in_flight_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn excess_request_is_busy_and_retryable() {
+async fn request_over_in_flight_limit_gets_retryable_busy_reply() {
     let gate = Arc::<Notify>::default();
     let node = FakeNode { gate: Some(Arc::clone(&gate)), ..FakeNode::default() };
     let fixture = ServerFixture::with(node, NO_KEYS, None, Audit::disabled());
@@ -285,7 +285,7 @@ async fn excess_request_is_busy_and_retryable() {
     assert!(matches!(busy, ControlReply::Client(ClientOutcome::Busy { .. })), "{busy:?}");
     assert_eq!(lock(&fixture.node.submitted).len(), 1_024);
     // Virtual time only advances when all tasks are idle, so after this sleep every request is
-    // waiting at the gate.
+    // blocked on `gate`.
     sleep(Duration::from_millis(10)).await;
     gate.notify_waiters();
     console.wait_for_reply(1_024).await;
@@ -298,7 +298,7 @@ async fn excess_request_is_busy_and_retryable() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn evicted_request_is_not_executed_again() {
+async fn request_is_not_executed_again_after_cached_reply_is_evicted() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut console = fixture.connect(operator()).await.unwrap();
     for id in 1..=5_000 {
@@ -311,7 +311,7 @@ async fn evicted_request_is_not_executed_again() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn oldest_disconnected_sessions_lose_replies_first() {
+async fn reply_cache_evicts_oldest_disconnected_sessions_first() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let sessions = [(); 6].map(|()| operator());
     for greeting in &sessions {
@@ -334,7 +334,7 @@ async fn oldest_disconnected_sessions_lose_replies_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn stale_precondition_is_refused() {
+async fn request_with_outdated_precondition_is_refused() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut console = fixture.connect(operator()).await.unwrap();
     let led = Precondition { term: Term(7), role: Role::Leader, ..follower_precondition() };
@@ -346,7 +346,7 @@ async fn stale_precondition_is_refused() {
     let refused = console.request_with_id(2, Some(other_incarnation), set("SET a 1")).await;
     assert!(matches!(&refused, ControlReply::Refused { why, .. } if why.contains("has restarted")), "{refused:?}");
     assert!(lock(&fixture.node.submitted).is_empty());
-    // A non-leader precondition holds for any non-leader role, in any term.
+    // A precondition that expects a non-leader is met by any role except leader, in any term.
     let campaigned = Precondition { term: Term(7), role: Role::Candidate, ..follower_precondition() };
     for (id, standing) in [(3, follower_precondition()), (4, campaigned)] {
         assert!(matches!(
@@ -359,7 +359,7 @@ async fn stale_precondition_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn faults_expire_after_ttl() {
+async fn injected_faults_expire_after_their_ttl() {
     let fixture = ServerFixture::new(BOTH_KEYS, Some(tokens()));
     let mut console = fixture.chaos_console(1).await;
     console.request(cut(1, 3_000)).await;
@@ -376,7 +376,7 @@ async fn faults_expire_after_ttl() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_silent_session_loses_its_faults() {
+async fn injected_faults_end_only_for_session_that_stops_pinging() {
     let fixture = ServerFixture::new(BOTH_KEYS, Some(tokens()));
     let mut silent = fixture.chaos_console(1).await;
     let mut active = fixture.chaos_console(2).await;
@@ -402,7 +402,7 @@ async fn only_silent_session_loses_its_faults() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_console_gets_no_newer_parts() {
+async fn older_console_is_not_sent_newer_state_fields() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let known = async |versions| {
         let mut console = fixture.connect(Greeting { versions, ..viewer() }).await.unwrap();
@@ -421,7 +421,7 @@ async fn older_console_gets_no_newer_parts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sends_full_state_then_deltas_with_faults() {
+async fn subscriber_gets_full_state_then_deltas_showing_injected_faults() {
     let fixture = ServerFixture::new(BOTH_KEYS, Some(tokens()));
     let mut console = fixture.chaos_console(1).await;
     console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
@@ -449,7 +449,7 @@ async fn sends_full_state_then_deltas_with_faults() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_change_is_sent_immediately() {
+async fn leadership_change_is_sent_to_consoles_immediately() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut console = fixture.connect(viewer()).await.unwrap();
     console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 30_000 })).await;
@@ -466,7 +466,7 @@ async fn leadership_change_is_sent_immediately() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn command_events_go_only_to_subscribers() {
+async fn applied_command_events_go_only_to_consoles_requesting_them() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let enter = async |fixture: &ServerFixture| fixture.connect(viewer()).await.unwrap();
     let mut all = enter(&fixture).await;
@@ -578,7 +578,7 @@ async fn malformed_input_closes_only_that_connection() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "needs a high limit of open files"]
-async fn silent_connections_do_not_block_consoles() {
+async fn connections_that_never_handshake_do_not_lock_out_consoles() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let crowd: Vec<_> = (0..10_000).map(|_| fixture.dial()).collect();
     tokio::task::yield_now().await;
@@ -600,7 +600,7 @@ async fn silent_connections_do_not_block_consoles() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn enforces_total_and_per_address_limits() {
+async fn control_port_enforces_total_and_per_address_connection_limits() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut inside = Vec::new();
     for _ in 0..64 {
@@ -662,7 +662,8 @@ async fn audit_log_records_actions_without_secrets() {
     assert_eq!(mode & 0o777, 0o600);
 }
 
-/// The node runs as another task on the same thread, so it must not be starved.
+/// The node's task shares a thread with the console's task, so a flood of requests must not starve
+/// the node.
 #[tokio::test]
 async fn flooding_console_does_not_starve_other_tasks() {
     const FLOOD: u64 = 40_000;

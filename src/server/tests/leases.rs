@@ -69,7 +69,7 @@ fn disk_faults_last_as_long_as_their_leases() {
 }
 
 #[test]
-fn newest_lease_sets_clock_rate() {
+fn newest_clock_fault_determines_the_clock_rate() {
     let mut leases = Leases::new([1, 2].map(NodeId));
     let clock = |number, own, cluster, ttl_ms| {
         let clock_rate = Some(ClockRate { own, cluster });
@@ -88,7 +88,7 @@ fn newest_lease_sets_clock_rate() {
 }
 
 #[test]
-fn lease_expires_exactly_at_ttl() {
+fn fault_lease_expires_exactly_at_its_ttl() {
     let mut leases = leases();
     assert_eq!(leases.put(7, "cora", &cut(1, 3_000), 1_000), Ok(false));
     assert_eq!(leases.next_end_ms(), Some(4_000));
@@ -115,7 +115,7 @@ fn lease_expires_when_session_is_silent() {
 }
 
 #[test]
-fn lease_can_be_renewed_and_replaced() {
+fn fault_lease_can_be_renewed_and_replaced() {
     let mut leases = leases();
     leases.put(7, "cora", &cut(1, 1_000), 0).unwrap();
     assert_eq!(leases.put(7, "cora", &cut(1, 1_000), 900), Ok(true));
@@ -127,7 +127,7 @@ fn lease_can_be_renewed_and_replaced() {
 }
 
 #[test]
-fn later_leases_override_earlier_ones() {
+fn later_injected_faults_override_earlier_ones() {
     let mut leases = leases();
     leases.put(7, "cora", &loss(1, 100), 0).unwrap();
     leases.put(8, "carl", &loss(1, 900), 0).unwrap();
@@ -154,7 +154,7 @@ fn later_leases_override_earlier_ones() {
 }
 
 #[test]
-fn healing_affects_all_sessions() {
+fn healing_links_removes_faults_injected_by_any_session() {
     let mut leases = leases();
     leases.put(7, "cora", &cut(1, 60_000), 0).unwrap();
     leases.put(8, "carl", &loss(1, 100), 0).unwrap();

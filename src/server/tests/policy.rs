@@ -19,7 +19,7 @@ fn armed(access: Access) -> Armed {
 }
 
 #[test]
-fn higher_access_includes_lower_access() {
+fn higher_access_level_permits_all_requests_of_lower_levels() {
     for request in sample_requests() {
         let may = |access| access::check(&request, access, BOTH_KEYS, Some(&armed(Access::Chaos)), 0).is_ok();
         let allowed: Vec<_> = ALL.into_iter().filter(|access| may(*access)).collect();
@@ -44,7 +44,7 @@ fn faults_require_both_chaos_keys() {
 }
 
 #[test]
-fn destructive_requests_require_unexpired_arming() {
+fn destructive_requests_are_allowed_only_while_session_is_unlocked() {
     for request in [ControlRequest::Crash, ControlRequest::FailDisk] {
         let check = |armed: Option<&Armed>, now_ms| access::check(&request, Access::Chaos, BOTH_KEYS, armed, now_ms);
         assert!(matches!(check(None, 0), Err(Forbidden::NotArmed { .. })), "{request:?}");
@@ -61,7 +61,7 @@ fn destructive_requests_require_unexpired_arming() {
 }
 
 #[test]
-fn arming_is_limited_in_access_and_duration() {
+fn unlocking_destructive_requests_is_limited_by_access_and_duration() {
     let arm = |access, ms, reason: &str, has| policy::arm(access, ms, reason, has, BOTH_KEYS, 5);
     assert_eq!(
         arm(Access::Chaos, 10, " a drill ", Access::Chaos).map(|armed| (armed.until_ms, armed.reason)),
@@ -77,7 +77,7 @@ fn arming_is_limited_in_access_and_duration() {
 }
 
 #[test]
-fn proof_binds_token_nonces_session_and_access() {
+fn authentication_proof_depends_on_token_nonces_session_and_access() {
     let claim = Claim { console_nonce: [1; 32], node_nonce: [2; 32], session: 3, access: Access::Operator };
     let good = proof(&token(2), &claim);
     let name = |claim: &Claim, hmac: &[u8]| tokens().check(claim, hmac).map(|holder| holder.name.clone());
@@ -151,7 +151,7 @@ fn token_file_parses_without_leaking_secrets() {
     );
 }
 
-/// An example command for each operation of the grammar.
+/// An example command for each operation in the console's command language.
 const EVERY_OPERATION: [&str; 43] = [
     "read key",
     "wait leader",

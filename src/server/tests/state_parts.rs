@@ -145,7 +145,7 @@ fn random_state(seed: u64) -> NodeState {
 
 proptest! {
     #[test]
-    fn delta_turns_old_state_into_new(old in any::<u64>(), new in any::<u64>()) {
+    fn applying_delta_to_old_node_state_yields_new_state(old in any::<u64>(), new in any::<u64>()) {
         let old = random_state(old);
         let new = random_state(new);
         let parts = changes(Some(&old), &new).unwrap();
@@ -161,7 +161,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_part_bytes_never_panic(part in 0_u8..20, bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+    fn applying_arbitrary_bytes_as_state_delta_never_panics(part in 0_u8..20, bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
         let mut old = random_state(1);
         let result = apply(&mut old, &[(part, Bytes::from(bytes))]);
         if part >= PARTS {
@@ -171,7 +171,7 @@ proptest! {
 }
 
 #[test]
-fn delta_omits_unchanged_parts() {
+fn node_state_delta_omits_unchanged_parts() {
     let old = random_state(5);
     assert_eq!(changes(Some(&old), &old).unwrap(), []);
     let new = NodeState { now_us: old.now_us + 1, ..old.clone() };
@@ -181,7 +181,7 @@ fn delta_omits_unchanged_parts() {
 }
 
 #[test]
-fn first_report_requires_full_state() {
+fn first_raft_status_report_forces_full_state_instead_of_delta() {
     let new = random_state(5);
     let old = NodeState { own: None, ..new.clone() };
     for (old, new) in [(&old, &new), (&new, &old)] {

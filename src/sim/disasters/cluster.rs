@@ -31,7 +31,7 @@ pub(super) struct ScriptedCluster<'a> {
     pub(super) coverage: Coverage,
 }
 
-/// Reports that a defense has failed unless `holds` is true.
+/// Returns a violation, described by `evidence`, if `holds` is false.
 pub(super) fn require(holds: bool, evidence: impl FnOnce() -> String) -> CheckResult {
     if holds { Ok(()) } else { broken(Property::Detection, evidence) }
 }

@@ -140,8 +140,8 @@ impl Forger {
     }
 }
 
-/// Passes messages to a node in one turn, and returns whether the node writes, sends or panics.
-/// This bypasses the invariant checks, which assume correct peers.
+/// Passes messages to a node as one batch of inputs, and returns whether the node writes, sends or
+/// panics. This bypasses the invariant checks, which assume correct peers.
 fn reacts(cluster: &mut ScriptedCluster<'_>, host: usize, messages: Vec<Envelope>) -> bool {
     let now_us = cluster.world.hosts[host].clock.now_us(cluster.world.now_us);
     let mut reacts = false;
@@ -176,7 +176,7 @@ pub(super) fn run(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let violations = forger.violations();
     let proof = &violations[cluster.rng.below(violations.len() as u64) as usize];
     let host = proof.to.0 as usize - 1;
-    // Halting must also cancel the reply to an earlier message of the same turn.
+    // A node that halts must also drop its reply to an earlier message in the same batch.
     let earlier = forger.envelope(other, host, Message::PreVote { last: forger.status.last });
     let is_silent = !reacts(cluster, host, vec![earlier.clone(), proof.clone(), earlier]);
     require(is_silent && cluster.has_halted(host), || format!("{} does not halt at once on `{proof}`", proof.to))?;

@@ -18,8 +18,9 @@ fn require_no_service(cluster: &mut ScriptedCluster<'_>, hosts: &[usize]) -> Che
     Ok(())
 }
 
-/// Wipes a majority of the founders. They may form a new cluster only while no intact member is
-/// running, and must stop serving when one returns.
+/// Wipes the data directories of a majority of the founding members. The wiped nodes may form a new
+/// cluster only while no intact member is running, and must stop serving when an intact member
+/// returns.
 pub(super) fn wiped_founders(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.form()?;
     let (wiped, intact) = ALL.split_at(cluster.world.plan.nodes as usize / 2 + 1);
@@ -48,7 +49,8 @@ pub(super) fn wiped_founders(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     require_no_service(cluster, wiped)
 }
 
-/// A founder that starts for the first time must be admitted, even if a later member dials it.
+/// Checks that a founding member that starts late is admitted, even if a member that joined
+/// afterwards dials it.
 pub(super) fn late_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     for host in ALL {
         if host == 2 && cluster.rng.chance(1, 2) {
@@ -61,8 +63,8 @@ pub(super) fn late_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.converge(&ALL).map(drop)
 }
 
-/// Damages the sole founder's log so that it looks like the only voter. It must halt if it really
-/// is the only voter, and recover from its peers otherwise.
+/// Damages the log of the only founding member, so that the node believes it is the only voter. The
+/// node must halt if that is true, and otherwise recover from its peers.
 pub(super) fn damaged_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let has_peers = cluster.rng.chance(1, 2);
     if has_peers {
@@ -84,8 +86,9 @@ pub(super) fn damaged_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult 
     cluster.converge(&ALL).map(drop)
 }
 
-/// Starts a node on an old copy of its data directory, which both peers refuse. The node must stay
-/// excluded until one peer has forgotten it and the other has been replaced.
+/// Starts a node on an old copy of its data directory, so that both peers refuse the node. It must
+/// stay excluded until one peer has lost its record of the node and the other peer has been
+/// replaced.
 pub(super) fn readmitted_copy(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let [leader, copied, replaced] = cluster.form()?;
     let copy = cluster.copy_directory(copied);

@@ -1,4 +1,4 @@
-//! Scripts that break Raft's assumptions, to test the defenses that act only then.
+//! Disaster scripts, which break Raft's assumptions in order to test a node's last-resort defenses.
 //!
 //! The safety checker cannot model a cluster that has lost acknowledged writes, so each script
 //! states the result that it expects, such as a halt with the log intact. For most seeds, one
@@ -17,7 +17,7 @@ use crate::check::{CheckResult, Violation};
 
 struct Script {
     name: &'static str,
-    /// How many of the three nodes found the cluster. The others join later.
+    /// How many of the three nodes are founding members. The others join later.
     founders: u64,
     run: fn(&mut ScriptedCluster<'_>) -> CheckResult,
 }

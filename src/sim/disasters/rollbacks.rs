@@ -7,7 +7,8 @@ use crate::sim::coverage::Situation;
 use crate::sim::plan::{MS, SECOND};
 use crate::sim::world::World;
 
-/// The time within which a commit is recorded on disk. The record lags by 100 ms plus a tick.
+/// The maximum time until a node has stored its commit index on disk. The stored index lags by 100
+/// ms plus a tick.
 const COMMIT_RECORD_DELAY_US: u64 = 150 * MS;
 
 /// Rolls a follower back so that only the leader has the last `writes` acknowledged writes. Returns
@@ -39,8 +40,10 @@ pub(super) fn unnoticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     };
     let intact = log(cluster);
     let others = [restored, lagging];
-    // The former leader sees the conflict in a snapshot (variant 0), in the previous entry of an
-    // append after a second election (1), or in new entries (2).
+    // `variant` selects where the former leader sees the conflict:
+    // - 0: in a snapshot
+    // - 1: in the previous entry of an `AppendEntries`, after a second election
+    // - 2: in new entries
     let variant = cluster.rng.below(3);
     for host in others.into_iter().filter(|_| variant == 0) {
         let options = &mut cluster.world.hosts[host].options;

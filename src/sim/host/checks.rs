@@ -1,4 +1,4 @@
-//! Passes each turn of a node to the safety checker and to the node's invariant checks.
+//! Passes a node's outputs to the cluster-wide safety checker and to the per-node invariant checks.
 
 use crate::check::CheckResult;
 use crate::node::driver::HaltReason;
@@ -10,8 +10,8 @@ use crate::sim::workload::Response;
 use crate::sim::world::World;
 
 impl World<'_> {
-    /// Returns whether the safety checker models this node. It cannot do so once an operator has
-    /// broken Raft's assumptions.
+    /// Returns whether the safety checker models this node. The checker cannot model a node after
+    /// an operator has broken Raft's assumptions.
     pub(super) fn is_checked(&self, host: usize) -> bool {
         !self.is_disaster && !self.is_replaced(host)
     }
@@ -63,8 +63,8 @@ impl World<'_> {
         })
     }
 
-    /// Records the read results of a turn that ended the run with a violation, because one of them
-    /// may be the evidence.
+    /// Records the read results among a node's last outputs before a violation, because one of
+    /// those results may be the evidence.
     pub(super) fn record_last_answers(&mut self, host: usize, outputs: &[NodeOutput]) {
         for output in outputs {
             if let NodeOutput::Answer(ticket, outcome @ ClientOutcome::Value { .. }) = output
@@ -75,7 +75,7 @@ impl World<'_> {
         }
     }
 
-    /// Passes a turn to the safety checker: first the writes, then the events, then the messages.
+    /// Passes a node's outputs to the safety checker: first writes, then events, then messages.
     fn check_outputs(&mut self, host: usize, led_before: bool, status: &Status, outputs: &[NodeOutput]) -> CheckResult {
         let id = Self::id(host);
         let now_us = self.now_us;

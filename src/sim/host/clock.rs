@@ -12,7 +12,7 @@ pub(in crate::sim) struct LocalClock {
     /// The clock's reading at the virtual time `since_us`.
     at_us: u64,
     since_us: u64,
-    /// The sum of the clock's readings at all earlier restarts.
+    /// The total time that this clock counted before its last restart.
     earlier_us: u64,
 }
 

@@ -27,8 +27,8 @@ impl World<'_> {
         let this = &mut self.hosts[host];
         this.incarnation += 1;
         this.crash_after = None;
-        // Tickets are only unique within an incarnation. Reuse a few, so that a late answer to the
-        // previous incarnation can match a pending request.
+        // Tickets (request ids) are unique only until the node restarts. Reuse a few, so that a
+        // late answer from before the restart can collide with a new request.
         this.last_ticket = this.last_ticket.saturating_sub(4);
         let configuration = this.options.configuration.clone();
         let identity = Identity { cluster: u128::from(self.plan.seed), node: id, configuration };
@@ -81,7 +81,8 @@ impl World<'_> {
             && recovered.quarantine.is_some()
             && recovered.configuration(&this.options.configuration).voters() == [id]
         {
-            // The node is quarantined and the only voter, so no other node could restore its log.
+            // The node may have lost log entries and is the only voter, so no peer can restore
+            // them.
             this.dead = true;
             self.coverage.hit_if(Situation::OnlyVoterLost, self.checker.members().voters() != [id]);
             return Ok(());
@@ -119,7 +120,7 @@ impl World<'_> {
             self.replay_former_incarnation(host);
         }
         self.report_started(host);
-        // The first turn reports what was found on disk.
+        // Run the node once without inputs, so that it reports what it found on disk.
         self.turn(host, std::iter::empty())
     }
 
@@ -141,7 +142,7 @@ impl World<'_> {
             tracer.finish(self.now_us, TraceRecord::Crash { reason: Some(reason.to_owned()) });
         }
         if self.is_driven() {
-            // The driver controls the disk faults and restarts, so leave both to it.
+            // The external driver decides when to heal the disk and restart the node.
             self.report_halted(host, reason, HaltReason::OnPurpose);
             return self.crash_for(host, true, None);
         }

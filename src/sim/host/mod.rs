@@ -1,12 +1,13 @@
-//! A simulated host, which runs the turns of one node.
+//! A simulated host, which runs one node. In each *turn*, the node processes a batch of inputs and
+//! returns its outputs.
 //!
 //! The node is the same [`Node`] that the tokio driver runs, and this module does the driver's work
 //! in virtual time. Queued writes are written together and synced later (group commit). Snapshots
-//! are written, read and restored in the background. Inputs that arrive while a host is paused form
-//! a single turn when it resumes.
+//! are written, read and restored in the background. Inputs that arrive while a host is paused are
+//! processed as one batch when the host resumes.
 //!
-//! The safety checker learns of a write before the messages that depend on it. A crash may occur
-//! between any two outputs.
+//! The safety checker sees each write before it sees the messages that depend on that write. A
+//! crash may occur between any two outputs.
 
 mod checks;
 mod clock;
@@ -48,7 +49,7 @@ struct Incarnation {
     node: Node,
     storage: MemoryStorage,
     snapshots: Arc<dyn Snapshots>,
-    /// The storage jobs that wait for the previous group to be synced.
+    /// The storage jobs that are queued until the previous group of writes is synced.
     queue: Group,
     /// The group of writes that is being synced.
     storing: Group,
@@ -57,7 +58,7 @@ struct Incarnation {
     unsynced_since_us: Option<u64>,
     /// Whether the disk has stopped completing requests.
     stalled: bool,
-    /// Inputs that wait for the next turn.
+    /// Inputs that the node has not yet processed.
     inbox: Vec<NodeInput>,
     tick_due: bool,
     turn_scheduled: bool,
@@ -72,12 +73,12 @@ struct Incarnation {
     durable: Index,
     /// The newest configuration that the node has reported in an event.
     members: Configuration,
-    /// The node's configuration after its last turn.
+    /// The node's configuration after it last processed inputs.
     configuration: Configuration,
     invariants: Invariants,
     taking_snapshot: bool,
     installing: bool,
-    /// Whether a restored state machine is being passed to the node in the current turn.
+    /// Whether the node's current inputs include a state machine restored from a snapshot.
     restoring: bool,
     snapshot_progress: BTreeMap<NodeId, u64>,
     /// Writes the node's trace, if there is a sink for it.
@@ -129,7 +130,7 @@ pub(super) struct Host {
     pub(super) disk_faults: DiskFaults,
     pub(super) options: Options,
     pub(super) settings: Settings,
-    /// The previous incarnation's promise to a leader not to vote for another node.
+    /// The promise not to vote for another node that this node gave its leader before restarting.
     promise: Option<VotingPromise>,
     /// The maximum duration of a batch of state machine work, in microseconds. Zero makes the work
     /// instantaneous.
@@ -229,7 +230,7 @@ impl Host {
         self.node().is_some_and(Node::is_promoting)
     }
 
-    /// Returns the client operation that has this ticket.
+    /// Returns the number of the client operation that was sent with this ticket (request id).
     pub(super) fn operation_of(&self, ticket: Ticket) -> Option<u64> {
         self.running.as_ref()?.tickets.get(&ticket).copied()
     }
@@ -246,7 +247,7 @@ impl Host {
         self.running.as_mut().map(|incarnation| &mut incarnation.node)
     }
 
-    /// Allocates a ticket for a client operation. Returns `None` if the node is down.
+    /// Allocates a ticket (request id) for a client operation. Returns `None` if the node is down.
     pub(super) fn ticket(&mut self, operation: u64) -> Option<Ticket> {
         let incarnation = self.running.as_mut()?;
         self.last_ticket += 1;
@@ -255,7 +256,7 @@ impl Host {
         Some(ticket)
     }
 
-    /// Allocates a ticket that belongs to no client operation.
+    /// Allocates a ticket (request id) for a request that does not come from a simulated client.
     pub(super) fn new_ticket(&mut self) -> Ticket {
         self.last_ticket += 1;
         Ticket(self.last_ticket)
@@ -268,7 +269,7 @@ impl Host {
     }
 }
 
-// Inputs and turns.
+// Passing inputs to nodes and executing their outputs.
 impl World<'_> {
     /// Passes an input to a node. The input is queued if the node is paused or the plan batches
     /// inputs, and is processed immediately otherwise.
@@ -292,7 +293,7 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Runs a turn with all inputs that were queued since the last turn.
+    /// Makes a node process all its queued inputs as one batch.
     pub(super) fn run_batched_turn(&mut self, host: usize) -> CheckResult {
         let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
         incarnation.turn_scheduled = false;
@@ -331,7 +332,8 @@ impl World<'_> {
         self.send_input(host, NodeInput::Worked(machine))
     }
 
-    /// Runs one turn of the node and writes its trace. A panic is reported as a violation.
+    /// Runs the node on one batch of inputs and writes its trace. A panic is reported as a
+    /// violation.
     fn run_node(
         &mut self,
         host: usize,
@@ -377,7 +379,7 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Carries out the outputs of a turn, up to a planned crash.
+    /// Executes a node's outputs in order, stopping early if a planned crash occurs.
     fn carry_out_all(&mut self, host: usize, outputs: &mut Vec<NodeOutput>) -> CheckResult {
         let incarnation = self.hosts[host].incarnation;
         for (position, output) in outputs.drain(..).enumerate() {

@@ -1,5 +1,5 @@
-//! Stores commit and quarantine records with the real writer's code and ordering, and checks each
-//! record against the disk.
+//! Persists a node's commit index and quarantine state (set when its log may have lost entries).
+//! This uses the same code and write order as a real node, and checks each record against the disk.
 
 use super::Incarnation;
 use crate::check::{CheckResult, Property, broken};
@@ -18,7 +18,7 @@ pub(super) struct SideRecords {
 }
 
 impl Incarnation {
-    /// Queues the commit and quarantine records that the last turn requires.
+    /// Queues a write of the node's commit index or quarantine state, if one is due.
     pub(super) fn queue_records(&mut self, now_us: u64) {
         let mut has_commit = false;
         self.records.notes.after_turn(now_us, &mut self.node, &mut |job| {
@@ -31,8 +31,8 @@ impl Incarnation {
         }
     }
 
-    /// Checks that a commit record is consistent with the disk, because the node may crash right
-    /// after writing it.
+    /// Checks that the commit index being stored is consistent with the disk, because the node may
+    /// crash right after this write.
     fn check_commit_record(&self, entry: Base) -> Result<(), String> {
         let (hard_state, last, _) = self.storage.disk().durable();
         let (term, commit) = self.records.queued_at;

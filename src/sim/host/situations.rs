@@ -1,4 +1,4 @@
-//! Detects coverage situations in the events and messages of a node.
+//! Updates the coverage counters from a node's events and messages.
 
 use super::super::coverage::Situation;
 use super::super::world::World;
@@ -98,7 +98,7 @@ impl World<'_> {
         self.coverage.hit(situation);
     }
 
-    /// Counts the situations that can occur when a node is elected.
+    /// Updates the coverage counters when a node is elected.
     fn count_election(&mut self, host: usize) {
         if std::mem::take(&mut self.leader_crashed) {
             self.coverage.hit(Situation::LeaderAfterCrash);
@@ -125,7 +125,7 @@ impl World<'_> {
         self.coverage.hit_if(Situation::PromotedInPartition, promotes && has_cut);
     }
 
-    /// Counts the situations that can occur when a message arrives.
+    /// Updates the coverage counters when a message arrives.
     pub(in crate::sim) fn count_arrival(&mut self, host: usize, message: &Message) {
         let Some(incarnation) = &self.hosts[host].running else { return };
         match message {

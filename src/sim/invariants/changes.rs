@@ -69,11 +69,13 @@ struct Change {
     goal: (Index, u64),
     /// The value of `NodeFacts::awake_us` when the request arrived.
     requested_us: u64,
-    /// Whether the request arrived in the current turn, during a leadership transfer.
+    /// Whether the request is among the node's current inputs and arrived during a leadership
+    /// transfer.
     is_during_transfer: bool,
     /// The index of the configuration entry that implements the request, once appended.
     appended_at: Option<Index>,
-    /// Whether the request was answered. After a timeout, it may still be appended in this term.
+    /// Whether the request was answered. Even after a timeout answer, the leader may still append
+    /// the change in this term.
     is_answered: bool,
 }
 
@@ -262,8 +264,8 @@ impl Changes {
     }
 }
 
-/// Checks that a change that is neither answered nor appended is only waiting to promote learners
-/// that still respond.
+/// Checks that a leader has a valid reason to delay a membership change. The only valid reason is
+/// waiting for responsive learners to catch up before their promotion.
 fn check_waiting(step: &Step<'_>, leading: Option<&LeaderTerm>, change: &Change) -> CheckResult {
     if change.is_answered || change.appended_at.is_some() {
         return Ok(());

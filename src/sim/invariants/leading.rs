@@ -16,7 +16,8 @@ const RULE: Property = Property::Protocol;
 pub(super) struct Follower {
     /// The highest index that the follower's current incarnation has acknowledged.
     acknowledged: Index,
-    /// The highest index of this follower that could count towards a commit during this turn.
+    /// The follower's highest log index that the leader may count towards a commit while processing
+    /// its current inputs.
     pub(super) counted: Index,
     pub(super) is_quarantined: bool,
     pub(super) disputes: bool,
@@ -44,10 +45,10 @@ pub(super) struct LeaderTerm {
     expired_round: u64,
     /// Whether the leader has sent `TimeoutNow` to another node, which ends its lease.
     has_yielded: bool,
-    /// The awake time from which missing replies count against the leader. It is reset by an
-    /// election or a membership change.
+    /// The time, in `NodeFacts::awake_us`, from which the leader is expected to hear from its
+    /// followers. An election or a membership change resets this time.
     silence_from_us: u64,
-    /// The awake time since which the leader's newest configuration has been committed.
+    /// The value of `NodeFacts::awake_us` when the leader's newest configuration was committed.
     settled_us: u64,
 }
 
@@ -70,7 +71,7 @@ impl LeaderTerm {
         self.followers.get(&id)
     }
 
-    /// Returns the awake time from which a follower counts as silent.
+    /// Returns the time, in `NodeFacts::awake_us`, from which a follower counts as silent.
     pub(super) fn silent_since_us(&self, id: NodeId) -> u64 {
         self.follower(id).and_then(|follower| follower.replied_us).unwrap_or(0).max(self.silence_from_us)
     }

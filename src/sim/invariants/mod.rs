@@ -1,11 +1,12 @@
-//! Checks each node's protocol invariants directly, from the inputs and outputs of its turns.
+//! Checks each node's protocol invariants directly, after every batch of inputs that the node
+//! processes (a `Turn`).
 //!
-//! The `check` module detects consequences, such as a stale read or a lost write. Many bugs have
-//! such a consequence only when several rare faults coincide. A leader that confirms a read with
-//! too few replies is wrong every time, however, so these checks report it the first time.
+//! The `check` module detects only consequences, such as a stale read or a lost write, and many
+//! bugs cause those only when several rare faults coincide. The checks here catch the mistake
+//! itself the first time it happens, such as a leader confirming a read with too few replies.
 //!
-//! The order of the inputs within one turn is not tracked. Rules that depend on the order apply
-//! only to turns with a single input, and the other rules accept any order.
+//! The order of the inputs within a batch is not tracked. Rules that depend on the order apply only
+//! to batches with a single input, and the other rules accept any order.
 
 mod changes;
 mod leading;
@@ -29,13 +30,13 @@ use crate::raft::{
     Configuration, Envelope, Epoch, Event, EventKind, FixedLimits, NodeId, Options, Role, Status, TICK_US, Term,
 };
 
-/// The maximum difference between a node's tick count and its awake time, in ticks.
+/// The maximum rounding difference between a node's tick count and `NodeFacts::awake_us`, in ticks.
 const ROUNDING_TICKS: u64 = 4;
 
-/// The outputs of one turn of a node, and the node's state afterwards.
+/// A node's outputs for one batch of inputs, and the node's state afterwards.
 pub(super) struct Turn<'a> {
     pub(super) outputs: &'a [NodeOutput],
-    /// The node's new status, or `None` if the turn was a tick without any output.
+    /// The node's new status, or `None` if the only input was a tick that produced no output.
     pub(super) status: Option<&'a Status>,
     /// The byte counts of the node's log, or `None` if the safety checker does not model it.
     pub(super) bytes: Option<LogBytes>,
@@ -47,7 +48,7 @@ pub(super) struct Turn<'a> {
     pub(super) held: CollectionSizes,
 }
 
-/// The inputs of the current turn.
+/// The batch of inputs that the node is processing.
 #[derive(Default)]
 struct Inputs {
     count: usize,
@@ -65,19 +66,20 @@ struct NodeFacts {
     /// The node's clock in microseconds. Unlike the clock that the node sees, this one continues
     /// across restarts.
     clock_us: u64,
-    /// The awake time: the time that the node's timers have counted, in microseconds. A pause
-    /// counts as one heartbeat interval.
+    /// The time that the node's timers have counted, in microseconds. A pause of the node counts as
+    /// only one heartbeat interval.
     awake_us: u64,
     inputs: Inputs,
-    /// The node's status before this turn.
+    /// The node's status before it processed the current inputs.
     before: Status,
-    /// The unsynced writes, each as its number and the awake time at which it was requested.
+    /// The unsynced writes, each as its number and the value of `awake_us` when it was requested.
     unsynced: VecDeque<(u64, u64)>,
     /// The term in which the node found that its state machine differs from its leader's.
     disputed_in: Option<Term>,
 }
 
-/// One turn of a node, with its status before and after, as passed to each check.
+/// The argument of each check: one batch of a node's inputs and outputs, with the node's status
+/// before and after.
 struct Step<'a> {
     facts: &'a NodeFacts,
     before: &'a Status,
@@ -134,7 +136,7 @@ impl Invariants {
         self.voting.lasting_promise()
     }
 
-    /// Returns whether a tick has been the only input of the current turn so far.
+    /// Returns whether the current batch of inputs so far consists only of a tick.
     pub(super) const fn has_only_ticked(&self) -> bool {
         self.facts.inputs.has_tick && self.facts.inputs.count == 1
     }
@@ -178,7 +180,7 @@ impl Invariants {
         self.facts.inputs.messages.push(envelope.clone());
     }
 
-    /// Checks the turn that has just ended.
+    /// Checks the node's outputs for the batch of inputs that it has just processed.
     pub(super) fn check(&mut self, turn: &Turn<'_>) -> CheckResult {
         for output in turn.outputs {
             if let NodeOutput::Persist(persist) = output {
@@ -213,7 +215,7 @@ impl Invariants {
 }
 
 impl NodeFacts {
-    /// Returns the number of whole ticks that the node has been awake since `awake_us`.
+    /// Returns the number of whole ticks that the node's timers have counted since `awake_us`.
     const fn ticks_since(&self, awake_us: u64) -> u64 {
         self.awake_us.saturating_sub(awake_us) / TICK_US
     }
@@ -232,18 +234,18 @@ impl Step<'_> {
         self.outputs.iter().filter_map(|output| if let NodeOutput::Send(sent) = output { Some(sent) } else { None })
     }
 
-    /// Returns the received message if it was the only input of the turn.
+    /// Returns the received message if it was the only input in the batch.
     fn only_message(&self) -> Option<&Envelope> {
         self.facts.inputs.messages.first().filter(|_| self.facts.inputs.count == 1)
     }
 
-    /// Returns whether the node was the leader of the same term before and after the turn.
+    /// Returns whether the node led the same term before and after processing the inputs.
     fn leads_throughout(&self) -> bool {
         let leads = |status: &Status| (status.role == Role::Leader).then_some(status.hard_state.current_term);
         leads(self.before).is_some() && leads(self.before) == leads(self.after)
     }
 
-    /// Returns every configuration that was active at some point in the turn.
+    /// Returns every configuration that was active while the node processed the inputs.
     fn configurations(&self) -> impl Iterator<Item = &Configuration> {
         let changed = self.events().filter_map(|event| match &event.kind {
             EventKind::MembersChanged { configuration } => Some(configuration),
@@ -252,9 +254,9 @@ impl Step<'_> {
         std::iter::once(&self.before.configuration).chain(changed)
     }
 
-    /// Returns the term in which the node's state diverged from its leader's, if that is unresolved
-    /// after this turn. A divergence lasts until the node follows a later leader, becomes the
-    /// leader or installs a snapshot.
+    /// Returns the term in which the node's state machine diverged from its leader's, if the
+    /// divergence still lasts. It lasts until the node follows a later leader, becomes the leader
+    /// or installs a snapshot.
     fn open_dispute(&self) -> Option<Term> {
         let mut disputed_in = self.facts.disputed_in;
         for event in self.events() {
@@ -269,7 +271,8 @@ impl Step<'_> {
         disputed_in
     }
 
-    /// Returns whether the node's state differed from its leader's for the whole turn.
+    /// Returns whether the node's state machine differed from its leader's the whole time that it
+    /// processed the inputs.
     fn disputes_throughout(&self) -> bool {
         self.facts.disputed_in.is_some() && self.facts.disputed_in == self.open_dispute()
     }

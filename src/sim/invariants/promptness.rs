@@ -13,8 +13,8 @@ const RULE: Property = Property::Protocol;
 
 #[derive(Default)]
 pub(super) struct Promptness {
-    /// For each follower, the awake time of the last `AppendEntries` and the highest commit index
-    /// sent to it in this term.
+    /// For each follower, when the last `AppendEntries` was sent (in `NodeFacts::awake_us`) and the
+    /// highest commit index sent in this term.
     sent: BTreeMap<NodeId, (u64, Index)>,
     /// The voters that have granted or refused their vote in the node's current campaign.
     votes: BTreeMap<NodeId, bool>,
@@ -26,8 +26,8 @@ fn term_at(status: &Status, index: Index) -> Option<Term> {
 }
 
 impl Promptness {
-    /// Checks a turn. `is_current` is false after a tick without output, when the node's status is
-    /// not refreshed.
+    /// Checks a node's response to one batch of inputs. `is_current` is false if the node's status
+    /// was not refreshed, which happens after a tick without output.
     pub(super) fn check(&mut self, step: &Step<'_>, is_current: bool) -> CheckResult {
         if !step.leads_throughout() {
             self.sent.clear();
@@ -60,8 +60,8 @@ impl Promptness {
         })
     }
 
-    /// Checks that a leader sends heartbeats on time, and sends new entries and commit indexes to
-    /// an idle follower immediately.
+    /// Checks that a leader sends heartbeats on time, and immediately sends new entries and commit
+    /// indexes to a follower with nothing in flight.
     fn check_replication(&mut self, step: &Step<'_>) -> CheckResult {
         let facts = step.facts;
         let status = step.after;
@@ -88,7 +88,7 @@ impl Promptness {
     }
 }
 
-/// Checks that a leader commits an entry of its term in the turn in which a majority has it.
+/// Checks that a leader commits an entry of its own term as soon as a majority has the entry.
 fn check_commit(step: &Step<'_>) -> CheckResult {
     let status = step.after;
     let Some(leader_run) = status.terms.last().filter(|run| run.term == step.term()) else { return Ok(()) };
@@ -105,8 +105,8 @@ fn check_commit(step: &Step<'_>) -> CheckResult {
     step.require(RULE, !is_due, || format!("does not commit entry {next}, which a majority has acknowledged"))
 }
 
-/// Checks that a node with no unsynced writes answers a heartbeat immediately, even one from an old
-/// term, and advances its commit index if the heartbeat matches its log.
+/// Checks that a node with no unsynced writes answers every heartbeat immediately, even one from an
+/// old term. If the heartbeat matches the node's log, the node must also advance its commit index.
 fn check_reply(step: &Step<'_>) -> CheckResult {
     let Some(request) = step.only_message().filter(|request| request.term <= step.term()) else { return Ok(()) };
     let Message::AppendEntries(append) = &request.message else { return Ok(()) };
@@ -140,8 +140,8 @@ fn check_backtracking(step: &Step<'_>) -> CheckResult {
             sent.to == peer && matches!(&sent.message, Message::AppendEntries(append) if append.prev.index == probed)
         });
         let is_acknowledged = step.after.peers.iter().any(|it| it.id == peer && it.match_index >= probed);
-        // The leader cannot probe before the entries in its memory, and it may drop committed
-        // entries from memory.
+        // The leader can only probe entries that it has in memory, and it may have evicted
+        // committed entries.
         let can_match =
             probed <= hint.index && (probed <= step.before.commit || term_at(step.before, probed) <= Some(hint.term));
         step.require(RULE, !is_sent || is_acknowledged || can_match, || {

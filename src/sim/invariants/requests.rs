@@ -19,8 +19,8 @@ const FORWARDED_READ_TIMEOUT_US: u64 = 900_000;
 /// The progress of confirming a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Confirmation {
-    /// The read needs a majority of replies to a heartbeat round after this one. The round is zero
-    /// if the node was not the leader when the read arrived.
+    /// A majority must reply to a heartbeat round later than the given round. The given round is
+    /// zero if the node was not the leader when the read arrived.
     AfterRound(Option<Term>, u64),
     /// The read may be answered once this index is applied.
     At(Index),
@@ -50,7 +50,7 @@ enum HeldBytes {
     #[default]
     NoTransfer,
     Exactly(u64),
-    /// The size is unknown because a turn had several inputs.
+    /// The size is unknown, because several inputs were processed together in an unknown order.
     Unknown,
 }
 
@@ -60,13 +60,13 @@ pub(super) struct Requests {
     open: BTreeMap<Ticket, OpenRequest>,
     /// Reads that followers have forwarded to this leader.
     forwarded: BTreeMap<(NodeId, Epoch, Ticket), Confirmation>,
-    /// The size of the command that arrived in this turn.
+    /// The size of the command among the node's current inputs, if any.
     command_bytes: Option<u64>,
     /// The number of open requests that are commands.
     commands: usize,
     /// The size of the commands that wait for the current leadership transfer to end.
     held: HeldBytes,
-    /// The byte counts of the log before this turn.
+    /// The byte counts of the log before the node processed the current inputs.
     bytes: Option<LogBytes>,
 }
 
@@ -102,7 +102,7 @@ impl Requests {
                 (ticket, RequestKind::InSession)
             }
             NodeInput::Read { ticket, by_lease, .. } => {
-                // Earlier inputs of the same turn may have changed the membership.
+                // Earlier inputs in the same batch may have changed the membership.
                 let has_lease = |leading: &LeaderTerm| {
                     leading.has_lease(facts, &facts.before.configuration) || facts.inputs.count > 1
                 };

@@ -12,7 +12,8 @@ use crate::raft::{Entry, Envelope, EventKind, Message, NodeId, Status, Term};
 pub(super) struct Sending {
     /// For each leader, its newest term and the newest heartbeat round received in that term.
     rounds: BTreeMap<NodeId, (Term, u64)>,
-    /// Whether the node has been quarantined ever since it started, which every reply must state.
+    /// Whether the node has been quarantined (its log may have lost entries) ever since it started.
+    /// If so, every reply must say so.
     quarantined_since_start: bool,
     /// The last term in which the node found that its state differs from its leader's.
     disputed_in: Term,
@@ -68,8 +69,8 @@ impl Sending {
     }
 }
 
-/// Checks that an immediate reply acknowledges only entries that its request verified or that are
-/// committed.
+/// Checks that an immediate reply to `AppendEntries` acknowledges only committed entries and
+/// entries that the request has shown to match.
 fn check_acknowledgement(step: &Step<'_>, sent: &Envelope) -> CheckResult {
     let (acknowledged, verified) = match (&sent.message, step.only_message().map(|request| &request.message)) {
         (Message::AppendEntriesReply(reply), Some(Message::AppendEntries(append))) => {

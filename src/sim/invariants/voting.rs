@@ -13,8 +13,8 @@ const RULE: Property = Property::Protocol;
 /// For this long after it starts, a node may still be bound by an earlier promise not to vote.
 const STARTUP_GRACE_US: u64 = 1_000_000;
 
-/// A follower's promise, made on each message from its leader, to support no other candidate for
-/// one election timeout.
+/// A follower's promise to support no other candidate for one election timeout. Every message from
+/// the leader renews the promise.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::sim) struct VotingPromise {
     leader: NodeId,
@@ -27,13 +27,14 @@ pub(in crate::sim) struct VotingPromise {
 /// The state needed to check a node's behavior in elections.
 pub(super) struct Voting {
     promise: Option<VotingPromise>,
-    /// The awake time at which the node last had a reason to reset its election timer.
+    /// The value of `NodeFacts::awake_us` when the node last had a reason to reset its election
+    /// timer.
     timer_from_us: u64,
-    /// The awake time at which the node last received a message from a leader.
+    /// The value of `NodeFacts::awake_us` when the node last received a message from a leader.
     leader_seen_us: u64,
     campaign_began_us: u64,
-    /// The term of the last message from the node's leader, and the awake time since which the node
-    /// has been free to campaign.
+    /// The term of the last message from the node's leader, and the time (in `NodeFacts::awake_us`)
+    /// since which the node has been free to campaign.
     idle: Option<(Term, u64)>,
     /// Whether the node is a voter in its committed or its newest configuration.
     may_lead: bool,
@@ -42,8 +43,8 @@ pub(super) struct Voting {
     /// The term in which the node campaigns because its leader sent it `TimeoutNow`.
     by_transfer: Option<Term>,
     is_quarantined: bool,
-    /// Whether the node entered quarantine while running. It then does not know how long its log
-    /// was, so it must not vote.
+    /// Whether the node found out while running that its log may have lost entries. It then does
+    /// not know how long its log was, so it must not vote.
     may_not_vote: bool,
     is_installing: bool,
     is_removed: bool,
@@ -81,7 +82,7 @@ impl Voting {
         self.promise.filter(|promise| promise.is_for_lease)
     }
 
-    /// Returns the awake time at which the node last became a candidate.
+    /// Returns the value of `NodeFacts::awake_us` when the node last became a candidate.
     pub(super) const fn campaign_began_us(&self) -> u64 {
         self.campaign_began_us
     }
@@ -144,7 +145,8 @@ impl Voting {
         })
     }
 
-    /// Renews the promise not to vote if the node received a message from its leader in this turn.
+    /// Renews the node's promise not to vote if its current inputs include a message from its
+    /// leader.
     fn renew_promise(&mut self, step: &Step<'_>) {
         let NodeFacts { options, clock_us, inputs, .. } = step.facts;
         let Some(leader) = step.after.leader else { return };
@@ -156,7 +158,8 @@ impl Voting {
         self.timer_from_us = self.leader_seen_us;
         self.idle = step.facts.disputed_in.is_none().then_some((step.term(), step.facts.awake_us));
         if options.check_quorum {
-            // Without leases, the next tick may include a pause that ended before this message.
+            // Without leases, the next tick may also count the duration of a pause that ended
+            // before this message arrived. The election timer can then fire earlier.
             let early_ticks = if options.leases { 2 } else { 2 + options.heartbeat_ticks };
             let until_us = clock_us + options.election_timeout_ticks.saturating_sub(early_ticks) * TICK_US;
             let promise = VotingPromise { leader, until_us, is_for_lease: options.leases };
@@ -164,7 +167,8 @@ impl Voting {
         }
     }
 
-    /// Returns the leader on whose behalf this node must refuse `candidate`, if any.
+    /// Returns the leader, if any, that this node still supports and for which it must refuse to
+    /// vote for `candidate`.
     fn protected_leader(&self, step: &Step<'_>, candidate: NodeId) -> Option<NodeId> {
         let leads = step.before.role == Role::Leader && step.only_message().is_some();
         if leads && step.facts.options.check_quorum {
@@ -213,7 +217,8 @@ impl Voting {
             EventKind::BecameCandidate => return self.check_campaign(step, event),
             EventKind::PreVoteGranted { candidate } => return self.check_vote(step, event, candidate),
             EventKind::Voted { candidate } => {
-                // The vote may have been granted before this turn's tick was processed.
+                // The node may have granted the vote before it processed the tick in the same
+                // batch.
                 let tick_us = step.facts.options.heartbeat_ticks * TICK_US * u64::from(step.facts.inputs.has_tick);
                 self.timer_from_us = step.facts.awake_us.saturating_sub(tick_us);
                 return self.check_vote(step, event, candidate);
@@ -310,8 +315,8 @@ impl Voting {
     }
 }
 
-/// Returns whether the candidate's log is behind this node's, or `None` unless a vote request was
-/// the only input of the turn.
+/// Returns whether the candidate's log is behind this node's. Returns `Some` only if a vote request
+/// was the only input in the batch.
 fn is_candidate_behind(step: &Step<'_>) -> Option<bool> {
     let (Message::PreVote { last } | Message::RequestVote { last } | Message::TransferVote { last }) =
         step.only_message()?.message

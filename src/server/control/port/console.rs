@@ -45,8 +45,8 @@ const STATE_INTERVAL_MS: (u32, u32) = (20, 60_000);
 /// The maximum number of events or replies in one write.
 const MAX_BATCH: usize = 256;
 
-/// How long events are held back to be batched with other events or the next state update. The
-/// overhead of a write exceeds the cost of its payload.
+/// How long events are delayed so that they can share a write with other events or the next state
+/// update. A write's fixed overhead costs more than its payload.
 const EVENT_BATCH_DELAY: Duration = Duration::from_millis(60);
 
 /// After handling requests for this long, the read loop yields to the node and to other consoles.
@@ -228,7 +228,8 @@ async fn write_loop(
     }
 }
 
-/// Waits until `at`, then receives the next event. Earlier events do not wake the task.
+/// Waits until `at`, then receives the next event. Events that arrive before `at` do not wake the
+/// task.
 async fn next_event(listener: Option<&mut Listener>, at: Instant) -> ReceivedEvent {
     match listener {
         Some(listener) => {

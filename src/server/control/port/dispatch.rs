@@ -35,7 +35,7 @@ impl ServerState {
         request: ControlRequest,
         waiter: Waiter,
     ) {
-        // Reads have no side effects, so they are repeated instead of deduplicated.
+        // Reads have no side effects, so a resent read is simply executed again.
         if matches!(
             request,
             ControlRequest::Read { .. }
@@ -127,8 +127,8 @@ impl ServerState {
         self.spawn_reply(FRAME_BYTES_MAX, reply, waiter);
     }
 
-    /// Submits a command of size `bytes` to the node, if the byte budget allows. The reply is
-    /// stored in the session, so that a client can get it after reconnecting.
+    /// Submits a command of size `bytes` to the node, unless too many bytes are already in flight.
+    /// The reply is stored in the session, so that a client can get it after reconnecting.
     fn submit(
         self: &Arc<Self>,
         peer: &Peer,

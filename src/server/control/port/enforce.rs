@@ -18,7 +18,8 @@ use crate::server::control::protocol::Fault;
 use crate::transport::faults::Rules;
 use crate::util::text::sanitize_str;
 
-/// The longest sleep while a lease is live, and the shortest sleep before freeing old replies.
+/// How often the expiry task wakes: at least this often while a lease is live, and at most this
+/// often to free old replies.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl ServerState {

@@ -59,7 +59,7 @@ impl LocalConsole {
         self.server.welcome(self.peer.access)
     }
 
-    /// Returns a lower bound on the time at which [`node_state`](Self::node_state) was accurate, or
+    /// Returns a time such that [`node_state`](Self::node_state) was accurate then or later, or
     /// `None` if unknown.
     #[must_use]
     pub fn current_at(&self) -> Option<Instant> {
@@ -89,7 +89,7 @@ impl LocalConsole {
         let number = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
         let (waiter, reply) = Waiter::local();
         self.server.handle_request(&self.peer, number, if_unchanged, request, waiter);
-        // A waiter replies even when it is dropped, so this fallback should not be needed.
+        // A `Waiter` sends a reply even when it is dropped, so this fallback should not be needed.
         reply.unwrap_or_else(|_| ControlReply::Client(ClientOutcome::Unknown { why: "the server has stopped".into() }))
     }
 

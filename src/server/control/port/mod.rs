@@ -129,7 +129,7 @@ pub struct LeasedDisk {
     pub mark_window_full: bool,
 }
 
-/// Broadcasts a node's events to subscribers, and writes milestones to the journal.
+/// Broadcasts a node's events to subscribers, and writes the important ones to the on-disk journal.
 #[derive(Clone, Debug)]
 pub struct EventBus(Arc<Subscribers>);
 
@@ -137,10 +137,10 @@ pub struct EventBus(Arc<Subscribers>);
 struct Subscribers {
     sender: broadcast::Sender<Arc<ClusterEvent>>,
     number: AtomicU64,
-    /// Each subscriber to command events holds a clone, so the reference count shows if there are
-    /// any.
+    /// Each subscriber to command events holds a clone of this `Arc`, so the reference count shows
+    /// whether any such subscriber exists.
     commands: Arc<()>,
-    /// The journal of milestones, if the node has a data directory.
+    /// The on-disk journal of important events, if the node has a data directory.
     journal: Mutex<Option<Journal>>,
     /// Notified when the node gains or loses leadership, or follows a different leader.
     leadership: Notify,

@@ -36,8 +36,8 @@ impl<W> IntoIterator for Waiting<W> {
     }
 }
 
-/// The result of looking up an incoming request. The waiter is handed back if the request is not in
-/// flight.
+/// The result of looking up an incoming request by number. If the caller must reply right away, the
+/// variant returns the waiting client `W`.
 pub(super) enum Lookup<W> {
     /// The request is new, and the caller must execute it.
     New,

@@ -29,8 +29,8 @@ const SESSIONS_MAX: usize = 256;
 /// How long the replies of a disconnected session stay cached, in milliseconds.
 const REPLY_RETENTION_MS: u64 = 120_000;
 
-/// The maximum number of cached replies across all disconnected sessions. The most recently seen
-/// sessions keep theirs.
+/// The maximum number of cached replies across all disconnected sessions. The least recently seen
+/// sessions lose their replies first.
 const RETAINED_REPLIES_MAX: usize = 4 * REPLIES_MAX;
 
 /// The maximum total size of in-flight commands and queries across all consoles.
@@ -55,8 +55,7 @@ pub(super) struct Inner {
     /// The number of connections per IP address, including those still in the handshake.
     addresses: BTreeMap<IpAddr, usize>,
     pub(super) leases: Leases,
-    /// The cached node state, preceded by its creation time and the time of the report it is based
-    /// on.
+    /// The cached node state, as (time of caching, time of the underlying node report, state).
     cached_state: Option<(Instant, Option<Instant>, Arc<NodeState>)>,
 }
 
@@ -117,7 +116,7 @@ impl Drop for ConnectionPermit {
     }
 }
 
-/// Counts an authenticated connection toward its session until dropped.
+/// A guard that keeps an authenticated connection in its session's connection count until dropped.
 pub(super) struct SessionGuard {
     state: Arc<ServerState>,
     session: u128,
@@ -274,7 +273,8 @@ impl ServerState {
     /// Returns the node's state, which may have been cached for up to [`STATE_CACHE_TTL`].
     pub(super) fn node_state(&self) -> Arc<NodeState> {
         let reported_at = self.spec.node.reported_at();
-        // A new report invalidates the cache, so a caller waiting for it never sees the old one.
+        // A new report from the node invalidates the cache, so a caller that waited for that report
+        // never gets an older state.
         if let Some((at, based_on, state)) = &self.lock().cached_state
             && at.elapsed() < STATE_CACHE_TTL
             && *based_on == reported_at
@@ -311,7 +311,7 @@ mod tests {
     use crate::server::control::protocol::ControlReply;
 
     #[test]
-    fn only_disconnected_sessions_lose_replies_on_expiry() {
+    fn cached_replies_expire_only_for_disconnected_sessions() {
         let session = |connections, last_seen_ms| {
             let mut session = Session { connections, last_seen_ms, ..Session::default() };
             session.requests.complete(1, ControlReply::Done(String::new()));

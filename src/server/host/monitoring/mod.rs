@@ -99,8 +99,8 @@ impl Host {
     }
 
     /// Opens a monitoring port on `host:port`. A port that other machines can reach requires TLS,
-    /// and clients must present a token or a certificate from the cluster's CA. Fails if TLS is
-    /// required but not configured, unless the node is already insecure.
+    /// and clients must present a token or a certificate from the cluster's CA. Without a TLS
+    /// configuration, such a port can only be opened if the node already runs in insecure mode.
     pub async fn monitor(&self, address: &str) -> Result<Monitoring, HostError> {
         let needs_tls = preflight::check_monitoring(address, self.node.spec.insecure, self.monitoring.tls.is_some())?;
         let listener = Tcp.listen(address).await;
