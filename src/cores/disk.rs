@@ -50,8 +50,8 @@ impl Stored {
         stored
     }
 
-    /// Adds a snapshot of the first `count` entries of a log that begins at index 1; they stay in
-    /// the log.
+    /// Adds a snapshot that covers the first `count` entries, without removing them from the log.
+    /// The log must begin at index 1.
     #[must_use]
     pub fn with_snapshot(mut self, count: usize, configuration: Configuration) -> Self {
         let covered = &self.entries[..count.min(self.entries.len())];
@@ -133,7 +133,8 @@ pub struct Disk {
     pub queue: VecDeque<Persist>,
     /// Whether writes wait in the queue until they are explicitly synced.
     pub held: bool,
-    /// Whether the store knows that it lost entries which no leader has restored yet.
+    /// Whether the node knows that it has lost log entries and is still waiting for a leader to
+    /// restore them.
     pub lost: bool,
     /// If `lost` is set, the last entry before the loss, if known exactly.
     pub promised: Option<LogPosition>,

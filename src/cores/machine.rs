@@ -17,7 +17,7 @@ pub struct Machine {
     pub digest: Digest,
     /// The index of the last applied entry.
     pub applied: Index,
-    /// Whether committed entries wait in the queue until the machine is released.
+    /// Whether the state machine is paused, so that committed entries wait in `queue`.
     pub held: bool,
     /// Committed entries that are not applied yet.
     pub queue: Vec<Entry>,

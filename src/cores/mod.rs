@@ -55,7 +55,8 @@ pub struct Core {
     pub events: Vec<EventKind>,
     /// Whether the core's requests to take a snapshot are ignored.
     pub snapshots_held: bool,
-    /// Whether a received snapshot stays on disk and is not installed.
+    /// Whether installation is paused, so that a received snapshot is written to disk but not
+    /// installed.
     pub installs_held: bool,
     installing: Option<SnapshotMeta>,
 }
@@ -301,7 +302,8 @@ impl<O: Observer> Cores<O> {
         self.settle(id);
     }
 
-    /// Starts a node from different disk contents, preserving only its epoch counter.
+    /// Starts a node from the disk contents `stored`. Only the node's start count (epoch) carries
+    /// over.
     pub fn start_from(&mut self, id: NodeId, stored: Stored) {
         let disk = &mut self.node_mut(id).disk;
         let epoch = disk.synced.epoch;
@@ -411,7 +413,7 @@ impl<O: Observer> Cores<O> {
         messages.len()
     }
 
-    /// Delivers messages until none remain. Panics if the cluster never becomes idle.
+    /// Delivers messages until none remain. Panics if the nodes never stop sending.
     pub fn stabilize(&mut self) {
         let is_stable = self.stabilize_among(&self.ids());
         let next = self.wire.iter().take(5).map(Envelope::to_string).collect::<Vec<_>>().join("\n");

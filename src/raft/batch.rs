@@ -19,7 +19,7 @@ use super::types::{Digest, Index, Term};
 pub struct Batch {
     /// The shared entries, or `None` for an empty batch, so that a heartbeat allocates nothing.
     shared: Option<Arc<[Entry]>>,
-    /// The entries of `shared` that belong to this batch.
+    /// The range of `shared` that this batch covers.
     range: Range<usize>,
 }
 

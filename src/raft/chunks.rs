@@ -34,8 +34,8 @@ pub(super) struct SnapshotSender {
     in_flight: VecDeque<(u64, u64)>,
     /// The tick at which a chunk was last requested from disk, sent or acknowledged.
     active_at: Ticks,
-    /// The heartbeat round at `active_at`. Once the follower acknowledges a later round, no chunk
-    /// can still be in flight.
+    /// The heartbeat round that was current at tick `active_at`. Once the follower acknowledges a
+    /// later round, no chunk can still be in flight.
     active_round: u64,
 }
 
@@ -150,7 +150,7 @@ pub(super) struct SnapshotReceiver {
     /// The number of bytes received so far.
     pub(super) next_offset: u64,
     hash: BodyHash,
-    /// The number of the disk write that contains the latest chunk.
+    /// The sequence number of the disk write that contains the latest chunk.
     pub(super) last_write: u64,
 }
 
@@ -164,7 +164,7 @@ impl SnapshotReceiver {
         let length = chunk.len() as u64;
         let size_bytes = self.meta.size_bytes;
         let is_next = offset == self.next_offset && length <= size_bytes - self.next_offset;
-        // The only chunk of an empty snapshot has no bytes.
+        // A zero-length chunk is valid only if the whole snapshot is empty.
         let accepted = is_next && (length > 0 || size_bytes == 0);
         if accepted {
             self.hash.update(chunk);

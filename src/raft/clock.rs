@@ -12,9 +12,9 @@ use crate::util::mutants::mutant;
 /// The clock reading as of the latest input.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Clock {
-    /// Cluster time in microseconds.
+    /// The current time on the cluster's clock, in microseconds.
     pub(super) now_us: u64,
-    /// The time up to which ticks have been counted, or `None` before the first tick.
+    /// The clock time that has already been converted to ticks, or `None` before the first tick.
     counted_to_us: Option<u64>,
     /// When a client's command was last added to the log on this node, in microseconds.
     last_command: Option<u64>,
@@ -32,7 +32,8 @@ impl Clock {
         self.last_command = Some(self.now_us);
     }
 
-    /// Discards uncounted time, so that the time up to now yields at most one more tick.
+    /// Discards elapsed time that has not been converted to ticks yet, except for at most one
+    /// tick's worth.
     pub(super) fn forget_gap(&mut self) {
         self.counted_to_us = self.counted_to_us.map(|us| us.max(self.now_us.saturating_sub(TICK_US)));
     }
@@ -90,10 +91,10 @@ impl Raft {
                 let is_idle = leader.catch_up.is_none() && leader.progress.values().all(is_caught_up);
                 if is_idle { leader.heartbeat_at.saturating_sub(self.now + 1) } else { 0 }
             }
-            // A follower is idle until it has missed two heartbeats.
+            // A follower's ticks can be deferred until it has missed two heartbeats.
             RoleState::Follower if self.leader.is_some() => {
-                // Leave a margin, so that a process pause after the idle ticks cannot trigger an
-                // election.
+                // Stop well before the election timeout, so that a process pause right after the
+                // caller's sleep cannot trigger an election.
                 let max_ticks = self.options.election_timeout_ticks.saturating_sub(heartbeat + 1);
                 (2 * heartbeat + 2).min(max_ticks).saturating_sub(self.election_elapsed())
             }

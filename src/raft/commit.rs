@@ -47,7 +47,7 @@ impl Raft {
             leader.uncommitted_bytes -= bytes;
         }
         self.commit = index;
-        // A partly received snapshot is useless once its entries have arrived.
+        // Drop a partly received snapshot once all the entries it covers are committed locally.
         self.receiving.take_if(|receiving| receiving.meta.last.index <= index);
         self.emit(EventKind::Committed { index });
         self.check_removal();

@@ -47,7 +47,8 @@ struct Content {
     /// The highest entry version that all members support, or zero if none is recorded.
     #[serde(skip)]
     log_version: u16,
-    /// The index of the last membership change, if this configuration only raised the log version.
+    /// The index of the last membership change. Set only if this configuration's entry raised the
+    /// log version without changing the members.
     #[serde(skip)]
     members_since: Option<Index>,
 }
@@ -123,7 +124,7 @@ pub enum ChangeRefusal {
     /// A leadership transfer is in progress.
     #[error("leadership is being transferred: try again")]
     Transfer,
-    /// The leader does not know yet which configuration is committed (the correction of 2015 to
+    /// The leader does not yet know which configuration is committed (see the 2015 erratum to
     /// thesis 4.1).
     #[error("the leader has just been elected: try again")]
     NotReady,
@@ -136,7 +137,7 @@ pub enum ChangeRefusal {
     /// The learner to be promoted is not responding.
     #[error("{0} is not responding, so it cannot become a voter")]
     Silent(NodeId),
-    /// A member may not support membership changes.
+    /// A member is disconnected or outdated, so it is not known to support membership changes.
     #[error(
         "{0} is not connected, or runs an older version without membership changes: start it, upgrade \
          it, or remove it first"
@@ -293,7 +294,8 @@ impl Configuration {
         self.voter_sets().all(|set| set.iter().filter(|voter| predicate(**voter)).count() >= majority_of(set.len()))
     }
 
-    /// Returns the voter set that is furthest from having a majority that satisfies `predicate`.
+    /// Returns the voter set (old or new) that is furthest from a majority, counting the voters
+    /// that satisfy `predicate`.
     pub fn weakest(&self, predicate: impl Fn(NodeId) -> bool) -> &[NodeId] {
         let spare = |set: &&[NodeId]| {
             let yes = set.iter().filter(|voter| predicate(**voter)).count();
@@ -381,7 +383,7 @@ impl Configuration {
     }
 
     /// Returns `true` for an initial configuration, which is fully described by its voters.
-    /// Versions without membership changes can read only these.
+    /// Releases that predate membership changes can read no other kind of configuration.
     #[must_use]
     pub fn is_first(&self) -> bool {
         let only_voters = self.0.outgoing.is_empty() && self.0.learners.is_empty();

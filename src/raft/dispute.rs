@@ -14,8 +14,8 @@ use super::types::{Digest, Index, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The number of election timeouts that a diverged follower waits for a majority to dispute the
-/// leader's state, before the follower halts itself.
+/// How long a follower whose state differs from the leader's waits before halting, in election
+/// timeouts. The wait gives a majority time to show that the leader's state is the wrong one.
 const DISPUTE_TIMEOUTS: Ticks = 10;
 
 /// Two different state machine digests for the same applied index.
@@ -26,7 +26,7 @@ pub(super) struct DigestMismatch {
     pub(super) theirs: Digest,
 }
 
-/// A follower's disagreement with the leader of a term.
+/// A mismatch between a follower's state machine digest and that of one term's leader.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Dispute {
     difference: DigestMismatch,
@@ -55,14 +55,15 @@ impl Raft {
         }
     }
 
-    /// Returns the dispute with the current leader, ignoring any dispute with an earlier leader.
+    /// Returns this node's state digest mismatch with the current leader, if any. Mismatches with
+    /// earlier leaders are ignored.
     fn current_dispute(&self) -> Option<Dispute> {
         self.dispute
             .filter(|dispute| (self.leader, self.hard_state.current_term) == (Some(dispute.leader), dispute.term))
     }
 
-    /// Returns the reply outcome for accepted entries, which includes this node's digest during a
-    /// dispute.
+    /// Returns the reply outcome for accepted entries. If this node's state digest differs from the
+    /// leader's, the outcome includes the local digest.
     pub(super) fn accepted_outcome(&self, match_index: Index) -> AppendOutcome {
         match self.current_dispute() {
             Some(Dispute { difference: DigestMismatch { index, ours, .. }, .. }) => {
@@ -72,15 +73,15 @@ impl Raft {
         }
     }
 
-    /// Clears the dispute if the leader has changed, or halts this node if the dispute has timed
-    /// out.
+    /// Clears a state digest mismatch if the leader has changed, or halts this node if the mismatch
+    /// has lasted too long.
     pub(super) fn tick_dispute(&mut self) {
-        // The dispute stays open through an election.
+        // Keep the recorded digest mismatch while there is no leader.
         if self.dispute.is_none() || self.leader.is_none() {
             return;
         }
         let Some(Dispute { difference, since, .. }) = self.current_dispute() else {
-            // The new leader's digest will be compared in turn.
+            // The mismatch was with an earlier leader. The new leader's digest is checked afresh.
             self.dispute = None;
             return self.answer_ready_reads();
         };
@@ -97,7 +98,8 @@ impl Raft {
 
 // Leader side.
 impl Raft {
-    /// Records whether a follower disputes this leader's state, and halts if a majority does.
+    /// Records whether a follower's state digest differs from this leader's. The leader halts if a
+    /// majority of the voters reports a difference.
     pub(super) fn count_dispute(&mut self, follower: NodeId, differs_at: Option<Index>) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&follower) else { return };

@@ -46,9 +46,10 @@ impl Raft {
         self.election_timeout += self.campaign_delay();
     }
 
-    /// Returns the upper bound of the election timeout. Each term without a leader widens the
-    /// range, immediately to several times the measured campaign duration. Otherwise nodes with
-    /// slow disks or networks would keep interrupting each other's campaigns.
+    /// Returns the upper bound of the election timeout. The bound grows with each term that has no
+    /// leader. From the first such term, it also allows for several times the duration of the last
+    /// campaign. Otherwise nodes with slow disks or networks would keep interrupting each other's
+    /// campaigns.
     fn longest_timeout(&self) -> Ticks {
         let longest = self.options.longest_election_timeout_after(self.terms_without_leader);
         if self.terms_without_leader == 0 {
@@ -62,10 +63,11 @@ impl Raft {
         self.now - self.timer_reset_at
     }
 
-    /// Returns the reason to refuse `candidate` in favor of an existing leader, if any: this node
-    /// is the leader, or it received a message from another leader within the minimum election
-    /// timeout, or it may have done so before restarting. Leases rely on this refusal, even if the
-    /// term has changed since.
+    /// Returns the reason to refuse `candidate` in favor of an existing leader, if any.
+    ///
+    /// A node refuses if it is the leader, or if it heard from another leader within the minimum
+    /// election timeout. A node that just restarted assumes that it did. Leases rely on this
+    /// refusal, even if the term has changed since.
     pub(super) fn protects_leader_from(&self, candidate: NodeId) -> Option<VoteRefusal> {
         if !mutant!("support_candidate_despite_leader", self.options.check_quorum, false) {
             return None;
@@ -86,8 +88,9 @@ impl Raft {
             return self.resend_vote_requests();
         }
         let waited_ticks = self.election_elapsed();
-        // Voting for itself would also break a lease granted before the restart. The extra tick in
-        // `votes_from` is spent on the pre-vote.
+        // A restarted node must not vote before `votes_from`, even for itself, because a lease that
+        // it granted may still be valid. It may start one tick early, as the pre-vote takes that
+        // tick.
         let can_campaign = self.can_campaign() && self.now + 1 >= self.votes_from;
         self.reset_election_timer();
         if mutant!("removal_ignored_in_quarantine", self.quarantine.is_active(), false) {
@@ -179,8 +182,8 @@ impl Raft {
         self.votes = Some(Votes::new());
         self.role = RoleState::Candidate;
         self.emit(EventKind::BecameCandidate);
-        // The vote is written after all earlier writes, so `last` is also durable by the time the
-        // requests are sent.
+        // Writes complete in order, so once the vote is durable and the requests go out, the log is
+        // also durable up to `last`.
         let last = self.log.last();
         for voter in self.other_voters() {
             self.send(voter, if by_transfer { Message::TransferVote { last } } else { Message::RequestVote { last } });
@@ -197,8 +200,8 @@ impl Raft {
         self.hard_state.voted_for.is_some() && self.hard_state_barrier().is_some()
     }
 
-    /// Handles this node's vote becoming durable. Messages that depend on the vote are only sent
-    /// now, so the election timer restarts.
+    /// Called when this node's vote becomes durable. Restarts the election timer, because the
+    /// messages that depend on the vote are only sent now.
     pub(super) fn on_vote_durable(&mut self) {
         if self.leader.is_some() {
             return;
@@ -330,15 +333,15 @@ impl Raft {
         ) {
             self.become_leader();
         } else if self.is_candidate() && self.members.current().is_majority(|voter| votes.get(&voter) == Some(&false)) {
-            // Another candidate may win; the timer keeps running.
+            // Another candidate may still win this term. Do not reset the election timer.
             self.become_follower(None);
         }
     }
 
     pub(super) fn become_leader(&mut self) {
         let next_index = self.log.last().index.next();
-        // Give the first heartbeat replies as much extra time as the votes took, so that
-        // CheckQuorum tolerates long round trips.
+        // Extend the first CheckQuorum deadline by the time it took to collect the votes, so that
+        // long round trips do not make the new leader step down.
         let max_ticks = self.options.longest_election_timeout_after(u32::MAX);
         let first_replies_at = self.now + (self.now - self.campaign.voted_at).min(max_ticks);
         let progress = self

@@ -47,7 +47,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Creates an entry that extends the hash chain `before`.
+    /// Creates an entry whose chain hash extends `before`, the previous entry's chain hash.
     #[must_use]
     pub fn chained(
         before: Digest,
@@ -66,7 +66,8 @@ impl Entry {
         LogPosition { index: self.index, term: self.term }
     }
 
-    /// Returns `true` if this entry correctly extends the hash chain `before`.
+    /// Returns `true` if this entry's chain hash correctly extends `before`, the previous entry's
+    /// chain hash.
     #[must_use]
     pub fn continues(&self, before: Digest) -> bool {
         self.chain == chain(before, self.position(), self.kind, self.proposed_at_us, &self.command)

@@ -214,7 +214,7 @@ pub enum EventKind {
         /// Last removed index.
         to: Index,
     },
-    /// More of the log is durable.
+    /// The last durable log index advanced.
     Durable {
         /// Last durable index.
         index: Index,
@@ -247,7 +247,7 @@ pub enum EventKind {
     PeerRestarted {
         /// The peer that restarted.
         peer: NodeId,
-        /// The peer's new epoch.
+        /// The peer's new epoch (its start count).
         epoch: Epoch,
     },
     /// A follower has lost entries that it had acknowledged.
@@ -281,9 +281,9 @@ pub enum EventKind {
         /// First index that is left in the log.
         first: Index,
     },
-    /// The log may be incomplete: the node does not campaign, and does not count towards a commit.
+    /// The node's log may be incomplete, so the node neither campaigns nor counts towards a commit.
     Quarantined,
-    /// The log is complete again.
+    /// The node's log is complete again, so the node may campaign and count towards commits.
     QuarantineLeft,
     /// A message had no effect.
     Ignored {
@@ -315,9 +315,10 @@ pub enum EventKind {
         /// The index of a committed configuration that excludes this node.
         index: Index,
     },
-    /// This node's state machine differs from its leader's. A majority decides who is wrong.
+    /// This node's state machine differs from its leader's. The majority determines which of the
+    /// two has diverged.
     StateDisputed {
-        /// An applied index after which the digests differ.
+        /// An applied index at which the two state digests differ.
         index: Index,
     },
     /// The leader started a leadership transfer and stopped accepting commands (thesis 3.10).

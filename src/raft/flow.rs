@@ -18,7 +18,7 @@ pub(super) struct Flow {
     measured: Option<(u64, Ticks)>,
     /// The shortest heartbeat round trip seen so far.
     shortest_ticks: Option<Ticks>,
-    /// Whether the window has blocked a send since it last grew.
+    /// Whether a full window has blocked a send since the window last grew.
     was_full: bool,
 }
 

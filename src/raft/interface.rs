@@ -36,13 +36,13 @@ pub struct Options {
     pub election_timeout_max_ticks: Option<Ticks>,
     /// Time between heartbeats.
     pub heartbeat_ticks: Ticks,
-    /// How long a leader's disk may be stalled, while a majority of the others makes progress,
-    /// before it steps down.
+    /// How long a leader tolerates its own stalled disk before stepping down. Applies only while a
+    /// majority of the other nodes makes progress.
     pub disk_stall_ticks: Ticks,
     /// Start every campaign with a pre-vote (thesis 9.6).
     pub pre_vote: bool,
-    /// Step down without answers from a majority, and refuse candidates while a leader is in
-    /// contact (thesis 6.2).
+    /// Enables CheckQuorum (thesis 6.2): a leader steps down if a majority stops responding, and a
+    /// node that hears from a leader refuses candidates.
     pub check_quorum: bool,
     /// Enables lease reads. A voter then withholds its vote for the minimum election timeout after
     /// starting (thesis 6.4.1).
@@ -64,21 +64,21 @@ pub struct Options {
     pub window_bytes: u64,
     /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: usize,
-    /// Proposals are refused while this many bytes or more are uncommitted, or not applied by the
-    /// leader.
+    /// The leader refuses proposals once its uncommitted or unapplied entries reach this many
+    /// bytes.
     pub uncommitted_bytes_max: u64,
-    /// Proposals are refused while the leader's state machine has this many entries or more to
-    /// apply.
+    /// The leader refuses proposals once this many entries are waiting to be applied.
     pub unapplied_entries_max: u64,
     /// Number of applied entries that triggers a snapshot. If the last snapshot exceeded 32 MiB,
-    /// the entries must also total a quarter of its size.
+    /// the entries must also total a quarter of that snapshot's size.
     pub snapshot_entries: u64,
     /// Total size of applied entries that triggers a snapshot, in bytes.
     pub snapshot_bytes: u64,
     /// Number of entries retained after compaction for lagging followers, capped at 32 MiB.
     pub keep_entries: u64,
-    /// Bytes of applied entries to keep in memory once the snapshot is more than four times this
-    /// size. A leader also keeps any entries that a follower still needs.
+    /// Bytes of applied entries to keep in memory. The limit applies only if the snapshot is more
+    /// than four times as large as the limit. A leader also keeps any entries that a follower still
+    /// needs.
     pub keep_in_memory_bytes: u64,
     /// Maximum bytes of entries passed to the state machine per batch.
     pub apply_bytes_max: u64,
@@ -132,7 +132,7 @@ impl Options {
     }
 }
 
-/// The position just before the first entry of a log. Compaction moves it.
+/// The position just before the first entry of a log. It advances when the log is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Base {
     /// Index and term of the last removed entry; zero if there is none.
@@ -152,11 +152,12 @@ pub struct Recovered {
     pub snapshot: Option<SnapshotMeta>,
     /// The position just before the first of `entries`.
     pub base: Base,
-    /// The log without gaps. It may start before the end of the snapshot, but not after it.
+    /// The consecutive log entries. They may overlap the snapshot, but must not leave a gap after
+    /// it.
     pub entries: Vec<Entry>,
     /// The reason the log may be incomplete, or `None` if it is intact.
     pub quarantine: Option<String>,
-    /// For a quarantined log, the last entry before the data loss, if known exactly.
+    /// If the log has lost entries, the position at which it used to end, if known exactly.
     pub promised: Option<LogPosition>,
 }
 
@@ -249,7 +250,7 @@ pub enum Input {
 /// An outgoing message and the write that must be durable before it is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Send {
-    /// The number of the sync point to wait for, or `None` to send immediately.
+    /// The number of the disk write to wait for, or `None` to send immediately.
     pub after: Option<u64>,
     /// The message.
     pub envelope: Envelope,
@@ -263,7 +264,7 @@ pub struct Send {
 /// `compact_to`. See `Storage::persist` for details.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Persist {
-    /// The sync point to return in [`Input::Persisted`].
+    /// Identifies this write. Pass it back in [`Input::Persisted`] once the write is durable.
     pub point: SyncPoint,
     /// Term and vote, if they have changed.
     pub hard_state: Option<HardState>,
@@ -296,8 +297,8 @@ pub struct SnapshotPiece {
 pub struct PersistSnapshot {
     /// Metadata of the snapshot.
     pub meta: SnapshotMeta,
-    /// Whether the snapshot replaces the whole log (Figure 13, rule 7). Its file is complete with
-    /// this write.
+    /// Whether the snapshot replaces the whole log (Figure 13, rule 7). If so, this write also
+    /// completes the snapshot file.
     pub discard_log: bool,
 }
 
@@ -309,8 +310,8 @@ pub const COMMAND_BYTES_MAX: usize = 4 << 20;
 /// The outcome of a client request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The command, or the new configuration, is in the leader's log. It has succeeded when the
-    /// entry at this position is applied.
+    /// The command or configuration was appended to the leader's log. The request succeeds once an
+    /// entry with this index and term is applied.
     Appended(LogPosition),
     /// This node is not the leader, so nothing was appended.
     NotLeader {
@@ -331,7 +332,8 @@ pub enum Outcome {
         /// Bytes in the leader's log that are not yet committed or not yet applied.
         uncommitted_bytes: u64,
     },
-    /// A read of the state machine is linearizable now. Holds the applied index.
+    /// The client may now read the state machine, and the read is linearizable. Holds the applied
+    /// index.
     ReadReady(Index),
     /// No leader has confirmed the read. The client can retry.
     ReadAborted {

@@ -23,8 +23,8 @@ use crate::util::mutants::mutant;
 /// The state from which a leader computes its lease.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lease {
-    /// The number and send time (cluster microseconds) of each recent heartbeat round, without
-    /// gaps.
+    /// The round number and send time (in microseconds) of each recent heartbeat round. The round
+    /// numbers are consecutive.
     sent: VecDeque<(u64, u64)>,
     /// Whether the leader has sent `TimeoutNow`. The target may campaign at any later time and
     /// voters will not refuse it, so the lease is void for the rest of the term.
@@ -52,13 +52,13 @@ impl Lease {
 pub(super) fn votes_from(options: &Options, recovered: HardState, remembered: Remembered) -> Ticks {
     let before = mutant!("shorter_timeout_forgets_lease", remembered.lease_ticks, 0);
     let promised = before.max(if options.leases { options.election_timeout_ticks } else { 0 });
-    // Add one tick, because the first tick may be almost over.
+    // Add one tick, because the node may have started just before a tick boundary.
     if promised > 0 && recovered.current_term > Term::ZERO { promised + 1 } else { 0 }
 }
 
 impl Raft {
-    /// Returns the lease duration in microseconds. One tick is subtracted, because voters count in
-    /// ticks and their first tick may be almost over.
+    /// Returns the lease duration in microseconds. One tick is subtracted, because voters count
+    /// whole ticks and may receive the heartbeat just before a tick boundary.
     pub(super) fn lease_us(&self) -> u64 {
         let promised_us = mutant!(
             "lease_of_longest_timeout",

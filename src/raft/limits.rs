@@ -18,8 +18,8 @@ pub(crate) struct FixedLimits {
     /// The maximum size of the entries retained by `keep_entries`. The log is in memory, and a few
     /// thousand large commands would take gigabytes.
     pub(crate) keep_bytes: u64,
-    /// If a snapshot exceeds this size, the next one also waits until the log has grown by a
-    /// quarter of the snapshot's size.
+    /// After a snapshot larger than this, the next snapshot is delayed until the log has grown by a
+    /// quarter of the previous snapshot's size.
     pub(crate) large_snapshot_bytes: u64,
     /// The minimum size of a follower's flow control window.
     pub(crate) flow_bytes_min: u64,
@@ -33,7 +33,7 @@ impl FixedLimits {
         digests: 1024,
         keep_bytes: 32 << 20,
         large_snapshot_bytes: 32 << 20,
-        // A quarter of a second on a link of 2 Mbit/s.
+        // 64 KiB takes a quarter of a second to send at 2 Mbit/s.
         flow_bytes_min: 64 << 10,
         // 30 s, enough to write or restore a large snapshot.
         promotion_stall_ticks: 3_000,

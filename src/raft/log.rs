@@ -28,7 +28,7 @@ use crate::util::mutants::mutant;
 /// batches.
 const FREED_AT_ONCE: usize = 256;
 
-/// A write that is not durable yet, with the last index of the log after it.
+/// A disk write that is not durable yet, and the index at which the log ends after that write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PendingWrite {
     number: u64,
@@ -37,7 +37,7 @@ struct PendingWrite {
 
 #[derive(Clone, Debug)]
 pub(super) struct Log {
-    /// The entry before the first one in memory.
+    /// The entry just before the first in-memory entry.
     base: Base,
     /// The index of the first entry on disk.
     first_index: Index,
@@ -129,8 +129,8 @@ impl Log {
         self.entries_from(after.next()).take(count).map(Entry::cost_bytes).sum()
     }
 
-    /// Returns the index just before the longest run of entries that ends at `last` and fits both
-    /// limits.
+    /// Finds the longest run of entries that ends at `last` and stays within `entries_max` and
+    /// `bytes_max`. Returns the index just before that run.
     pub(super) fn before_tail(&self, last: Index, entries_max: u64, bytes_max: u64) -> Index {
         let mut index = last;
         let mut bytes = 0;
@@ -316,7 +316,8 @@ impl Log {
         }
     }
 
-    /// Moves the `open` entries into a batch, so that they can be shared.
+    /// Moves the leader's newest, unbatched entries (`open`) into a batch, so that they can be
+    /// shared.
     fn close_batch(&mut self) {
         if !self.open.is_empty() {
             let batch = self.open.drain(..).collect();
@@ -327,8 +328,8 @@ impl Log {
     fn push_batch(&mut self, batch: Batch) {
         let Some(first) = batch.first().map(|entry| entry.index) else { return };
         self.free(batch.len());
-        // With an in-process transport, a follower receives slices of the leader's batches, which
-        // can be joined again.
+        // With an in-process transport, a follower receives slices of the leader's batches. Merge
+        // adjacent slices back into one batch.
         if !self.batches.back_mut().is_some_and(|(_, newest)| newest.try_extend(&batch)) {
             self.batches.push_back((first, batch));
         }
@@ -367,7 +368,7 @@ impl Log {
         for write in &mut self.pending {
             mutant!("stale_completion_counts", write.last = write.last.min(end));
         }
-        // Only entries that were part of a write need to be removed from the disk.
+        // The disk needs a truncation only if some of the removed entries were already sent to it.
         if self.changed_from.is_none_or(|changed| from < changed) {
             self.truncated = true;
         }
@@ -389,8 +390,8 @@ impl Log {
             if let Some(to) = evicted.last().map(|entry| entry.index) {
                 self.evict_to(to);
             }
-            // A ring buffer eventually touches its whole capacity, so unused capacity stays
-            // resident.
+            // Shrink the deque: a ring buffer cycles through its whole allocation, so even spare
+            // capacity occupies physical memory.
             if self.batches.capacity() > 4 * self.batches.len() {
                 self.batches.shrink_to(2 * self.batches.len());
             }
@@ -539,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn log_matches_vec_model() {
+    fn log_behaves_like_vec_under_random_operations() {
         for seed in 0..100 {
             let mut log = Log::recovered(Base::default(), Vec::new());
             let mut list = Vec::new();
@@ -555,7 +556,8 @@ mod tests {
                 let wanted: Vec<_> = list.iter().skip(skipped as usize).take(count).cloned().collect();
                 let after = Index(base.0 + skipped);
                 assert_eq!(log.bytes_between(after, Index(after.0 + count as u64)), bytes_of(&wanted), "seed {seed}");
-                // Slice only some of the time, because slicing closes the open batch.
+                // Call `slice` only some of the time, because it moves unbatched entries into a
+                // batch and the unbatched state needs testing too.
                 if rng.chance(1, 2) {
                     assert_eq!(*log.slice(after.next(), count, u64::MAX), wanted, "seed {seed}");
                 }

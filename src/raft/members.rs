@@ -13,7 +13,8 @@ use crate::util::mutants::mutant;
 /// The configurations in the log, oldest first.
 #[derive(Clone, Debug)]
 pub(super) struct Members {
-    /// The configuration that precedes every entry that may still be truncated or snapshotted.
+    /// The oldest configuration still needed. It precedes all entries that a truncation could
+    /// remove or a future snapshot could end at.
     oldest: Configuration,
     newer: Vec<Configuration>,
 }

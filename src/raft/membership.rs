@@ -35,12 +35,12 @@ pub(super) struct CatchUp {
     round: u32,
     /// The last log index at the start of the current catch-up round.
     goal: Index,
-    /// A heartbeat round started after the request. A learner must acknowledge this round to prove
-    /// that it is alive.
+    /// The number of a heartbeat round that started after the promotion was requested. A learner
+    /// must acknowledge this round to prove that it is alive.
     heartbeat_round: u64,
     began_at: Ticks,
-    /// The learners' best combined progress so far, as (entries, snapshot bytes). It was reached at
-    /// `advanced_at`.
+    /// The most progress that the learners have made in total, as (entries, snapshot bytes).
+    /// `advanced_at` is the tick at which this value last grew.
     furthest: (u64, u64),
     advanced_at: Ticks,
 }
@@ -111,8 +111,8 @@ impl Raft {
         }
     }
 
-    /// Sends `Removed` to a candidate whose removal is committed. Returns `true` in that case, and
-    /// the caller must not grant a vote.
+    /// If the candidate's removal is committed, sends it `Removed` and returns `true`. The caller
+    /// must then not grant a vote.
     pub(super) fn notify_if_removed(&mut self, from: NodeId) -> bool {
         let is_removed = self.is_removal_committed(from);
         if is_removed {
@@ -312,7 +312,7 @@ impl Raft {
         if configuration.is_joint() {
             let next = configuration.after_joint();
             self.append_configuration(&next);
-            // Without the old voters, a majority may already have more entries.
+            // The old voters no longer count, so more entries may now be committable.
             self.advance_commit();
         }
     }

@@ -23,10 +23,11 @@ pub struct Envelope {
     pub from: NodeId,
     /// Receiver of the message.
     pub to: NodeId,
-    /// Epoch of the sender. Receivers ignore messages from an earlier epoch than the newest they
-    /// know.
+    /// The sender's epoch (its start count). Receivers ignore messages sent before the sender's
+    /// latest known restart.
     pub epoch: Epoch,
-    /// The message's sequence number within the sender's epoch, used to trace what it causes.
+    /// The message's sequence number since the sender started. Traces use it to link effects to
+    /// this message.
     pub number: u64,
     /// The sender's current term. In a [`Message::PreVote`] and in a granted
     /// [`Message::PreVoteReply`] it is the term of the election that would follow.
@@ -44,8 +45,8 @@ pub enum Message {
         /// Last entry of the sender's log.
         last: LogPosition,
     },
-    /// Reply to [`Message::PreVote`]. A grant has the requested term in its envelope, a refusal the
-    /// voter's own term.
+    /// Reply to [`Message::PreVote`]. The envelope carries the requested term if the pre-vote is
+    /// granted, and the voter's own term otherwise.
     PreVoteReply {
         /// Term in the request.
         campaign_term: Term,
@@ -79,7 +80,7 @@ pub enum Message {
     ReadIndexReply {
         /// Ticket of the request.
         ticket: Ticket,
-        /// The follower's epoch when it sent the request.
+        /// The follower's epoch (its start count) when it sent the request.
         your_epoch: Epoch,
         /// The follower may read once it has applied this index.
         index: Index,
@@ -89,7 +90,7 @@ pub enum Message {
     LostEntries {
         /// The last index that the follower had acknowledged.
         had: Index,
-        /// The follower's epoch, as the leader knows it.
+        /// The follower's epoch (its start count), as last seen by the leader.
         your_epoch: Epoch,
     },
     /// Asks the target of a leadership transfer to campaign immediately (thesis 3.10). There is no
@@ -123,13 +124,14 @@ pub struct AppendEntries {
     pub entries: Batch,
     /// The leader's commit index.
     pub commit: Index,
-    /// The replication stream number, which increases with each change of
-    /// [`ProgressMode`](super::event::ProgressMode). Stream zero is for keep-alives, whose replies
-    /// carry no log information.
+    /// A number that the reply echoes, so that the leader can recognize stale replies. It increases
+    /// with each change of [`ProgressMode`](super::event::ProgressMode). Zero marks a keep-alive,
+    /// whose reply carries no log information.
     pub stream: u64,
-    /// The leader's newest round of heartbeats. A reply confirms its leadership up to this round.
+    /// The number of the leader's latest heartbeat round. A reply confirms the sender's leadership
+    /// up to this round.
     pub round: u64,
-    /// The receiver's epoch, as far as the leader knows.
+    /// The receiver's epoch (its start count), as last seen by the leader.
     pub your_epoch: Epoch,
     /// An index that the leader has applied, and the leader's state digest at that index.
     pub applied: Option<(Index, Digest)>,
@@ -138,11 +140,12 @@ pub struct AppendEntries {
 /// Content of an AppendEntries reply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendEntriesReply {
-    /// `stream` of the request.
+    /// The request's `stream` number, echoed so that the leader can recognize stale replies.
     pub stream: u64,
-    /// `round` of the request.
+    /// The heartbeat round number, echoed from the request.
     pub round: u64,
-    /// False while the follower is in quarantine; its log does not count towards a commit then.
+    /// Whether the follower's log counts towards a commit. False while the follower is quarantined
+    /// because it may have lost entries.
     pub counted: bool,
     /// What the follower did with the request.
     pub outcome: AppendOutcome,
@@ -151,7 +154,7 @@ pub struct AppendEntriesReply {
 /// What a follower did with an AppendEntries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppendOutcome {
-    /// The follower's log is equal to the leader's up to `match_index`, and durable.
+    /// The follower's log matches the leader's and is durable up to `match_index`.
     Accepted {
         /// The last matching index, which never exceeds the last index of the request.
         match_index: Index,
@@ -160,7 +163,8 @@ pub enum AppendOutcome {
     Rejected {
         /// `prev.index` of the request.
         prev: Index,
-        /// The follower's last entry at or below `prev` with a term of at most that of `prev`.
+        /// The follower's last entry whose index is at most `prev.index` and whose term is at most
+        /// `prev.term`, both taken from the request.
         hint: LogPosition,
     },
     /// The request was not checked, because its term is old or the receiver is installing a
@@ -171,7 +175,7 @@ pub enum AppendOutcome {
     Disputed {
         /// The last matching index, which never exceeds the last index of the request.
         match_index: Index,
-        /// An applied index after which the digests differ.
+        /// An applied index at which the two state digests differ.
         index: Index,
         /// The follower's state digest at `index`.
         digest: Digest,
@@ -219,9 +223,9 @@ pub struct InstallSnapshot {
 pub struct InstallSnapshotReply {
     /// Last entry of the snapshot.
     pub last: LogPosition,
-    /// `stream` of the request.
+    /// The request's `stream` number, which identifies the chunk being acknowledged.
     pub stream: u64,
-    /// `round` of the request.
+    /// The heartbeat round number, echoed from the request.
     pub round: u64,
     /// See [`AppendEntriesReply::counted`].
     pub counted: bool,
@@ -239,7 +243,7 @@ pub enum SnapshotOutcome {
     },
     /// All chunks have arrived, and the snapshot is being installed.
     Installing,
-    /// The follower's log is equal to the leader's up to `match_index`, and durable.
+    /// The follower's log matches the leader's and is durable up to `match_index`.
     Installed {
         /// The last index of the snapshot, or the follower's commit index if that is higher.
         match_index: Index,

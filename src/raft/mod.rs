@@ -196,11 +196,13 @@ pub struct Raft {
     peers: Arc<[NodeId]>,
     /// Whether this node's removal from the cluster is committed.
     removed: bool,
-    /// Whether a peer rejects this node's store, which bars the node from leading or campaigning.
+    /// Whether a peer refuses to accept this node's data directory. If so, this node may not lead
+    /// or campaign.
     is_excluded: bool,
     hard_state: HardState,
     hard_state_changed: bool,
-    /// The number of the latest write that contains the term and vote, until that write is durable.
+    /// The number of the latest disk write that contains the term and vote, or `None` once that
+    /// write is durable.
     hard_state_write: Option<u64>,
     log: Log,
     commit: Index,
@@ -218,7 +220,7 @@ pub struct Raft {
     terms_without_leader: u32,
     campaign: election::CampaignTimes,
     clock: clock::Clock,
-    /// The current tick. Most of the time spent suspended is not counted.
+    /// The current tick count. It excludes most of any time during which the process was suspended.
     now: Ticks,
     /// When the election timer was reset.
     timer_reset_at: Ticks,
@@ -229,7 +231,7 @@ pub struct Raft {
     /// restarting may still be valid.
     votes_from: Ticks,
     writes: u64,
-    /// The number and request tick of each write that is not durable yet.
+    /// The pending disk writes, as (write number, tick at which the write was requested).
     unsynced: VecDeque<(u64, Ticks)>,
     /// How long the last write took, up to [`Options::disk_stall_ticks`].
     write_ticks: Ticks,
@@ -283,7 +285,8 @@ struct Leader {
     reads: read::LeaderReads,
     lease: lease::Lease,
     uncommitted_bytes: u64,
-    /// The log timestamp and the local clock reading at the first command of this term.
+    /// The first command's timestamp in this term, and the local clock reading at that moment.
+    /// Later timestamps are computed from this pair.
     time_origin_us: Option<(u64, u64)>,
     /// A membership change that is waiting for learners to catch up.
     catch_up: Option<membership::CatchUp>,
@@ -453,7 +456,8 @@ impl Raft {
         if self.hard_state_changed { Some(self.writes + 1) } else { self.hard_state_write }
     }
 
-    /// Returns the write that a message must wait for if it acknowledges the log up to `index`.
+    /// Returns the disk write that must complete before a message may acknowledge the log up to
+    /// `index`.
     fn log_barrier(&self, index: Index) -> Option<u64> {
         let log = if index <= self.log.durable() {
             None

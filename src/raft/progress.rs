@@ -24,8 +24,8 @@ pub(super) struct Progress {
     pub(super) match_index: Index,
     /// Last index that the follower had acknowledged before it restarted.
     pub(super) former_match: Index,
-    /// The last index that the follower had acknowledged, if it restarted with a shorter log and
-    /// has not yet confirmed the loss. Otherwise zero.
+    /// The last index that the follower acknowledged before restarting with a shorter log. Zero if
+    /// nothing was lost, or once the follower has confirmed the loss.
     pub(super) lost: Index,
     pub(super) next_index: Index,
     pub(super) mode: ProgressMode,

@@ -22,13 +22,14 @@ use crate::util::mutants::mutant;
 pub(super) struct Quarantine {
     /// Whether acknowledged entries may be missing.
     has_lost: bool,
-    /// The last entry before the first one that is corrupt in memory, if any entry is corrupt.
+    /// If any entries are corrupt in memory, the entry just before the first corrupt one.
     last_intact: Option<LogPosition>,
     /// The last entry of the log before the loss, if known exactly.
     promised: Option<LogPosition>,
-    /// The loss is repaired once the log is durable up to this index.
+    /// The index up to which the log must be durable for the lost entries to count as restored.
     ends_at: Option<Index>,
-    /// The former last index according to a `LostEntries` message, until it is passed to the store.
+    /// The index that a leader's `LostEntries` message says this node once had. Cleared when it is
+    /// passed to the store.
     reported_loss: Option<Index>,
 }
 
@@ -52,8 +53,8 @@ impl Quarantine {
         self.last_intact.is_some_and(|last_intact| last_intact.index >= dispatched)
     }
 
-    /// Returns whether this node might have refused a candidate whose log ends at `last`, had its
-    /// own log been intact.
+    /// Returns whether this node must refuse a candidate whose log ends at `last`, because the
+    /// entries that this node lost might have been more up to date.
     pub(super) fn forbids_vote(&self, last: LogPosition) -> bool {
         self.has_corrupt_entries()
             || (self.has_lost
@@ -73,8 +74,8 @@ impl Raft {
     /// Handles a leader's report that this node has lost acknowledged entries, up to index `had`.
     pub(super) fn on_lost_entries(&mut self, from: NodeId, had: Index, your_epoch: Epoch) {
         let has_less = self.leader == Some(from) && your_epoch == self.epoch && self.log.last().index < had;
-        // If the log once extended past the end that the store recorded, the store is an old copy
-        // and its recorded end cannot be trusted.
+        // If the leader saw this log extend further than the store's own record says, the store is
+        // an outdated copy and that record cannot be trusted.
         let is_older_copy = self.quarantine.promised.is_some_and(|promised| promised.index < had);
         if has_less && (!self.quarantine.has_lost || is_older_copy) {
             self.enter_quarantine(|quarantine| {
@@ -85,8 +86,8 @@ impl Raft {
                     ..Quarantine::default()
                 };
             });
-            // The leader forgets the loss once this node confirms it. Force a write that replies
-            // must wait for, so that the store records the quarantine first.
+            // The leader stops reporting the loss once this node's reply confirms it. Force a disk
+            // write, which delays the reply until the store has recorded the quarantine.
             self.hard_state_changed = true;
         }
     }
@@ -103,9 +104,9 @@ impl Raft {
         if !self.quarantine.has_lost {
             return;
         }
-        // The log has every committed entry if the leader knows this node's current epoch (and so
-        // has discarded its old acknowledgements) and the log reaches a commit in the leader's
-        // term.
+        // The log has every committed entry if two conditions hold. The leader knows of this node's
+        // latest restart, and so has discarded its earlier acknowledgements. And the log reaches an
+        // entry committed in the leader's term.
         let has_all_committed = mutant!("leave_quarantine_by_stale_epoch", append.your_epoch == self.epoch, true)
             && append.commit <= verified
             && self.log.term_at(append.commit) == Some(self.hard_state.current_term);

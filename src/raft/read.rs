@@ -23,7 +23,8 @@ const FORWARD_TIMEOUT_MIN: Ticks = 100;
 
 #[derive(Clone, Debug)]
 struct WaitingRead {
-    /// The ID and epoch of the follower that forwarded the read, or `None` for a local client.
+    /// The ID and epoch (start count) of the follower that forwarded the read, or `None` for a
+    /// local client.
     follower: Option<(NodeId, Epoch)>,
     ticket: Ticket,
 }

@@ -122,8 +122,9 @@ impl Raft {
         match &envelope.message {
             Message::AppendEntries(AppendEntries { stream, round, .. })
             | Message::InstallSnapshot(InstallSnapshot { stream, round, .. }) => {
-                // Do not echo the round. Rounds restart in every term, so if the sender now leads
-                // the current term, its old round number could confirm a newer read.
+                // Do not echo the heartbeat round number. Numbering restarts in every term, so if
+                // the sender now leads the current term, an old number could wrongly confirm a
+                // newer read.
                 let message = self.not_checked(*stream, mutant!("stale_heartbeat_echoes_round", 0, *round));
                 self.send(envelope.from, message);
             }
@@ -145,7 +146,8 @@ impl Raft {
         self.ignore(envelope, IgnoreReason::OldTerm);
     }
 
-    /// Records a peer's epoch. Returns `false` if a later epoch of that peer is already known.
+    /// Records a peer's epoch (its start count). Returns `false` if the peer is known to have
+    /// restarted since.
     fn note_epoch(&mut self, from: NodeId, epoch: Epoch) -> bool {
         let known = self.epochs.insert(from, epoch);
         match known {

@@ -17,16 +17,17 @@ pub struct Remembered {
     /// An entry known to be committed. The node halts if a leader contradicts the log up to this
     /// entry.
     pub committed: Option<Base>,
-    /// The longest election timeout under which this node may have granted a lease that is still
-    /// running.
+    /// The longest election timeout that this node used in earlier runs whose leases may not have
+    /// expired yet.
     pub lease_ticks: Ticks,
-    /// Whether the cluster has ever had other members, even if a damaged log no longer shows them.
+    /// Whether the cluster has ever had other members. Stored separately because a damaged log may
+    /// no longer show them.
     pub has_met_peers: bool,
 }
 
 impl Raft {
-    /// Sets whether a peer rejects this node's store. An excluded node neither leads nor campaigns,
-    /// even as the only voter.
+    /// Sets whether a peer refuses to accept this node's data directory. If so, this node neither
+    /// leads nor campaigns, even as the only voter.
     pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
         if !std::mem::replace(&mut self.is_excluded, is_excluded) && is_excluded {
             self.votes = None;

@@ -19,7 +19,8 @@ use super::types::{Index, LogPosition, NodeId, Term};
 use super::{Progress, Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The stream number of keep-alives, which are heartbeats that carry no log information.
+/// The `stream` value that marks a keep-alive, which is a heartbeat that carries no log
+/// information.
 const KEEP_ALIVE: u64 = 0;
 
 // Leader side.
@@ -193,7 +194,8 @@ impl Raft {
         self.step_down_if_not_voter();
     }
 
-    /// Sends a new commit index to an idle follower. Busy followers get it with their next entries.
+    /// Sends a new commit index to a follower that has no entries in flight. Other followers get
+    /// the index with their next entries.
     fn send_commit(&mut self, peer: NodeId) {
         let commit = self.commit;
         let RoleState::Leader(leader) = &self.role else { return };
@@ -284,7 +286,7 @@ impl Raft {
         let lost = (hint.index < progress.former_match).then_some(progress.former_match);
         if let Some(had) = lost {
             progress.former_match = Index::ZERO;
-            // A quarantined follower already knows about the loss.
+            // Do not notify a quarantined follower, which already knows that it lost entries.
             progress.lost = if progress.counted { had } else { Index::ZERO };
         }
         // Backtracking takes at most one probe per term: the follower has skipped its terms above
@@ -309,9 +311,9 @@ impl Raft {
         }
     }
 
-    /// Notifies a follower that it lost entries across a restart, until it enters quarantine or has
-    /// the entries again. The follower may be unable to detect this itself, because a directory
-    /// restored from a backup looks intact.
+    /// Tells a follower that it lost entries across a restart. The message is repeated until the
+    /// follower enters quarantine or has the entries again. The follower may be unable to detect
+    /// the loss itself, because a directory restored from a backup looks intact.
     fn send_lost_entries(&mut self, peer: NodeId) {
         let Some(progress) = self.progress_of(peer) else { return };
         let had = progress.lost;
@@ -376,8 +378,8 @@ impl Raft {
         self.reset_election_timer();
         self.last_leader_contact = Some((leader, self.now));
         if self.options.leases {
-            // The lease granted to this leader starts now. Ticks missed earlier must not shorten
-            // it.
+            // This node's promise not to vote (the leader's lease) starts now. Discard overdue
+            // ticks, which would otherwise end the promise early.
             self.clock.forget_gap();
         }
         self.end_transfer();
@@ -439,7 +441,8 @@ impl Raft {
         self.check_loss_repaired(append, verified);
         let verified = mutant!("ack_whole_log", verified, self.log.last().index);
         let (match_index, after) = if heartbeat {
-            // The reply to a heartbeat does not wait for entries; it reports what is durable now.
+            // A heartbeat reply does not wait for pending disk writes. It reports only what is
+            // already durable.
             (
                 mutant!("heartbeat_acks_before_sync", verified.min(self.log.durable()), verified),
                 self.hard_state_barrier(),

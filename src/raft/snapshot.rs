@@ -26,8 +26,9 @@ use super::types::{Digest, Index, LogPosition, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// After a large snapshot, the next one waits until the log has grown by the snapshot's size
-/// divided by this ratio. The log is in memory, so waiting longer would cost more than it saves.
+/// After a large snapshot, the next snapshot is due only when the log has grown by
+/// `snapshot size / this ratio`. The log is held in memory, so a longer delay would cost more than
+/// it saves.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
 
 /// What the core knows of the state machine.
@@ -109,8 +110,8 @@ impl Raft {
         self.machine.digests.len()
     }
 
-    /// Evicts applied entries from memory if the state is large. A leader keeps the entries that
-    /// any follower lacks, even an unresponsive one.
+    /// Evicts applied entries from memory if the state machine is large. A leader keeps every entry
+    /// that some follower lacks, even if that follower is unresponsive.
     fn evict(&mut self) {
         let bytes_max = self.options.keep_in_memory_bytes;
         if self.snapshot.as_ref().is_none_or(|meta| meta.size_bytes / 4 <= bytes_max) || self.quarantine.is_active() {
@@ -139,13 +140,14 @@ impl Raft {
         let applied_bytes = self.machine.bytes_since_snapshot;
         let is_long =
             entries >= self.options.snapshot_entries || (entries > 0 && applied_bytes >= self.options.snapshot_bytes);
-        // A large state is written again only when the log has grown in proportion (thesis §5.1.2).
+        // Snapshot a large state machine again only after the log has grown in proportion to the
+        // snapshot size (thesis §5.1.2).
         let is_worthwhile =
             last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
         let due = is_urgent || (is_long && is_worthwhile);
-        // Postpone the snapshot while a follower is receiving the current one, because that
-        // follower would have to start over. Stop waiting for a slow follower once the log exceeds
-        // either limit and is larger than the snapshot.
+        // Postpone the new snapshot while a follower is receiving the current one, because that
+        // follower would have to start over. Stop postponing once the log exceeds its entry or byte
+        // limit and is also larger than the snapshot.
         let is_within_limits = entries < self.options.snapshot_entries.saturating_mul(4)
             && mutant!("unbounded_log_during_snapshot", applied_bytes < self.options.snapshot_bytes, true);
         let can_wait = is_within_limits || self.log.bytes() < last_bytes;
@@ -183,8 +185,8 @@ impl Raft {
         })
     }
 
-    /// Returns whether the configuration at the applied index is unknown. A joining node learns it
-    /// from the entry that added the node.
+    /// Returns whether the configuration at the applied index is unknown. This is the case on a
+    /// joining node until it learns the membership from the entry that added it.
     fn is_membership_unknown(&self) -> bool {
         self.members.at(self.applied).voters().is_empty()
     }
@@ -224,13 +226,13 @@ impl Raft {
         }
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
         let mut keep_from = self.log.before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
-        // Keep the entries that a follower lacks while the log is smaller than the snapshot, and
-        // therefore cheaper to send.
+        // Keep the entries that a follower lacks, as long as sending the log is cheaper than
+        // sending the snapshot.
         if mutant!("retain_log_for_any_follower", self.log.bytes() < meta.size_bytes, true) {
             keep_from = keep_from.min(self.min_active_match());
         }
-        // An evicted entry can become the new base only if the snapshot ends at it, because the
-        // snapshot supplies its term and hash chain.
+        // The log can be compacted up to an entry evicted from memory only if the snapshot ends at
+        // that entry. The snapshot then supplies the entry's term and chain hash.
         let covered = (keep_from == meta.last.index).then_some(Base { position: meta.last, chain: meta.chain });
         let base = self.log.base_at(keep_from).or(covered).filter(|_| keep_from >= self.log.first_index());
         self.pending_write.snapshot = Some(PersistSnapshot { meta: meta.clone(), discard_log: false });
@@ -439,8 +441,8 @@ impl Raft {
             let outcome = SnapshotOutcome::Installed { match_index };
             return self.reply_to_chunk(from, piece, outcome, self.hard_state_barrier());
         }
-        // Figure 13, rule 6: the log has everything that the snapshot covers, and keeps the entries
-        // after it.
+        // Figure 13, rule 6: if the log already has everything that the snapshot covers, keep the
+        // log, including its later entries.
         let is_in_log = mutant!(
             "keep_log_of_snapshot_length",
             self.log.contains(last)

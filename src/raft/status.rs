@@ -61,7 +61,7 @@ pub struct PeerStatus {
     pub in_flight_bytes: u64,
     /// Ticks since the follower's last message.
     pub silent_ticks: Ticks,
-    /// Snapshot that is being sent: acknowledged bytes, total bytes.
+    /// The progress of the snapshot being sent, as (acknowledged bytes, total bytes).
     pub snapshot: Option<(u64, u64)>,
     /// Whether the follower's log counts towards a commit. False while the follower is quarantined.
     pub counted: bool,
@@ -86,7 +86,7 @@ pub struct Status {
     pub votes: Vec<NodeId>,
     /// While campaigning: voters that have refused.
     pub refusals: Vec<NodeId>,
-    /// First index in the log; at most one after the snapshot.
+    /// The first index in the log. It is at most `snapshot + 1`.
     pub first_index: Index,
     /// Last entry of the log.
     pub last: LogPosition,
@@ -114,7 +114,7 @@ pub struct Status {
     pub terms: Vec<TermRun>,
     /// The log may be incomplete, so the node does not campaign or count towards a commit.
     pub quarantined: bool,
-    /// Snapshot that is being received: received bytes, total bytes.
+    /// The progress of the snapshot being received, as (received bytes, total bytes).
     pub receiving: Option<(u64, u64)>,
     /// The violation that stopped the core.
     pub halted: Option<String>,

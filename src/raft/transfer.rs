@@ -17,10 +17,11 @@ use super::types::{LogPosition, NodeId, Ticket, Ticks};
 use super::{Progress, Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The number of round trips allowed for a transfer, if they take longer than an election timeout.
+/// A leadership transfer may take this many round trips or one election timeout, whichever is
+/// longer.
 const ROUND_TRIPS: Ticks = 10;
-/// The number of sequential disk writes added to a transfer's deadline: the last entries, the
-/// candidate's vote, the other nodes' votes, and one spare.
+/// A leadership transfer's deadline allows for this many sequential disk writes: the last entries,
+/// the candidate's vote, the other nodes' votes, and one spare.
 const WRITES: Ticks = 4;
 
 /// An error from a leadership transfer.

@@ -55,7 +55,7 @@ macro_rules! counter {
         pub struct $name(pub u64);
 
         impl $name {
-            /// Zero, the value before the first.
+            /// Zero, which precedes the first real value.
             pub const ZERO: Self = Self(0);
 
             /// Returns the next value.
@@ -88,24 +88,25 @@ counter! {
     Index
 }
 counter! {
-    /// Number of starts of a node. The new number is durable before the node sends its first
-    /// message.
+    /// The number of times a node has started. The incremented count is durable before the node
+    /// sends its first message.
     Epoch
 }
 
-/// Identifies one opening of a store. Copies of a directory can share an epoch, but not `boot`.
+/// Identifies one run of a node. Copies of a data directory can have the same `epoch` (start
+/// count), but their random `boot` values differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incarnation {
     /// The number of times the store has been opened, including this one.
     pub epoch: Epoch,
-    /// Random for each start.
+    /// A random value generated at each start.
     pub boot: u128,
 }
 
 /// A duration in ticks. One tick is 10 ms of cluster time.
 pub type Ticks = u64;
 
-/// Matches a client request to its outcome. It is unique until the node restarts.
+/// An ID that matches a client request to its outcome. IDs may be reused after the node restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ticket(pub u64);
 

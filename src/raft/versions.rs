@@ -42,8 +42,8 @@ pub struct LogVersion {
 pub(super) struct Versions {
     /// The entry version that each connected peer supports.
     peers: BTreeMap<NodeId, u16>,
-    /// The minimum version required to read the log. The leader that appended the entries knew that
-    /// every member supports them.
+    /// The minimum version required to read the log. Every member supports this version, because a
+    /// leader checks that before appending an entry.
     log: u16,
     /// The minimum version required to read the state machine's state and all committed entries.
     state: u16,
@@ -104,13 +104,14 @@ impl Raft {
         self.versions.log.max(self.versions.state)
     }
 
-    /// Records that the state already requires this version, so every member supports it.
+    /// Records that the state machine's contents already require `version`, which implies that
+    /// every member supports that version.
     pub fn has_version(&mut self, version: u16) {
         self.versions.state = self.versions.state.max(version);
     }
 
-    /// Records the version of entries received from a leader, which knew that every member supports
-    /// them.
+    /// Records the version of entries received from a leader. The leader appended them only after
+    /// checking that every member supports that version.
     pub(super) fn note_version(&mut self, entries: &[Entry]) {
         self.versions.log = self.versions.log.max(version_of(entries));
     }
@@ -148,13 +149,13 @@ impl Raft {
                 self.versions.peers.get(node).copied().unwrap_or_default()
             }
         };
-        // On a tie, report this node: a peer's negotiated version is capped by this node's own, so
-        // the peer may support more.
+        // On a tie, report this node as the oldest. A peer's negotiated version is capped by this
+        // node's version, so the peer may really support a newer one.
         members.iter().map(|node| (*node, reads(node))).min_by_key(|(node, reads)| (*reads, *node != self.options.id))
     }
 
     /// On a leader, appends an entry that raises the log version once all members support a newer
-    /// one.
+    /// version.
     pub(super) fn raise_log_version(&mut self) {
         let RoleState::Leader(leader) = &self.role else { return };
         if !self.wants_versions() {

@@ -90,8 +90,8 @@ pub fn decode_next<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, CodecErr
     options().deserialize_from(bytes).map_err(|source| CodecError::Decode { bytes: length, source })
 }
 
-/// The limit up to which an `f64` represents every integer. Larger integers go into JSON as
-/// strings.
+/// An `f64` represents every integer up to this value exactly. Larger integers are written to JSON
+/// as strings.
 pub const EXACT_MAX: u64 = 1 << 53;
 
 /// Returns a user-friendly explanation of why a line couldn't be parsed as a JSON object.

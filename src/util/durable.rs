@@ -16,8 +16,8 @@ use tempfile::NamedTempFile;
 /// How long to keep retrying a file lock.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Locks a file to mark its directory as in use. Retries briefly, because a child process that is
-/// being spawned may still hold the inherited lock of a node that has stopped.
+/// Locks a file to mark its directory as in use. Retries briefly, because a child process inherits
+/// open locks while it is being spawned, and so may still hold a stopped node's lock.
 pub fn lock(file: &File) -> Result<(), TryLockError> {
     let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
@@ -46,7 +46,8 @@ pub fn replace(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     new.publish(true)
 }
 
-/// A temporary file's name is the final name, this many random characters, and [`PARTIAL`].
+/// The number of random characters in a temporary file's name, between the final name and the
+/// [`PARTIAL`] suffix.
 const RANDOM_BYTES: usize = 6;
 const PARTIAL: &str = ".raft-tui-partial";
 
@@ -70,7 +71,8 @@ impl NewFile {
             .map_err(|error| {
                 io::Error::new(error.kind(), error.to_string().split(" at path ").next().unwrap_or_default())
             })?;
-        // The lock shows that the writer is alive. Ignore errors, as some file systems lack locks.
+        // The lock tells `remove_abandoned` that the file is still being written. Ignore errors,
+        // because some file systems do not support locks.
         let _ = file.as_file().try_lock();
         Ok(Self { file, path: path.to_owned() })
     }
@@ -151,7 +153,7 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
     missing.into_iter().try_for_each(|created| sync_dir(parent(created)))
 }
 
-/// Checks that files can be written in a directory, once it and its missing parents are created.
+/// Checks that `path` is a writable directory, or could be created as one.
 pub fn check_directory(path: &Path) -> io::Result<()> {
     let existing = path.ancestors().find(|path| path.exists()).unwrap_or_else(|| Path::new("."));
     if !existing.is_dir() {
@@ -160,7 +162,8 @@ pub fn check_directory(path: &Path) -> io::Result<()> {
     Ok(rustix::fs::access(existing, rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK)?)
 }
 
-/// Follows symbolic links to the file that a write would change, which need not exist.
+/// Follows symbolic links and returns the file that writing to `path` would change. That file need
+/// not exist.
 #[must_use]
 pub fn link_target(path: &Path) -> PathBuf {
     let follow = |path: &PathBuf| Some(parent(path).join(fs::read_link(path).ok()?));
@@ -168,7 +171,8 @@ pub fn link_target(path: &Path) -> PathBuf {
     std::iter::successors(Some(path.to_owned()), follow).take(40).last().unwrap_or_default()
 }
 
-/// Returns whether a file system, file manager or archiver may create this name in any directory.
+/// Returns whether `name` is one that file systems, file managers or archivers create on their own
+/// in arbitrary directories.
 #[must_use]
 pub fn is_system_entry(name: &OsStr) -> bool {
     is_junk_file(name) || ["lost+found", ".snapshot", ".zfs"].iter().any(|known| name == *known)

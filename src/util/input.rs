@@ -69,8 +69,8 @@ pub fn read_rest(file: &File, limit: InputLimit, mut bytes: Vec<u8>) -> io::Resu
     Ok(bytes)
 }
 
-/// Calls `read`, except for a pipe that was read before. A pipe yields its content only once, but
-/// certificates, tokens and themes are read again for as long as the program runs.
+/// Calls `read`, or returns the cached content if `path` is a pipe that was already read. A pipe
+/// can be read only once, but the program reloads certificates, tokens and themes while it runs.
 pub fn read_caching_pipes<E>(path: &Path, read: impl FnOnce() -> Result<Vec<u8>, E>) -> Result<Vec<u8>, E> {
     static CONTENTS: Mutex<BTreeMap<(u64, u64), Vec<u8>>> = Mutex::new(BTreeMap::new());
     let pipe = fs::metadata(path).ok().filter(|meta| meta.file_type().is_fifo());
@@ -136,8 +136,8 @@ pub fn into_text(bytes: Vec<u8>) -> io::Result<String> {
     })
 }
 
-/// Checks line `number` of a stream, read with a bound of `limit.bytes + 1`, and returns it without
-/// its line ending.
+/// Validates one input line and returns it without its line ending. `number` is the line number.
+/// The caller must read up to `limit.bytes + 1` bytes, so that an overlong line is detectable.
 pub fn check_line(number: u64, bytes: &[u8], limit: InputLimit) -> io::Result<&[u8]> {
     limit.check(bytes.strip_suffix(b"\n").unwrap_or(bytes).len() as u64)?;
     let line = bytes.strip_prefix(BOM).unwrap_or(bytes).trim_ascii_end();

@@ -12,7 +12,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 /// The bit that is set in node IDs that may have a display name.
 pub const LABELED: u64 = 1 << 63;
 
-/// Bounds memory use if a server keeps reporting new members. Further IDs print as numbers.
+/// The maximum number of display names, which bounds memory use if a server keeps reporting new
+/// members. IDs beyond the limit print as numbers.
 const LABELS_MAX: usize = 1 << 16;
 
 static LABELS: RwLock<BTreeMap<u64, Arc<str>>> = RwLock::new(BTreeMap::new());

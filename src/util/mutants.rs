@@ -15,7 +15,7 @@ mod chosen {
 
     static CHOSEN: AtomicU64 = AtomicU64::new(0);
 
-    /// Returns a hash of the name whose lowest byte is the name's length.
+    /// Hashes `name`, and stores the name's length in the lowest byte of the result.
     fn key(name: &str) -> u64 {
         (xxhash_rust::xxh3::xxh3_64(name.as_bytes()) << 8) | u64::from(name.len() as u8)
     }

@@ -6,8 +6,9 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-/// A shell script that kills its process group once its input closes, which happens when this
-/// process dies. It ignores the SIGHUP that an orphaned group gets if a member is stopped.
+/// A shell script that kills its process group when its standard input closes, which happens when
+/// this process dies. The script ignores SIGHUP, which the kernel sends to an orphaned group that
+/// has a stopped member.
 const WATCHDOG: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
 
 /// A process group whose members are all killed when this value is dropped.

@@ -40,8 +40,8 @@ impl<K: Ord + Copy, V> QueueMap<K, V> {
         }
     }
 
-    /// Like `position`, but gallops backwards from the end, since lookups are usually for recent
-    /// keys.
+    /// Like `position`, but uses an exponential search from the end, since lookups are usually for
+    /// recent keys.
     fn search(&self, key: K) -> Result<usize, usize> {
         let mut low = 0;
         let mut high = self.0.len();
@@ -132,7 +132,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn matches_btree_map(steps in prop::collection::vec((0..4_u8, 0..24_u8, any::<u8>()), 0..200)) {
+        fn queue_map_behaves_like_btree_map(steps in prop::collection::vec((0..4_u8, 0..24_u8, any::<u8>()), 0..200)) {
             let mut ours = QueueMap::default();
             let mut tree = BTreeMap::new();
             for (step, key, value) in steps {

@@ -22,8 +22,8 @@ use super::input;
 pub enum SecretFileError {
     /// The file cannot be opened or read.
     Io(io::Error),
-    /// The file's type, owner or permissions are unsafe. The message follows the file's name and
-    /// includes a remedy.
+    /// The file's type, owner or permissions are unsafe. The message includes a remedy, and is
+    /// meant to be printed after the file's name.
     Insecure(&'static str),
 }
 

@@ -70,7 +70,8 @@ pub(crate) fn config_dir(env_var: impl Fn(&str) -> Option<String>) -> Option<Pat
 #[derive(Debug)]
 pub struct ResolvedPath {
     pub path: PathBuf,
-    /// Set if the path was taken from the working directory, as release 0.1 did.
+    /// A warning, set if the path was resolved against the working directory (the behavior of
+    /// release 0.1).
     pub warning: Option<String>,
 }
 

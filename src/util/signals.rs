@@ -19,11 +19,13 @@ pub const TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
     (SignalKind::quit(), "SIGQUIT"),
 ];
 
-/// The signals that terminate a service. SIGHUP is excluded, so it outlives its terminal.
+/// The signals that terminate a service. SIGHUP is excluded, so that the service keeps running when
+/// its terminal closes.
 pub const SERVICE_TERMINATION_SIGNALS: &[(SignalKind, &str)] =
     &[(SignalKind::interrupt(), "SIGINT"), (SignalKind::terminate(), "SIGTERM"), (SignalKind::quit(), "SIGQUIT")];
 
-/// The signals that would kill a full-screen program, which must restore the terminal first.
+/// The termination signals that a full-screen program catches, so that it can restore the terminal
+/// before exiting.
 pub const TUI_TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
     (SignalKind::interrupt(), "SIGINT"),
     (SignalKind::terminate(), "SIGTERM"),

@@ -279,7 +279,8 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
     (out, input)
 }
 
-/// Returns the marker for `bytes` omitted bytes. Sanitized text never contains it otherwise.
+/// Returns the `…(+n)` suffix that stands for `bytes` omitted bytes. Escaping ensures that
+/// untrusted text cannot imitate this suffix.
 #[must_use]
 pub fn truncation_marker(bytes: usize) -> String {
     format!("…(+{bytes})")

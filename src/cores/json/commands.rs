@@ -46,7 +46,7 @@ const TICKS_MAX: u64 = 100_000;
 /// An entry count that is never reached, used to disable automatic snapshots.
 const NEVER: u64 = 1 << 40;
 
-/// The fields of a command's response that follow `cmd`, or the command's error.
+/// The result of a command: the response fields other than `cmd`, or an error.
 pub(super) type CommandResult = Result<Vec<(&'static str, Json)>, CommandError>;
 
 /// Executes one command.
@@ -316,7 +316,8 @@ fn transfer(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     Ok(vec![("node", id.into()), ("ticket", ticket.0.into())])
 }
 
-/// Delivers or drops the matching messages that are already in flight, but not their replies.
+/// Delivers or drops the matching messages that are already in flight. Any replies that this causes
+/// stay in flight.
 fn deliver(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let to = fields.nodes("to")?;
     let from = fields.nodes("from")?;
@@ -368,7 +369,7 @@ fn stabilize(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult 
     if cores.stabilize_among(&ids) { Ok(Vec::new()) } else { Err(CommandError::NotStable(DELIVERIES_MAX)) }
 }
 
-/// Syncs the oldest queued writes of a held disk.
+/// Syncs the oldest queued writes of a disk whose automatic syncing is paused.
 fn sync_disk(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = running_node(cores, fields)?;
     let waiting = cores.node(id).disk.queue.len();

@@ -11,7 +11,8 @@ use crate::raft::{Envelope, Epoch, EventKind, Input, MessageKind, NodeId, Outcom
 /// A list of messages, each as its kind and its JSON form.
 pub(super) type Messages = Vec<(MessageKind, Json)>;
 
-/// Identifies a message by its sender, the sender's epoch and its number in that epoch.
+/// Identifies a message by its sender, the sender's epoch (start count) and the message's sequence
+/// number.
 type MessageId = (NodeId, Epoch, u64);
 
 const fn id(envelope: &Envelope) -> MessageId {
@@ -38,7 +39,7 @@ pub(super) struct Recorder {
     sent: BTreeSet<MessageId>,
     /// The cause of each message in flight, such as the message that it replies to.
     causes: BTreeMap<MessageId, String>,
-    /// For each node, the newest epoch that it has seen from each other node.
+    /// For each node, the highest epoch (start count) that it has seen from each peer.
     epochs: BTreeMap<NodeId, BTreeMap<NodeId, Epoch>>,
 }
 

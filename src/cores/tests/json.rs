@@ -71,7 +71,7 @@ macro_rules! sessions {
         )*
 
         #[test]
-        fn every_session_is_checked() {
+        fn every_golden_session_file_has_a_test() {
             let known = [$(stringify!($name)),*];
             for file in fs::read_dir(root("tests/golden/core")).unwrap() {
                 let name = file.unwrap().file_name().into_string().unwrap();
@@ -95,7 +95,7 @@ sessions! {
 
 /// In the documentation's `core` blocks, each command begins with `> ` and its response follows.
 #[test]
-fn documented_examples_match_output() {
+fn harness_documentation_examples_match_actual_output() {
     let path = root("docs/internals/core-harness.md");
     let text = fs::read_to_string(&path).unwrap();
     let mut actual = String::new();
@@ -122,7 +122,7 @@ fn documented_examples_match_output() {
 
 /// The interpreter must survive arbitrarily corrupted lines, and still answer a valid one.
 #[test]
-fn corrupted_commands_do_not_panic() {
+fn json_interpreter_does_not_panic_on_corrupted_commands() {
     let mut rng = Rng::new(3);
     let mut lines = Vec::new();
     for name in ["disk", "errors", "figure_8", "messages", "snapshot"] {
@@ -169,7 +169,7 @@ fn election_timeouts_cover_configured_range() {
 }
 
 #[test]
-fn oversized_snapshot_is_rejected() {
+fn snapshot_command_fails_when_state_exceeds_size_limit() {
     let mut interpreter = Interpreter::default();
     interpreter.run_line(r#"{"cmd":"nodes","n":1}"#);
     interpreter.run_line(r#"{"cmd":"campaign","node":"n1"}"#);
@@ -181,10 +181,10 @@ fn oversized_snapshot_is_rejected() {
     assert!(answer.contains(r#""code":"snapshot_too_large""#), "{answer}");
 }
 
-/// The documented error codes must be those of the `errors` session, plus two that are too slow to
-/// provoke there.
+/// The documentation must list exactly the error codes that the `errors` golden session produces,
+/// plus two codes that would take too long to trigger there.
 #[test]
-fn every_error_code_is_documented() {
+fn every_json_command_error_code_is_documented() {
     let text = fs::read_to_string(root("docs/internals/core-harness.md")).unwrap();
     let table = text.split("| code | when |").nth(1).and_then(|rest| rest.split("\n\n").next()).unwrap();
     let rows = table.lines().filter_map(|row| row.strip_prefix("| `"));

@@ -130,10 +130,11 @@ fn majority_recovers_within_two_timeouts_of_partition() {
 }
 
 /// Cuts a single link, or all links of one node in one direction. The cases include the partial
-/// partition from the Cloudflare outage. A split vote costs a fourth timeout.
+/// partition from the Cloudflare outage. Recovery may take a fourth election timeout if the vote
+/// splits.
 #[test]
 #[ignore = "slow"]
-fn one_way_cuts_recover_within_three_timeouts() {
+fn cluster_recovers_from_one_way_cuts_within_three_timeouts() {
     let mut changed = BTreeSet::new();
     for count in [3, 5] {
         let mut shapes: Vec<Vec<Cut>> =
@@ -198,7 +199,7 @@ fn star_and_chain_topologies_recover_within_four_timeouts() {
 }
 
 #[test]
-fn idle_ticks_produce_no_effects() {
+fn ticks_reported_as_skippable_produce_no_effects() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     let mut longest = [0; 3];

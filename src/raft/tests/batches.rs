@@ -16,7 +16,7 @@ fn propose(raft: &mut Raft, count: u64) {
 }
 
 #[test]
-fn leader_shares_batch_between_disk_and_followers() {
+fn leader_shares_entry_allocation_between_disk_write_and_messages() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     let mut leader = cores.raft(n(1)).clone();
@@ -48,7 +48,7 @@ fn follower_writes_and_applies_received_batch_without_copying() {
 }
 
 #[test]
-fn batch_slice_encodes_as_entry_list() {
+fn batch_slice_serializes_like_a_plain_entry_list() {
     let entries = log_of(&[1, 1, 2, 2, 3]).entries;
     let mut part = Batch::from(entries.clone()).slice(1..4);
     part.advance(1);

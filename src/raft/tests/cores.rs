@@ -161,7 +161,7 @@ pub(crate) struct Recorder {
     hidden: BTreeSet<String>,
     /// The transcript line number of the message currently being handled, if any.
     handling: Option<usize>,
-    /// Whether to drop the current message's transcript line if the message has no effect.
+    /// Whether to omit the current message from the transcript if handling it changes nothing.
     quiet: bool,
 }
 

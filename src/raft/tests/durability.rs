@@ -113,7 +113,7 @@ fn t05_heartbeat_reply_reports_only_durable_entries() {
 }
 
 #[test]
-fn t06_term_is_durable_before_its_entries() {
+fn t06_new_term_is_synced_before_entries_of_that_term() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 5, append(&[1, 5], 1, 2, 0));
@@ -126,12 +126,12 @@ fn t06_term_is_durable_before_its_entries() {
 }
 
 #[test]
-fn t07_late_sync_does_not_cover_overwritten_entries() {
+fn t07_late_sync_does_not_make_replacement_entries_durable() {
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
     cores.inject_append(n(3), n(1), 2, append(&[1, 2, 2], 1, 3, 0));
-    // Write 1 carried 2@1 and 3@1; the log has 2@2 and 3@2 now.
+    // The first write held entries 2 and 3 of term 1, which term 2 has since overwritten.
     cores.sync(n(1), 1);
     assert_eq!(cores.status(n(1)).durable, Index(1));
     assert!(cores.take_sent(n(1), n(3)).is_empty());
@@ -142,8 +142,8 @@ fn t07_late_sync_does_not_cover_overwritten_entries() {
 
 #[test]
 fn t07_rewritten_entries_need_their_own_sync() {
-    // Entry A is overwritten by B, then by A again. The first write of A must not make the second
-    // one durable.
+    // Entry A is overwritten by B, then by A again. Completing the first write of A must not mark
+    // the second copy of A as durable.
     let mut cores = three(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 2, append(&[1, 2], 1, 2, 0));
@@ -174,7 +174,7 @@ fn t08_sync_completions_may_arrive_out_of_order() {
 }
 
 #[test]
-fn t09_leader_counts_itself_only_after_sync() {
+fn t09_leader_counts_own_entry_toward_commit_only_after_sync() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
@@ -213,7 +213,7 @@ fn t09_single_voter_commits_after_sync() {
 }
 
 #[test]
-fn t10_leader_never_reuses_lost_index_and_term() {
+fn t10_restarted_leader_never_reuses_position_of_unsynced_entry() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
@@ -236,7 +236,7 @@ fn t10_leader_never_reuses_lost_index_and_term() {
 }
 
 #[test]
-fn t11_failed_sync_blocks_dependent_messages() {
+fn t11_failed_sync_withholds_messages_that_depend_on_it() {
     // After a failed sync, the store is poisoned and the node halts. The core only has to hold back
     // everything that depends on the write.
     let mut cores = three(&[1]);
@@ -253,7 +253,7 @@ fn t11_failed_sync_blocks_dependent_messages() {
 }
 
 #[test]
-fn t12_leader_no_op_waits_for_sync() {
+fn t12_new_leader_does_not_commit_unsynced_no_op() {
     let mut cores = three(&[1]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
@@ -333,7 +333,7 @@ fn t13_quarantined_node_neither_votes_nor_campaigns() {
 /// A quarantined node that knows where its log ended grants exactly the votes that it would have
 /// granted with its complete log.
 #[test]
-fn t13_quarantined_node_votes_by_former_log_end() {
+fn t13_quarantined_node_votes_as_if_log_were_complete() {
     for ((index, term), grants) in [((4, 2), true), ((1, 3), true), ((3, 2), false), ((9, 1), false)] {
         let mut cores = Cores::new(3);
         cores.set_log(n(2), &[1, 1, 2, 2]);
@@ -367,7 +367,7 @@ fn t13_quarantine_ends_when_restored_log_is_durable() {
 /// One of two voters has lost entries and the other has the full log. The cluster recovers without
 /// an operator.
 #[test]
-fn t13_intact_voter_of_two_repairs_the_other() {
+fn t13_two_node_cluster_recovers_when_one_loses_entries() {
     for restarts in 0..3 {
         let mut cores = Cores::new(2);
         cores.elect(n(1));
@@ -413,7 +413,7 @@ fn t13_single_voter_halts_after_data_loss() {
 }
 
 #[test]
-fn t15_commit_index_restarts_at_snapshot() {
+fn t15_restarted_node_resumes_with_commit_index_at_snapshot() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.snapshot(n(2));
     cores.propose(n(1), "x");
@@ -462,7 +462,7 @@ fn t79_leader_stays_when_follower_disk_stalls() {
 }
 
 #[test]
-fn t79_leader_stays_when_all_disks_stall() {
+fn t79_leader_keeps_leading_when_all_disks_stall() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     for id in cores.ids() {

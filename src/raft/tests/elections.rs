@@ -37,7 +37,7 @@ fn t16_pre_vote_leaves_voter_unchanged() {
 }
 
 #[test]
-fn t16_pre_vote_does_not_clear_vote() {
+fn t16_pre_vote_request_does_not_clear_recorded_vote() {
     let mut cores = Cores::new(3);
     cores.inject(n(2), n(1), 1, request_vote(LogPosition::ZERO));
     assert!(cores.granted(n(1), n(2)));
@@ -65,7 +65,7 @@ fn t17_pre_candidate_adopts_term_from_refusal() {
 }
 
 #[test]
-fn t17_late_refusal_does_not_depose_leader() {
+fn t17_late_vote_refusal_does_not_depose_leader() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.stabilize();
@@ -82,7 +82,7 @@ fn t17_late_refusal_does_not_depose_leader() {
 }
 
 #[test]
-fn t18_pre_vote_reply_term_depends_on_grant() {
+fn t18_pre_vote_reply_uses_requested_term_only_when_granted() {
     let mut cores = Cores::new(3);
     cores.set_term(n(1), Term(4));
     for (requested, term, granted) in [(7, 7, true), (5, 5, true), (4, 4, false), (2, 4, false)] {
@@ -94,7 +94,7 @@ fn t18_pre_vote_reply_term_depends_on_grant() {
 }
 
 #[test]
-fn t19_pre_candidate_clears_leader_and_votes() {
+fn t19_starting_pre_vote_forgets_leader_and_earlier_votes() {
     let mut cores = led();
     cores.isolate(n(2));
     cores.campaign(n(2));
@@ -134,8 +134,8 @@ fn t19_leader_ignores_late_pre_vote_replies() {
 
 #[test]
 fn t19_follower_grants_pre_vote_to_own_leader() {
-    // The leader restarts and campaigns again. Its followers have no reason to protect it from
-    // itself.
+    // The leader restarts and campaigns again. Leader stickiness must not make its followers refuse
+    // the very node that they follow.
     let mut cores = led();
     cores.run(10);
     cores.crash(n(1));
@@ -161,7 +161,7 @@ fn t20_stale_leader_learns_newer_term() {
 }
 
 #[test]
-fn t20_stale_snapshot_gets_newer_term_in_reply() {
+fn t20_reply_to_stale_install_snapshot_carries_newer_term() {
     let mut cores = led();
     cores.set_term(n(3), Term(6));
     cores.wire.clear();
@@ -199,7 +199,7 @@ fn t22_partial_partition_elects_well_connected_node() {
 }
 
 #[test]
-fn t22_bridge_node_replaces_leader_without_quorum() {
+fn t22_node_reaching_both_partition_sides_becomes_leader() {
     let mut cores = Cores::new(5);
     cores.elect(n(1));
     // Only n3 can reach both sides of the partition.
@@ -209,7 +209,7 @@ fn t22_bridge_node_replaces_leader_without_quorum() {
 }
 
 #[test]
-fn t22_send_only_leader_steps_down() {
+fn t22_leader_that_cannot_receive_messages_steps_down() {
     let mut cores = led();
     cores.cuts.extend([(n(2), n(1)), (n(3), n(1))]);
     cores.run(100);
@@ -218,7 +218,7 @@ fn t22_send_only_leader_steps_down() {
 }
 
 #[test]
-fn t22_send_only_follower_does_not_disrupt_leader() {
+fn t22_follower_that_cannot_receive_does_not_disrupt_leader() {
     let mut cores = led();
     cores.cuts.insert((n(1), n(3)));
     cores.run(300);
@@ -242,7 +242,7 @@ fn t23_leader_without_quorum_stops_sending() {
 }
 
 #[test]
-fn t24_check_quorum_counts_the_leader() {
+fn t24_check_quorum_counts_leader_itself_toward_majority() {
     let mut cores = Cores::new(5);
     cores.elect(n(1));
     cores.crash(n(4));
@@ -255,7 +255,7 @@ fn t24_check_quorum_counts_the_leader() {
 }
 
 #[test]
-fn t25_majority_size_for_each_cluster_size() {
+fn t25_majority_is_more_than_half_for_every_cluster_size() {
     for (count, majority) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (6, 4), (7, 4), (8, 5), (9, 5)] {
         let configuration = Configuration::first(count);
         assert_eq!(configuration.majority(), majority);
@@ -285,7 +285,7 @@ fn t25_one_two_and_four_node_clusters_commit() {
 }
 
 #[test]
-fn t26_votes_count_once_per_term_and_phase() {
+fn t26_duplicate_votes_and_pre_votes_do_not_elect_candidate() {
     let mut cores = Cores::new(5);
     cores.campaign(n(1));
     let yes = |term| Message::PreVoteReply { campaign_term: Term(term), granted: true };
@@ -319,7 +319,7 @@ fn t26_votes_count_once_per_term_and_phase() {
 }
 
 #[test]
-fn t26_votes_from_old_epoch_are_ignored() {
+fn t26_votes_sent_before_voter_restarted_are_ignored() {
     let mut cores = Cores::new(3);
     cores.campaign(n(1));
     cores.deliver_where(|_| true);
@@ -400,7 +400,7 @@ fn t30_rejoining_node_does_not_depose_leader() {
 }
 
 #[test]
-fn t31_election_timeouts_are_random_but_seeded() {
+fn t31_election_timeouts_vary_but_are_reproducible_from_seed() {
     let draw = |seed| {
         let mut cores = Cores::seeded(5, seed, |options| options.pre_vote = false);
         let ids = cores.ids();
@@ -430,7 +430,7 @@ fn t31_cluster_survives_a_clock_jump() {
 }
 
 #[test]
-fn t32_two_leaders_in_one_term_halt_node() {
+fn t32_node_halts_on_seeing_two_leaders_in_one_term() {
     let mut cores = Cores::new(3);
     cores.observer.checker.violations_are_expected = true;
     cores.inject_append(n(2), n(1), 1, append(&[1], 0, 1, 0));

@@ -15,7 +15,7 @@ macro_rules! transcripts {
         )*
 
         #[test]
-        fn every_transcript_is_checked() {
+        fn every_golden_transcript_file_has_a_test() {
             let mut known = vec![$(concat!(stringify!($name), ".txt")),*];
             known.sort_unstable();
             let mut found: Vec<_> = std::fs::read_dir(golden_dir())

@@ -40,8 +40,8 @@ fn follower_with_diverged_state_halts() {
             assert_eq!((cores.status(n(1)).applied, cores.status(n(1)).halted), (Index(0), None));
             cores.inject_append(n(2), n(1), 1, append(&[1; 3], 3, 3, 3));
         }
-        // The follower first disputes the state without halting, because a majority may find that
-        // the leader is wrong.
+        // At first the follower only reports the mismatch and keeps running, because a majority may
+        // show that the leader's state is the wrong one.
         assert!(cores.node(n(1)).events.contains(&EventKind::StateDisputed { index: Index(2) }), "{later}");
         assert_eq!(cores.status(n(1)).halted, None);
         for _ in 0..30 {
@@ -55,7 +55,7 @@ fn follower_with_diverged_state_halts() {
 
 /// The node with the diverged state halts, even if it is the leader, and the other nodes continue.
 #[test]
-fn only_the_diverged_node_halts() {
+fn only_the_node_with_diverged_state_machine_halts() {
     for wrong in 1..=5 {
         let mut cores = Cores::led_by_n1(5, &[]);
         cores.observer.checker.violations_are_expected = true;
@@ -89,7 +89,7 @@ fn follower_with_matching_state_keeps_running() {
 
 /// A node may crash after writing a snapshot but before discarding its old log (§7).
 #[test]
-fn recovery_discards_log_that_misses_snapshot_end() {
+fn restart_discards_log_that_lacks_snapshots_last_entry() {
     let (meta, _) = snapshot(&[1, 1, 2], 3);
     let cores = three(&[1, 1]);
     let mut recovered = cores.node(n(1)).disk.synced.recovered(None);
@@ -104,7 +104,7 @@ fn recovery_discards_log_that_misses_snapshot_end() {
 /// Log Matching (§5.3): an index and term identify one log prefix. This test simulates two leaders
 /// of the same term that wrote different entries.
 #[test]
-fn log_matching_violation_halts_intact_node() {
+fn uncorrupted_node_halts_on_log_matching_violation() {
     let rewrite = |append: AppendEntries| {
         with_entries(&append, |entries| {
             let mut before = Digest::default();
@@ -133,7 +133,7 @@ fn log_matching_violation_halts_intact_node() {
 /// If a hash chain mismatch is caused by corruption in the node's own memory, the node acknowledges
 /// nothing and asks for the entries again.
 #[test]
-fn in_memory_corruption_triggers_quarantine() {
+fn node_with_corrupt_in_memory_entry_acknowledges_nothing() {
     let mut cores = three(&[1; 3]);
     let mut recovered = cores.node(n(1)).disk.synced.recovered(None);
     recovered.entries[1].chain.0 ^= 1;
@@ -152,8 +152,9 @@ fn in_memory_corruption_triggers_quarantine() {
 
 /// Acknowledged entries stay on disk while the leader's copies replace the corrupt ones in memory.
 #[test]
-fn leader_repairs_in_memory_corruption() {
-    // The corruption is detected when the leader sends the chain hash of the entry before new ones.
+fn leader_resends_entries_corrupted_in_follower_memory() {
+    // The follower detects the corruption when an AppendEntries carries the chain hash of its
+    // `prev` entry.
     for corrupt in [&[3][..], &[2, 3], &[0, 3]] {
         let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
         cores.run(5);
@@ -179,7 +180,7 @@ fn leader_repairs_in_memory_corruption() {
 }
 
 #[test]
-fn reply_for_future_round_is_malformed() {
+fn leader_ignores_reply_to_heartbeat_round_it_never_sent() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     let (meta, _) = snapshot(&[1], 3);
     let outcome = SnapshotOutcome::Installed { match_index: Index(1) };
@@ -201,12 +202,12 @@ fn read_is_aborted_when_queue_is_full() {
 }
 
 #[test]
-fn disk_cause_displays_write_number() {
+fn disk_event_cause_is_displayed_with_write_number() {
     assert_eq!(Cause::Disk { number: 7 }.to_string(), "disk 7");
 }
 
 #[test]
-fn disputing_follower_does_not_become_leader() {
+fn follower_with_diverged_state_does_not_become_leader() {
     for seed in 0..20 {
         let mut cores = Cores::seeded(3, seed, |_| {});
         cores.observer.checker.violations_are_expected = true;
@@ -226,7 +227,7 @@ fn disputing_follower_does_not_become_leader() {
 /// Heartbeat rounds restart in every term, so echoing an old term's round could wrongly confirm a
 /// read in the new term.
 #[test]
-fn reply_to_stale_leader_confirms_no_round() {
+fn reply_to_stale_leader_does_not_echo_heartbeat_round() {
     let mut cores = three(&[1]);
     cores.set_term(n(1), Term(2));
     cores.inject_append(n(2), n(1), 1, AppendEntries { round: 7, ..append(&[1], 1, 1, 0) });

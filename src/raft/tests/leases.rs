@@ -31,7 +31,7 @@ fn t51_leader_serves_reads_until_lease_expires() {
     let mut cores = led();
     cores.isolate(n(1));
     assert_eq!(read_alone(&mut cores), Some(Outcome::ReadReady(Index(2))));
-    // The lease lasts four fifths of the election timeout less one tick.
+    // The lease lasts 4/5 × (election timeout − 1 tick).
     let until_us = cores.raft(n(1)).lease_until_us().unwrap();
     let left = until_us - cores.node(n(1)).clock_us;
     assert!(left <= (ELECTION_TIMEOUT - 1) * TICK_US * 4 / 5, "{left}");
@@ -102,7 +102,7 @@ fn t51_restarted_voter_honors_earlier_lease() {
 }
 
 #[test]
-fn t51_missed_ticks_do_not_shorten_granted_lease() {
+fn t51_overdue_ticks_do_not_make_follower_break_leader_lease() {
     let mut cores = led();
     // n2 was paused. On resuming, it handles a new heartbeat before its overdue tick.
     cores.node_mut(n(2)).clock_us += 5 * TICK_US;

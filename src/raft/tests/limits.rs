@@ -56,7 +56,7 @@ fn new_leader_continues_from_last_entry_timestamp() {
 }
 
 #[test]
-fn log_time_excludes_absence_before_snapshot_install() {
+fn entry_timestamps_do_not_jump_when_snapshot_receiver_becomes_leader() {
     let mut cores = Cores::with(3, |options| options.keep_entries = 0);
     cores.elect(n(1));
     propose_at(&mut cores, n(1), HOUR_US);

@@ -83,7 +83,7 @@ fn voters_change_through_joint_configuration() {
 }
 
 #[test]
-fn t53_new_leader_refuses_changes_before_first_commit() {
+fn t53_new_leader_refuses_membership_changes_before_first_commit() {
     let mut cores = Cores::new(3);
     cores.campaign(n(1));
     cores.deliver_where(|message| matches!(message.message, Message::PreVote { .. }));
@@ -99,7 +99,7 @@ fn t53_new_leader_refuses_changes_before_first_commit() {
 }
 
 #[test]
-fn t54_only_one_uncommitted_configuration() {
+fn t54_membership_change_is_refused_while_another_is_uncommitted() {
     let mut cores = led(3);
     cores.isolate(n(1));
     let first = cores.change_members(n(1), [add(4)]);
@@ -173,7 +173,7 @@ fn t56_truncation_restores_previous_configuration() {
 }
 
 #[test]
-fn t56_snapshot_has_configuration_of_its_index() {
+fn t56_snapshot_stores_configuration_as_of_its_last_entry() {
     let mut cores = led(3);
     add_learner(&mut cores, 4);
     cores.isolate(n(1));
@@ -207,7 +207,7 @@ fn t57_new_node_learns_members_from_snapshot() {
 }
 
 #[test]
-fn t58_self_removing_leader_leads_until_commit() {
+fn t58_leader_removing_itself_leads_until_removal_commits() {
     let mut cores = led(3);
     let ticket = cores.change_members(n(1), [remove(1)]);
     assert!(cores.raft(n(1)).is_leader(), "the removal is not committed yet");
@@ -250,7 +250,7 @@ fn t59_promotion_waits_for_learner_catch_up() {
 }
 
 #[test]
-fn t59_crashed_learner_does_not_block_changes() {
+fn t59_crashed_learner_does_not_block_membership_changes() {
     let mut cores = led(3);
     add_learner(&mut cores, 4);
     cores.crash(n(4));
@@ -290,7 +290,7 @@ fn t14_node_ids_are_never_reused() {
 }
 
 #[test]
-fn t29_voter_elects_member_unknown_to_it() {
+fn t29_node_votes_for_candidate_missing_from_its_configuration() {
     let mut cores = led(3);
     add_learner(&mut cores, 4);
     cores.isolate(n(3));
@@ -339,7 +339,7 @@ fn late_reply_from_removed_node_is_ignored() {
 }
 
 #[test]
-fn restarted_removed_node_confirms_its_removal() {
+fn removed_node_rediscovers_its_removal_after_restart() {
     let mut cores = led(3);
     cores.change_members(n(1), [remove(3)]);
     cores.stabilize();
@@ -366,7 +366,7 @@ fn change_based_on_stale_configuration_is_refused() {
 }
 
 #[test]
-fn invalid_changes_are_refused_with_reason() {
+fn invalid_membership_changes_are_refused_with_reason() {
     let three = Configuration::first(3);
     let refused = |changes: &[MemberChange]| three.changed(changes).expect_err("the change should be refused");
     assert_eq!(refused(&[]), ChangeRefusal::Nothing);
@@ -393,7 +393,7 @@ fn stalled_promotion() -> (Cores, Ticket) {
 }
 
 #[test]
-fn stalled_promotion_is_refused() {
+fn promotion_of_learner_with_stalled_disk_is_refused() {
     let (mut cores, ticket) = stalled_promotion();
     cores.run(3_000);
     assert_eq!(refusal(&cores, ticket), Some(&ChangeRefusal::Behind { node: n(4), rounds: 1 }));
@@ -408,7 +408,7 @@ fn removing_a_learner_cancels_its_promotion() {
 }
 
 #[test]
-fn removed_leader_hands_over_under_load() {
+fn removed_leader_transfers_leadership_despite_continuous_proposals() {
     let mut cores = led(3);
     cores.change_members(n(1), [remove(1)]);
     // No ticks pass, and the followers are always one command behind.
@@ -424,7 +424,7 @@ fn removed_leader_hands_over_under_load() {
 }
 
 #[test]
-fn offline_learner_discovers_its_removal() {
+fn learner_removed_while_offline_discovers_its_removal() {
     let mut cores = led(3);
     add_learner(&mut cores, 4);
     cores.crash(n(4));
@@ -437,7 +437,7 @@ fn offline_learner_discovers_its_removal() {
 }
 
 #[test]
-fn offline_quarantined_node_discovers_its_removal() {
+fn quarantined_node_removed_while_offline_discovers_its_removal() {
     let mut cores = led(3);
     cores.crash(n(3));
     cores.change_members(n(1), [remove(3)]);

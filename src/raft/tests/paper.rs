@@ -30,7 +30,7 @@ fn hard_state_of(cores: &Cores, node: u64) -> HardState {
 /// "currentTerm: latest term server has seen (initialized to 0 on first boot)"; "votedFor … (or
 /// null if none)"; "log[] … (first index is 1)".
 #[test]
-fn new_node_has_initial_persistent_state() {
+fn new_node_has_term_zero_no_vote_and_empty_log() {
     let cores = Cores::new(3);
     let status = cores.status(n(1));
     assert_eq!(status.hard_state, HardState { current_term: Term(0), voted_for: None });
@@ -138,7 +138,7 @@ fn conflicting_suffix_is_truncated() {
 
 /// "4. Append any new entries not already in the log."
 #[test]
-fn only_new_entries_are_appended() {
+fn append_entries_skips_entries_already_in_log() {
     let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1, 1, 1], 1, 5, 0));
     assert_eq!(cores.terms(n(1)), [1; 5]);
@@ -218,7 +218,7 @@ fn higher_term_converts_node_to_follower() {
         for lead in [false, true] {
             if lead && matches!(message, Message::RequestVoteReply { .. }) {
                 // The one exception: a leader ignores late vote replies (see
-                // `t17_late_refusal_does_not_depose_leader`).
+                // `t17_late_vote_refusal_does_not_depose_leader`).
                 continue;
             }
             let mut cores = logs(&[&[1], &[1], &[1]]);
@@ -260,7 +260,7 @@ fn follower_becomes_candidate_after_timeout() {
 /// A follower times out only "without receiving AppendEntries RPC from current leader or granting
 /// vote".
 #[test]
-fn append_entries_and_granted_vote_reset_timer() {
+fn append_entries_and_granted_vote_reset_election_timer() {
     let mut cores = logs(&[&[1, 1], &[1], &[1]]);
     for (message, resets) in [
         (Message::AppendEntries(append(&[1, 1], 2, 2, 0)), true),
@@ -405,7 +405,7 @@ fn accepted_reply_advances_match_and_next_index() {
 
 /// "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry (§5.3)."
 #[test]
-fn rejection_lowers_next_index_and_retries() {
+fn leader_lowers_next_index_and_retries_after_rejection() {
     let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);

@@ -226,7 +226,7 @@ fn leader_retries_until_followers_catch_up() {
 /// of the servers. This also commits all preceding entries in the leader's log, including entries
 /// created by previous leaders."
 #[test]
-fn commit_includes_all_preceding_entries() {
+fn committing_an_entry_commits_all_preceding_entries() {
     let mut cores = logs(&[&[1, 2, 2, 3], &[1], &[1]]);
     cores.elect(n(1));
     let committed: Vec<_> =
@@ -297,7 +297,7 @@ fn leader_halts_rather_than_truncate_its_log() {
 /// "With this optimization, one AppendEntries RPC will be required for each term with conflicting
 /// entries, rather than one RPC per entry."
 #[test]
-fn backtracking_takes_one_probe_per_term() {
+fn log_backtracking_takes_one_rpc_per_conflicting_term() {
     let mut cores = logs(&[&[1, 1, 1, 4, 4, 4, 4, 4, 4], &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3], &[1]]);
     cores.set_term(n(2), Term(4));
     cores.elect(n(1));
@@ -316,7 +316,7 @@ fn backtracking_takes_one_probe_per_term() {
 /// up-to-date. If the logs end with the same term, then whichever log is longer is more
 /// up-to-date."
 #[test]
-fn up_to_date_compares_last_terms_then_lengths() {
+fn voter_compares_logs_by_last_term_then_length() {
     for (mine, theirs, granted) in [
         (&[1, 1][..], LogPosition::new(2, 1), true),
         (&[1, 1], LogPosition::new(3, 1), true),
@@ -355,7 +355,7 @@ fn candidate_missing_committed_entry_cannot_win() {
 /// "Raft never commits log entries from previous terms by counting replicas." (Figure 8 is a golden
 /// transcript.)
 #[test]
-fn earlier_term_entries_do_not_commit_by_count() {
+fn earlier_term_entries_are_not_committed_by_counting_replicas() {
     let mut cores = logs(&[&[1, 2], &[1, 2], &[1, 2]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
@@ -441,7 +441,7 @@ fn snapshot_compacts_covered_entries() {
 /// "… the AppendEntries consistency check for the first log entry following the snapshot … requires
 /// a previous log index and term."
 #[test]
-fn snapshot_end_passes_consistency_check() {
+fn append_entries_right_after_snapshot_passes_consistency_check() {
     let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.elect(n(1));
     cores.snapshot(n(2));
@@ -495,7 +495,7 @@ fn snapshot_chunks_are_assembled_and_acknowledged() {
 /// Figure 13: "6. If existing log entry has same index and term as snapshot's last included entry,
 /// retain log entries following it and reply."
 #[test]
-fn matching_snapshot_retains_later_entries() {
+fn installing_snapshot_that_matches_log_keeps_later_entries() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = logs(&[&[1, 1, 2, 2, 2], &[1], &[1]]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 3));
@@ -568,7 +568,7 @@ fn deposed_leader_does_not_serve_reads() {
 /// All nodes agree on each command's timestamp. Timestamps never decrease, and keep advancing even
 /// if a new leader's clock is behind its predecessor's.
 #[test]
-fn log_time_advances_across_leaders_with_skewed_clocks() {
+fn entry_timestamps_advance_across_leaders_with_skewed_clocks() {
     let mut cores = logs(&[&[], &[], &[]]);
     let propose = |cores: &mut Cores, id, at_us| {
         let proposal = Proposal {

@@ -51,7 +51,7 @@ fn ignored(cores: &Cores, why: IgnoreReason) -> usize {
 }
 
 #[test]
-fn t33_only_current_term_entries_commit_by_count() {
+fn t33_only_current_term_entries_commit_by_counting_replicas() {
     let mut cores = just_elected(3, &[1, 1]);
     for follower in [2, 3] {
         cores.inject(n(follower), n(1), 2, accepted(1, 0, 2));
@@ -76,7 +76,7 @@ fn t34_follower_commits_only_verified_entries() {
 }
 
 #[test]
-fn t35_acknowledgement_covers_only_its_request() {
+fn t35_follower_acknowledges_no_entries_beyond_the_request() {
     let mut cores = three(&[1, 1, 1]);
     cores.inject_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 1, 0));
     assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(1) });
@@ -157,7 +157,7 @@ fn t38_reordered_replies_never_lower_match_index() {
 }
 
 #[test]
-fn t38_stale_rejection_is_ignored() {
+fn t38_leader_ignores_stale_append_entries_rejection() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.propose(n(1), "x");
     cores.stabilize();
@@ -174,7 +174,7 @@ fn t38_stale_rejection_is_ignored() {
 }
 
 #[test]
-fn t38_lost_message_causes_a_single_backtrack() {
+fn t38_one_lost_append_rewinds_next_index_only_once() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..6 {
         cores.propose(n(1), "x");
@@ -184,7 +184,7 @@ fn t38_lost_message_causes_a_single_backtrack() {
     for message in to_n2 {
         cores.deliver_message(message);
     }
-    // All five rejections belong to the same stream.
+    // All five rejections carry the same `stream` number, so only the first should take effect.
     assert_eq!(cores.deliver_where(|message| message.from == n(2)), 5);
     let refused = |event: &&EventKind| matches!(event, EventKind::PeerRejected { .. });
     assert_eq!(cores.node(n(1)).events.iter().filter(refused).count(), 1);
@@ -193,7 +193,7 @@ fn t38_lost_message_causes_a_single_backtrack() {
 }
 
 #[test]
-fn t38_impossible_replies_are_ignored() {
+fn t38_leader_ignores_append_replies_with_impossible_values() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.inject(n(2), n(1), 2, accepted(2, 0, 77));
     cores.inject(n(2), n(1), 2, accepted(2, 999, 2));
@@ -241,7 +241,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn t39_at_most_one_probe_per_term((leader, follower) in two_logs()) {
+    fn t39_finding_log_match_takes_one_probe_per_term_at_most((leader, follower) in two_logs()) {
         let mut cores = logs(&[&leader, &follower, &leader]);
         let seen = leader.last().max(follower.last()).copied().unwrap_or(0);
         cores.set_term(n(1), Term(seen));
@@ -262,7 +262,7 @@ proptest! {
     }
 
     #[test]
-    fn t43_majority_index_matches_brute_force(reached in prop::collection::vec(0_u64..20, 1..10)) {
+    fn t43_majority_match_index_equals_brute_force_result(reached in prop::collection::vec(0_u64..20, 1..10)) {
         let configuration = Configuration::first(reached.len() as u64);
         let index = configuration.reached_by_majority(|voter| Index(reached[voter.0 as usize - 1]));
         let best = (0..=20).rev().find(|index| 2 * reached.iter().filter(|at| *at >= index).count() > reached.len());
@@ -271,7 +271,7 @@ proptest! {
 }
 
 #[test]
-fn t39_empty_log_takes_one_probe() {
+fn t39_leader_detects_empty_follower_log_with_one_probe() {
     let mut cores = logs(&[&[1, 2, 3, 4, 5, 6], &[], &[1]]);
     cores.elect(n(1));
     let probes = |cores: &Cores, id| {
@@ -283,7 +283,7 @@ fn t39_empty_log_takes_one_probe() {
 }
 
 #[test]
-fn t39_compacted_leader_stops_probing_and_sends_snapshot() {
+fn t39_leader_sends_snapshot_when_backtracking_reaches_compacted_entries() {
     let mut cores = logs(&[&[1, 2, 3, 4], &[], &[1]]);
     cores.isolate(n(2));
     cores.elect(n(1));
@@ -296,7 +296,7 @@ fn t39_compacted_leader_stops_probing_and_sends_snapshot() {
 }
 
 #[test]
-fn t40_mode_change_clears_window() {
+fn t40_replication_mode_change_clears_in_flight_messages() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..5 {
         cores.propose(n(1), "0123456789");
@@ -322,7 +322,7 @@ fn t40_mode_change_clears_window() {
 }
 
 #[test]
-fn t40_full_window_does_not_block_heartbeats() {
+fn t40_full_replication_window_does_not_block_heartbeats() {
     let mut cores = Cores::with(3, |options| options.window_messages = 2);
     cores.elect(n(1));
     cores.hold_disk(n(2));
@@ -339,7 +339,7 @@ fn t40_full_window_does_not_block_heartbeats() {
 }
 
 #[test]
-fn t40_byte_window_admits_one_oversized_entry() {
+fn t40_entry_larger_than_replication_window_is_sent_alone() {
     let mut cores = Cores::with(3, |options| {
         options.window_bytes = 100;
         options.append_bytes_max = 100;
@@ -355,7 +355,7 @@ fn t40_byte_window_admits_one_oversized_entry() {
 }
 
 #[test]
-fn t40_heartbeat_reply_ends_probe_mode() {
+fn t40_heartbeat_reply_switches_follower_from_probing_to_replicating() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.cuts.insert((n(2), n(1)));
@@ -397,7 +397,7 @@ fn t41_corrupt_entry_is_not_stored() {
 }
 
 #[test]
-fn t42_prev_in_compacted_log_is_accepted() {
+fn t42_follower_accepts_append_whose_previous_entry_is_compacted() {
     for prev in 0..=4 {
         let mut cores = three(&[1]);
         cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 4));
@@ -414,7 +414,7 @@ fn t42_prev_in_compacted_log_is_accepted() {
 }
 
 #[test]
-fn t44_delayed_reply_keeps_its_original_term() {
+fn t44_reply_delayed_by_disk_keeps_its_original_term() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
@@ -433,7 +433,7 @@ fn t44_delayed_reply_keeps_its_original_term() {
 }
 
 #[test]
-fn t45_same_inputs_give_same_effects() {
+fn t45_raft_core_is_deterministic_for_identical_inputs() {
     let run = || {
         let mut cores = Cores::seeded(3, 5, |_| {});
         cores.run(40);
@@ -453,7 +453,7 @@ fn t45_same_inputs_give_same_effects() {
 }
 
 #[test]
-fn t46_uncommitted_limit_rejects_proposals_but_not_no_op() {
+fn t46_uncommitted_bytes_limit_blocks_proposals_but_not_leader_no_op() {
     let mut cores = Cores::with(3, |options| options.uncommitted_bytes_max = 100);
     cores.elect(n(1));
     cores.isolate(n(1));
@@ -491,7 +491,7 @@ fn t46_new_leader_counts_inherited_uncommitted_bytes() {
 }
 
 #[test]
-fn t47_apply_batches_deliver_each_entry_once() {
+fn t47_batched_apply_passes_each_entry_to_state_machine_once() {
     let mut cores = Cores::with(3, |options| options.apply_bytes_max = 100);
     cores.elect(n(1));
     cores.hold_machine(n(1));
@@ -508,7 +508,7 @@ fn t47_apply_batches_deliver_each_entry_once() {
 }
 
 #[test]
-fn uncounted_reply_advances_match_but_not_commit() {
+fn quarantined_follower_reply_advances_match_index_but_not_commit() {
     let mut cores = logs(&[&[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);

@@ -3,7 +3,7 @@
 use crate::raft::rng::Rng;
 
 #[test]
-fn seed_matches_reference_sequence() {
+fn seeded_rng_matches_reference_xoshiro_output() {
     let mut rng = Rng::new(42);
     let drawn: Vec<_> = (0..4).map(|_| rng.next_u64()).collect();
     // These values come from the reference xoshiro256++, seeded by splitmix64 of 42.
@@ -14,7 +14,7 @@ fn seed_matches_reference_sequence() {
 }
 
 #[test]
-fn below_is_uniform_within_bound() {
+fn bounded_random_numbers_are_uniform_and_in_range() {
     let mut rng = Rng::new(7);
     let mut seen = [0_u32; 15];
     for _ in 0..15_000 {
@@ -25,7 +25,7 @@ fn below_is_uniform_within_bound() {
 }
 
 #[test]
-fn chance_matches_its_probability() {
+fn random_boolean_is_true_with_requested_probability() {
     let mut rng = Rng::new(7);
     let hits = (0..100_000).filter(|_| rng.chance_per_million(200_000)).count();
     assert!((19_000..21_000).contains(&hits), "{hits}");
@@ -34,7 +34,7 @@ fn chance_matches_its_probability() {
 }
 
 #[test]
-fn forks_are_independent_of_parent() {
+fn forked_rng_is_independent_of_its_parent() {
     let mut rng = Rng::new(7);
     let mut untouched = Rng::new(7);
     let mut one = rng.fork(1);

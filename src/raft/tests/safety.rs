@@ -102,8 +102,8 @@ impl SafetyChecker {
         // The leader may have been deposed between the commit and this event, so compare terms.
         if raft.is_leader() && raft.current_term() == term {
             let Some(entry) = raft.entry(index) else { return };
-            // A node that lost an acknowledged entry still counts, because quarantine stops it from
-            // voting as if it never had the entry.
+            // A node that lost an acknowledged entry still counts as holding it. Quarantine ensures
+            // that the loss cannot change how the node votes.
             let holds = |id: &&NodeId| {
                 nodes.get(id).is_some_and(|node| node.disk.synced.holds(index, entry.chain) || node.disk.lost)
             };
@@ -111,8 +111,8 @@ impl SafetyChecker {
                 let voter_sets = [members.voters(), members.outgoing()].into_iter().filter(|set| !set.is_empty());
                 voter_sets.into_iter().all(|set| 2 * set.iter().filter(holds).count() > set.len())
             };
-            // Once a joint configuration commits, its successor also decides on the entries between
-            // the two.
+            // Entries appended under a joint configuration may also be committed by a majority of
+            // the configuration that follows it.
             let then = raft.configuration_at(index);
             let now = raft.status().configuration;
             let is_durable = is_on_majority(then) || (then.index() < index && is_on_majority(&now));

@@ -30,8 +30,8 @@ struct SlowCluster {
     in_flight: Vec<(Ticks, Envelope)>,
     /// The bandwidth of each link.
     bytes_per_tick: u64,
-    /// For each link, the time at which it becomes free (in bytes since the start), and the arrival
-    /// tick of its last message.
+    /// For each link, the time at which it becomes free and the arrival tick of its last message.
+    /// The time is measured in bytes that the link could have carried since the start.
     links: BTreeMap<(NodeId, NodeId), (u64, Ticks)>,
 }
 
@@ -205,7 +205,7 @@ fn leader_is_elected_with_slow_disks_and_links() {
 /// A deterministic version of the process-level CPU starvation test, whose result depends on the
 /// host's load.
 #[test]
-fn leader_survives_200_ms_pauses() {
+fn leader_stays_in_office_through_200_ms_process_pauses() {
     let terms_used = |timing: Timing| {
         let change = |options: &mut Options| *options = timing.applied_to(options.clone());
         let mut slow = SlowCluster::new(3, 1, 1, 0, change);
@@ -235,7 +235,7 @@ const TEN_MEGABITS: u64 = 10_000_000 / 8 * TICK_MS / 1_000;
 /// ahead of them.
 #[test]
 #[ignore = "slow"]
-fn leader_survives_saturating_a_narrow_link() {
+fn leader_stays_in_office_when_entries_saturate_slow_link() {
     for (bytes_per_tick, round_trip_ms) in [(TEN_MEGABITS, 0), (TEN_MEGABITS, 100), (TEN_MEGABITS / 4, 20)] {
         let mut slow =
             SlowCluster::new(3, 1, 1, round_trip_ms / TICK_MS, |options| options.election_timeout_ticks = 30);

@@ -80,7 +80,7 @@ fn t48_read_waits_for_commit_in_current_term() {
 }
 
 #[test]
-fn t49_earlier_round_does_not_confirm_read() {
+fn t49_heartbeat_sent_before_a_read_does_not_confirm_it() {
     mutants::activate_from_env();
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.tick(n(1), 5);
@@ -97,7 +97,7 @@ fn t49_earlier_round_does_not_confirm_read() {
 }
 
 #[test]
-fn t49_duplicate_replies_do_not_confirm_read() {
+fn t49_duplicate_heartbeat_replies_do_not_confirm_read() {
     let mut cores = Cores::led_by_n1(5, &[1]);
     let read = cores.read(n(1));
     cores.deliver_where(|message| message.to == n(2));
@@ -112,7 +112,7 @@ fn t49_duplicate_replies_do_not_confirm_read() {
 }
 
 #[test]
-fn t49_equal_tickets_from_two_followers_are_distinct() {
+fn t49_leader_answers_two_followers_using_same_read_id() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.inject(n(2), n(1), 2, read_index(7));
     cores.inject(n(3), n(1), 2, read_index(7));
@@ -126,7 +126,7 @@ fn t49_equal_tickets_from_two_followers_are_distinct() {
 }
 
 #[test]
-fn t50_read_waits_until_index_is_applied() {
+fn t50_read_waits_until_read_index_is_applied() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_machine(n(1));
     cores.propose(n(1), "x");
@@ -198,7 +198,7 @@ fn t62_conflicting_snapshot_discards_whole_log() {
 }
 
 #[test]
-fn t62_matching_snapshot_keeps_log_suffix() {
+fn t62_snapshot_matching_the_log_keeps_later_entries() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three(&[1, 1, 2, 2, 2]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 3));
@@ -208,7 +208,7 @@ fn t62_matching_snapshot_keeps_log_suffix() {
 }
 
 #[test]
-fn t62_already_committed_snapshot_is_only_acknowledged() {
+fn t62_snapshot_of_committed_entries_is_acknowledged_without_installing() {
     let snapshot = snapshot(&[1, 1], 3);
     let mut cores = three(&[1]);
     cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 3));
@@ -221,7 +221,7 @@ fn t62_already_committed_snapshot_is_only_acknowledged() {
 }
 
 #[test]
-fn t62_snapshot_conflicting_with_commit_halts_node() {
+fn t62_snapshot_conflicting_with_committed_entry_halts_node() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three(&[1]);
     cores.observer.checker.violations_are_expected = true;
@@ -257,7 +257,7 @@ fn t63_snapshot_install_is_atomic() {
 }
 
 #[test]
-fn t63_synced_snapshot_survives_crash_before_completion() {
+fn t63_synced_snapshot_survives_crash_before_install_finishes() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three(&[1, 1, 1, 1]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 8));
@@ -289,7 +289,7 @@ fn t64_snapshot_is_acknowledged_after_durable_install() {
 }
 
 #[test]
-fn t64_newer_snapshot_waits_for_running_install() {
+fn t64_newer_snapshot_waits_until_current_install_finishes() {
     let older = snapshot(&[1, 1, 2], 3);
     let newer = snapshot(&[1, 1, 2, 2, 2], 3);
     let mut cores = three(&[]);
@@ -341,7 +341,7 @@ fn t65_snapshot_transfer_survives_loss_and_restart() {
 }
 
 #[test]
-fn t65_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
+fn t65_snapshot_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
     let is_chunk = |message: &Envelope| message.message.kind() == MessageKind::InstallSnapshot;
     for fault in ["none", "lost", "late", "doubled"] {
         let mut cores = far_behind();
@@ -368,7 +368,7 @@ fn t65_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
 }
 
 #[test]
-fn t65_chunk_at_wrong_offset_reports_expected_offset() {
+fn t65_follower_answers_misplaced_snapshot_chunk_with_expected_offset() {
     let snapshot = snapshot(&[1, 1, 2, 2], 3);
     let mut cores = three(&[]);
     for (from, to, next) in [(4, 8, 0), (0, 4, 4), (8, 12, 4), (0, 4, 4), (4, 8, 8)] {
@@ -507,7 +507,7 @@ fn t67_slightly_lagging_follower_needs_no_snapshot() {
 }
 
 #[test]
-fn t67_lost_and_compacted_window_falls_back_to_snapshot() {
+fn t67_leader_sends_snapshot_when_lost_entries_were_compacted() {
     let mut cores = Cores::with(3, |options| {
         options.keep_entries = 0;
         options.window_messages = 2;
@@ -527,7 +527,7 @@ fn t67_lost_and_compacted_window_falls_back_to_snapshot() {
 }
 
 #[test]
-fn t67_byte_limit_triggers_repeated_snapshots() {
+fn t67_snapshot_is_taken_whenever_log_reaches_byte_limit() {
     let mut cores = Cores::with(1, |options| {
         options.keep_entries = 0;
         options.snapshot_bytes = 1_000;
@@ -544,7 +544,7 @@ fn t67_byte_limit_triggers_repeated_snapshots() {
 }
 
 #[test]
-fn t67_retained_entries_are_capped_at_32_mib() {
+fn t67_entries_kept_after_compaction_are_capped_at_32_mib() {
     let mut cores = Cores::with(1, |options| options.keep_entries = 5_000);
     cores.campaign(n(1));
     let long = "x".repeat(1_000_000);
@@ -559,8 +559,8 @@ fn t67_retained_entries_are_capped_at_32_mib() {
     );
 }
 
-/// Returns a cluster led by n1 that evicts applied entries. Every node has a snapshot at index 3
-/// and has applied 13 entries, except that `absent` has only the first 3.
+/// Returns a cluster led by n1 in which nodes evict applied entries from memory. Every node has a
+/// snapshot at index 3. Node `absent` has only those 3 entries, and the others have applied 13.
 fn evicting(absent: Option<NodeId>) -> Cores {
     let mut cores = Cores::with(3, |options| options.keep_in_memory_bytes = 0);
     cores.elect(n(1));
@@ -580,7 +580,7 @@ fn evicting(absent: Option<NodeId>) -> Cores {
 }
 
 #[test]
-fn t67_evicted_entries_stay_on_disk() {
+fn t67_entries_evicted_from_memory_stay_on_disk() {
     let mut cores = evicting(None);
     for id in cores.ids() {
         assert!(cores.raft(id).entry(Index(10)).is_none(), "{id}");
@@ -602,7 +602,7 @@ fn t67_leader_keeps_entries_for_unresponsive_follower() {
 }
 
 #[test]
-fn t67_new_leader_snapshots_to_replace_evicted_entries() {
+fn t67_new_leader_takes_snapshot_when_follower_needs_evicted_entries() {
     let mut cores = evicting(Some(n(3)));
     cores.heal();
     cores.isolate(n(1));
@@ -612,7 +612,7 @@ fn t67_new_leader_snapshots_to_replace_evicted_entries() {
 }
 
 #[test]
-fn t67_maximum_limits_disable_automatic_snapshots() {
+fn t67_snapshot_thresholds_set_to_maximum_disable_automatic_snapshots() {
     let mut cores = Cores::with(1, |options| {
         options.snapshot_entries = u64::MAX;
         options.snapshot_bytes = u64::MAX;
@@ -636,8 +636,8 @@ fn t67_one_snapshot_is_taken_at_a_time() {
         cores.propose(n(1), "x");
     }
     assert_eq!(cores.status(n(1)).snapshot, Index(0));
-    // The snapshot requested at index 3 finishes late. The policy then counts from the latest
-    // snapshot.
+    // The snapshot requested at index 3 finishes late. The threshold for the next snapshot is then
+    // measured from the latest snapshot.
     cores.node_mut(n(1)).snapshots_held = false;
     cores.snapshot(n(1));
     assert_eq!(cores.status(n(1)).snapshot, Index(21));
@@ -662,7 +662,7 @@ fn t68_entries_are_refused_during_snapshot_install() {
 }
 
 #[test]
-fn impossible_snapshot_messages_are_ignored() {
+fn snapshot_messages_with_impossible_values_are_ignored() {
     let future = snapshot(&[1, 1, 9], 3);
     let mut cores = three(&[]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&future, 0, future.1.len()));
@@ -677,7 +677,7 @@ fn impossible_snapshot_messages_are_ignored() {
 }
 
 #[test]
-fn large_snapshot_waits_for_proportional_log_growth() {
+fn next_snapshot_of_large_state_waits_for_proportional_log_growth() {
     let mut cores = Cores::with(1, |options| options.snapshot_entries = 2);
     cores.elect(n(1));
     // The test state machine stores every command, so its state grows by 3 MiB per entry.

@@ -28,7 +28,7 @@ fn led(count: u64) -> Cores {
 }
 
 #[test]
-fn t69_transfer_goes_to_named_or_best_follower() {
+fn t69_leadership_transfers_to_named_or_most_current_follower() {
     for (to, winner) in [(Some(n(3)), n(3)), (None, n(2))] {
         let mut cores = led(3);
         if to.is_none() {
@@ -48,7 +48,7 @@ fn t69_transfer_goes_to_named_or_best_follower() {
 }
 
 #[test]
-fn t69_ineligible_target_is_refused_with_reason() {
+fn t69_leadership_transfer_to_ineligible_node_is_refused_with_reason() {
     let refused = |change: &dyn Fn(&mut Cores), receiver: u64, to: Option<u64>| {
         let mut cores = led(3);
         change(&mut cores);
@@ -95,7 +95,7 @@ fn t69_ineligible_target_is_refused_with_reason() {
 }
 
 #[test]
-fn t69_target_needing_snapshot_is_refused() {
+fn t69_leadership_transfer_to_follower_needing_snapshot_is_refused() {
     let mut cores = Cores::with(3, |options| options.keep_entries = 0);
     cores.isolate(n(2));
     cores.elect(n(1));
@@ -114,7 +114,7 @@ fn t69_target_needing_snapshot_is_refused() {
 /// However a transfer fails, the leader resumes after one election timeout and appends the queued
 /// commands.
 #[test]
-fn t70_failed_transfer_times_out_and_keeps_commands() {
+fn t70_leader_appends_queued_commands_after_transfer_times_out() {
     let faults: [&dyn Fn(&mut Cores); 3] = [
         &|cores| cores.crash(n(2)),
         &|cores| cores.isolate(n(2)),
@@ -154,7 +154,7 @@ fn t70_failed_transfer_times_out_and_keeps_commands() {
 
 /// With a long round trip, a transfer needs more than one election timeout.
 #[test]
-fn t70_transfer_may_take_ten_round_trips() {
+fn t70_leadership_transfer_deadline_allows_ten_round_trips() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.run(6);
@@ -180,7 +180,7 @@ fn t70_transfer_may_take_ten_round_trips() {
 /// The old leader does not know its successor immediately, so it queues commands until it can
 /// redirect them.
 #[test]
-fn t70_commands_during_transfer_are_redirected() {
+fn t70_commands_during_leadership_transfer_are_redirected_to_successor() {
     let mut cores = led(3);
     let ticket = cores.transfer(n(1), Some(n(2)));
     let early = cores.propose(n(1), "early");
@@ -197,7 +197,7 @@ fn t70_commands_during_transfer_are_redirected() {
 }
 
 #[test]
-fn t71_transfer_pauses_appends_until_target_catches_up() {
+fn t71_leadership_transfer_pauses_appends_until_target_catches_up() {
     let mut cores = led(3);
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
@@ -216,7 +216,7 @@ fn t71_transfer_pauses_appends_until_target_catches_up() {
 
 /// A `TimeoutNow` message may be delayed or come from the wrong node.
 #[test]
-fn t71_timeout_now_checks_leader_term_and_log() {
+fn t71_timeout_now_needs_current_leader_term_and_complete_log() {
     let campaigns = |from: u64, term: u64, last: LogPosition| {
         let mut cores = led(3);
         cores.inject(n(from), n(2), term, Message::TimeoutNow { last });
@@ -234,7 +234,7 @@ fn t71_timeout_now_checks_leader_term_and_log() {
 }
 
 #[test]
-fn t72_transfer_bypasses_pre_vote_and_stickiness() {
+fn t72_leadership_transfer_bypasses_pre_vote_and_leader_stickiness() {
     let mut cores = led(5);
     // The old leader crashes right after sending `TimeoutNow`, while the voters still consider it
     // active.
@@ -248,7 +248,7 @@ fn t72_transfer_bypasses_pre_vote_and_stickiness() {
 }
 
 #[test]
-fn t72_transfer_vote_obeys_normal_voting_rules() {
+fn t72_leadership_transfer_election_obeys_normal_voting_rules() {
     let mut cores = led(3);
     let last = cores.status(n(3)).last;
     cores.tick(n(3), 40);

@@ -47,7 +47,7 @@ fn log_version(cores: &Cores, id: u64) -> LogVersion {
 }
 
 #[test]
-fn new_entry_kinds_wait_for_committed_log_version() {
+fn new_entry_kinds_are_refused_until_version_upgrade_commits() {
     let mut cores = three();
     let last = cores.status(n(1)).last;
     assert!(!try_open_session(&mut cores, 1, 101), "no peer has reported its version yet");
@@ -76,7 +76,7 @@ fn new_entry_kinds_wait_for_committed_log_version() {
 }
 
 #[test]
-fn log_version_survives_restarts_snapshots_and_elections() {
+fn log_format_version_survives_restarts_snapshots_and_elections() {
     let mut cores = three();
     connect(&mut cores, 1, &[(2, VERSION), (3, VERSION)]);
     let members = cores.status(n(1)).configuration;
@@ -94,7 +94,7 @@ fn log_version_survives_restarts_snapshots_and_elections() {
 }
 
 #[test]
-fn unreachable_member_blocks_additions_until_removed() {
+fn member_of_unknown_version_blocks_adding_nodes_until_removed() {
     let mut cores = three();
     cores.crash(n(3));
     connect(&mut cores, 1, &[(2, VERSION)]);
@@ -113,7 +113,7 @@ fn unreachable_member_blocks_additions_until_removed() {
 }
 
 #[test]
-fn version_raise_does_not_invalidate_pending_change() {
+fn log_version_upgrade_does_not_invalidate_pending_membership_change() {
     let mut cores = three();
     let before = cores.status(n(1)).configuration.index();
     connect(&mut cores, 1, &[(2, VERSION), (3, VERSION)]);
@@ -128,7 +128,7 @@ fn version_raise_does_not_invalidate_pending_change() {
 }
 
 #[test]
-fn entry_kinds_already_in_log_stay_allowed() {
+fn entry_kinds_already_in_log_stay_allowed_after_restart() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     assert!(try_open_session(&mut cores, 1, 101));

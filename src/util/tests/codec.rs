@@ -150,13 +150,13 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(512) })]
 
     #[test]
-    fn message_round_trips(envelope in envelope()) {
+    fn raft_message_survives_encoding_and_decoding(envelope in envelope()) {
         let bytes = encode(&envelope).unwrap();
         prop_assert_eq!(decode::<Envelope>(&bytes).unwrap(), envelope);
     }
 
     #[test]
-    fn records_round_trip(entry in entry(), meta in meta(), vote in prop::option::of(any::<u64>()), term in any::<u64>()) {
+    fn hard_state_entry_and_snapshot_metadata_survive_encoding(entry in entry(), meta in meta(), vote in prop::option::of(any::<u64>()), term in any::<u64>()) {
         let hard_state = HardState { current_term: Term(term), voted_for: vote.map(NodeId) };
         prop_assert_eq!(decode::<HardState>(&encode(&hard_state).unwrap()).unwrap(), hard_state);
         prop_assert_eq!(decode::<Entry>(&encode(&entry).unwrap()).unwrap(), entry);
@@ -164,7 +164,7 @@ proptest! {
     }
 
     #[test]
-    fn truncated_or_padded_input_is_rejected(envelope in envelope(), more in any::<u8>(), cut in any::<prop::sample::Index>()) {
+    fn decoding_rejects_truncated_or_padded_input(envelope in envelope(), more in any::<u8>(), cut in any::<prop::sample::Index>()) {
         let mut bytes = encode(&envelope).unwrap();
         let cut = cut.index(bytes.len());
         prop_assert!(decode::<Envelope>(&bytes[..cut]).is_err());
@@ -173,7 +173,7 @@ proptest! {
     }
 
     #[test]
-    fn corrupt_input_never_panics(
+    fn decoding_corrupt_input_never_panics(
         envelope in envelope(),
         flips in prop::collection::vec((any::<prop::sample::Index>(), 0..8_u8), 1..6),
         any in prop::collection::vec(any::<u8>(), 0..120),
@@ -189,7 +189,7 @@ proptest! {
 }
 
 #[test]
-fn oversized_value_is_not_encoded() {
+fn encoding_rejects_value_over_size_limit() {
     let large = Bytes::from(vec![7; LIMIT_BYTES as usize]);
     assert!(encode(&large).is_err());
     let just = Bytes::from(vec![7; LIMIT_BYTES as usize - 9]);
@@ -199,7 +199,7 @@ fn oversized_value_is_not_encoded() {
 
 /// Decoding a configuration sorts and deduplicates its members, and rejects an empty set.
 #[test]
-fn decoded_configuration_is_normalized() {
+fn decoding_configuration_sorts_and_deduplicates_members() {
     let read = |voters: &[u64]| decode::<Configuration>(&encode(&voters.to_vec()).unwrap());
     for voters in [&[1, 2, 5][..], &[5, 1, 2], &[1, 2, 2, 5]] {
         assert_eq!(read(voters).unwrap(), Configuration::new([NodeId(2), NodeId(1), NodeId(5)]));
@@ -209,7 +209,7 @@ fn decoded_configuration_is_normalized() {
 
 /// Hashes are stored and sent to peers, so they must not depend on how the input is split.
 #[test]
-fn hash_of_parts_matches_concatenation() {
+fn hashing_in_parts_equals_hashing_the_concatenation() {
     let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(2_000).collect();
     for length in 0..bytes.len() {
         let (head, rest) = bytes[..length].split_at(length / 3);

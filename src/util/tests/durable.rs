@@ -19,7 +19,7 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn replace_sets_content_and_mode() {
+fn atomic_file_replace_sets_content_and_permissions() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("settings");
     fs::write(&file, "a longer old text").unwrap();
@@ -31,7 +31,7 @@ fn replace_sets_content_and_mode() {
 }
 
 #[test]
-fn symlink_target_is_not_modified() {
+fn writing_file_at_symlink_leaves_link_target_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");
     let link = dir.path().join("link");
@@ -44,7 +44,7 @@ fn symlink_target_is_not_modified() {
 }
 
 #[test]
-fn failed_replace_leaves_no_temp_file() {
+fn failed_file_replace_leaves_no_temp_file() {
     let dir = tempfile::tempdir().unwrap();
     let taken = dir.path().join("taken");
     fs::create_dir(&taken).unwrap();

@@ -18,7 +18,7 @@ fn is_insecure(path: &Path) -> bool {
 }
 
 #[test]
-fn only_private_modes_are_accepted() {
+fn secret_file_is_accepted_only_with_private_permissions() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("token");
     fs::write(&file, "secret").unwrap();
@@ -44,7 +44,7 @@ fn only_private_modes_are_accepted() {
 }
 
 #[test]
-fn pipes_are_read_fully_without_hanging() {
+fn secret_is_read_fully_from_pipe_without_hanging() {
     let dir = tempfile::tempdir().unwrap();
     let pipe = dir.path().join("pipe");
     let made = std::process::Command::new("mkfifo")

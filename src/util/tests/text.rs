@@ -74,7 +74,7 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
 }
 
 #[test]
-fn unsafe_characters_are_escaped() {
+fn sanitizing_escapes_control_and_invisible_characters() {
     let cases: &[(&[u8], &str)] = &[
         (b"plain text, 'as it is'", "plain text, 'as it is'"),
         ("Zażółć gęślą 字 🦀 e\u{301}".as_bytes(), "Zażółć gęślą 字 🦀 e\u{301}"),
@@ -108,7 +108,7 @@ fn unsafe_characters_are_escaped() {
 }
 
 #[test]
-fn truncation_keeps_escapes_and_graphemes_whole() {
+fn text_truncation_never_splits_escapes_or_graphemes() {
     let show = |text: &str, cells| Untrusted::from(text).display_max(cells);
     assert_eq!(show("abcdefghijkl", 12), "abcdefghijkl");
     assert_eq!(show("abcdefghijkl", 11), "abcde…(+7)");
@@ -127,7 +127,7 @@ fn truncation_keeps_escapes_and_graphemes_whole() {
 }
 
 #[test]
-fn nearest_suggests_only_close_matches() {
+fn typo_suggestion_offers_only_close_matches() {
     let words = ["crash", "restart", "isolate", "partition", "heal", "quit"];
     for (typed, expected) in [
         ("crahs", Some("crash")),
@@ -156,14 +156,14 @@ proptest! {
     }
 
     #[test]
-    fn width_matches_unicode_width(input in bytes()) {
+    fn text_width_agrees_with_unicode_width_crate(input in bytes()) {
         let shown = sanitize(&input);
         prop_assert_eq!(width(&shown), shown.width());
         prop_assert_eq!(shown.is_empty(), width(&shown) == 0);
     }
 
     #[test]
-    fn truncation_respects_width_limit(input in bytes(), cells in 0..40_usize) {
+    fn truncated_text_never_exceeds_width_limit(input in bytes(), cells in 0..40_usize) {
         let shown = sanitize(&input);
         let cut = clip(&shown, cells);
         prop_assert!(width(&cut) <= cells, "{cut:?}");
@@ -181,7 +181,7 @@ proptest! {
     }
 
     #[test]
-    fn str_and_bytes_sanitize_equally(text in "\\PC{0,30}") {
+    fn sanitizing_str_and_bytes_gives_same_output(text in "\\PC{0,30}") {
         prop_assert_eq!(sanitize_str(&text), sanitize(text.as_bytes()));
     }
 }

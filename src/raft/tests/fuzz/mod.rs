@@ -37,7 +37,8 @@ struct Evidence {
     digests: Vec<(Index, Digest)>,
 }
 
-/// Wraps a message to the core under test, sent by `from` in its first epoch.
+/// Builds the envelope for a message to the core under test, from a node `from` that has never
+/// restarted.
 fn envelope_from(from: NodeId, term: Term, message: Message) -> Envelope {
     Envelope { from, to: n(1), epoch: Epoch(1), number: 0, term, message }
 }
@@ -161,8 +162,8 @@ impl Harness {
         self.receive(&envelope);
     }
 
-    /// Delivers the entries after `prev` of one of the `SHAPES` logs, all committed, from the
-    /// leader of its last term.
+    /// Delivers the entries after `prev` from one of the sample logs in `SHAPES`, and marks them
+    /// all committed. The sender acts as the leader of that log's last term.
     fn receive_log(&mut self, shape: usize, prev: usize, from: u64) {
         let log = log_of(SHAPES[shape]).entries;
         let prev = prev.min(log.len() - 1);
@@ -488,7 +489,7 @@ mod found {
     }
 
     #[test]
-    fn maximum_term_is_rejected() {
+    fn message_with_u64_max_term_is_rejected() {
         let mut harness = assert_malformed(u64::MAX, Message::RequestVote { last: LogPosition::new(9, 9) });
         for _ in 0..100 {
             harness.step(Input::Tick);
@@ -496,7 +497,7 @@ mod found {
     }
 
     #[test]
-    fn maximum_prev_index_is_rejected() {
+    fn append_entries_with_u64_max_prev_index_is_rejected() {
         let append = crate::raft::tests::messages::append(&[1, 1], 0, 1, 0);
         assert_malformed(5, Message::AppendEntries(AppendEntries { prev: LogPosition::new(u64::MAX, 5), ..append }));
     }
@@ -520,7 +521,7 @@ mod found {
     }
 
     #[test]
-    fn local_snapshot_does_not_clash_with_incoming_one() {
+    fn node_can_take_snapshot_while_receiving_another() {
         let mut harness = Harness::new(0, 6, None, true, false);
         harness.take();
         let log = harness.disk.synced.entries.clone();
@@ -558,7 +559,7 @@ mod found {
     }
 
     #[test]
-    fn chunk_at_maximum_offset_can_be_displayed() {
+    fn formatting_snapshot_chunk_at_maximum_offset_does_not_overflow() {
         let (meta, body) = crate::raft::tests::messages::snapshot(&[1, 1], 3);
         let piece = InstallSnapshot {
             meta,
