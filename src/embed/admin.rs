@@ -51,8 +51,8 @@ impl ClusterAdmin {
         self.operate(Operation::Members(change)).await
     }
 
-    /// Adds a server that was started with [`join`](crate::ServerBuilder::join). It votes once it
-    /// has caught up.
+    /// Adds a server that was started with [`join`](crate::ServerBuilder::join). The server becomes
+    /// a voter once it has caught up.
     pub async fn add_voter(&self, id: u64, peer_address: impl Into<String>) -> Result<(), OperationError> {
         self.change(MemberOperation::Add {
             node: NodeId(id),
@@ -103,8 +103,9 @@ impl ClusterAdmin {
         self.operate(Operation::Transfer(Some(NodeId(to)))).await
     }
 
-    /// Writes all acknowledged state to a new file, as `raft-tui snapshot save` does.
-    /// [`ServerBuilder::restore`](crate::ServerBuilder::restore) starts a new cluster from it.
+    /// Writes a backup that includes all acknowledged commands to a new file, like
+    /// `raft-tui snapshot save`. [`ServerBuilder::restore`](crate::ServerBuilder::restore) starts a
+    /// new cluster from that file.
     pub async fn backup(&self, file: impl AsRef<Path>) -> Result<(), OperationError> {
         let file = file.as_ref();
         let backups = &self.client.session.backups;

@@ -24,10 +24,11 @@ use crate::transport::tls::Tls;
 /// The default timeout for client requests.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the client arms its session for. It arms the session again when that time has passed.
+/// How long the client unlocks its session for writes (`Operation::Arm`). The client repeats the
+/// request when that time has passed.
 const ARM_DURATION: Duration = Duration::from_hours(1);
 
-/// The timeout for arming the session.
+/// The timeout of the request that unlocks the session for writes.
 const ARM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A cluster client. Clones are cheap, share connections, and can be used concurrently.
@@ -160,7 +161,7 @@ impl Client {
         }
     }
 
-    /// Arms the session, which is required before a cluster of servers accepts its commands.
+    /// Unlocks the session for writes. Servers reject commands from a session until this is done.
     pub(super) async fn arm(&self) -> Result<(), String> {
         let duration_us = ARM_DURATION.as_micros() as u64;
         let operation = Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };

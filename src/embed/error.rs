@@ -100,7 +100,7 @@ mod tests {
     use super::flags_to_methods;
 
     #[test]
-    fn errors_name_methods_in_place_of_flags() {
+    fn errors_name_builder_methods_instead_of_cli_flags() {
         let flags = "give --tls-ca, --tls-cert, --tls-key and --token-file, or listen on 127.0.0.1";
         assert_eq!(flags_to_methods(flags), "give tls() and token_file(), or listen on 127.0.0.1");
         assert_eq!(flags_to_methods("choose another --data-dir"), "choose another data_dir()");

@@ -9,7 +9,7 @@ use crate::node::driver::Report;
 use crate::raft::{NodeId, Role};
 use crate::transport::net::Net;
 
-/// The state of one server. It is refreshed about 30 times per second while it changes.
+/// The status of one server, refreshed up to about 30 times per second.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServerStatus {
@@ -57,8 +57,9 @@ impl ServerStatus {
 
     /// Whether the node considers itself the leader.
     ///
-    /// A partitioned or paused leader keeps doing so until it notices, so two nodes may briefly
-    /// both return true. Send anything that must happen only once through the log.
+    /// A partitioned or paused leader may not know yet that it was replaced, so two nodes can
+    /// briefly both return true. If an action must happen only once, submit it as a command through
+    /// the log.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.role == Role::Leader

@@ -26,8 +26,8 @@ use crate::transport::tcp::handshake::VERSIONS;
 /// The default number of applied entries between snapshots.
 const SNAPSHOT_ENTRIES: u64 = 50_000;
 
-/// The snapshot interval is divided by this to get the number of entries retained behind a
-/// snapshot, for followers that lag slightly.
+/// After a snapshot, the log keeps `snapshot_entries / KEEP_ENTRIES_DIVISOR` entries, so that
+/// slightly lagging followers can still catch up from the log.
 const KEEP_ENTRIES_DIVISOR: u64 = 10;
 
 /// A single cluster node that communicates over TCP and stores its log on disk.
@@ -295,18 +295,20 @@ impl ServerBuilder {
         self
     }
 
-    /// Like [`bootstrap`](Self::bootstrap), but with an empty directory, the start first looks for
-    /// members for a few seconds, and fails if one remembers this node. A node that is not among
-    /// its `peers` joins them.
+    /// Like [`bootstrap`](Self::bootstrap), but checks first that the node is really new. If the
+    /// data directory is empty, the node looks for running members for a few seconds, and fails to
+    /// start if any of them has seen it before. If this node is not listed in `peers`, it joins
+    /// those peers instead.
     ///
-    /// Set it only for the first start. If a majority of `peers` loses its data while no other
-    /// member is reachable, it founds a second, empty cluster. A sole founder is such a majority.
+    /// Set this only for the first start. If a majority of `peers` lose their data while no other
+    /// member is reachable, they create a second, empty cluster. If `peers` lists only one node,
+    /// that node alone is such a majority.
     pub fn bootstrap_once(mut self, once: bool) -> Self {
         self.bootstrap_once = once;
         self
     }
 
-    /// Sets the control address that clients should use, if the port is mapped.
+    /// Sets the control address to advertise to clients, for use behind port forwarding.
     pub fn advertise_control(mut self, address: impl Into<String>) -> Self {
         self.advertise_control = Some(address.into());
         self
@@ -350,9 +352,9 @@ impl ServerBuilder {
         self
     }
 
-    /// Creates the data directory from a backup, as a member of a new cluster of the
-    /// [`peers`](Self::peers). Do this on each of them with the same file, then start them. The
-    /// directory must be missing or empty. This blocks on the disk.
+    /// Creates the data directory from a backup, making this node a member of a new cluster that
+    /// consists of the [`peers`](Self::peers). Restore the same file on every peer, then start them
+    /// all. The directory must be missing or empty. This call blocks on disk I/O.
     pub fn restore(&self, backup: impl AsRef<Path>) -> Result<(), NodeError> {
         let HostSpec { data_dir, id, peers, cluster, storage, .. } = self.clone().spec()?;
         if storage.is_some() || peers.is_empty() {

@@ -14,8 +14,8 @@ use crate::machine::sessions::KeptReply;
 use crate::machine::{ApplyContext, InSession, ReplicatedState};
 use crate::raft::{Batch, Digest, Entry, EntryKind, Index, LogPosition, Ticket};
 
-/// The maximum number of results to preallocate. A slow state machine applies only a few of the
-/// pending entries per run.
+/// The maximum number of results to preallocate space for. It is limited because a slow state
+/// machine applies only a few of the pending entries at a time.
 const RESERVED_MAX: usize = 1_024;
 
 /// The replicated state, with the queries and entries that are waiting for it.
@@ -93,8 +93,8 @@ impl Applier {
         self.queries.is_empty() && self.batches.is_empty()
     }
 
-    /// Answers queries and then applies entries, until none are left or `has_time`, which is called
-    /// before each one, returns false.
+    /// Answers pending queries and then applies pending entries. Calls `has_time` before each item,
+    /// and stops early if it returns false.
     pub fn work(&mut self, has_time: &mut dyn FnMut() -> bool) {
         self.done.applied.reserve(self.batches.iter().map(|batch| batch.len()).sum::<usize>().min(RESERVED_MAX));
         while !self.is_idle() && has_time() {

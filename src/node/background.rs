@@ -24,8 +24,9 @@ use crate::machine::Frozen;
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest};
 use crate::storage::{Snapshots, StorageError};
 
-/// How long the state machine runs on its thread before returning, not counting its last command.
-/// This is much longer than the handoff takes, but too short for clients to notice.
+/// How long the state machine keeps starting commands on its background thread before it is handed
+/// back to the node. This is much longer than the handoff takes, but too short for clients to
+/// notice.
 const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// How long a stopping node waits for the state machine to finish its current command.
@@ -125,8 +126,8 @@ impl Background {
         });
     }
 
-    /// Stops the state machine's thread after its current command. If that takes too long, the
-    /// thread is abandoned, since it can no longer affect the node.
+    /// Stops the state machine's thread after its current command. If the command takes too long,
+    /// the thread is abandoned, which is safe because the thread can no longer affect the node.
     pub(super) async fn stop(self) {
         self.is_stopping.store(true, Ordering::Relaxed);
         if let Some((queue, thread)) = self.machine {

@@ -15,7 +15,7 @@ use crate::raft::{Envelope, Index, Message, NodeId, Term};
 /// The messages sent or held for one peer in the current tick.
 #[derive(Debug, Default)]
 struct Sent {
-    /// The term, stream, round and commit index of the last AppendEntries.
+    /// The last AppendEntries for this peer, as `((term, stream, round), commit index)`.
     last: Option<((Term, u64, u64), Index)>,
     has_notice: bool,
     held: Option<Envelope>,
@@ -26,11 +26,12 @@ struct Sent {
 pub(super) struct CommitNotices(BTreeMap<NodeId, Sent>);
 
 impl CommitNotices {
-    /// Sends a message, unless it is a commit notice that can wait.
+    /// Sends a message, or holds it until the next tick if it only announces a new commit index and
+    /// such a message was already sent in this tick.
     pub(super) fn pass(&mut self, envelope: Envelope, mut send: impl FnMut(Envelope)) {
         let Message::AppendEntries(append) = &envelope.message else {
-            // Flush a held notice first: this may be the reply to a follower's read, which needs
-            // the commit index.
+            // Send any held commit index update first. This message may answer a follower's read
+            // request, and the follower needs the commit index to serve the read.
             let held = self.0.remove(&envelope.to).and_then(|sent| sent.held);
             return held.into_iter().chain([envelope]).for_each(send);
         };
@@ -47,7 +48,7 @@ impl CommitNotices {
         }
     }
 
-    /// Sends all held notices. Called on every tick.
+    /// Sends all commit index updates that were held back. Called on every tick.
     pub(super) fn release(&mut self, send: impl FnMut(Envelope)) {
         std::mem::take(&mut self.0).into_values().filter_map(|sent| sent.held).for_each(send);
     }
@@ -74,8 +75,8 @@ mod tests {
         Envelope { from: NodeId(1), to: NodeId(2), term: Term(1), epoch: Epoch(1), number: 1, message }
     }
 
-    /// Returns the positions of the messages that are sent immediately, and of those sent on the
-    /// next tick.
+    /// Returns two lists of indexes into `all`: the messages sent immediately, and those sent on
+    /// the next tick.
     fn sent(all: &[Envelope]) -> [Vec<usize>; 2] {
         let position = |envelope| all.iter().position(|one| *one == envelope).expect("only inputs should be sent");
         let mut notices = CommitNotices::default();
@@ -89,13 +90,13 @@ mod tests {
     }
 
     #[test]
-    fn later_notices_wait_for_next_tick() {
+    fn repeated_commit_index_updates_wait_for_next_tick() {
         let writes: Vec<_> = (0..3).flat_map(|commit| [append(1, commit, 1), append(1, commit + 1, 0)]).collect();
         assert_eq!(sent(&writes), [vec![0, 1, 2, 4], vec![5]]);
     }
 
     #[test]
-    fn other_messages_neither_wait_nor_overtake() {
+    fn commit_update_batching_never_delays_or_reorders_other_messages() {
         let after_held_notice = |next| sent(&[append(1, 0, 1), append(1, 1, 0), append(1, 2, 0), next]);
         assert_eq!(after_held_notice(append(2, 3, 0)), [vec![0, 1, 3], vec![]]);
         let other = Envelope { message: Message::RequestVote { last: LogPosition::ZERO }, ..append(1, 0, 0) };

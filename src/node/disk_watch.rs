@@ -14,7 +14,8 @@ use tokio::time::Instant;
 const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// A disk that completes no pending write for this long is considered failed.
 const DEAD_AFTER: Duration = Duration::from_secs(20);
-/// The most time counted between two disk checks. A longer gap means that the process was paused.
+/// At most this much of the gap between two disk checks counts as a disk stall. A longer gap means
+/// that the process was paused.
 const CHECK_GAP_MAX: Duration = Duration::from_millis(500);
 
 /// Returns an alarm text if the oldest pending write, of the given age, has waited too long.
@@ -78,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn stalled_disk_is_dead_after_20_seconds() {
+    fn stalled_disk_is_declared_dead_after_20_seconds() {
         let mut now = Instant::now();
         let mut watch = DiskWatch::new(now);
         assert!(!steps(&mut watch, &mut now, 1_000), "no write is pending");
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn process_pause_does_not_count_as_stall() {
+    fn process_pause_does_not_count_as_disk_stall() {
         let mut now = Instant::now();
         let mut watch = DiskWatch::new(now);
         watch.record_submitted(1, now);

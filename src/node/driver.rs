@@ -43,11 +43,11 @@ use crate::util::queue_map::QueueMap;
 /// A tick that is late by this much real time is logged.
 const LATE_TICK_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// How long a fast state machine may run inline per turn: a fifth of the usual heartbeat interval.
-/// Remaining work moves to a background thread.
+/// How long a fast state machine may run inline in one iteration of the node loop. This is a fifth
+/// of the usual heartbeat interval. Remaining work moves to a background thread.
 const INLINE_APPLY_BUDGET: Duration = Duration::from_millis(10);
 
-/// The maximum number of inputs processed in one turn.
+/// The maximum number of inputs processed in one iteration of the node loop.
 const TURN_INPUTS_MAX: usize = 1024;
 
 /// How long a halting node waits for the writer thread when the disk is hung.
@@ -56,8 +56,8 @@ const HUNG_WRITER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the alarm about a damaged snapshot file lasts after the file was replaced.
 const DAMAGE_ALARM_TTL: Duration = Duration::from_hours(1);
 
-/// Writes slower than this are reported. It is the shortest time after a heartbeat at which a node
-/// starts an election.
+/// Disk writes slower than this are reported. The value is the shortest time that a node waits
+/// after a heartbeat before it starts an election.
 const SLOW_WRITE_US: u64 = 250_000;
 
 /// The minimum real time between two reports of a slow write.
@@ -69,7 +69,8 @@ pub(crate) const REPORT_INTERVAL: Duration = Duration::from_millis(33);
 /// Creates an empty state machine.
 pub type MachineFactory = Arc<dyn Fn() -> Box<dyn StateMachine> + Send + Sync>;
 
-/// A user can follow individual ticks that last longer than this, in microseconds of real time.
+/// Ticks longer than this, in microseconds of real time, are slow enough for a user to see
+/// individually.
 const VISIBLE_TICK_US: u64 = 50_000;
 
 /// Everything that a node needs to run.
@@ -99,7 +100,7 @@ pub struct NodeSpec {
     /// Decides whether a command applied at the given cluster time (in microseconds) is sent to the
     /// observer.
     pub wants_commands: Box<dyn FnMut(u64) -> bool + Send>,
-    /// Reports include the newest log entries until the last index exceeds this.
+    /// Status reports include the newest log entries only while the last log index is at most this.
     pub reports_tail_until: Index,
     /// Counts the notifications dropped because the observer's queue was full.
     pub dropped: Arc<AtomicU64>,
@@ -219,9 +220,9 @@ fn failed_assertion(message: &str) -> ExitReason {
 struct Driver<A> {
     id: NodeId,
     node: Node,
-    /// A reusable buffer for the outputs of a turn.
+    /// A reusable buffer for the outputs of one iteration of the node loop.
     outputs: Vec<NodeOutput>,
-    /// Whether the state machine is fast enough to run on this task when it has little work.
+    /// Whether the state machine is fast enough to apply small batches inline on the node's task.
     is_quick: bool,
     clock: ClusterClock,
     ticker: Ticker,
@@ -240,7 +241,7 @@ struct Driver<A> {
     last_command: Option<Index>,
     dropped: Arc<AtomicU64>,
     clients: QueueMap<Ticket, A>,
-    /// Clients that are waiting for a frozen copy of the state.
+    /// Clients that are waiting for a point-in-time copy of the state.
     backups: Vec<(Ticket, mpsc::Sender<FrozenState>)>,
     /// The reply channels of pending leadership transfers.
     transfer_replies: BTreeMap<Ticket, oneshot::Sender<Result<NodeId, TransferError>>>,
@@ -262,11 +263,12 @@ struct Driver<A> {
 impl<A: Responder> Driver<A> {
     async fn run(&mut self, idle_timer: &Timer, stopped: &mut oneshot::Receiver<Stop>) -> ExitReason {
         let mut inputs = Vec::new();
-        // The first turn reports what was found on disk.
+        // Run the node once without inputs, so that it reports what was found on disk.
         if let Err(end) = self.turn(self.clock.now_us(), &mut inputs) {
             return end;
         }
-        // Both timers are reused, because setting one up costs about as much as a small turn.
+        // Reuse both timers, because creating one costs about as much as a short iteration of this
+        // loop.
         let clock = self.clock.clone();
         let mut wake_at_us = 0;
         let busy_timer = Timer::default();
@@ -297,7 +299,7 @@ impl<A: Responder> Driver<A> {
                     biased;
                     how = &mut *stopped => return ExitReason::Requested(how.unwrap_or(Stop::Crash)),
                     () = &mut tick_due => tick_due.set(sleep(false, wake_at_us)),
-                    // The last change is reported even if the node is idle from now on.
+                    // Wake up to report the last change, even if no further input arrives.
                     () = &mut report_due, if wants_report => continue,
                     Some(answer) = self.disk.recv() => match self.disk_input(answer) {
                         Ok(input) => inputs.push(input),
@@ -321,8 +323,8 @@ impl<A: Responder> Driver<A> {
         }
     }
 
-    /// Returns the next wake-up time. In slow motion, users watch the timers, so all idle nodes
-    /// also wake together on every other tick.
+    /// Returns the next wake-up time. While the cluster clock is slowed down, idle nodes also wake
+    /// on every second tick, so that users see all nodes' timers advance together.
     fn wake_at_us(&mut self) -> u64 {
         let tick_us = self.clock.real_us(TICK_US);
         let due_us = self.ticker.wake_at_us(|| if tick_us > VISIBLE_TICK_US { 0 } else { self.node.idle_ticks() });
@@ -330,8 +332,9 @@ impl<A: Responder> Driver<A> {
         if is_watched { due_us.min((self.clock.now_us() + 1).next_multiple_of(2 * TICK_US)) } else { due_us }
     }
 
-    /// Arms the report timer if there is an unreported change, and returns whether it did. An idle
-    /// node reports on its next wake-up instead, unless that delay would be noticeable.
+    /// Arms the status report timer if there is an unreported change, and returns whether it was
+    /// armed. An idle node skips the timer and reports on its next wake-up, unless the clock is so
+    /// slow that users would notice the delay.
     fn set_report_timer(&self, timer: Pin<&mut Sleep>) -> bool {
         if !self.unreported || (self.ticker.is_idle() && self.clock.real_us(TICK_US) <= VISIBLE_TICK_US) {
             return false;
@@ -342,7 +345,8 @@ impl<A: Responder> Driver<A> {
         true
     }
 
-    /// Runs one turn with the given inputs, all other ready inputs, and the tick if it is due.
+    /// Runs one iteration of the node loop with the given inputs, all other ready inputs, and the
+    /// tick if it is due.
     fn process_ready(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         self.drain(inputs)?;
         if self.disk_watch.is_dead(Instant::now()) {
@@ -372,7 +376,7 @@ impl<A: Responder> Driver<A> {
         versions.into_iter().chain([NodeInput::Tick])
     }
 
-    /// Collects all ready inputs, up to the limit for one turn.
+    /// Collects all ready inputs, up to `TURN_INPUTS_MAX`.
     fn drain(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         while inputs.len() < TURN_INPUTS_MAX {
             if let Ok(answer) = self.disk.try_recv() {
@@ -446,7 +450,8 @@ impl<A: Responder> Driver<A> {
         if let Some(tracer) = &mut self.tracer {
             tracer.inputs(now_us, inputs);
         }
-        // A failed assertion stops this node, not the other nodes in this process.
+        // Catch panics, so that a failed assertion stops only this node and not others in the
+        // process.
         let result = catch_unwind(AssertUnwindSafe(|| {
             let started = Instant::now();
             let has_time = &mut || is_quick && started.elapsed() < INLINE_APPLY_BUDGET;
@@ -519,7 +524,7 @@ impl<A: Responder> Driver<A> {
                 if let EventKind::SnapshotDamaged { last } = event.kind {
                     self.snapshot_damaged = Some((last, Instant::now()));
                 }
-                // These events occur for every entry, and no observer displays them.
+                // Skip events that occur for every entry, since no observer displays them.
                 if !matches!(
                     event.kind,
                     EventKind::Appended { .. } | EventKind::Durable { .. } | EventKind::Applied { .. }

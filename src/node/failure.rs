@@ -33,8 +33,8 @@ impl FailureReason {
         matches!(self, Self::Replaced | Self::NotRunning | Self::SessionsUnavailable)
     }
 
-    /// Released clients compare these sentences, so they must never change. To reword one for
-    /// users, change the `Display` implementation instead.
+    /// Returns the text sent over the wire. Already released clients match on this text, so it must
+    /// never change. To reword a message for users, change the `Display` implementation instead.
     pub(crate) fn wire_text(&self) -> &str {
         match self {
             Self::Replaced => "another leader's entry was committed in its place",
@@ -95,7 +95,7 @@ mod tests {
     use crate::util::codec::{decode, encode};
 
     #[test]
-    fn wire_format_matches_released_versions() {
+    fn failure_reason_wire_format_matches_released_versions() {
         let cases = [
             ("another leader's entry was committed in its place", FailureReason::Replaced, true),
             ("the node does not run", FailureReason::NotRunning, true),

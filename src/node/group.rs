@@ -17,21 +17,22 @@ use crate::storage::{Storage, StorageError};
 
 /// The writer only waits for more writes if syncs take at least this long.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
-/// The number of consecutive slow syncs after which a disk counts as slow. On a fast disk only
-/// large groups take long, and waiting would keep them large.
+/// The number of consecutive slow syncs after which a disk counts as slow. A fast disk also syncs
+/// slowly when a batch is large, and waiting for more writes would keep its batches large.
 const SLOW_STREAK: u32 = 16;
 /// The longest time that the writer waits for more writes.
 const WAIT_MAX: Duration = Duration::from_millis(5);
-/// Each fruitless wait doubles the number of groups until the next wait, up to this many times.
+/// The maximum number of times that the backoff doubles. It doubles whenever waiting for more
+/// writes does not pay off.
 const BACKOFF_EXPONENT_MAX: u32 = 7;
 
 /// A group of writes that share one sync.
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     pub(crate) writes: Vec<Persist>,
-    /// Whether the quarantine ends after these writes, because they complete the log.
+    /// Whether these writes restore the log's missing entries, which ends the node's quarantine.
     log_complete: bool,
-    /// The reason for a quarantine that must be recorded before these writes.
+    /// If set, why the log may be missing entries. This must be stored before the writes.
     log_incomplete: Option<String>,
     committed: Option<Base>,
 }
@@ -78,8 +79,8 @@ impl Group {
         }
     }
 
-    /// Returns the calls that store this group, in order. A quarantine begins before the writes and
-    /// ends after them.
+    /// Returns the store calls for this group, in order. The log is marked as incomplete
+    /// (quarantined) before the writes, and as complete after them.
     pub(crate) fn calls(&self) -> impl Iterator<Item = StoreCall<'_>> {
         let calls = [
             self.log_incomplete.as_deref().map(StoreCall::BeginQuarantine),
@@ -94,8 +95,8 @@ impl Group {
         self.calls().try_for_each(|call| call.apply(storage))
     }
 
-    /// Whether the group must be written at once, because an election depends on it or it has no
-    /// write that could share a sync.
+    /// Whether this group must be written without waiting for more writes. That is the case if an
+    /// election depends on it, or if it contains nothing that could share a sync.
     fn is_urgent(&self) -> bool {
         self.writes.is_empty() || self.log_complete || self.writes.iter().any(|write| write.hard_state.is_some())
     }
@@ -112,9 +113,9 @@ pub(super) struct GroupPace {
     last_entries: usize,
     /// The time that writing and syncing the last group took.
     took: Duration,
-    /// The number of further slow groups after which the disk counts as slow.
+    /// How many more slow syncs it takes until the disk counts as slow.
     until_slow: u32,
-    /// The number of consecutive waits in which too few clients returned.
+    /// The number of consecutive waits during which too few new writes arrived.
     failed_waits: u32,
     /// The number of upcoming groups to write without waiting.
     skip: u32,
@@ -128,9 +129,9 @@ impl GroupPace {
         self.until_slow = if took < SLOW_SYNC { SLOW_STREAK } else { self.until_slow.saturating_sub(1) };
     }
 
-    /// Waits for new writes from the clients of the last group, if that is likely to pay off.
-    /// `was_queued` means that `group` arrived during the last sync, and so comes from other
-    /// clients.
+    /// Waits for the clients served by the last sync to send their next writes, if that is likely
+    /// to pay off. `was_queued` means that `group` arrived during the last sync, so it comes from
+    /// different clients.
     pub(super) fn gather(&mut self, group: &mut Group, jobs: &Receiver<Job>, was_queued: bool) {
         if self.until_slow > 0 || self.last_entries == 0 || group.is_urgent() {
             return;
@@ -177,8 +178,8 @@ mod tests {
         }))
     }
 
-    /// Returns the size of the group that follows a slow group of `last_entries` writes, if
-    /// `queued` writes are already waiting and `coming` more arrive during the wait.
+    /// Returns the size of the next write group after a slow sync of `last_entries` writes.
+    /// `queued` writes are already waiting, and `coming` more arrive while the writer waits.
     fn next_group_size(pace: &mut GroupPace, last_entries: usize, queued: usize, coming: usize) -> usize {
         let (queue, jobs) = channel();
         let jobs_of = |count: usize| (0..count).map(|_| write(None));
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn returning_clients_share_next_sync() {
+    fn group_commit_waits_for_next_writes_of_recent_clients() {
         let mut pace = GroupPace::default();
         assert_eq!(next_group_size(&mut pace, 8, 0, 7), 8, "all clients return");
         assert_eq!(next_group_size(&mut pace, 8, 5, 8), 13, "returning clients join the queued writes");
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_backs_off_without_returning_clients() {
+    fn group_commit_waits_less_often_when_no_writes_arrive() {
         let mut pace = GroupPace::default();
         let waits = (0..100).filter(|_| {
             let skip_before = pace.skip;
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn few_slow_syncs_do_not_trigger_waiting() {
+    fn few_slow_syncs_do_not_enable_group_commit_delay() {
         let mut pace = GroupPace::default();
         pace.wrote(&[], SLOW_SYNC / 2);
         for _ in 1..SLOW_STREAK {
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn hard_state_write_never_waits() {
+    fn term_and_vote_writes_skip_group_commit_delay() {
         let (_queue, jobs) = channel();
         let mut pace = GroupPace { last_entries: 8, took: Duration::from_mins(1), ..GroupPace::default() };
         let mut group = Group::begin(write(Some(HardState::default())), &jobs);

@@ -69,7 +69,7 @@ mod tests {
 
     /// The file system, a quota and the free-space check each report a full disk differently.
     #[test]
-    fn full_disk_errors_map_to_no_space() {
+    fn disk_full_errors_are_classified_as_no_space() {
         let io = |kind: ErrorKind| StorageError::Io { doing: "writing", path: "fence".into(), source: kind.into() };
         for kind in [ErrorKind::StorageFull, ErrorKind::QuotaExceeded] {
             assert_eq!(HaltReason::of(&io(kind)), HaltReason::NoSpace);

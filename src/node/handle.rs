@@ -100,8 +100,8 @@ pub struct Handle<A> {
     pub requests: mpsc::Sender<PendingRequest<A>>,
     /// The queue for leadership transfer requests.
     pub transfers: mpsc::Sender<PendingTransfer>,
-    /// The newest report, or `None` until the store is open. An idle node's reports do not wake
-    /// subscribers.
+    /// The newest status report, or `None` until the store is open. While the node is idle, the
+    /// report is updated without waking subscribers.
     pub report: watch::Receiver<Option<Arc<Report>>>,
     /// Completes when the node has stopped and its store is closed.
     pub ended: tokio::task::JoinHandle<Ended>,

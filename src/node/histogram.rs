@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sample_goes_into_smallest_fitting_bucket() {
+    fn histogram_sample_goes_into_smallest_fitting_bucket() {
         let mut histogram = Histogram::default();
         for us in [0, 100, 101, 10_000_000, 10_000_001] {
             histogram.add(us);

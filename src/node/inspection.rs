@@ -4,7 +4,7 @@ use super::Node;
 use crate::machine::StateMachine;
 use crate::raft::Index;
 
-/// The lengths of the collections in a node that its status does not show.
+/// The sizes of a node's internal collections, which are not part of its `Status`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CollectionSizes {
     /// Clients that wait for an outcome.

@@ -1,5 +1,5 @@
-//! Implements the transport's record of peer identities on top of the store's file. A peer only
-//! counts as known once its record is durable.
+//! Implements the transport's `KnownPeers` trait with a file in the node's store. A peer only
+//! counts as known once its identity is durable.
 
 use std::collections::BTreeSet;
 

@@ -69,9 +69,8 @@ pub struct Metrics {
     pub applied_per_second: f32,
     /// The age in cluster time of the oldest log entry that is not known to be committed, if any.
     pub uncommitted_us: Option<u64>,
-    /// The cluster time since the node last had evidence of a leader, or else since it started. For
-    /// a leader, the evidence is a reply from a majority. For others, it is a message from the
-    /// leader.
+    /// The cluster time since the node last heard from a leader or, if it is the leader, from a
+    /// majority. If that has never happened, this is the time since the node started.
     pub since_leader_us: u64,
     pub recent: Recent,
 }
@@ -79,15 +78,16 @@ pub struct Metrics {
 /// A summary of a node's log, which lets an observer compare it with the logs of other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogFacts {
-    /// The chain digests of the log at a few selected entries.
+    /// Cumulative hashes of the log up to a few selected entries.
     pub marks: Vec<(LogPosition, Digest)>,
     /// The last index that the node has acknowledged, with the term of the leader that received it.
     pub acknowledged: Option<LogPosition>,
 }
 
 impl LogFacts {
-    /// Returns the indexes to fingerprint: the last index, the commit index, and round numbers just
-    /// below the commit index, which nodes at slightly different positions have in common.
+    /// Returns the indexes at which to hash the log: the last index, the commit index, and round
+    /// numbers just below the commit index. The round numbers let nodes be compared even if their
+    /// commit indexes differ slightly.
     pub(crate) fn mark_indexes(last: Index, commit: Index) -> impl Iterator<Item = Index> {
         let round = |to: u64| Index(commit.0 / to * to);
         let mut places = vec![last, commit, round(32), round(1_024)];
@@ -114,7 +114,8 @@ pub(crate) struct Histograms {
 pub(crate) struct Samples {
     ring: VecDeque<u64>,
     histogram: Histogram,
-    /// The percentiles, cached until the next sample because an idle node reports them repeatedly.
+    /// The percentiles, cached until the next sample. An idle node reports the same values many
+    /// times.
     latency: Option<Latency>,
 }
 
@@ -136,7 +137,8 @@ impl Samples {
         }
         let mut samples: Vec<_> = self.ring.iter().copied().collect();
         let Some(last) = samples.len().checked_sub(1) else { return Latency::default() };
-        // Use selection, because a full sort would cost more than the rest of the report.
+        // Use `select_nth_unstable`, because a full sort would cost more than the rest of the
+        // report.
         let mut at = |percentile: usize| Some(*samples.select_nth_unstable(last * percentile / 100).1);
         *self.latency.insert(Latency { p50_us: at(50), p99_us: at(99) })
     }
@@ -350,7 +352,8 @@ impl Meters {
     /// Tracks the append times of uncommitted entries.
     fn track_uncommitted(&mut self, kind: &EventKind, now_us: u64) {
         match kind {
-            // Only the oldest time matters, so at the limit new entries share the newest record.
+            // Only the oldest append time is reported, so when the queue is full, merge new entries
+            // into its last item.
             EventKind::Appended { last, .. } => {
                 let mark_window_full = self.uncommitted.len() >= MARKS_MAX;
                 match self.uncommitted.back_mut().filter(|_| mark_window_full) {

@@ -57,7 +57,8 @@ use halt_reason::HaltReason;
 use meters::{LogFacts, Meters};
 use waiting::WaitingClients;
 
-/// Small session commands share allocations of about this size. Log compaction frees them together.
+/// The approximate size of the buffers that small session commands share. Log compaction frees all
+/// commands in a buffer at about the same time.
 const BLOCK_BYTES: usize = 4 << 10;
 
 /// The number of newest entries whose contents a node can report.
@@ -107,7 +108,7 @@ pub enum NodeInput {
         /// The query, which is passed unchanged to the state machine.
         query: Bytes,
     },
-    /// A client requests a frozen copy of the state as of the newest applied entry.
+    /// A client requests a point-in-time copy of the state as of the last applied entry.
     Freeze(Ticket),
     /// An operator requests a leadership transfer.
     Transfer {
@@ -162,10 +163,11 @@ pub enum NodeOutput {
         /// A closure that serializes the state.
         frozen: Frozen,
     },
-    /// Run the state machine in the background, for no longer than a client's read may wait, and
-    /// return it with [`NodeInput::Worked`].
+    /// Run the state machine on a background thread, then return it with [`NodeInput::Worked`].
+    /// Keep the run short, because client reads wait for it.
     Work(Box<Applier>),
-    /// The frozen state requested by the client with this ticket. The client's reply follows.
+    /// The copy of the state that the client with this ticket requested. The reply to that client
+    /// is a separate, later output.
     Frozen(Ticket, Box<FrozenState>),
     /// Rebuild the state machine from this durable snapshot without blocking the node.
     Restore(SnapshotMeta),
@@ -242,8 +244,8 @@ pub(crate) fn read_chunk(snapshots: &dyn Snapshots, request: ChunkRequest) -> No
     let checked = if request.offset == 0 { snapshots.open(&request.meta).map(drop) } else { Ok(()) };
     match checked.and_then(|()| snapshots.read(&request.meta, request.offset, request.length)) {
         Ok(chunk) => NodeInput::ChunkRead { request, chunk },
-        // The snapshot may also have been replaced by a newer one. The core then ignores this
-        // input.
+        // The read also fails if a newer snapshot has replaced this one. In that case the Raft core
+        // ignores the damage report.
         Err(error) => {
             tracing::warn!(%error, "a snapshot cannot be sent");
             NodeInput::SnapshotDamaged(request.meta.last)
@@ -256,8 +258,8 @@ pub struct Node {
     raft: Raft,
     /// The state machine, or `None` while it runs on a background thread.
     machine: Option<Box<Applier>>,
-    /// The generation of the current state. A state machine that returns from the background with
-    /// an older generation has been replaced by a snapshot.
+    /// Incremented whenever a snapshot replaces the state. If a state machine returns from the
+    /// background thread with an older generation, it is outdated.
     machine_generation: u64,
     /// Committed entries that have not been passed to the state machine yet.
     unapplied: Vec<Batch>,
@@ -265,11 +267,11 @@ pub struct Node {
     queries: Vec<(Ticket, Bytes)>,
     /// Whether to take a snapshot as soon as the state machine is available.
     is_snapshot_due: bool,
-    /// Clients that are waiting for a frozen copy of the state.
+    /// Clients that are waiting for a point-in-time copy of the state.
     freezes: Vec<Ticket>,
     /// Messages held until a write is durable, ordered by the number of that write.
     outbox: VecDeque<(u64, Envelope, Cause)>,
-    /// The cause of each message sent in the current turn.
+    /// The cause of each message sent during the current call to `turn`.
     causes: Vec<Cause>,
     persisted: u64,
     /// A received snapshot, and the number of the write that makes it durable.
@@ -283,8 +285,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// Creates a node. `state` must match the snapshot that `raft` was given, or be empty if there
-    /// is none.
+    /// Creates a node. `state` must match the snapshot that `raft` was created with, or be empty if
+    /// there is no snapshot.
     #[must_use]
     pub fn new(raft: Raft, state: ReplicatedState, client_timeout_ticks: u64) -> Self {
         let mut raft = raft;
@@ -323,7 +325,8 @@ impl Node {
         halted.or_else(|| Some((halt_reason::removed(id, self.removed_by?), HaltReason::Removed)))
     }
 
-    /// Sets whether a peer refuses this node's store. The next turn reports the effects.
+    /// Sets whether a peer has rejected this node's data directory. The next call to `turn` emits
+    /// the resulting outputs.
     pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
         self.raft.set_excluded(is_excluded);
     }
@@ -346,7 +349,8 @@ impl Node {
         &mut self.meters
     }
 
-    /// Whether this node leads and may answer reads by its lease, as of its last input.
+    /// Whether this node is a leader that holds a read lease, as of the last input that it
+    /// processed.
     #[must_use]
     pub fn holds_lease(&self) -> bool {
         self.raft.lease_until_us().is_some()
@@ -369,8 +373,8 @@ impl Node {
         self.raft.present_version()
     }
 
-    /// Whether this node is the leader and would append newer kinds of entries if all members
-    /// supported them.
+    /// Whether this node is a leader that needs the members' log format versions, to decide whether
+    /// it can use newer entry types.
     #[must_use]
     pub fn wants_versions(&self) -> bool {
         self.raft.wants_versions()
@@ -400,7 +404,7 @@ impl Node {
         }))
     }
 
-    /// The causes of the messages that the last turn sent, in the same order.
+    /// Returns the cause of each message sent by the last call to `turn`, in sending order.
     #[must_use]
     pub fn causes(&self) -> &[Cause] {
         &self.causes
@@ -430,7 +434,8 @@ impl Node {
         for input in inputs {
             self.handle_input(now_us, input, emit);
         }
-        // Applying entries may make the core release more of them, so repeat until none are left.
+        // Applying entries may make the Raft core hand over more committed entries, so repeat until
+        // none are left.
         loop {
             self.emit_effects(now_us, emit);
             if !self.run_machine(now_us, has_time, emit) {
@@ -581,8 +586,8 @@ impl Node {
 
 // The state machine.
 impl Node {
-    /// Freezes the state for a due snapshot and for waiting clients, if the state machine is
-    /// available.
+    /// Takes a point-in-time copy of the state for a due snapshot and for waiting clients. Does
+    /// nothing while the state machine runs on a background thread.
     fn freeze(&mut self, requested: Option<SnapshotRequest>, emit: &mut impl FnMut(NodeOutput)) {
         self.is_snapshot_due |= requested.is_some();
         let Some(machine) = &self.machine else { return };
@@ -642,8 +647,8 @@ impl Node {
         if machine.generation == self.machine_generation {
             self.machine = Some(machine);
         } else {
-            // A snapshot has superseded the entries that this machine applied, but its query
-            // replies are still valid.
+            // A snapshot has replaced this state machine. Discard the results of its entries, but
+            // keep its query replies, which are still valid.
             done.applied.clear();
         }
         self.handle_machine_results(now_us, done, emit);

@@ -19,7 +19,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(8);
 /// Snapshots are not throttled once the log has been idle for this long.
 const QUIET_AFTER: Duration = Duration::from_millis(200);
 
-/// Throttles snapshots based on the time of the last log write, which all clones share.
+/// Throttles snapshot writes while the log is being written. All clones share the time of the last
+/// log write.
 #[derive(Clone, Default)]
 pub(super) struct Pacer(Arc<Mutex<Option<Instant>>>);
 
@@ -71,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn snapshot_pauses_only_while_log_is_busy() {
+    fn snapshot_writes_are_throttled_only_while_log_is_busy() {
         let pacer = Pacer::default();
         let start = Instant::now();
         let burst = Duration::from_millis(1);

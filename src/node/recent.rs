@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term};
 
-/// The maximum number of candidates for which a refused vote is kept.
+/// The maximum number of refused votes to remember, one per candidate.
 const REFUSED_MAX: usize = 8;
-/// The maximum number of leadership terms kept.
+/// The maximum number of terms as leader to remember.
 const LED_MAX: usize = 4;
-/// The maximum number of replaced entry ranges kept.
+/// The maximum number of truncated entry ranges to remember.
 const REPLACED_MAX: usize = 4;
 
 /// A vote or pre-vote that a node refused.

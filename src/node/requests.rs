@@ -30,7 +30,8 @@ pub enum ClientRequest {
     },
     /// Answer this query from the applied state of this node, however stale.
     ReadLocal(Bytes),
-    /// Send a frozen copy of this node's applied state to the channel, and reply with its index.
+    /// Send a point-in-time copy of this node's state to the channel, and reply with the applied
+    /// index.
     Freeze(mpsc::Sender<FrozenState>),
 }
 
@@ -51,8 +52,8 @@ impl ClientRequest {
     }
 }
 
-/// Receives the outcome of a request. It runs on the node's task, so it must not block. If the node
-/// stops first, the receiver is dropped without an outcome.
+/// Receives the outcome of a request. The callback runs on the node's task, so it must not block.
+/// If the node stops first, the responder is dropped without being called.
 pub trait Responder: Send + 'static {
     /// Delivers the outcome to the client.
     fn answer(self, outcome: ClientOutcome);

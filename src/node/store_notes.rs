@@ -1,4 +1,5 @@
-//! Records the commit index and reported log losses in the store, alongside the regular writes.
+//! Writes two extra facts to the store: the commit index, and a leader's report that this node's
+//! log has lost entries.
 
 use super::Node;
 use super::writer::Job;
@@ -15,8 +16,8 @@ pub(crate) struct StoreNotes {
 }
 
 impl StoreNotes {
-    /// Queues any records that are due. Call this after each turn, before queuing that turn's
-    /// writes.
+    /// Queues the commit index and any report of lost entries for writing, if they are due. Call
+    /// this after each `Node::turn`, before queuing the writes that the call produced.
     pub(crate) fn after_turn(&mut self, now_us: u64, node: &mut Node, send: &mut impl FnMut(Job)) {
         if let Some(lost_index) = node.raft.take_reported_loss() {
             let reason =
@@ -28,7 +29,8 @@ impl StoreNotes {
         }
     }
 
-    /// Records the commit index if it has risen, and returns whether it has.
+    /// Queues a write of the commit index if the index has advanced. Returns whether a write was
+    /// queued.
     pub(crate) fn record_commit(&mut self, node: &Node, send: &mut impl FnMut(Job)) -> bool {
         let Some(entry) = node.raft.durable_commit().filter(|entry| entry.position.index > self.committed) else {
             return false;

@@ -8,8 +8,9 @@ use crate::raft::{TICK_US, Ticks};
 
 /// A node is idle after this many microseconds of cluster time with nothing but heartbeats.
 const IDLE_AFTER_US: u64 = 1_000_000;
-/// The most ticks that an idle node sleeps through, so that its reports stay fresh. With fewer,
-/// tokio would wake a follower between two heartbeats to sort a timer that is less than 64 ms away.
+/// The most ticks that an idle node sleeps through. The limit keeps its status reports fresh. A
+/// lower limit would put the timer less than 64 ms away, and tokio would then wake a follower
+/// between heartbeats to update its timer wheel.
 const SLEEP_TICKS_MAX: Ticks = 12;
 
 /// The ticks of one node. All times are cluster time in microseconds.
@@ -37,14 +38,14 @@ impl Ticker {
         self.next_us > self.busy_at_us + IDLE_AFTER_US
     }
 
-    /// Whether the node is idle and this is the first such call in the current second.
+    /// Returns true at most once per second, and only while the node is idle.
     pub(super) const fn begins_idle_second(&mut self, now_us: u64) -> bool {
         let second = now_us / 1_000_000;
         self.is_idle() && std::mem::replace(&mut self.idle_second, second) != second
     }
 
-    /// Returns the time at which the node must wake, given that the core has nothing due for
-    /// `idle_ticks`.
+    /// Returns the time at which the node must wake. `idle_ticks` returns the number of ticks for
+    /// which the Raft core has nothing to do.
     pub(super) fn wake_at_us(&mut self, idle_ticks: impl FnOnce() -> Ticks) -> u64 {
         self.asleep = if self.is_idle() { idle_ticks().min(SLEEP_TICKS_MAX) } else { 0 };
         self.next_us + self.asleep * TICK_US
@@ -60,8 +61,8 @@ impl Ticker {
         Some(self.next_us - TICK_US)
     }
 
-    /// Consumes the next tick if it is due, and returns how late it is. One tick replaces all
-    /// missed ones, because the core tracks elapsed time itself.
+    /// Consumes the next tick if it is due, and returns how late it is. Several missed ticks
+    /// collapse into one, because the Raft core tracks elapsed time itself.
     pub(super) fn take_due(&mut self, now_us: u64) -> Option<u64> {
         let late_us = now_us.checked_sub(self.next_us)?;
         self.next_us += (late_us / TICK_US + 1) * TICK_US;
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn idle_second_fires_once_per_second() {
+    fn idle_node_signals_periodic_tasks_once_per_second() {
         let mut ticker = Ticker::new(0);
         let mut begins = |now_us| {
             ticker.take_due(now_us);
@@ -86,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_node_replays_only_slept_ticks() {
+    fn idle_node_replays_only_ticks_it_planned_to_skip() {
         let mut ticker = Ticker::new(0);
         assert_eq!(ticker.wake_at_us(|| 4), TICK_US);
         let at = |ticks| IDLE_AFTER_US + ticks * TICK_US;

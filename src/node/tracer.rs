@@ -19,7 +19,8 @@ use crate::raft::{
 };
 use crate::util::sync::lock;
 
-/// A node's last trace sequence number, the lines lost since, and the time of the last attempt.
+/// The state of one node's trace: the last sequence number, the number of lines dropped since then,
+/// and the time of the last write attempt.
 #[derive(Debug, Default)]
 struct Counters {
     seq: AtomicU64,
@@ -53,7 +54,8 @@ impl TraceSink {
         lock(&self.nodes)
     }
 
-    /// Returns gap records for lines lost at the end of each trace, which no later line reports.
+    /// Returns a gap record for each node whose last trace lines were dropped, since no later line
+    /// will report that loss.
     #[must_use]
     pub fn last_gaps(&self) -> Vec<TraceLine> {
         let gap = |(node, counters): (&NodeId, &Arc<Counters>)| {
@@ -75,8 +77,8 @@ pub struct NodeSink {
 }
 
 impl NodeSink {
-    /// Writes a line, or counts it as lost. A node has one tracer at a time, so there is no other
-    /// writer.
+    /// Writes a trace line, or counts it as dropped if the queue is full. Calls never race, because
+    /// a node has only one tracer at a time.
     fn write(&self, at_us: u64, record: TraceRecord) {
         self.counters.at_us.store(at_us, Ordering::Relaxed);
         let lost = self.counters.lost.load(Ordering::Relaxed);
@@ -158,7 +160,7 @@ impl Tracer {
         self.sink.write(at_us, record);
     }
 
-    /// Traces the inputs of a turn. Call this before the turn runs.
+    /// Traces the inputs for one call to `Node::turn`. Call this first.
     pub fn inputs(&mut self, at_us: u64, inputs: &[NodeInput]) {
         for input in inputs {
             match input {
@@ -213,11 +215,11 @@ impl Tracer {
         }
     }
 
-    /// Traces the outputs of a turn. `causes_of_sends` has the cause of each sent message, in
-    /// order.
+    /// Traces the outputs of one call to `Node::turn`. `causes_of_sends` has the cause of each sent
+    /// message, in order.
     pub fn outputs(&mut self, at_us: u64, causes_of_sends: &[Cause], outputs: &[NodeOutput]) {
-        // Trace durability first, because messages that waited for it are sent immediately. Stop at
-        // an installed snapshot, since it replaces the log.
+        // Trace `Durable` events first, so that they precede the messages that waited for them. Do
+        // not move them ahead of a snapshot installation, which replaces the log.
         let is_installed = |output: &NodeOutput| {
             matches!(output, NodeOutput::Event(Event { kind: EventKind::SnapshotInstalled { .. }, .. }))
         };
@@ -228,7 +230,7 @@ impl Tracer {
             }
         }
         let mut causes = causes_of_sends.iter();
-        // The last index of the next write that has already been traced.
+        // Entries of the upcoming disk write have already been traced up to this index.
         let mut traced = Index::ZERO;
         for (output_index, output) in outputs.iter().enumerate() {
             match output {
@@ -246,8 +248,8 @@ impl Tracer {
                         self.truncate(at_us, *term, *from);
                         traced = traced.min(from.previous());
                     }
-                    // A write is output after the events and messages of its round, but its entries
-                    // must precede them in the trace.
+                    // The node outputs a disk write after the related events and messages, but the
+                    // trace must show the write's entries before them.
                     EventKind::Appended { last, .. } => {
                         let (until, persist) = write_after(&outputs[output_index + 1..]);
                         if let Some(persist) = persist {
@@ -351,7 +353,8 @@ impl Tracer {
     }
 }
 
-/// Returns the highest index that is not truncated before the next write, and that write.
+/// Finds the next disk write in `outputs`. Returns the highest log index that survives any
+/// truncation before that write, and the write itself.
 fn write_after(outputs: &[NodeOutput]) -> (Index, Option<&Persist>) {
     let mut until = Index(u64::MAX);
     for output in outputs {

@@ -29,7 +29,8 @@ pub(super) struct WaitingClients {
     timeout_us: u64,
     /// The deadline (in microseconds of cluster time) and state of each pending request.
     tickets: QueueMap<Ticket, (u64, Wait)>,
-    /// Commands by index and term; several may wait for the same index.
+    /// The waiting commands, keyed by index and term, because commands from different terms may
+    /// share an index.
     commands: QueueMap<(Index, crate::raft::Term), Ticket>,
 }
 
@@ -112,8 +113,8 @@ impl WaitingClients {
         }
     }
 
-    /// Delivers the outcome of the entry at `position` to its client. Clients waiting for a
-    /// different entry at this or an earlier index learn that theirs was not applied.
+    /// Delivers the outcome of the entry at `position` to the client that proposed it. Clients
+    /// waiting for any other entry up to that index are told that their command was not applied.
     pub(super) fn on_applied(&mut self, position: LogPosition, outcome: ClientOutcome, answer: Answer<'_>) {
         let mut outcome = Some(outcome);
         while let Some(((index, term), ticket)) = self.commands.pop_first_if(|(index, _), _| index <= position.index) {
@@ -132,7 +133,8 @@ impl WaitingClients {
         }
     }
 
-    /// Fails the commands up to `last` with an unknown outcome, because a snapshot replaced them.
+    /// Reports an unknown outcome for commands up to index `last`, because a snapshot has replaced
+    /// their entries.
     pub(super) fn on_snapshot_installed(&mut self, last: Index, answer: Answer<'_>) {
         while let Some((_, ticket)) = self.commands.pop_first_if(|(index, _), _| index <= last) {
             if self.tickets.remove(ticket).is_some() {
@@ -149,8 +151,8 @@ impl WaitingClients {
         }
     }
 
-    /// Fails the requests that have timed out. Deadlines increase with tickets, give or take a
-    /// tick, so only the front of the queue is checked.
+    /// Fails the requests that have timed out. Only the front of the queue is checked, because
+    /// requests are in deadline order to within one tick.
     pub(super) fn expire(&mut self, now_us: u64, answer: Answer<'_>) {
         while let Some((ticket, (_, wait))) = self.tickets.pop_first_if(|_, (until_us, _)| *until_us <= now_us) {
             let outcome = match wait {

@@ -22,7 +22,8 @@ use crate::storage::mark::SYNC_INTERVAL;
 use crate::storage::{Loaded, Snapshots, Storage, StorageError};
 use crate::util::mutants::mutant;
 
-/// Opens a store on the writer thread. Its argument sleeps on behalf of injected disk faults.
+/// A function that opens the store on the writer thread. It receives the sleep function that
+/// injected disk delays use.
 pub type OpenStore = Box<dyn FnOnce(Sleep) -> Result<Box<dyn Storage>, StorageError> + Send>;
 
 /// An answer from the writer thread.
@@ -189,7 +190,7 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
 }
 
 /// Waits for the next job, or returns `None` if the queue is closed. If no job arrives for a while,
-/// lets the store sync its deferred data.
+/// calls the store's `idle` method so that it can sync deferred writes.
 fn next_job(
     jobs: &mpsc::Receiver<Job>,
     storage: &mut dyn Storage,
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn store_idles_once_after_last_write() {
+    fn writer_calls_store_idle_hook_once_after_last_write() {
         let (idle_sender, idle) = mpsc::channel();
         let (answers, _answers) = tokio::sync::mpsc::unbounded_channel();
         let open: OpenStore = Box::new(|_| Ok(Box::new(Idle(idle_sender))));

@@ -12,7 +12,7 @@ pub enum Purpose {
     Listen,
     /// Connecting from this machine: the port must not be 0.
     Connect,
-    /// Connecting from other machines: a wildcard is refused too.
+    /// Connecting from other machines: neither port 0 nor a wildcard host is allowed.
     Advertise,
 }
 
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn detects_loopback_addresses() {
+    fn is_loopback_recognizes_loopback_addresses() {
         for near in ["127.0.0.1:7102", "[::1]:7101", "localhost:7101", "127.7.7.7:1", "[::ffff:127.0.0.1]:7101"] {
             assert!(is_loopback(near), "{near}");
         }

@@ -101,7 +101,7 @@ pub struct Handshake {
     evicted: CancellationToken,
 }
 
-/// The reason that a handshake was aborted.
+/// Why a handshake was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandshakeAborted {
     /// The handshake took longer than [`HandshakeLimits::duration`].

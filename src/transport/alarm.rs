@@ -9,14 +9,14 @@ use crate::raft::NodeId;
 /// only append to them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AlarmKind {
-    /// The node runs a release that reports no alarm kinds, or reports a kind that is unknown here.
+    /// The alarm has no known kind, because it comes from an older or a newer release.
     #[default]
     Other,
     /// A data directory was wiped, restored from an old copy, or duplicated.
     DataDirectory,
     /// Two nodes cannot complete a TLS handshake.
     Tls,
-    /// A certificate expires soon, or its renewal cannot be used.
+    /// A certificate expires soon, or the renewed certificate cannot be used.
     Certificate,
     /// A node has the wrong id, belongs to another cluster, or speaks no common protocol version.
     Identity,
@@ -40,24 +40,25 @@ pub enum AlarmKind {
     LateMessages,
     /// A certificate is near the end of its lifetime, or past it.
     CertificateExpiry,
-    /// Members hold different data. If `is_outlier`, the alarm's member differs from a majority
-    /// that agrees.
+    /// Members hold different data. `is_outlier` means that a majority agrees, and that the member
+    /// named in the alarm differs from that majority.
     Diverged { is_outlier: bool },
-    /// An address serves another cluster. If `is_member`, the address belongs to the alarm's
-    /// member.
+    /// A server of another cluster responds at an address. `is_member` means that it is the address
+    /// of the member named in the alarm.
     OtherCluster { is_member: bool },
-    /// A third-party engine's replies show this problem on the member.
+    /// A member of a third-party Raft system has this problem, according to that system's replies.
     Reported(Cause),
-    /// A listed address has this problem, and belongs to no known member. The alarm's node is
-    /// arbitrary.
+    /// The server at `address` has a problem, but is not a known member. The node id in such an
+    /// alarm has no meaning.
     Endpoint { address: String, cause: Cause },
 }
 
-/// A member's problem, as shown by the replies of a third-party engine. The variants are part of
-/// recordings, so only append to them.
+/// A problem with a member of a third-party Raft system, inferred from that system's replies. The
+/// variants are stored in recordings, so add new ones only at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cause {
-    /// The certificate on the member's peer port has expired, or does not list its address.
+    /// The certificate on the member's peer port has expired, or does not list the member's
+    /// address.
     PeerCertificate,
     /// The member runs at a different address from the one in the member list.
     PeerAddress,
@@ -74,7 +75,7 @@ pub enum Cause {
     Uninitialized,
     /// The server responds, but the cluster does not list it as a member.
     NotMember,
-    /// The server neither responds nor is listed as a member.
+    /// The server does not respond, and the cluster does not list it as a member.
     Dropped,
     /// The member's process runs, but does not serve clients.
     NotReady,
@@ -136,8 +137,8 @@ impl Cause {
         }
     }
 
-    /// Whether this problem can keep a member out of Raft, and so explains silent links or a
-    /// missing leader.
+    /// Whether this problem can stop a member from taking part in Raft, which would explain missing
+    /// messages or a missing leader.
     #[must_use]
     pub const fn can_disable(self) -> bool {
         matches!(
@@ -155,7 +156,7 @@ impl Cause {
         )
     }
 
-    /// Whether this is usually a symptom of another problem, which is then more useful to report.
+    /// Whether this is usually just a symptom of another problem that is more useful to report.
     #[must_use]
     pub const fn is_secondary(self) -> bool {
         matches!(self, Self::SlowRequests | Self::SendFailures | Self::FailedProposals | Self::Stuck | Self::Unhealthy)

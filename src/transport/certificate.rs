@@ -1,5 +1,5 @@
-//! Explains why a certificate cannot serve a node. rustls decides what is trusted (`tls.rs`); its
-//! errors do not say which name, usage or algorithm is missing.
+//! Explains why a node cannot use a certificate. rustls makes the trust decision (see `tls.rs`),
+//! but its errors do not say which name, key usage or algorithm is missing.
 
 use x509_parser::oid_registry::{OID_EC_P256, OID_KEY_TYPE_EC_PUBLIC_KEY, OID_NIST_EC_P384};
 use x509_parser::parse_x509_certificate;
@@ -8,8 +8,8 @@ use x509_parser::public_key::PublicKey;
 
 use crate::util::text::sanitize_str;
 
-/// Returns the reason that no node can use this certificate, if any. The text is worded to follow
-/// the certificate's file name.
+/// If this certificate is unusable for every node, returns the reason. The text completes a
+/// sentence that starts with the certificate's file name.
 pub(super) fn defect(der: &[u8]) -> Option<&'static str> {
     let (_, certificate) = parse_x509_certificate(der).ok()?;
     let key = certificate.public_key();
@@ -33,7 +33,7 @@ pub(super) fn defect(der: &[u8]) -> Option<&'static str> {
     })
 }
 
-/// The DNS names of a certificate as a list for a message, or "none".
+/// Formats the DNS names of a certificate for an error message. Returns "none" if there are none.
 pub(super) fn dns_names(der: &[u8]) -> String {
     let list = || {
         let (_, certificate) = parse_x509_certificate(der).ok()?;

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 use super::timer::Timer;
 
-/// How long a periodic task waits for the next [`ClusterClock::idle_second`] before it runs anyway.
-/// An idle node sleeps for less than the 250 ms by which this exceeds a second.
+/// How long a once-per-second task waits for [`ClusterClock::idle_second`] before it runs anyway.
+/// The 250 ms margin over one second is longer than an idle node ever sleeps.
 pub(crate) const IDLE_SECOND_TIMEOUT_US: u64 = 1_250_000;
 
 /// A point in real time, on either tokio's clock or the system's.
@@ -47,7 +47,8 @@ impl Moment {
 }
 
 fn since_boot() -> Duration {
-    // On other systems, either the monotonic clock includes suspended time or no clock does.
+    // Only Linux needs a separate clock to count suspended time. Other systems count it in the
+    // monotonic clock or not at all.
     #[cfg(target_os = "linux")]
     let clock = ClockId::Boottime;
     #[cfg(not(target_os = "linux"))]
@@ -83,8 +84,8 @@ impl Setting {
     }
 }
 
-/// The speed of one node's clock: `own` units pass on it for every `cluster` units of cluster
-/// time.
+/// The speed of one node's clock, which advances by `own` units for every `cluster` units of
+/// cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockRate {
     pub own: u32,
@@ -157,8 +158,8 @@ impl ClusterClock {
         Self { setting, drift, idle_second: Arc::default() }
     }
 
-    /// Returns a clock for one node. It shares this clock's pace and stops with it, but has its own
-    /// rate.
+    /// Returns a clock for one node. The new clock follows this clock's speed changes and stops,
+    /// but can also be made to drift on its own.
     #[must_use]
     pub fn for_node(&self) -> Self {
         let drift = Arc::new(watch::Sender::new(*self.drift.borrow()));
@@ -203,8 +204,8 @@ impl ClusterClock {
     #[must_use]
     pub fn read(&self) -> (u64, bool) {
         let setting = *self.setting.borrow();
-        // Read the drift last. A concurrent rate change then starts later than this reading, so
-        // time never goes backwards.
+        // Read the drift after the cluster time. This keeps a concurrent rate change from making
+        // time go backwards.
         (self.at(setting.now_us()), setting.stopped)
     }
 
@@ -280,8 +281,8 @@ impl ClusterClock {
         }
     }
 
-    /// Waits until this clock's node is idle and wakes for the first time in a new second. Work
-    /// that is due once a second can use this to avoid a wake-up of its own.
+    /// Waits for an idle node's first wake-up in the next second. Tasks that run once a second use
+    /// this to share the node's wake-up instead of setting their own timer.
     pub async fn idle_second(&self) {
         self.idle_second.notified().await;
     }

@@ -18,9 +18,9 @@ pub fn of(name: &str, members: &Configuration, chaos: bool) -> u128 {
     u128::from(xxh3_64(name.as_bytes())) << 64 | u128::from(members)
 }
 
-/// Derives the id of a new cluster that continues from the state of cluster `id`. The ids differ,
-/// so the two clusters' nodes refuse each other. The name and the fault injection bit are kept, and
-/// the same `origin` gives the same id on all nodes.
+/// Derives the id of a new cluster that starts from the state of cluster `id`. The new id differs
+/// from `id`, so nodes of the two clusters refuse each other, but it keeps the name hash and the
+/// fault injection bit. All nodes that pass the same `origin` get the same id.
 #[must_use]
 pub fn successor(id: u128, origin: u128) -> u128 {
     let rest = xxh3_64(&[id.to_le_bytes(), origin.to_le_bytes()].concat());
@@ -65,7 +65,7 @@ mod tests {
     use crate::raft::Configuration;
 
     #[test]
-    fn difference_names_the_differing_flag() {
+    fn cluster_id_difference_names_the_mismatched_flag() {
         let three = Configuration::first(3);
         let id = of("demo", &three, false);
         assert_eq!(id, of("demo", &Configuration::first(3), false));
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn successor_keeps_name_and_chaos_bit() {
+    fn successor_cluster_id_keeps_name_hash_and_chaos_bit() {
         for chaos in [false, true] {
             let id = of("demo", &Configuration::first(3), chaos);
             let next = successor(id, 7);

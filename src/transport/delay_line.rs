@@ -33,7 +33,8 @@ pub(super) trait Receivers {
     /// clock.
     fn clock_us(&self) -> Option<u64>;
 
-    /// Returns the probes to send now: to every peer if `all`, or else only on faulty links.
+    /// Returns the link probes to send now. If `all` is false, only links with injected faults are
+    /// probed.
     fn probes(&mut self, now: ClockReading, rules: &Rules, all: bool) -> Vec<ProbeOnLink>;
 
     /// Delivers a probe to its receiver.
@@ -196,8 +197,8 @@ impl<R: Receivers> Traffic<R> {
         }
     }
 
-    /// Whether the fault rules let a message from another process pass. If not, counts it as
-    /// dropped.
+    /// Whether the fault rules allow an incoming message from another process. A blocked message is
+    /// counted as dropped.
     pub(super) fn admits(&mut self, envelope: &Envelope) -> bool {
         let passes = self.faults.rules().passes(envelope.from, envelope.to, envelope.message.kind());
         if !passes {
@@ -309,7 +310,8 @@ impl<R: Receivers> DelayLine<R> {
         let mut next_us = self.clock.now_us();
         let mut all_at_us = next_us;
         loop {
-            // Sending probes along with a heartbeat or its reply saves a write and a wake-up.
+            // Sending probes together with a heartbeat or a heartbeat reply saves a write and a
+            // wake-up.
             let is_idle = tokio::select! {
                 biased;
                 () = self.clock.idle_second() => true,

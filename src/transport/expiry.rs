@@ -1,4 +1,5 @@
-//! Reads a certificate's expiry time (RFC 5280 §4.1.2.5) and builds the warning that precedes it.
+//! Reads a certificate's expiry time (RFC 5280 §4.1.2.5), and builds the warning that it expires
+//! soon.
 
 use std::fmt;
 use std::path::Path;
@@ -54,8 +55,8 @@ impl Expiry {
         self.last_second.cast_signed().saturating_sub(now_seconds.cast_signed()).div_euclid(DAY_SECONDS.cast_signed())
     }
 
-    /// Returns a warning about the certificate in `file`, ending in `remedy`, if [`Self::renew_at`]
-    /// has passed.
+    /// Returns an expiry warning for the certificate in `file` once [`Self::renew_at`] has passed.
+    /// The warning ends with the text `remedy`.
     #[must_use]
     pub fn warning(self, file: &Path, now_seconds: u64, remedy: &str) -> Option<String> {
         let file = file.display();

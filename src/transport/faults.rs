@@ -282,8 +282,8 @@ impl Rules {
         self.links.get(&(from, to)).is_some_and(|link| link.cut || link.loss.max(link.corrupt) >= ALL_LOST)
     }
 
-    /// Whether the link from `from` to `to` has a delay, bandwidth, loss, duplicate or reorder
-    /// rule, but is not cut.
+    /// Whether the link from `from` to `to` is degraded but not cut, that is, has a delay,
+    /// bandwidth, loss, duplication or reordering rule.
     #[must_use]
     pub fn disturbs(&self, from: NodeId, to: NodeId) -> bool {
         let is_faulty = |link: &Link| {
@@ -293,7 +293,7 @@ impl Rules {
         self.links.get(&(from, to)).is_some_and(is_faulty) && !self.is_cut(from, to)
     }
 
-    /// Whether neither the whole link nor this message kind is cut from `from` to `to`.
+    /// Whether messages of `kind` can travel from `from` to `to` without being blocked by a cut.
     #[must_use]
     pub fn passes(&self, from: NodeId, to: NodeId, kind: MessageKind) -> bool {
         self.links.get(&(from, to)).is_none_or(|link| !link.cut && !link.cut_kinds.contains(&kind))
@@ -377,7 +377,8 @@ pub struct Faults {
     rng: Rng,
     rules: Rules,
     streams: BTreeMap<(NodeId, NodeId), Stream>,
-    /// Probes use separate random streams, so that their number does not affect messages.
+    /// Separate random streams for probes, so that sending probes does not change which messages
+    /// are lost or delayed.
     probe_streams: BTreeMap<(NodeId, NodeId), Stream>,
     /// The random generators for corruption. Only links with a corruption rule draw from them.
     corruption_rngs: BTreeMap<(NodeId, NodeId), Rng>,
@@ -467,7 +468,8 @@ impl Rules {
         let clean = Link::default();
         let link = self.links.get(&pair).unwrap_or(&clean);
 
-        // Always draw every value, in the same order, so that rules do not shift the random stream.
+        // Draw every random value even if it is unused, so that the sequence does not depend on
+        // which rules are set.
         let is_lost = stream.rng.chance_per_million(link.loss);
         let jitter_us = stream.rng.below(link.jitter_us.saturating_add(1));
         let is_duplicated = stream.rng.chance_per_million(link.duplicate);

@@ -28,10 +28,11 @@ use crate::util::mutants::mutant;
 
 const CHECKSUM_BYTES: usize = 8;
 
-/// The number of buffered bytes at which a writer writes without waiting for a flush.
+/// The buffer size in bytes at which buffered frames are written without an explicit flush.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-/// The read buffer size once large frames are allowed, so that a batch of entries needs few reads.
+/// The size of the read buffer after the frame limit is raised. It lets a batch of entries arrive
+/// in few reads.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// A failure to read or write a frame. The connection cannot be used afterwards.
@@ -70,7 +71,8 @@ impl From<io::Error> for FrameError {
     }
 }
 
-/// Whether the bytes start a TLS record. Read as a frame length, they would exceed 300 MB.
+/// Whether the bytes start a TLS record. No frame starts this way, because its length would exceed
+/// 300 MB.
 const fn is_tls(bytes: &[u8]) -> bool {
     matches!(bytes, [0x14..=0x17, 0x03, 0x00..=0x04, ..])
 }

@@ -25,7 +25,8 @@ pub const QUEUE_CAPACITY: usize = 4_096;
 struct Port {
     epoch: Epoch,
     inbox: mpsc::Sender<Envelope>,
-    /// The node's link holds a weak reference to this, and stops sending when it is dropped.
+    /// Dropping this stops the node from sending, because the node's `Link` only holds a weak
+    /// reference to it.
     _attached: Arc<()>,
     probers: BTreeMap<NodeId, Prober>,
     /// The number of messages that arrived corrupted.
@@ -112,7 +113,7 @@ impl Mesh {
         Self { shared: Arc::new(Shared { line, clock, capacity, delivery_task: delivery_task.abort_handle() }) }
     }
 
-    /// Connects `node`, which runs in `epoch`, to the network, replacing any earlier attachment.
+    /// Connects `node` to the network in the given `epoch`, replacing any earlier connection.
     pub fn attach(&self, node: NodeId, epoch: Epoch) -> Link {
         let (inbox, incoming) = mpsc::channel(self.shared.capacity);
         let attached = Arc::new(());
@@ -127,7 +128,8 @@ impl Mesh {
         Link { outgoing, incoming, is_excluded: Arc::default() }
     }
 
-    /// Disconnects `node`. Messages in flight to it are lost, as are any that it sends later.
+    /// Disconnects `node`. Messages in flight to the node are lost, and so are messages that it
+    /// sends afterwards.
     pub fn detach(&self, node: NodeId) {
         self.replace(node, None);
     }
@@ -182,7 +184,7 @@ impl Mesh {
         self.shared.line.lock().receivers.get(&node).map_or(0, |port| port.damaged)
     }
 
-    /// Returns a node's probe measurements for each of its peers, or none if it is detached.
+    /// Returns a node's link measurements for each peer. The list is empty if the node is detached.
     #[must_use]
     pub fn probed(&self, node: NodeId) -> Vec<LinkMeasurements> {
         let now_us = self.shared.clock.now_us();

@@ -51,7 +51,8 @@ pub struct Link {
 }
 
 impl Link {
-    /// Whether a peer refuses this node's store, so that the node must not lead.
+    /// Whether a peer has rejected this node's data directory as wiped or outdated. If so, this
+    /// node must not be leader.
     pub(crate) fn is_excluded(&self) -> bool {
         self.is_excluded.load(Ordering::Relaxed)
     }

@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::resolve::resolve;
 
-/// How long one address of a host is tried alone before the next is tried too (RFC 8305).
+/// The delay before a connection attempt to a host's next address starts in parallel (RFC 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
 /// A byte stream in both directions.
@@ -31,8 +31,8 @@ pub trait Net: Send + Sync + 'static {
     /// Connects to `host:port`.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>>;
 
-    /// Looks up the host of `host:port`, so that a slow resolver does not count against the timeout
-    /// of a following [`Self::dial`]. That call reports a failed lookup.
+    /// Resolves the host of `host:port` in advance, so that slow DNS does not use up the timeout of
+    /// the next [`Self::dial`]. A failed lookup is reported by `dial`.
     fn look_up<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
@@ -72,8 +72,8 @@ impl Net for Tcp {
     }
 }
 
-/// Connects to the first address that accepts. An address that drops packets only delays the
-/// attempt on the next one.
+/// Connects to the first address that accepts the connection. An unresponsive address delays the
+/// next attempt only briefly.
 pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut waiting = addresses.into_iter();
     let mut attempts = FuturesUnordered::new();

@@ -24,7 +24,8 @@ pub const PROBE_INTERVAL_US: u64 = 1_000_000;
 
 /// Cluster time between two bursts of probes on a faulty link, in microseconds.
 pub(super) const FAULTY_PROBE_INTERVAL_US: u64 = 50_000;
-/// The number of probes per burst. A held-back probe is only overtaken if another follows at once.
+/// The number of probes sent back to back. Reordering only shows if probes follow each other
+/// closely.
 const BURST_SIZE: usize = 4;
 
 /// The number of recent probes whose send time is stored.
@@ -37,8 +38,8 @@ const LOSS_WINDOW: u64 = 32;
 /// time.
 const CLOCK_ESTIMATE_TTL_US: u64 = 60_000_000;
 
-/// A probe is late if it takes this much longer than the quickest recent one. TCP retransmits after
-/// 200 ms at the earliest.
+/// A probe counts as late if it takes this much longer than the fastest recent probe. The value is
+/// below TCP's minimum retransmission timeout of 200 ms.
 const LATE_US: i64 = 150_000;
 
 /// The number of recent probes that are checked for lateness.
@@ -49,14 +50,14 @@ const LATE_MIN: usize = 4;
 /// A measurement packet that a node periodically sends to each peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probe {
-    /// The time at which the sender began probing this peer, which identifies the sender's run.
+    /// The time at which the sender began probing this peer. It changes when the sender restarts.
     pub start: u64,
     /// The probe's sequence number on this link, starting at 1.
     pub number: u64,
     /// The sender's wall-clock time in microseconds since 1970, or `None` if both nodes share a
     /// clock.
     pub clock_us: Option<u64>,
-    /// Acknowledges the probes that the sender has received from this probe's receiver.
+    /// An acknowledgement of the probes that traveled in the opposite direction.
     pub received: Option<ReceivedProbes>,
 }
 
@@ -120,8 +121,8 @@ pub struct ProbeCounts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkMeasurements {
     pub peer: NodeId,
-    /// The time since which probes from the peer are expected: when probing began, or when a local
-    /// pause or cut last ended.
+    /// The time from which the peer's probes should have been arriving. This is when probing began,
+    /// or when this node last resumed from a pause or healed a cut link.
     pub due_since_us: u64,
     /// The time at which the peer's newest probe arrived.
     pub heard_at_us: Option<u64>,
@@ -136,7 +137,8 @@ pub struct LinkMeasurements {
     pub counts: ProbeCounts,
 }
 
-/// Returns the number of probes to send now on a link. Fault-free links are only probed if `all`.
+/// Returns the number of probes to send now on a link. If `all` is false, a link without faults
+/// gets none.
 pub(super) fn due(rules: &Rules, from: NodeId, to: NodeId, all: bool) -> usize {
     let disturbed = rules.disturbs(from, to) || rules.disturbs(to, from);
     if disturbed && !rules.is_cut(from, to) { BURST_SIZE } else { usize::from(all) }
@@ -175,7 +177,8 @@ impl Arrivals {
 
     /// How many of the last probes are missing at `now_us`.
     fn lost(&self, now_us: u64) -> ProbeLoss {
-        // Count the probes that were due since the newest arrived, allowing for one in flight.
+        // Count the probes that should have arrived since the newest one, except one that may still
+        // be in flight.
         let silent_us = now_us.saturating_sub(self.newest_at_us);
         let later = silent_us.saturating_sub(PROBE_INTERVAL_US / 2) / PROBE_INTERVAL_US;
         let arrived = u32::try_from(later).ok().and_then(|later| self.arrived.checked_shl(later)).unwrap_or(0);
@@ -194,7 +197,7 @@ pub(super) struct Prober {
     sent_us: [u64; SEND_HISTORY as usize],
     due_since_us: u64,
     from: Option<Arrivals>,
-    /// The sequence number of the newest outgoing probe that yielded a round-trip time.
+    /// The sequence number of the last outgoing probe for which a round-trip time was measured.
     matched: u64,
     lost_to: ProbeLoss,
     round_trip_us: Option<u64>,
@@ -237,7 +240,8 @@ impl Prober {
         if self.number == 0 || is_cut || was_paused {
             self.due_since_us = now.now_us;
         }
-        // Probes are sent more often while a fault is injected, and that fault explains any delay.
+        // Frequent probes mean that a fault is being injected, so delays are expected and must not
+        // raise an alarm.
         if is_cut || now.now_us.saturating_sub(last_us) < PROBE_INTERVAL_US / 2 {
             self.transits_us.clear();
         }
@@ -283,7 +287,7 @@ impl Prober {
     fn record_transit(&mut self, probe: Probe, now: ClockReading) {
         let Some((theirs, ours)) = probe.clock_us.zip(now.clock_us) else { return };
         let transit_us = ours.cast_signed().saturating_sub(theirs.cast_signed());
-        // Probes that arrive together were held up by the same pause, which counts once.
+        // Probes that arrive together were delayed by a single pause, so record only the first.
         if self.from.is_some_and(|from| now.now_us.saturating_sub(from.newest_at_us) < PROBE_INTERVAL_US / 20) {
             return;
         }
@@ -293,12 +297,13 @@ impl Prober {
         self.transits_us.push_back(transit_us);
     }
 
-    /// Returns the number of late probes and the sample size, if probes are often late. Over TCP,
-    /// packet loss shows only as such delays.
+    /// If probes are often late, returns the number of late probes and the sample size. TCP
+    /// retransmits lost packets, so late probes are the only sign of packet loss.
     pub(super) fn often_late(&self) -> Option<(usize, usize)> {
         let quickest_us = self.transits_us.iter().min()?;
         let is_late = |us: &i64| us.saturating_sub(*quickest_us) >= LATE_US;
-        // Count jumps too, because a clock adjustment changes the transit time only once.
+        // Also require repeated jumps in transit time. A clock adjustment causes only one jump, but
+        // can make many probes look late.
         let pairs = self.transits_us.iter().zip(self.transits_us.iter().skip(1));
         let jumps = pairs.filter(|(one, next)| one.abs_diff(**next) >= LATE_US.unsigned_abs()).count();
         let late = self.transits_us.iter().filter(|us| is_late(us)).count();
@@ -363,7 +368,8 @@ mod tests {
     }
 
     impl Pair {
-        /// Exchanges probes for `seconds` seconds. `there` and `back` decide which probes arrive.
+        /// Exchanges probes for `seconds` seconds. The predicates `there` and `back` decide which
+        /// probes arrive in each direction.
         fn run(&mut self, seconds: u64, there: impl Fn(u64) -> bool, back: impl Fn(u64) -> bool) {
             for second in 0..seconds {
                 self.now_us += SECOND;
@@ -387,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn measures_round_trip_and_clock_offset() {
+    fn probes_measure_round_trip_time_and_clock_offset() {
         let mut pair = Pair::default();
         pair.run(10, |_| true, |_| true);
         let (one, other) = pair.seen();
@@ -402,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_is_counted_per_direction() {
+    fn probe_loss_is_counted_per_direction() {
         let mut pair = Pair::default();
         pair.run(64, |second| second % 4 != 1, |_| true);
         let (one, other) = pair.seen();
@@ -422,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn lateness_ignores_pauses_and_clock_steps() {
+    fn pauses_and_clock_jumps_do_not_trigger_late_probe_alarm() {
         let late = |delay_us: &dyn Fn(u64) -> u64, ahead_us: &dyn Fn(u64) -> u64| {
             let mut prober = Prober::default();
             for number in 1..=16 {
@@ -437,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn both_ends_detect_one_way_link() {
+    fn probes_reveal_one_way_link_failure_to_both_nodes() {
         let mut pair = Pair::default();
         pair.run(5, |_| true, |_| true);
         pair.run(40, |_| false, |_| true);
@@ -454,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn local_pause_is_not_peer_silence() {
+    fn local_process_pause_is_not_blamed_on_the_peer() {
         let mut pair = Pair::default();
         pair.run(5, |_| true, |_| true);
         assert_eq!(pair.seen().0.due_since_us, SECOND);

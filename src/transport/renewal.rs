@@ -22,7 +22,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 struct Alarms {
-    /// The changed files cannot be used.
+    /// The alarm text if the certificate files have changed and cannot be used.
     unusable: Option<String>,
     /// Certificates that expire soon or have expired.
     expiring: Vec<String>,
@@ -80,7 +80,7 @@ impl Renewal {
         self.tls.earliest_expiry()
     }
 
-    /// Returns the days until the first certificate in use expires, which is negative after expiry.
+    /// Returns the days until the earliest expiry of any certificate in use. Negative after expiry.
     #[must_use]
     pub fn days_left(&self) -> Option<i64> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -94,7 +94,7 @@ impl Renewal {
         loop {
             ticks.tick().await;
             let this = Arc::clone(&self);
-            // If a check panics without ending the process, the next check takes its place.
+            // Ignore a panic in this check, because the next check runs anyway.
             let _ = tokio::task::spawn_blocking(move || this.poll(SystemTime::now())).await;
         }
     }

@@ -14,7 +14,8 @@ pub const SENT_RETENTION_US: u64 = 200_000;
 pub struct SentMessage {
     pub to: NodeId,
     pub kind: MessageKind,
-    /// Whether a reply grants or accepts its request. `None` for messages that do neither.
+    /// Whether this reply grants or accepts the request, or `None` if the message is not a
+    /// yes-or-no reply.
     pub says_yes: Option<bool>,
     /// The last entry that the message carries or acknowledges, if any.
     pub index: Option<Index>,

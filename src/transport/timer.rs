@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use tokio::io::unix::AsyncFd;
 
-/// A timer for one sleeping task at a time. The default uses tokio's clock, which tests can pause.
+/// A timer that one task at a time can sleep on. The default uses tokio's clock, which tests can
+/// pause.
 #[derive(Debug, Default)]
 pub struct Timer(Option<AsyncFd<OwnedFd>>);
 
@@ -52,7 +53,8 @@ mod system {
         timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC).ok()
     }
 
-    /// Arms the timer. Returns false on failure, or for a zero duration, which would disarm it.
+    /// Arms the timer. Returns false on failure. Also returns false for a zero duration, because
+    /// zero would disarm a timerfd.
     pub(super) fn set(fd: &OwnedFd, duration: Duration) -> bool {
         let Ok(it_value) = Timespec::try_from(duration) else { return false };
         let once = Itimerspec { it_interval: Timespec::default(), it_value };

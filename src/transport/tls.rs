@@ -36,8 +36,8 @@ use crate::util::sync::lock;
 /// The domain of the DNS names in node certificates, as in `n3.raft-tui` for node 3.
 pub const DOMAIN: &str = "raft-tui";
 
-/// The name that all certificates of `raft-tui certs` share, so that one Prometheus job can scrape
-/// every node. Nodes and consoles neither send nor check it.
+/// A DNS name included in every certificate that `raft-tui certs` creates, so that one Prometheus
+/// job can scrape all nodes. Nodes and consoles do not use this name.
 pub const SERVER_NAME: &str = "node.raft-tui";
 
 /// Why certificates and keys cannot be used.
@@ -83,7 +83,7 @@ pub enum TlsError {
         /// The verification error and its remedy.
         why: String,
     },
-    /// No node can use the certificate.
+    /// The certificate has a defect that makes it unusable for any node.
     #[error("{cert} {why}")]
     Defective { cert: PathBuf, why: &'static str },
     /// The certificate belongs to another node.
@@ -381,7 +381,7 @@ impl NodeIdentity {
     }
 }
 
-/// Verifies a chain as peers do: a node is a server to some and a client to others.
+/// Verifies a certificate chain for both server and client use, because a node acts as both.
 fn verify(chain: &[CertificateDer<'_>], roots: &Arc<RootCertStore>) -> Result<(), rustls::Error> {
     let (first, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
     let provider = Arc::new(crypto::ring::default_provider());
@@ -489,8 +489,8 @@ impl Contents {
             self::roots(&files.ca, std::slice::from_ref(*ca)).is_ok_and(|only| verify(&chain, &Arc::new(only)).is_ok())
         };
         let identity = NodeIdentity {
-            // A renewed CA may be in the file twice. Other CAs in the file do not keep this
-            // certificate valid.
+            // Use the latest expiry among the CAs that signed this certificate, because the file
+            // may hold both the old and the renewed version of a CA.
             ca_expiry: trusted.iter().filter(has_signed).filter_map(expiry).max(),
             cert_expiry: chain.iter().filter_map(expiry).min(),
             roots,

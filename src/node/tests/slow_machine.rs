@@ -20,7 +20,8 @@ const COMMAND_TICKS: u64 = 10;
 struct SlowCluster {
     nodes: Vec<Node>,
     wire: VecDeque<Envelope>,
-    /// The state machines in the background, each with its node and the tick at which it returns.
+    /// The state machines that are running in the background, as (node, tick at which it finishes,
+    /// machine).
     in_background: Vec<(usize, u64, Box<Applier>)>,
     now: u64,
     /// The ticks at which node 1 sent a heartbeat to node 2.
@@ -134,7 +135,7 @@ fn slow_commands_do_not_delay_heartbeats() {
 }
 
 #[test]
-fn reads_and_freezes_run_between_commands() {
+fn reads_and_state_copies_run_between_slow_commands() {
     let mut cluster = SlowCluster::new(|options| options.snapshot_entries = 4);
     cluster.submit(1..9);
     let query = Bytes::new();
@@ -145,7 +146,8 @@ fn reads_and_freezes_run_between_commands() {
     cluster.ticks(2 * COMMAND_TICKS);
     cluster.turn(0, vec![NodeInput::Read { by_lease: false, ticket: Ticket(22), query }]);
     cluster.ticks(12 * COMMAND_TICKS);
-    // The balance is the number of commands. The first entry is the leader's no-op.
+    // The reply value counts the applied commands. The index is one higher because of the leader's
+    // no-op entry.
     assert_eq!(cluster.reply(20), Some((Index(2), 1)), "a local read waits only for the current command");
     assert_eq!(cluster.reply(22), Some((Index(9), 8)), "a linearizable read sees all committed commands");
     assert_eq!(cluster.reply(8), Some((Index(9), 8)));
@@ -159,7 +161,7 @@ fn reads_and_freezes_run_between_commands() {
 }
 
 #[test]
-fn lagging_machine_makes_leader_busy() {
+fn leader_answers_busy_when_its_state_machine_lags() {
     let mut cluster = SlowCluster::new(|options| options.unapplied_entries_max = 3);
     cluster.submit(1..4);
     cluster.submit(4..6);
@@ -180,7 +182,7 @@ fn lagging_machine_makes_leader_busy() {
 
 /// A snapshot with a newer state arrives while a follower's state machine is applying old entries.
 #[test]
-fn machine_superseded_by_snapshot_is_discarded() {
+fn state_machine_superseded_by_snapshot_is_discarded() {
     let options = Options::new(NodeId(1), Configuration::first(3));
     let raft = Raft::new(options, Recovered { epoch: Epoch(1), ..Recovered::default() }, 1);
     let mut node = Node::new(raft, ReplicatedState::new(Box::new(Ledger::default())), 10_000);

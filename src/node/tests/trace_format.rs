@@ -30,7 +30,7 @@ fn line(record: TraceRecord) -> String {
 }
 
 #[test]
-fn records_serialize_to_expected_json() {
+fn trace_records_serialize_to_expected_json() {
     let at = LogPosition::new(10, 4);
     let hash = Digest(0xab);
     let h = "000000000000000000000000000000ab";
@@ -68,7 +68,7 @@ fn records_serialize_to_expected_json() {
 }
 
 #[test]
-fn boot_record_describes_recovered_state() {
+fn boot_trace_record_describes_recovered_state() {
     let mut chain = Digest::default();
     let entries = [2, 2, 3].into_iter().zip(1..).map(|(term, index)| {
         let position = LogPosition::new(index, term);
@@ -89,7 +89,7 @@ fn boot_record_describes_recovered_state() {
 }
 
 #[test]
-fn messages_serialize_with_id_and_cause() {
+fn traced_messages_serialize_with_id_and_cause() {
     let envelope = |message| Envelope { from: n(1), to: n(2), epoch: Epoch(3), number: 9, term: Term(8), message };
     let entry = Entry::chained(Digest(1), LogPosition::new(5, 8), EntryKind::NoOp, 0, Bytes::new());
     let append = Message::AppendEntries(AppendEntries {
@@ -115,7 +115,7 @@ fn messages_serialize_with_id_and_cause() {
 }
 
 #[test]
-fn large_numbers_and_bytes_encode_safely() {
+fn trace_json_encodes_large_numbers_and_bytes_safely() {
     assert_eq!(text(&Json::Number(1 << 53)), "9007199254740992");
     assert_eq!(text(&Json::Number((1 << 53) + 1)), "\"9007199254740993\"");
     assert_eq!(text(&Json::bytes("ä\u{1b}\"".as_bytes())), "\"ä\\u001b\\\"\"");
@@ -182,7 +182,7 @@ fn names(lines: &Receiver<TraceLine>) -> Vec<String> {
 }
 
 #[test]
-fn votes_trace_when_durable_entries_when_appended() {
+fn votes_are_traced_when_durable_and_entries_when_appended() {
     let (sender, lines) = sync_channel(1_000);
     let mut single = SingleNode::new(&TraceSink::new(sender, false));
     single.elect();
@@ -202,14 +202,15 @@ fn votes_trace_when_durable_entries_when_appended() {
 }
 
 #[test]
-fn full_queue_records_gap_and_keeps_numbering() {
+fn full_trace_queue_records_gap_and_keeps_sequence_numbers() {
     let (sender, lines) = sync_channel(2);
     let sink = TraceSink::new(sender, false);
     let mut single = SingleNode::new(&sink);
     single.elect();
     single.sync();
     single.sync();
-    // Boot and vote fit in the queue. Leader, append, durable, commit and apply did not.
+    // The boot and vote records fit in the queue. The leader, append, durable, commit and apply
+    // records were dropped.
     let traced: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
     assert_eq!(traced.len(), 2);
     assert_eq!(traced[1], (2, TraceRecord::Vote { term: Term(1), candidate: NodeId(1) }));
@@ -217,7 +218,7 @@ fn full_queue_records_gap_and_keeps_numbering() {
     let traced: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
     assert_eq!(traced, [(3, TraceRecord::Gap { lost: 5 }), (4, TraceRecord::Crash { reason: None })]);
     assert_eq!(sink.last_gaps(), []);
-    // Restart the node, and end the trace with a gap that no later line reports.
+    // Restart the node so that the trace ends with dropped records, which no later line can report.
     drop(SingleNode::new(&sink));
     let mut single = SingleNode::new(&sink);
     single.elect();

@@ -45,7 +45,8 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>) {
         while connections.try_join_next().is_some() {}
         let handshake = shared.handshakes.admit(from.ip());
         connections.spawn(serve(Arc::clone(&shared), Arc::clone(&local), wire, from, handshake));
-        // Let the new task read a pending hello before further connections can evict it.
+        // Yield so that the new task can read the peer's hello before newer connections evict its
+        // handshake.
         yield_now().await;
     }
 }
@@ -130,7 +131,7 @@ async fn receive(
     mut writer: FrameWriter,
     negotiated: &Negotiated,
 ) {
-    // Give up if a newer incarnation of the peer has connected since the handshake.
+    // Give up if the peer has restarted and reconnected since this handshake.
     let Some(number) = peer.open_inbound(&negotiated.peer) else { return };
     peer.set_version(negotiated.version);
     reader.set_max_bytes(FRAME_BYTES_MAX);

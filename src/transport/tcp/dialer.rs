@@ -30,7 +30,7 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A connection is closed if a single write takes longer than this.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a due ping may wait in order to share a write with other frames.
+/// How long a ping may be delayed so that it can be sent in one write with other frames.
 const PING_SLACK: Duration = Duration::from_millis(250);
 /// A connection is closed if nothing is received on it for this long.
 pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,7 +39,8 @@ pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_FIRST: Duration = Duration::from_millis(100);
 /// The maximum delay between reconnection attempts.
 pub(super) const RETRY_MAX: Duration = Duration::from_secs(5);
-/// The reconnection delay after a refused handshake, which an operator has to fix first.
+/// The reconnection delay after a refused handshake. It is long because an operator has to fix the
+/// cause.
 const RETRY_REFUSED: Duration = Duration::from_secs(30);
 /// A connection that stays open this long resets the reconnection delay.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
@@ -188,7 +189,7 @@ async fn connect(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Ended {
     loop {
         let Connection { peer_address, mut reader, mut writer, negotiated } = connection;
         let mut restarts = peer.restarts.subscribe();
-        // Another incarnation may have connected to this node since the handshake.
+        // The peer may have restarted and connected to this node since the handshake.
         if !peer.is_current(&negotiated.peer) {
             return failed(format!("{} restarted during the handshake", peer.id));
         }
@@ -229,13 +230,14 @@ async fn dial_any(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Result<Co
     Err(first_error.unwrap_or_else(|| failed(format!("the address of {} is not known yet", peer.id))))
 }
 
-/// While the peer is connected at the fallback address `used`, keeps trying its configured address.
+/// Keeps dialing the peer's configured address while the current connection uses the fallback
+/// address `used`.
 async fn dial_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, used: &str) -> Connection {
     let mut route = peer.route.subscribe();
     loop {
         let configured = route.borrow_and_update().configured.clone().filter(|configured| configured.address != used);
         let Some(configured) = configured else {
-            // The sender lives as long as the peer.
+            // This cannot fail, because `peer` owns the channel's sender.
             let _ = route.changed().await;
             continue;
         };

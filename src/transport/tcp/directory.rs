@@ -13,7 +13,7 @@ use crate::util::mutants::mutant;
 /// The maximum number of addresses kept from other peers' reports.
 const REPORTED_MAX: usize = 64;
 
-/// The addresses that one node knows, apart from those in its log.
+/// The peer addresses that a node knows from sources other than its log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Directory {
     /// The addresses given in `--peers`.

@@ -1,6 +1,8 @@
-//! Stores a node's [`Refusals`] across restarts, and shares them between its connections.
+//! Persists which peers have rejected this node's data directory as wiped or outdated
+//! ([`Refusals`]), and shares that set between the node's connections.
 //!
-//! An excluded node sends and accepts no Raft messages, does not lead, and serves no reads.
+//! While any peer rejects it, the node is *excluded*: it sends and accepts no Raft messages, does
+//! not lead, and serves no reads.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -12,15 +14,16 @@ use super::KnownPeers;
 use super::refusals::Refusals;
 use crate::raft::names;
 
-/// How often an excluded node repeats its handshakes to learn which members were removed.
+/// How often a node that is excluded from its cluster repeats its handshakes, to learn whether the
+/// peers that rejected it have been removed.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(super) struct Exclusion {
     known: Arc<dyn KnownPeers>,
     refusals: watch::Sender<Refusals>,
-    /// Mirrors `refusals`, because it is read for every message.
+    /// Whether `refusals` excludes this node, cached in an atomic because every message checks it.
     pub(super) flag: Arc<AtomicBool>,
-    /// Held while the refusals are stored.
+    /// Held while the refusals are written to disk.
     storing: tokio::sync::Mutex<()>,
 }
 
@@ -38,7 +41,7 @@ impl Exclusion {
     /// Completes when the node has been excluded for [`RECHECK_INTERVAL`].
     pub(super) async fn recheck_due(&self) {
         loop {
-            // The sender lives as long as `self`.
+            // This cannot fail, because `self` owns the channel's sender.
             drop(self.refusals.subscribe().wait_for(Refusals::excludes_node).await);
             tokio::time::sleep(RECHECK_INTERVAL).await;
             if self.is_active() {

@@ -6,7 +6,8 @@ use crate::raft::NodeId;
 use crate::transport::cluster_id;
 use crate::util::mutants::mutant;
 
-/// The evidence that `--bootstrap-once` has collected.
+/// What a node started with `--bootstrap-once` has learned about whether its cluster already
+/// exists.
 pub(crate) struct FirstStart<'a> {
     name: &'a str,
     /// The id that the cluster would get.
@@ -14,7 +15,7 @@ pub(crate) struct FirstStart<'a> {
     founders: Vec<NodeId>,
     /// Whether another founding member is running and has never seen this node.
     is_expected: bool,
-    /// A member that joined later has dialed this node.
+    /// A node that has dialed this one and is not a founding member, so it must have joined later.
     later_member: Option<NodeId>,
 }
 
@@ -23,8 +24,8 @@ impl<'a> FirstStart<'a> {
         Self { name, cluster, founders, is_expected: false, later_member: None }
     }
 
-    /// Records a founding member's reply. Returns that member as the error if the reply shows that
-    /// the cluster already existed.
+    /// Records the reply of the founding member `peer`. Returns `Err(peer)` if the reply shows that
+    /// the cluster already exists.
     pub(crate) fn on_reply(&mut self, peer: NodeId, reply: &BootstrapReply) -> Result<(), NodeId> {
         match *reply {
             BootstrapReply::Remembered => Err(peer),
@@ -48,15 +49,15 @@ impl<'a> FirstStart<'a> {
         }
     }
 
-    /// Whether a founding member is still waiting for this node, so that there is no need to listen
-    /// for other members.
+    /// Whether another founding member is waiting for this node's first start. If so, this node
+    /// need not listen for members that joined later.
     pub(crate) const fn is_expected(&self) -> bool {
         self.is_expected
     }
 
-    /// Returns, as the error, a member whose call shows that the cluster already existed. Such a
-    /// call is ignored if a founding member expects this node, because later members also dial a
-    /// founder that merely starts late.
+    /// Fails with a member's id if that member joined later and has dialed this node, which shows
+    /// that the cluster already exists. The exception is when another founding member still awaits
+    /// this node's first start, because then this node is just starting late.
     pub(crate) fn decide(&self) -> Result<(), NodeId> {
         self.later_member.filter(|_| !self.is_expected).map_or(Ok(()), Err)
     }

@@ -55,7 +55,7 @@ pub struct PeerHello {
     pub to: NodeId,
     /// The random id that the sender's store was given at creation.
     pub store: u128,
-    /// The number of times that the sender's store has been started.
+    /// The number of times that the sender has started on its current store.
     pub epoch: Epoch,
     /// A random id for each start, which distinguishes two processes with the same store and epoch.
     pub boot: u128,
@@ -68,7 +68,7 @@ pub struct PeerHello {
 }
 
 impl PeerHello {
-    /// Returns the incarnation of the sender's store.
+    /// Returns the epoch and boot id, which identify the current run of the sender.
     #[must_use]
     pub const fn incarnation(&self) -> Incarnation {
         Incarnation { epoch: self.epoch, boot: self.boot }
@@ -86,7 +86,8 @@ impl PeerHello {
         self.is_cluster_id_request() && self.boot == 1
     }
 
-    /// Strips this hello down to what a new node may learn: the cluster id and the node ids.
+    /// Reduces this hello to the fields that a joining node may see: the cluster id and the node
+    /// ids.
     fn into_introduction(self) -> Self {
         Self { store: 0, epoch: Epoch::ZERO, boot: 0, control: String::new(), nonce: 0, more: Bytes::new(), ..self }
     }
@@ -159,7 +160,8 @@ pub enum PeerRefusal {
     Duplicate,
     /// The refusing side cannot save the other side's store id.
     NotRemembered,
-    /// The dialer is about to bootstrap, but the acceptor has already seen a node with its id.
+    /// The dialing node is about to bootstrap, but the accepting node has already seen that node
+    /// id.
     StartedBefore,
 }
 
@@ -337,7 +339,8 @@ fn check_version(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusa
     common_version(supported, theirs.versions).ok_or(PeerRefusal::Version { supported })
 }
 
-/// Checks the parts of a hello that need no proof: protocol, version, cluster and target node.
+/// Checks the fields of a hello that need no authentication: protocol, version, cluster and target
+/// node.
 fn check_claims(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusal> {
     let version = check_version(ours, theirs)?;
     if mutant!("accept_other_cluster", theirs.cluster != ours.cluster, false) {
@@ -350,7 +353,7 @@ fn check_claims(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusal
 }
 
 /// Runs the dialer's side of the handshake with node `ours.to`. Once the peer has echoed the nonce,
-/// `identify` checks it against the identity on record.
+/// `identify` compares the peer's identity with the recorded one.
 pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     reader: &mut FrameReader,
     writer: &mut FrameWriter,
@@ -372,8 +375,9 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     if let Err(refusal) = checked {
         writer.send(&NonceProof::Refused(refusal)).await?;
         if refusal.is_about_store() {
-            // This refusal makes the acceptor stop serving, so prove that it is not a replay. An
-            // earlier release may have closed the connection already.
+            // This refusal makes the peer stop serving, so echo its nonce to prove that the refusal
+            // is not a replay. Ignore errors, because an older release may already have closed the
+            // connection.
             let _ = writer.send(&NonceProof::Echo(theirs.nonce)).await;
         }
         return Err(HandshakeError::RefusedHere(refusal));
@@ -385,9 +389,9 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     }
 }
 
-/// Runs the acceptor's side of the handshake. `check` screens the unproven hello. Once the dialer
-/// has echoed the nonce, `identify` checks it against the identity on record. An error includes the
-/// node id that the dialer claimed, if any.
+/// Runs the acceptor's side of the handshake. `check` validates the dialer's hello before it is
+/// authenticated. Once the dialer has echoed the nonce, `identify` compares the dialer's identity
+/// with the recorded one. An error includes the node id that the dialer claimed, if any.
 pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     reader: &mut FrameReader,
     writer: &mut FrameWriter,

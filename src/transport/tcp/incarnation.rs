@@ -15,26 +15,27 @@ use super::node_info::NodeInfo;
 use crate::raft::{Incarnation, NodeId};
 use crate::util::mutants::mutant;
 
-/// The store id of one peer, and the newest incarnation of it that this node has seen.
+/// The store id of one peer, and the latest run (`Incarnation`) of that peer that this node has
+/// seen.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct KnownIncarnation {
     store: Option<u128>,
     newest: Option<Incarnation>,
-    /// A second incarnation that was seen running at the same time as the newest.
+    /// A second process that was seen running with this peer's identity at the same time.
     rival: Option<Incarnation>,
 }
 
-/// The result of comparing a peer's hello with the incarnation on record.
+/// The result of comparing a peer's hello with the peer's last recorded run (`Incarnation`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Comparison {
-    /// The hello comes from the incarnation on record.
+    /// The hello comes from the same run of the peer as the recorded one.
     Current,
-    /// The hello comes from a newer incarnation than the one on record.
+    /// The peer has restarted since it was last recorded.
     Newer,
     /// The peer must be refused.
     Refused(PeerRefusal),
-    /// Two incarnations are running at once. Both must be refused, and all their connections
-    /// closed.
+    /// Two processes are running with this peer's identity. Both must be refused, and all their
+    /// connections closed.
     Duplicate,
 }
 
@@ -43,8 +44,8 @@ impl KnownIncarnation {
         Self { store, newest, rival: None }
     }
 
-    /// Compares a verified hello with the record. `is_connected` says whether the incarnation on
-    /// record is still connected.
+    /// Compares a verified hello with the peer's last recorded run. `is_connected` says whether
+    /// that run is still connected.
     pub(super) fn compare(&self, hello: &PeerHello, is_connected: bool) -> Comparison {
         if self.store.is_some_and(|store| mutant!("accept_wiped_node", store != hello.store, false)) {
             return Comparison::Refused(PeerRefusal::Store);
@@ -73,7 +74,7 @@ impl KnownIncarnation {
         *self = Self::new(Some(hello.store), Some(hello.incarnation()));
     }
 
-    /// Records that the sender of `hello` runs at the same time as the current incarnation.
+    /// Records that the sender of `hello` is a second process running with this peer's identity.
     pub(super) const fn note_rival(&mut self, hello: &PeerHello) {
         self.rival = Some(hello.incarnation());
     }
@@ -89,13 +90,14 @@ impl KnownIncarnation {
     }
 }
 
-/// One node's record of a peer's store, for the simulator, which has no connections.
+/// One node's record of a peer's store. The simulator uses this because it has no real connections.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PeerStoreRecord(KnownIncarnation);
 
 impl PeerStoreRecord {
-    /// Checks a connecting node's store id and incarnations, of which the last is the current one.
+    /// Checks a connecting node's store id and its recent runs. The last item of `incarnations` is
+    /// the current run.
     pub fn check(&mut self, store: u128, incarnations: &[Incarnation]) -> Result<(), PeerRefusal> {
         let current = incarnations.last().ok_or(PeerRefusal::NotAPeer)?;
         let hello = PeerHello {

@@ -108,7 +108,8 @@ async fn exchange(
     answer.await
 }
 
-/// Within this time, every running member dials a peer that it cannot reach.
+/// How long to listen for existing members. Every running member redials an unreachable peer within
+/// this time.
 pub const LISTEN_FOR_MEMBERS: Duration = RETRY_MAX.saturating_add(Duration::from_secs(1));
 
 /// Whether a member has previously seen a node that is about to bootstrap.

@@ -59,7 +59,8 @@ pub use peer::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
 
 /// The capacity of the node's inbox, in messages.
 const LINK_CAPACITY: usize = 4_096;
-/// The maximum number of alarms about non-members, since any client can make up node ids.
+/// The maximum number of alarms about non-members. It is limited because any client can make up
+/// node ids.
 const NON_MEMBERS_MAX: usize = 4;
 /// How long the alarm about a non-member's connection attempt lasts.
 const NON_MEMBER_ALARM_TTL: Duration = Duration::from_secs(100);
@@ -82,7 +83,8 @@ pub struct TcpSpec {
     pub previous_addresses: BTreeMap<NodeId, String>,
     /// Addresses of members whose ids are not known.
     pub seeds: Vec<String>,
-    /// This node's control address. Peers replace a wildcard host with the host that they see.
+    /// This node's control address. If its host is a wildcard, peers substitute the host that they
+    /// see this node at.
     pub control: String,
     /// The random seed for injected faults and reconnection jitter.
     pub seed: u64,
@@ -200,7 +202,7 @@ pub struct ListenerView {
     pub malformed: u64,
 }
 
-/// The incarnation of this node that is attached.
+/// The run of this node that is currently attached to the transport.
 struct Local {
     incarnation: Incarnation,
     store: u128,
@@ -250,19 +252,20 @@ struct Shared {
     oldest_version: AtomicU16,
     /// The id, alarm text and time of recent connection attempts by non-members, oldest first.
     non_members: Mutex<VecDeque<(NodeId, String, Instant)>>,
-    /// The incarnation of this node that is attached.
+    /// The run of this node that is currently attached to the transport, if any.
     local: Mutex<Option<Arc<Local>>>,
     tasks: Mutex<JoinSet<()>>,
 }
 
 impl Shared {
-    /// Builds this node's handshake metadata from the incarnations of its store.
+    /// Builds the metadata that this node sends in handshakes, given its recent runs.
     fn node_info(&self, incarnations: &[Incarnation]) -> NodeInfo {
         NodeInfo::new(incarnations, self.spec.settings.clone(), self.spec.program.clone())
     }
 
-    /// Whether `sender` may send this message. The incarnation must be attached and not excluded,
-    /// the receiver must be a peer, and the message must carry the sender's id and epoch.
+    /// Whether `sender` may send this message. `sender` must be the currently attached run of this
+    /// node, and must not be excluded from the cluster. The message must be addressed to a peer,
+    /// and carry this node's id and epoch.
     fn may_send(&self, sender: Incarnation, envelope: &Envelope) -> bool {
         let is_attached = lock(&self.local).as_ref().is_some_and(|local| local.incarnation == sender);
         let Some(peer) = self.roster.get(envelope.to).filter(|_| is_attached) else { return false };
@@ -273,8 +276,8 @@ impl Shared {
         is_ours && !self.exclusion.is_active()
     }
 
-    /// Returns the peer that sent this verified hello from `host`, adding and dialing it if it is
-    /// new.
+    /// Returns the peer that sent this verified hello from `host`. An unknown peer is added and
+    /// dialed.
     fn get_or_add_peer(self: &Arc<Self>, hello: &PeerHello, host: &str) -> Arc<Peer> {
         let (peer, is_new) = self.roster.get_or_add_guest(hello.from);
         if is_new {
@@ -299,11 +302,11 @@ impl Shared {
         if is_new && peer.is_still_alive().await {
             return Err(peer.refuse_both(hello));
         }
-        // An incarnation keeps its control address whichever node dialed. Reusing the known address
-        // avoids rewriting the record.
+        // A peer's control address does not change until the peer restarts. Reuse the known address
+        // to avoid rewriting the record on disk.
         let known = if is_new { None } else { peer.control() };
         let control = known.unwrap_or_else(|| resolve_wildcard(&hello.control, host));
-        // Guests are not saved, so that made-up ids cannot fill the disk.
+        // Only members are saved, so that made-up node ids cannot fill the disk.
         if self.roster.is_member(peer.id) {
             let store = hello.store;
             let incarnation = Some(hello.incarnation());
@@ -364,8 +367,8 @@ impl Shared {
             return tracing::info!("sent the cluster id to a new node at {remote}");
         }
         let (node, refused_here, refusal) = match (claimed, error) {
-            // The dialer raises this alarm, because only it knows which address it has for which
-            // node.
+            // Leave this alarm to the dialing node, because only that node knows which of its
+            // addresses is wrong.
             (_, HandshakeError::RefusedHere(PeerRefusal::WrongNode { .. })) => return,
             (Some(node), HandshakeError::OtherCluster(_)) => (node, true, &PeerRefusal::Cluster),
             (Some(node), HandshakeError::RefusedHere(refusal)) => (node, true, refusal),
@@ -387,8 +390,8 @@ impl Shared {
         tracing::debug!("{reason}");
         if let Some(peer) = self.roster.get(node) {
             if !refused_here && refusal.is_about_store() && !self.exclusion.is_active() {
-                // Earlier releases only prove that a refusal is not a replay when this node dials
-                // them.
+                // Dial the peer to confirm the refusal. Older releases only prove that a refusal is
+                // not a replay on connections that they accept.
                 peer.dial_now.notify_one();
             }
             peer.note_refused(
@@ -425,7 +428,8 @@ fn resolve_wildcard(announced: &str, host: &str) -> String {
     }
 }
 
-/// Ends all tasks when the last handle is dropped; the tasks themselves hold [`Shared`].
+/// Aborts all tasks when the last handle is dropped. [`Shared`] cannot do this, because the tasks
+/// keep it alive.
 struct AbortOnDrop(Arc<Shared>);
 
 impl Drop for AbortOnDrop {
@@ -502,7 +506,8 @@ impl Peers {
         }
         for known in promoted.iter().filter_map(|peer| peer.known()) {
             let shared = Arc::clone(shared);
-            // A peer whose store differs from the record is refused at its next handshake.
+            // Errors can be ignored: a peer with a mismatched store id is refused at its next
+            // handshake.
             tokio::spawn(async move { shared.remember(known).await });
         }
     }
@@ -542,15 +547,14 @@ impl Peers {
             .collect()
     }
 
-    /// Connects a new incarnation of this node, detaching the previous one. The epoch must be
-    /// higher than before, or peers would see two processes with one identity. Must be called
+    /// Attaches a new run of this node to the network, detaching the previous run. The epoch must
+    /// be higher than before, or peers would see two processes with one identity. Must be called
     /// within a tokio runtime.
     pub fn attach(&self, epoch: Epoch, store: u128) -> Link {
         self.detach();
         let shared = self.shared();
         let (inbox, incoming) = mpsc::channel(LINK_CAPACITY);
-        // If the store does not record its incarnations, a random boot id still identifies this
-        // one.
+        // If the store keeps no history of runs, identify this run by a random boot id.
         let mut incarnations = shared.spec.known.incarnations();
         if incarnations.last().is_none_or(|last| last.epoch != epoch) {
             incarnations.push(Incarnation { epoch, boot: random::id() });
@@ -579,7 +583,7 @@ impl Peers {
         Link { outgoing, incoming, is_excluded }
     }
 
-    /// Sends the peers the reason that this node halted. They raise an alarm until it reconnects.
+    /// Tells the peers why this node halted. Each peer raises an alarm until this node reconnects.
     pub async fn announce_halt(&self, reason: &str, is_violation: bool) {
         let shared = self.shared();
         shared.halt.get_or_init(|| (reason.to_owned(), is_violation));
@@ -588,7 +592,8 @@ impl Peers {
         futures_util::future::join_all(peers.iter().map(|peer| dialer::repeat_handshake(shared, &local, peer))).await;
     }
 
-    /// Returns the alarm text if this node is excluded because a peer refuses its store.
+    /// Returns the alarm text if a peer has rejected this node's data directory, which excludes
+    /// this node from the cluster.
     #[must_use]
     pub fn exclusion(&self) -> Option<String> {
         self.shared().exclusion.alarm()
@@ -676,14 +681,14 @@ impl Peers {
     pub fn problems(&self) -> Vec<Problem> {
         let shared = self.shared();
         let ours = shared.node_info(&[]);
-        // A removed member stays in the roster for a while, but needs no repair.
+        // Raise no alarms for a removed member, although it stays in the peer list for a while.
         let is_current = |peer: &&Arc<Peer>| !shared.roster.has_removed(peer.id);
         let mut alarms: Vec<_> =
             shared.roster.all().iter().filter(is_current).flat_map(|peer| peer.problems(&ours)).collect();
         let non_members = lock(&shared.non_members);
         let recent = non_members.iter().filter(|(.., at)| at.elapsed() < NON_MEMBER_ALARM_TTL);
-        // An intruder may claim any id, so its alarm must not be read as one that excludes that
-        // member.
+        // An intruder can claim any member's id, so attribute the alarm to this node rather than to
+        // that member.
         alarms.extend(recent.map(|(_, reason, _)| Problem::local(AlarmKind::Access, reason.clone())));
         drop(non_members);
         alarms.extend(self.exclusion().map(|text| Problem::local(AlarmKind::DataDirectory, text)));

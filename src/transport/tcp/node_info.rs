@@ -24,13 +24,14 @@ const COMMITTED_MEMBERS: u8 = 8;
 /// The evidence of a safety violation is truncated to this many bytes.
 const VIOLATION_BYTES_MAX: usize = 160;
 
-/// The reason for any other halt is truncated to this many bytes.
+/// The maximum length in bytes of a halt reason other than a safety violation.
 const HALTED_BYTES_MAX: usize = 240;
 
 /// The maximum encoded size in bytes, chosen so that the longest hello still fits in its frame.
 const BYTES_MAX: usize = 560;
 
-/// An incarnation with only the low 32 bits of its boot id, enough to distinguish two starts.
+/// A compact `Incarnation`: the epoch and the low 32 bits of the boot id, which are enough to tell
+/// two runs apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ShortIncarnation(Epoch, u32);
 
@@ -69,7 +70,7 @@ impl MemberIds {
 /// The metadata that a node sends about itself in a handshake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeInfo {
-    /// The most recent incarnations of the node's store, oldest first.
+    /// The node's most recent runs on its current store, oldest first.
     incarnations: Vec<ShortIncarnation>,
     /// Settings that should be the same on all nodes, by name.
     pub settings: Vec<(String, String)>,
@@ -106,15 +107,15 @@ impl NodeInfo {
         Self { membership, ..self.clone() }
     }
 
-    /// Whether the store had a different incarnation in the epoch of `incarnation`. If so, the two
-    /// come from different copies of one data directory.
+    /// Whether the sender's history has a different boot id for the epoch of `incarnation`. If so,
+    /// the sender and `incarnation` ran on different copies of one data directory.
     #[must_use]
     pub fn contradicts(&self, incarnation: Incarnation) -> bool {
         let known = ShortIncarnation::of(incarnation);
         self.incarnations.iter().any(|ShortIncarnation(epoch, boot)| *epoch == known.0 && *boot != known.1)
     }
 
-    /// Returns a warning for each setting in which `peer`, the sender of `self`, differs from
+    /// Returns a warning for each setting that differs between `self`, received from `peer`, and
     /// `ours`.
     pub(super) fn settings_that_differ(&self, ours: &Self, peer: NodeId) -> Vec<String> {
         let differs = |(name, theirs): &(String, String)| {
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_and_skips_unknown_parts() {
+    fn node_info_round_trips_and_skips_unknown_parts() {
         let settings = vec![("--pace".to_owned(), "real".to_owned())];
         let membership = Some(Membership { index: Index(7), address: "127.0.0.1:7101".to_owned() });
         let about = NodeInfo::new(&[incarnation(1, 10), incarnation(2, 20)], settings, "0.1.0".to_owned());
@@ -209,14 +210,14 @@ mod tests {
     }
 
     #[test]
-    fn different_boot_in_same_epoch_is_contradiction() {
+    fn node_info_detects_different_boot_id_in_same_epoch() {
         let about = NodeInfo::new(&[incarnation(1, 10), incarnation(3, 30)], Vec::new(), String::new());
         assert!(about.contradicts(incarnation(1, 11)) && !about.contradicts(incarnation(1, 10)));
         assert!(!about.contradicts(incarnation(2, 11)), "an unlisted epoch is no contradiction");
     }
 
     #[test]
-    fn oversized_parts_are_omitted() {
+    fn node_info_encoding_omits_oversized_parts() {
         let incarnations: Vec<_> = (0..32).map(|epoch| incarnation(u64::MAX - epoch, u128::MAX)).collect();
         let about = NodeInfo::new(&incarnations, vec![("--x".repeat(100), "y".repeat(200))], "0.1.0".to_owned());
         let encoded = about.encode();

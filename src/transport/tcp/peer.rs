@@ -40,16 +40,17 @@ const STALE_AFTER: Duration = Duration::from_secs(2);
 /// How long the alarm about a refused connection lasts. A peer that is still refused retries three
 /// times within this period.
 const REFUSAL_ALARM_TTL: Duration = Duration::from_secs(100);
-/// The number of failed dials (about three seconds) to a peer that can reach this node, after which
-/// an alarm is raised.
+/// An alarm is raised after this many failed dials (about three seconds) to a peer whose own
+/// connection to this node works.
 const ONE_WAY_DIALS: u32 = 5;
-/// The maximum number of refused-connection alarms per peer, since any client can cause them.
+/// The maximum number of refused-connection alarms per peer. It is limited because any client can
+/// cause such alarms.
 const REFUSED_MAX: usize = 4;
 
-/// How long a new incarnation's handshake waits for data from the previous incarnation, which pings
-/// every second if it is alive.
+/// When a peer appears to have restarted, how long to wait for data that shows that its old process
+/// is still alive. A live process pings every second.
 const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_400);
-/// How long after a process has exited its data may still arrive.
+/// How long data from a process may keep arriving after that process has exited.
 const LATE_DATA_GRACE: Duration = Duration::from_millis(300);
 /// How long nodes may run different versions without an alarm, to allow for a rolling upgrade.
 const MIXED_VERSIONS_GRACE: Duration = Duration::from_hours(24);
@@ -60,7 +61,7 @@ struct Queue {
     bytes: u64,
 }
 
-/// Counters of one peer that the delay line does not keep.
+/// Per-peer counters, in addition to those kept by the `DelayLine`.
 #[derive(Debug, Default)]
 pub(super) struct PeerCounts {
     pub(super) by_age: AtomicU64,
@@ -97,15 +98,17 @@ impl DialError {
 struct Errors {
     /// The error of the last attempt to dial the peer.
     dialing: Option<DialError>,
-    /// The configured address, if it failed while a fallback worked, and an optional alarm text.
+    /// Set if the configured address failed but a fallback address worked. Holds the configured
+    /// address and an optional alarm text.
     bypassed: Option<(Configured, Option<String>)>,
     /// The number of consecutive failed dials while the peer was connected to this node.
     one_way: u32,
-    /// The latest refused incoming handshake for each refusal key, oldest first.
+    /// The most recent refused incoming handshake for each `RefusalKey`, oldest first.
     accepting: VecDeque<(RefusalKey, Problem, Instant)>,
 }
 
-/// Groups similar refusals by source address, whether this node was the refusing side, and reason.
+/// The key that groups similar refusals: the source address, whether this node refused, and the
+/// reason.
 pub(super) type RefusalKey = (IpAddr, bool, Discriminant<PeerRefusal>);
 
 #[derive(Debug)]
@@ -125,9 +128,10 @@ pub(super) struct Peer {
     /// Notified to skip the reconnection delay, for example when the peer has connected to this
     /// node.
     pub(super) dial_now: Notify,
-    /// Incremented when the peer restarts, which closes connections to its earlier incarnation.
+    /// Incremented when the peer restarts, which closes the connections to its old process.
     pub(super) restarts: watch::Sender<u64>,
-    /// The sequence number of the peer's newest connection, the only one that may deliver messages.
+    /// The sequence number of the peer's newest connection. Only that connection may deliver
+    /// messages.
     pub(super) inbound: watch::Sender<u64>,
     /// The number of open connections to the peer.
     outbound: AtomicUsize,
@@ -176,15 +180,15 @@ impl Peer {
         }
     }
 
-    /// Returns the address at which the peer was last reached, or else the first one to dial. Empty
-    /// if no address is known.
+    /// Returns the address at which the peer was last reached, or else the first address to try.
+    /// Returns an empty string if no address is known.
     pub(super) fn address(&self) -> String {
         let reached_at = lock(&self.reached_at).clone();
         reached_at.or_else(|| self.candidates().into_iter().next()).unwrap_or_default()
     }
 
-    /// Returns the addresses to dial, in order. The one that worked last comes first if the
-    /// configured one is known to fail.
+    /// Returns the addresses to dial, in order. If the configured address is known to fail, the
+    /// last working address comes first.
     pub(super) fn candidates(&self) -> Vec<String> {
         let reached_at = lock(&self.reached_at).clone();
         let is_bypassed = lock(&self.errors).bypassed.is_some();
@@ -200,8 +204,9 @@ impl Peer {
         }
     }
 
-    /// Records that the configured address failed while the peer is connected at another one. An
-    /// outdated `--peers` entry is only logged, unless a different server responds there.
+    /// Records that the configured address failed while the peer is reachable at another address.
+    /// An outdated `--peers` entry raises an alarm only if a different server responds there, and
+    /// is otherwise just logged.
     pub(super) fn note_bypassed(&self, configured: Configured, error: &str, is_misdirected: bool) {
         let advice = sanitize_str(&configured.advice(self.id, &self.address(), error));
         let bypassed = &mut lock(&self.errors).bypassed;
@@ -302,8 +307,8 @@ impl Peer {
         lock(&self.damaged).take()
     }
 
-    /// Drops messages older than [`STALE_AFTER`], and all queued probes, whose delay would distort
-    /// the measurements.
+    /// Drops messages older than [`STALE_AFTER`]. Also drops all queued probes, because their time
+    /// in the queue would distort the measurements.
     pub(super) fn drop_stale(&self) {
         self.take_probes();
         let mut queue = lock(&self.queue);
@@ -328,8 +333,8 @@ impl Peer {
         self.take_probes();
     }
 
-    /// Compares a verified hello with the recorded incarnation. Returns `true` if the peer has
-    /// restarted. The caller must then save the new incarnation before calling [`Self::replace`].
+    /// Compares a verified hello with the peer's last recorded run. Returns `true` if the peer has
+    /// restarted, in which case the caller must save the new run before calling [`Self::replace`].
     pub(super) fn compare(&self, hello: &PeerHello) -> Result<bool, PeerRefusal> {
         let compared = lock(&self.incarnation).compare(hello, self.is_connected());
         match compared {
@@ -340,7 +345,8 @@ impl Peer {
         }
     }
 
-    /// Refuses both the sender of `hello` and the current incarnation, which run at the same time.
+    /// Refuses two processes that run with the same identity: the sender of `hello` and the one
+    /// already known.
     pub(super) fn refuse_both(&self, hello: &PeerHello) -> PeerRefusal {
         let mut incarnation = lock(&self.incarnation);
         incarnation.note_rival(hello);
@@ -352,10 +358,10 @@ impl Peer {
         self.outbound.load(Relaxed) > 0 || self.inbound_open.load(Relaxed) > 0
     }
 
-    /// Checks whether the current incarnation is still alive when a newer one connects. An open
-    /// connection is no proof, because it lingers after a power loss. Data must arrive, and the
-    /// connection must stay open a little longer, because a dead process's last data can arrive
-    /// just before the connection closes.
+    /// Checks whether the peer's old process is still alive after a newer one has connected. An
+    /// open connection is no proof, because connections linger after a power loss, so data must
+    /// arrive. The connection must then stay open a little longer, because that data could be the
+    /// last that a dead process sent.
     pub(super) async fn is_still_alive(&self) -> bool {
         let received = || self.counts.bytes_in.load(Relaxed);
         let began = Instant::now();
@@ -372,7 +378,8 @@ impl Peer {
         false
     }
 
-    /// Makes the incarnation of `hello` the current one, and closes connections to earlier ones.
+    /// Makes the sender of `hello` the peer's current process, and closes connections to earlier
+    /// ones.
     pub(super) fn replace(&self, hello: &PeerHello) {
         let mut incarnation = lock(&self.incarnation);
         incarnation.replace(hello);
@@ -384,7 +391,7 @@ impl Peer {
         self.inbound.send_modify(|number| *number += 1);
     }
 
-    /// Whether the sender of `hello` is still the peer's current incarnation.
+    /// Whether the sender of `hello` is still the peer's current process.
     pub(super) fn is_current(&self, hello: &PeerHello) -> bool {
         lock(&self.incarnation).compare(hello, true) == Comparison::Current
     }
@@ -407,7 +414,7 @@ impl Peer {
     }
 
     /// Makes a new connection from the peer the active one, and returns its sequence number.
-    /// Returns `None` if another incarnation has connected since the handshake.
+    /// Returns `None` if another process has connected as this peer since the handshake.
     pub(super) fn open_inbound(&self, hello: &PeerHello) -> Option<u64> {
         let incarnation = lock(&self.incarnation);
         if incarnation.compare(hello, true) != Comparison::Current {
@@ -449,7 +456,8 @@ impl Peer {
         errors.dialing = Some(error);
     }
 
-    /// Records a refused handshake under the peer's id, replacing an earlier one with the same key.
+    /// Records a refused incoming handshake of this peer, replacing any earlier one with the same
+    /// `key`.
     pub(super) fn note_refused(&self, key: RefusalKey, problem: Problem) {
         let accepting = &mut lock(&self.errors).accepting;
         accepting.retain(|(previous, ..)| *previous != key);
@@ -514,8 +522,8 @@ impl Peer {
             _ => {}
         }
         let recent = errors.accepting.iter().filter(|(.., at)| at.elapsed() < REFUSAL_ALARM_TTL);
-        // A refusal occurs on both sides' connections, with messages that differ only in the
-        // address. Report it once.
+        // The same refusal occurs on the incoming and the outgoing connection, and the two messages
+        // differ only in the address. Report it once.
         let dialed = errors.dialing.as_ref().and_then(|error| self.after_address(error.text()));
         let others = recent.filter(|(_, reason, _)| dialed.is_none() || self.after_address(&reason.text) != dialed);
         problems.extend(others.map(|(_, reason, _)| reason.clone()));
@@ -554,7 +562,7 @@ impl Peer {
     }
 }
 
-/// A connection to the peer counts as open until this is dropped.
+/// A guard that counts one outgoing connection to the peer as open until the guard is dropped.
 pub(super) struct Outbound<'a>(&'a Peer);
 
 impl Drop for Outbound<'_> {

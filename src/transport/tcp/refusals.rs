@@ -13,7 +13,7 @@ use super::node_info::MemberIds;
 use crate::raft::{Configuration, NodeId};
 use crate::util::mutants::mutant;
 
-/// The peers that refuse this node's store.
+/// The peers that have rejected this node's data directory as wiped or outdated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Refusals(pub(super) BTreeSet<NodeId>);
 
@@ -22,13 +22,14 @@ impl Refusals {
         !self.0.is_empty()
     }
 
-    /// Records a refusal, whichever side dialed. `own` is the newest configuration in this node's
-    /// log.
+    /// Records that `peer` has refused this node, on either an incoming or an outgoing connection.
+    /// `own` is the newest configuration in this node's log.
     ///
-    /// The peer need not be in `own`, because a wiped founder has forgotten the members that joined
-    /// later.
+    /// `peer` need not be in `own`, because a founding member whose disk was wiped has forgotten
+    /// the members that joined later.
     pub(crate) fn refused(&mut self, peer: NodeId, refusal: PeerRefusal, own: &Configuration) {
-        // A removed member does not know that an operator has readmitted this copy.
+        // Ignore a removed member's complaint about an old epoch: it cannot know that an operator
+        // has since readmitted this node's restored data directory.
         let is_outdated = matches!(refusal, PeerRefusal::OldEpoch { .. }) && own.has_removed(peer);
         if refusal.is_about_store()
             && !is_outdated
@@ -38,11 +39,11 @@ impl Refusals {
         }
     }
 
-    /// Records that a peer accepts this node, and drops the refusals of nodes that the peer's
-    /// `committed` membership has removed.
+    /// Records that `peer` accepts this node. Also forgets refusals by nodes that have been
+    /// removed, according to the peer's `committed` membership.
     pub(crate) fn accepted(&mut self, peer: NodeId, committed: Option<&MemberIds>, own: &Configuration) {
-        // If this node's configuration also skips the id, both nodes may be in a second cluster
-        // that never had that member.
+        // Do not trust a removal that this node's own configuration also shows. This node and the
+        // peer may have formed a second cluster that never had that member.
         let was_removed = |node| committed.is_some_and(|members| members.has_removed(node)) && !own.has_removed(node);
         self.0.retain(|node| *node != peer && !mutant!("refusal_outlives_member", was_removed(*node), false));
     }
@@ -54,7 +55,7 @@ mod tests {
     use crate::raft::Epoch;
 
     #[test]
-    fn second_cluster_cannot_lift_refusal() {
+    fn node_stays_excluded_when_only_a_second_cluster_accepts_it() {
         let second = Configuration::new([1, 4].map(NodeId));
         let mut refusals = Refusals::default();
         refusals.refused(NodeId(2), PeerRefusal::Store, &second);
@@ -63,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn removed_member_cannot_exclude_readmitted_copy() {
+    fn old_epoch_refusal_from_removed_member_is_ignored() {
         let mut refusals = Refusals::default();
         refusals.refused(
             NodeId(2),

@@ -52,7 +52,7 @@ struct State {
 pub(super) struct Changes {
     pub(super) added: Vec<Arc<Peer>>,
     pub(super) removed: Vec<Arc<Peer>>,
-    /// Guests that have become members, whose store ids must now be saved.
+    /// Peers that have just become members, so their store ids must now be saved.
     pub(super) promoted: Vec<Arc<Peer>>,
 }
 
@@ -62,7 +62,8 @@ impl State {
         self.directory.route(&self.configuration, id)
     }
 
-    /// Returns the known addresses of node `id`, followed by all unassigned seed addresses.
+    /// Returns the known addresses of node `id`, followed by the `--join` addresses not yet matched
+    /// to any node.
     fn route(&self, id: NodeId) -> Route {
         let is_assigned = |seed: &String| {
             let mut nodes = self.configuration.members().into_iter().chain(self.peers.keys().copied());
@@ -105,7 +106,8 @@ impl Roster {
         peer
     }
 
-    /// Applies the newest configuration in the node's log, and expires disconnected guests.
+    /// Applies the newest configuration in the node's log, and forgets non-members that have been
+    /// disconnected for too long.
     pub(super) fn apply_configuration(&self, configuration: &Configuration) -> Changes {
         let mut changes = Changes::default();
         let state = &mut *lock(&self.state);
@@ -137,8 +139,9 @@ impl Roster {
         changes
     }
 
-    /// Whether node `from` may connect. An unknown node must name the configuration that made it a
-    /// member, unless it is a removed member. The caller checks its cluster id and certificate.
+    /// Whether node `from` may connect. An unknown node may connect if it was once a member, or if
+    /// `claim` names the configuration that added it. The caller checks the node's cluster id and
+    /// certificate.
     pub(super) fn admits(&self, from: NodeId, claim: Option<&Membership>) -> bool {
         let state = lock(&self.state);
         let is_guest = claim.is_some_and(|claim| claim.index > Index::ZERO) || state.configuration.has_removed(from);
@@ -166,7 +169,8 @@ impl Roster {
         self.has_removed(id) || self.known.list().iter().any(|known| known.node == id)
     }
 
-    /// Returns the peer with this verified id, and whether it was just added as a guest.
+    /// Returns the peer with this verified id, adding it as a non-member if it is unknown. The flag
+    /// is true if it was added.
     pub(super) fn get_or_add_guest(&self, id: NodeId) -> (Arc<Peer>, bool) {
         let state = &mut *lock(&self.state);
         if let Some(peer) = state.peers.get(&id) {
@@ -192,8 +196,8 @@ impl Roster {
         state.update_routes();
     }
 
-    /// Records that node `id` responded at `address`. If that is a seed address, it is no longer
-    /// tried for other nodes.
+    /// Records that node `id` responded at `address`. If that is a `--join` address, it is no
+    /// longer tried for other nodes.
     pub(super) fn locate(&self, id: NodeId, address: &str) {
         let state = &mut *lock(&self.state);
         if let Some(position) = state.seeds.iter().position(|seed| seed == address) {
@@ -202,8 +206,8 @@ impl Roster {
         }
     }
 
-    /// Returns this node's membership claim for a handshake. The bound address `listens` is used if
-    /// no other is known.
+    /// Returns the membership information that this node sends in a handshake. If this node knows
+    /// no other address for itself, it announces its listen address `listens`.
     pub(super) fn claim(&self, listens: &str) -> Option<Membership> {
         let state = lock(&self.state);
         // A removed node still announces its address, so that it can learn that its removal is
@@ -220,8 +224,8 @@ impl Roster {
         all.filter(|(_, address)| !address.is_empty()).collect()
     }
 
-    /// Whether a peer counts as a member rather than a guest. Until a configuration is known, all
-    /// listed peers do.
+    /// Whether a peer is a cluster member. Until a configuration is known, every peer in `--peers`
+    /// counts as one.
     pub(super) fn is_member(&self, id: NodeId) -> bool {
         !lock(&self.state).guests.contains_key(&id)
     }

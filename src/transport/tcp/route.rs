@@ -15,8 +15,8 @@ pub(super) struct Configured {
 }
 
 impl Configured {
-    /// Returns the warning for a peer that was reached at `used` after this address failed with
-    /// `error`.
+    /// Returns the warning that the configured address failed with `error`, and that the peer was
+    /// reached at `used` instead.
     pub(super) fn advice(&self, peer: NodeId, used: &str, error: &str) -> String {
         let (source, advice) = if self.is_in_log {
             ("the cluster's log", format!("start it there, or run `member move {peer} {used}`"))

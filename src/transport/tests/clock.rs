@@ -1,4 +1,4 @@
-//! Tests of the cluster clock's pace, stopping, and per-node rates.
+//! Tests of the cluster clock: changing its speed, stopping it, and letting one node's clock drift.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ async fn advance_ms(ms: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn clock_follows_its_pace() {
+async fn cluster_clock_advances_at_configured_speed() {
     let clock = ClusterClock::on_tokio_time(1, 5);
     assert_eq!(clock.now_us(), 0);
     advance_ms(50).await;
@@ -38,7 +38,7 @@ async fn stopped_clock_does_not_advance() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sleep_ends_at_cluster_time() {
+async fn sleep_ends_when_cluster_clock_reaches_deadline() {
     let clock = ClusterClock::on_tokio_time(1, 5);
     let started = Instant::now();
     clock.sleep_until(10_000).await;
@@ -48,7 +48,7 @@ async fn sleep_ends_at_cluster_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sleep_follows_stops_and_pace_changes() {
+async fn sleep_adapts_to_clock_stops_and_speed_changes() {
     let clock = ClusterClock::on_tokio_time(1, 1);
     let sleeper = tokio::spawn({
         let clock = clock.clone();
@@ -70,7 +70,7 @@ async fn sleep_follows_stops_and_pace_changes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn running_waits_for_the_clock() {
+async fn waiting_on_stopped_clock_blocks_until_it_resumes() {
     let clock = ClusterClock::on_tokio_time(1, 1);
     clock.running().await;
     clock.stop();
@@ -80,7 +80,7 @@ async fn running_waits_for_the_clock() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn node_clock_drifts_but_stops_with_cluster() {
+async fn drifting_node_clock_stops_when_cluster_clock_stops() {
     let cluster = ClusterClock::on_tokio_time(1, 1);
     advance_ms(100).await;
     let node = cluster.for_node();
@@ -105,7 +105,7 @@ async fn node_clock_drifts_but_stops_with_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sleep_follows_rate_change() {
+async fn sleep_adapts_when_node_clock_rate_changes() {
     let node = ClusterClock::on_tokio_time(1, 1).for_node();
     let sleeper = tokio::spawn({
         let node = node.clone();

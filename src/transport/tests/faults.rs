@@ -1,4 +1,4 @@
-//! Tests of fault rules and the fates that they give to messages.
+//! Tests of how fault rules drop, delay, duplicate and reorder messages.
 
 use crate::raft::{MessageKind, NodeId};
 use crate::transport::faults::{DropReason, Fate, Faults, LinkRule, Links, Rules};
@@ -24,14 +24,14 @@ fn fates(faults: &mut Faults, from: NodeId, to: NodeId, count: u64) -> Vec<Fate>
 }
 
 #[test]
-fn clean_link_delivers_after_base_delay() {
+fn fault_free_link_delivers_after_base_delay() {
     let mut faults = Faults::new(1, five_nodes(15_000));
     assert!(faults.rules().is_clean());
     assert_eq!(faults.decide(N1, N2, MessageKind::Heartbeat, 7), Fate::Deliver { due_us: 15_007, again_us: None });
 }
 
 #[test]
-fn cut_applies_to_direction_and_kind() {
+fn link_cut_blocks_only_given_direction_and_message_kind() {
     let mut rules = five_nodes(0);
     rules.set(Links::One { from: N1, to: N2 }, CUT);
     rules.set(Links::One { from: N2, to: N3 }, LinkRule::Cut { kind: Some(MessageKind::RequestVoteReply) });
@@ -44,7 +44,7 @@ fn cut_applies_to_direction_and_kind() {
 }
 
 #[test]
-fn partition_cuts_groups_and_isolates_unlisted_nodes() {
+fn partition_separates_groups_and_isolates_unlisted_nodes() {
     let mut rules = five_nodes(0);
     rules.partition(&[vec![N1, N2], vec![N3, NodeId(4)]]);
     for from in 1..=5 {
@@ -67,7 +67,7 @@ fn healing_one_direction_leaves_the_other_cut() {
 }
 
 #[test]
-fn rule_replaces_same_type_and_zero_removes() {
+fn fault_rule_is_replaced_by_same_type_and_removed_by_zero() {
     let mut rules = five_nodes(0);
     let link = Links::One { from: N1, to: N2 };
     rules.set(link, LinkRule::Delay { delay_us: 10, jitter_us: 0 });
@@ -84,7 +84,7 @@ fn rule_replaces_same_type_and_zero_removes() {
 }
 
 #[test]
-fn seed_determines_fates() {
+fn same_seed_gives_same_message_faults() {
     let mut rules = five_nodes(0);
     rules.set(Links::All, LinkRule::Loss { per_million: 300_000 });
     let run = |seed| fates(&mut Faults::new(seed, rules.clone()), N1, N2, 100);
@@ -93,7 +93,7 @@ fn seed_determines_fates() {
 }
 
 #[test]
-fn rule_does_not_affect_other_links() {
+fn fault_rule_does_not_affect_other_links() {
     let mut here = five_nodes(0);
     here.set(Links::One { from: N1, to: N2 }, LinkRule::Loss { per_million: 300_000 });
     let mut elsewhere = here.clone();
@@ -106,7 +106,7 @@ fn rule_does_not_affect_other_links() {
 }
 
 #[test]
-fn other_rules_do_not_change_loss_pattern() {
+fn adding_fault_rules_does_not_change_which_messages_are_lost() {
     let lost = |extra: Option<LinkRule>| -> Vec<bool> {
         let mut rules = five_nodes(0);
         rules.set(Links::All, LinkRule::Loss { per_million: 300_000 });
@@ -121,7 +121,7 @@ fn other_rules_do_not_change_loss_pattern() {
 }
 
 #[test]
-fn loss_and_duplication_match_probabilities() {
+fn loss_and_duplication_rates_match_configured_probabilities() {
     let mut rules = five_nodes(0);
     rules.set(Links::One { from: N1, to: N2 }, LinkRule::Loss { per_million: 200_000 });
     rules.set(Links::One { from: N1, to: N3 }, LinkRule::Duplicate { per_million: 200_000 });
@@ -136,7 +136,7 @@ fn loss_and_duplication_match_probabilities() {
 }
 
 #[test]
-fn jitter_is_bounded_and_preserves_order() {
+fn link_jitter_is_bounded_and_preserves_message_order() {
     let mut rules = five_nodes(1_000);
     rules.set(Links::All, LinkRule::Delay { delay_us: 80_000, jitter_us: 10_000 });
     let mut faults = Faults::new(3, rules);
@@ -151,7 +151,7 @@ fn jitter_is_bounded_and_preserves_order() {
 }
 
 #[test]
-fn reorder_rule_reorders_within_bounds() {
+fn reorder_rule_reorders_messages_with_bounded_delay() {
     let mut rules = five_nodes(1_000);
     rules.set(Links::All, LinkRule::Reorder { per_million: 300_000 });
     let mut faults = Faults::new(3, rules);
@@ -162,7 +162,7 @@ fn reorder_rule_reorders_within_bounds() {
 }
 
 #[test]
-fn healed_link_is_fast_immediately() {
+fn healed_link_stops_delaying_new_messages_immediately() {
     let mut slow = five_nodes(0);
     slow.set(Links::All, LinkRule::Delay { delay_us: 10_000_000, jitter_us: 0 });
     let mut faults = Faults::new(3, slow);
@@ -172,7 +172,7 @@ fn healed_link_is_fast_immediately() {
 }
 
 #[test]
-fn damaged_messages_are_lost() {
+fn corrupted_messages_are_dropped() {
     let fates = |rules: &[LinkRule]| {
         let mut all = Rules::new([N1, N2, N3], 1_000);
         all.set(Links::All, LinkRule::Delay { delay_us: 0, jitter_us: 9_000 });

@@ -71,7 +71,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
-    fn listed_rules_rebuild_the_rule_set(changes in prop::collection::vec(change(), 0..12)) {
+    fn reapplying_listed_fault_rules_reproduces_the_rule_set(changes in prop::collection::vec(change(), 0..12)) {
         let rules = changed(clean(), &changes);
         let listed: Vec<_> = rules.list().collect();
         let mut again = clean();
@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn fate_matches_rules_of_its_link(
+    fn message_delivery_obeys_the_fault_rules_of_its_link(
         seed in any::<u64>(),
         changes in prop::collection::vec(change(), 0..8),
         messages in prop::collection::vec((node(), node(), kind(), 0..5_000_u64), 1..60),

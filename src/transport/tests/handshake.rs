@@ -116,7 +116,7 @@ fn peer_frames_match_golden_files() {
 }
 
 #[test]
-fn longest_hello_fits_in_frame() {
+fn longest_hello_fits_in_handshake_frame() {
     let control = "x".repeat(255);
     let versions = (u16::MAX, u16::MAX);
     let epoch = Epoch(u64::MAX);
@@ -138,7 +138,7 @@ fn longest_hello_fits_in_frame() {
 }
 
 #[test]
-fn negotiates_newest_common_version() {
+fn handshake_negotiates_newest_common_protocol_version() {
     assert_eq!(common_version((1, 1), (1, 1)), Some(1));
     assert_eq!(common_version((1, 3), (2, 5)), Some(3));
     assert_eq!(common_version((2, 5), (1, 3)), Some(3));
@@ -148,7 +148,7 @@ fn negotiates_newest_common_version() {
 }
 
 #[test]
-fn every_refusal_message_has_a_remedy() {
+fn every_handshake_refusal_message_suggests_a_fix() {
     for refusal in [
         PeerRefusal::NotAPeer,
         PeerRefusal::Version { supported: (2, 3) },
@@ -196,8 +196,8 @@ fn accept_bytes(bytes: &[u8]) -> AcceptResult {
     })
 }
 
-/// Runs node 1's acceptor against a dialer that sends `theirs`, and echoes `echo` or else the real
-/// nonce.
+/// Runs node 1's acceptor against a dialer that sends the hello `theirs`. The dialer echoes the
+/// correct nonce unless `echo` overrides it.
 fn accept_hello(theirs: &PeerHello, echo: Option<u128>) -> AcceptResult {
     block_on(async {
         let (here, there) = duplex(1 << 16);
@@ -231,12 +231,12 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
 
     #[test]
-    fn random_bytes_are_refused(bytes in prop::collection::vec(any::<u8>(), 0..1_500)) {
+    fn handshake_rejects_random_bytes(bytes in prop::collection::vec(any::<u8>(), 0..1_500)) {
         prop_assert!(accept_bytes(&bytes).is_err());
     }
 
     #[test]
-    fn random_payloads_in_valid_frames_are_refused(values in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..400), 1..4)) {
+    fn handshake_rejects_random_payloads_in_valid_frames(values in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..400), 1..4)) {
         let mut bytes = Vec::new();
         for value in values {
             bytes.extend((value.len() as u32 + 8).to_be_bytes());
@@ -247,7 +247,7 @@ proptest! {
     }
 
     #[test]
-    fn hello_with_altered_byte_is_refused(at in 0_usize..1_000, by in 1_u8..=255) {
+    fn handshake_rejects_hello_with_corrupted_byte(at in 0_usize..1_000, by in 1_u8..=255) {
         let mut bytes = framed(&hello(N2, N1), 0);
         let at = at % bytes.len();
         bytes[at] ^= by;
@@ -256,7 +256,7 @@ proptest! {
     }
 
     #[test]
-    fn hello_must_match_cluster_node_and_version(
+    fn handshake_rejects_wrong_cluster_node_or_version(
         (magic, cluster, to, first, last) in (any::<bool>(), any_id(), any_id(), 0_u16..6, 0_u16..6),
     ) {
         let magic = if magic { MAGIC } else { *b"RAFTCTL1" };

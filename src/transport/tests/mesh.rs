@@ -72,7 +72,7 @@ async fn undelayed_messages_arrive_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn delay_is_measured_in_cluster_time() {
+async fn link_delay_is_measured_in_cluster_time() {
     let (clock, mesh, one, mut two) = mesh(rules(15_000));
     clock.set_pace(1, 5);
     let started = Instant::now();
@@ -83,7 +83,7 @@ async fn delay_is_measured_in_cluster_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn delay_does_not_affect_other_links() {
+async fn delay_on_one_link_does_not_affect_other_links() {
     let (_, mesh, one, mut two) =
         mesh(rules_with(Links::One { from: N1, to: N2 }, LinkRule::Delay { delay_us: 100_000, jitter_us: 0 }));
     let three = mesh.attach(N3, Epoch(1));
@@ -97,7 +97,7 @@ async fn delay_does_not_affect_other_links() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn stopped_clock_holds_messages() {
+async fn no_message_is_delivered_while_clock_is_stopped() {
     let (clock, mesh, one, mut two) = mesh(rules(10_000));
     send(&one, N1, N2, [1]);
     advance_ms(5).await;
@@ -114,7 +114,7 @@ async fn stopped_clock_holds_messages() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn order_is_preserved_across_clock_stop() {
+async fn message_order_is_preserved_across_clock_stop() {
     let (clock, _mesh, one, mut two) = mesh(rules(0));
     clock.stop();
     send(&one, N1, N2, 0..3);
@@ -127,7 +127,7 @@ async fn order_is_preserved_across_clock_stop() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn full_inbox_drops_without_delaying_others() {
+async fn full_inbox_drops_messages_without_delaying_other_nodes() {
     let (_, mesh, one, mut two) = mesh(rules(0));
     let mut three = mesh.attach(N3, Epoch(1));
     for round in 0..4 {
@@ -159,7 +159,7 @@ async fn link_capacity_bounds_messages_in_flight() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn in_flight_messages_miss_next_incarnation() {
+async fn restarted_node_does_not_receive_earlier_in_flight_messages() {
     let (_, mesh, one, mut two) = mesh(rules(10_000));
     send(&one, N1, N2, [1]);
     advance_ms(5).await;
@@ -176,7 +176,7 @@ async fn in_flight_messages_miss_next_incarnation() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn detached_node_cannot_send() {
+async fn node_detached_from_network_cannot_send() {
     let (_, mesh, one, mut two) = mesh(rules(0));
     mesh.detach(N1);
     settle().await;
@@ -188,7 +188,7 @@ async fn detached_node_cannot_send() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn take_drops_reports_each_drop_once() {
+async fn take_drops_reports_each_dropped_message_once() {
     let (_, mesh, one, mut two) = mesh(rules_with(Links::Between(N1, N2), LinkRule::Cut { kind: None }));
     send(&one, N1, N2, 0..3);
     settle().await;
@@ -203,7 +203,7 @@ async fn take_drops_reports_each_drop_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn duplicates_arrive_twice() {
+async fn duplication_rule_delivers_message_twice() {
     let (_, mesh, one, mut two) = mesh(rules_with(Links::All, LinkRule::Duplicate { per_million: 1_000_000 }));
     send(&one, N1, N2, [1, 2]);
     settle().await;
@@ -212,7 +212,7 @@ async fn duplicates_arrive_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn dropping_last_handle_stops_mesh() {
+async fn dropping_last_handle_stops_in_memory_network() {
     let (_, mesh, one, mut two) = mesh(rules(0));
     let other = mesh.clone();
     drop(mesh);
@@ -226,7 +226,7 @@ async fn dropping_last_handle_stops_mesh() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn clean_link_delivers_synchronously() {
+async fn fault_free_link_delivers_synchronously() {
     let (_, _mesh, one, mut two) = mesh(rules(0));
     send(&one, N1, N2, [1]);
     assert_eq!(arrived(&mut two), [1]);

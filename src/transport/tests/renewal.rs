@@ -54,7 +54,7 @@ fn alarms(renewal: &Renewal, now: SystemTime) -> String {
 }
 
 #[tokio::test]
-async fn renewal_keeps_connections_and_accepts_new_certificates() {
+async fn certificate_renewal_keeps_connections_and_accepts_new_certificates() {
     let authority = Authority::with_two_nodes(far_future());
     let other = Authority::with_two_nodes(far_future());
     let book = AddressBook::default();
@@ -86,7 +86,7 @@ async fn renewal_keeps_connections_and_accepts_new_certificates() {
 }
 
 #[test]
-fn invalid_files_raise_alarm_and_keep_old_certificates() {
+fn invalid_certificate_files_raise_alarm_and_keep_old_certificates() {
     let authority = Authority::with_two_nodes(far_future());
     let renewal = Renewal::new(authority.load(N1), N1);
     let poll = || alarms(&renewal, SystemTime::now());
@@ -138,7 +138,7 @@ fn invalid_files_raise_alarm_and_keep_old_certificates() {
 }
 
 #[test]
-fn expiry_warning_starts_thirty_days_ahead() {
+fn certificate_expiry_warning_starts_thirty_days_ahead() {
     let authority = Authority::new(EXPIRY + 100 * DAY);
     authority.sign(N1, EXPIRY);
     let renewal = Renewal::new(authority.load(N1), N1);
@@ -164,14 +164,15 @@ fn expiry_warning_starts_thirty_days_ahead() {
     let text = at(EXPIRY + 80 * DAY);
     assert_eq!(text.lines().count(), 2, "{text}");
     assert!(text.contains("ca.pem expires on 2130-04-12 (20 days left); add the certificate of a new CA"), "{text}");
-    // Another CA in the file does not help until it has signed the certificate.
+    // Adding a longer-lived CA to the file does not clear the warning until that CA signs the
+    // node's certificate.
     let next = fs::read(Authority::new(EXPIRY + 900 * DAY).file("ca.pem")).unwrap();
     fs::write(authority.file("ca.pem"), [fs::read(authority.file("ca.pem")).unwrap(), next].concat()).unwrap();
     assert_eq!(at(EXPIRY + 80 * DAY).lines().count(), 2);
 }
 
 #[test]
-fn expiry_parses_only_from_valid_certificates() {
+fn expiry_date_is_parsed_only_from_well_formed_certificates() {
     for (year, month, day, text) in [
         (1970, 1, 1, "1970-01-01"),
         (2000, 2, 29, "2000-02-29"),
@@ -245,7 +246,7 @@ async fn console_reports_expired_node_certificate() {
 }
 
 #[tokio::test]
-async fn console_reloads_ca_after_rejecting_node() {
+async fn console_reloads_ca_file_after_rejecting_node_certificate() {
     let authority = Authority::with_two_nodes(far_future());
     let other = Authority::new(far_future());
     let tls = authority.load(N1);
@@ -319,7 +320,7 @@ async fn renewed_and_old_certificates_interoperate() {
 }
 
 #[test]
-fn failed_renewal_leaves_files_unchanged() {
+fn failed_certificate_renewal_leaves_files_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("certs");
     let assert_renewal_fails = |wanted: &str| {

@@ -78,7 +78,7 @@ async fn three_nodes_exchange_messages_in_order() {
 }
 
 #[tokio::test]
-async fn no_handshake_completes_before_attach() {
+async fn no_handshake_completes_before_node_attaches_to_transport() {
     let book = AddressBook::default();
     let mut one = Endpoint::plain(&book, N1).await;
     let peers = open(spec(book.clone(), N2)).await.unwrap();
@@ -109,7 +109,7 @@ async fn restarted_peer_is_reconnected() {
 }
 
 #[tokio::test]
-async fn detach_closes_link_and_connections() {
+async fn detaching_node_closes_its_inbox_and_connections() {
     let (_book, mut one, mut two, _three) = three().await;
     two.peers.detach();
     until_async("the link ends", || {
@@ -130,7 +130,7 @@ async fn detach_closes_link_and_connections() {
 }
 
 #[tokio::test]
-async fn queue_to_absent_peer_is_bounded() {
+async fn send_queue_to_unreachable_peer_is_bounded() {
     let book = AddressBook::default();
     let mut one = Endpoint::plain(&book, N1).await;
     let mut two = Endpoint::plain(&book, N2).await;
@@ -162,7 +162,7 @@ async fn queue_to_absent_peer_is_bounded() {
 }
 
 #[tokio::test]
-async fn queue_is_bounded_in_bytes() {
+async fn peer_send_queue_is_bounded_in_bytes() {
     let book = AddressBook::default();
     let one = Endpoint::plain(&book, N1).await;
     let last = LogPosition::new(1, 1);
@@ -232,7 +232,7 @@ async fn node_with_different_store_is_refused() {
 }
 
 #[tokio::test]
-async fn known_peers_survive_restart() {
+async fn recorded_peer_identities_survive_restart() {
     let book = AddressBook::default();
     let dir = tempfile::tempdir().unwrap();
     let remembering = || {
@@ -262,7 +262,7 @@ async fn known_peers_survive_restart() {
 }
 
 #[tokio::test]
-async fn wrong_node_at_address_is_refused() {
+async fn peer_with_unexpected_node_id_is_refused() {
     let book = AddressBook::default();
     let mut one = Endpoint::plain(&book, N1).await;
     let three = Endpoint::plain(&book, N3).await;
@@ -276,7 +276,7 @@ async fn wrong_node_at_address_is_refused() {
 }
 
 #[tokio::test]
-async fn non_member_is_refused_with_alarms() {
+async fn non_member_connection_is_refused_and_raises_alarms() {
     let book = AddressBook::default();
     let n9 = NodeId(9);
     let mut one = Endpoint::plain(&book, N1).await;
@@ -288,7 +288,7 @@ async fn non_member_is_refused_with_alarms() {
 }
 
 #[tokio::test]
-async fn duplicate_processes_are_refused_until_restart() {
+async fn two_processes_with_same_identity_are_refused_until_restart() {
     let book = AddressBook::default();
     let mut one = Endpoint::plain(&book, N1).await;
     let mut two = Endpoint::plain(&book, N2).await;
@@ -324,7 +324,7 @@ async fn duplicate_processes_are_refused_until_restart() {
     wait_for_delivery(&mut two, &mut one).await;
 }
 
-/// Starts the next incarnation of a node on the given data directory.
+/// Starts a node on the given data directory, in its next epoch.
 async fn start_on_dir(book: &AddressBook, dir: &Path, node: NodeId) -> Endpoint {
     let known = KnownStores::open(dir).unwrap();
     let epoch = known.incarnations().last().map_or(Epoch(1), |incarnation| incarnation.epoch.next());
@@ -333,7 +333,7 @@ async fn start_on_dir(book: &AddressBook, dir: &Path, node: NodeId) -> Endpoint 
 }
 
 #[tokio::test]
-async fn restored_backup_stays_refused_across_restarts() {
+async fn node_restored_from_old_backup_stays_refused_across_restarts() {
     let book = AddressBook::default();
     let root = tempfile::tempdir().unwrap();
     let [first, second, backup] = ["one", "two", "backup"].map(|name| created_dir(root.path().join(name)));
@@ -370,7 +370,7 @@ async fn restored_backup_stays_refused_across_restarts() {
 }
 
 #[tokio::test]
-async fn copied_directory_cannot_replace_running_node() {
+async fn node_on_copied_data_directory_cannot_replace_running_node() {
     let book = AddressBook::default();
     let root = tempfile::tempdir().unwrap();
     let [first, second, copied] = ["one", "two", "copy"].map(|name| created_dir(root.path().join(name)));
@@ -421,7 +421,7 @@ async fn setting_and_version_mismatches_raise_alarms() {
 }
 
 #[tokio::test]
-async fn newer_incarnation_takes_over_immediately() {
+async fn restarted_peer_replaces_its_old_connection_immediately() {
     let (_book, mut one, mut two, _three) = three().await;
     wait_for_delivery(&mut two, &mut one).await;
     let started = Instant::now();
@@ -445,7 +445,7 @@ fn rules_with(links: Links, rule: LinkRule) -> Rules {
 const ONE_TO_TWO: Links = Links::One { from: N1, to: N2 };
 
 #[tokio::test]
-async fn one_way_cut_leaves_other_direction() {
+async fn cutting_one_direction_leaves_the_other_working() {
     for cut_at_the_receiver in [false, true] {
         let (_book, mut one, mut two, _three) = three().await;
         let cut = if cut_at_the_receiver { &two } else { &one };
@@ -475,7 +475,7 @@ async fn one_way_cut_leaves_other_direction() {
 }
 
 #[tokio::test]
-async fn cut_can_target_one_message_kind() {
+async fn link_cut_can_target_one_message_kind() {
     let (_book, mut one, mut two, _three) = three().await;
     one.peers.set_rules(rules_with(ONE_TO_TWO, LinkRule::Cut { kind: Some(MessageKind::RequestVote) }));
     one.send_to(N2);
@@ -493,7 +493,7 @@ async fn cut_can_target_one_message_kind() {
 }
 
 #[tokio::test]
-async fn delay_and_duplicate_rules_apply() {
+async fn delay_and_duplication_faults_apply_over_tcp() {
     let (_book, mut one, mut two, _three) = three().await;
     let mut rules = rules_with(ONE_TO_TWO, LinkRule::Delay { delay_us: 300_000, jitter_us: 0 });
     rules.set(ONE_TO_TWO, LinkRule::Duplicate { per_million: 1_000_000 });
@@ -521,7 +521,7 @@ async fn port_in_use_error_suggests_remedy() {
 
 const N4: NodeId = NodeId(4);
 
-/// The configuration of three nodes after these changes, in entry `index` of the log.
+/// Returns the three-node configuration with `changes` applied, as stored at log index `index`.
 fn changed(index: u64, changes: &[MemberChange]) -> Configuration {
     let next = Configuration::first(3).changed(changes).unwrap();
     next.after_joint().at(Index(index))
@@ -537,7 +537,7 @@ async fn newcomer(book: &AddressBook) -> Endpoint {
 }
 
 #[tokio::test]
-async fn added_node_connects_to_lagging_members() {
+async fn added_node_connects_to_members_lacking_the_new_configuration() {
     let (book, mut one, mut two, _three) = three().await;
     let mut four = newcomer(&book).await;
     let four_members = changed(7, &[add_four()]);
@@ -569,9 +569,10 @@ async fn node_outside_configuration_is_refused() {
 }
 
 #[tokio::test]
-async fn removed_node_can_still_connect() {
+async fn removed_member_can_still_connect_to_peers() {
     let left = changed(9, &[MemberChange::Remove(N3)]);
-    // The removed node may have the removal entry without knowing that it is committed.
+    // The removed node may have the removal entry in its log without knowing that the entry is
+    // committed.
     for configuration_of_removed in [Configuration::first(3), left.clone()] {
         let (book, mut one, two, mut three) = three().await;
         one.peers.apply_configuration(&left);
@@ -600,7 +601,7 @@ async fn peer_version_is_known_while_connected() {
 }
 
 #[tokio::test]
-async fn peer_too_old_for_log_is_refused() {
+async fn peer_version_too_old_to_read_log_is_refused() {
     let book = AddressBook::default();
     let one = Endpoint::plain(&book, N1).await;
     let address = one.peers.address().to_string();
@@ -632,7 +633,7 @@ async fn moved_node_is_dialed_at_new_address() {
 }
 
 #[tokio::test]
-async fn probes_detect_cuts_and_skip_old_peers() {
+async fn probes_detect_cut_links_and_skip_older_protocol_versions() {
     let (_book, one, two, three) = three().await;
     let link = |end: &Endpoint, peer| end.peers.probed().into_iter().find(|link| link.peer == peer);
     let knows = |end: &Endpoint, peer| link(end, peer).is_some_and(|link| link.round_trip_us.is_some());
@@ -640,7 +641,7 @@ async fn probes_detect_cuts_and_skip_old_peers() {
     let clock = link(&one, N2).unwrap().clock.unwrap();
     assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "both nodes share one clock: {clock:?}");
 
-    // Only the receiver knows of the cut.
+    // Set the fault rule that cuts the link on the receiving node only.
     two.peers.set_rules(rules_with(Links::One { from: N1, to: N2 }, LinkRule::Cut { kind: None }));
     until_async("n1 learns of the loss", || link(&one, N2).unwrap().lost_to.lost >= 2).await;
     assert_eq!(link(&one, N2).unwrap().lost_from.lost, 0);

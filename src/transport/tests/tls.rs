@@ -52,7 +52,7 @@ async fn nodes_communicate_over_tls() {
 }
 
 #[tokio::test]
-async fn certificate_of_other_node_is_refused() {
+async fn peer_presenting_another_nodes_certificate_is_refused() {
     let dir = generate_certs();
     let book = AddressBook::default();
     let mut one = Endpoint::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;
@@ -71,7 +71,7 @@ async fn certificate_of_other_node_is_refused() {
 }
 
 #[tokio::test]
-async fn peer_port_rejects_foreign_certificates() {
+async fn peer_port_rejects_certificates_of_other_cas_and_nodes() {
     let dir = generate_certs();
     let other = generate_certs();
     let book = AddressBook::default();
@@ -113,7 +113,7 @@ async fn tls_mismatch_raises_alarm_on_both_sides() {
 }
 
 #[test]
-fn check_accepts_only_own_signed_certificate() {
+fn certificate_check_requires_matching_node_and_trusted_ca() {
     let dir = generate_certs();
     let other = generate_certs();
     let tls = load(&dir, "n1");
@@ -146,7 +146,8 @@ async fn console_certificate_is_optional_but_verified() {
     let stranger = Tls::trusting(&file(&other, "ca.pem")).unwrap();
     let (console, _) = tokio::join!(stranger.connect(dialled), node.accept_console(accepted));
     assert!(console.is_err());
-    // The node rejects a console whose CA it does not trust, though the console may notice late.
+    // The node rejects a console certificate from an untrusted CA, though the console may only
+    // notice after the handshake.
     let (dialled, accepted) = pair().await;
     let mixed = Tls::load(&file(&dir, "ca.pem"), &file(&other, "n3.pem"), &file(&other, "n3.key")).unwrap();
     let (_, node) = tokio::join!(mixed.connect(dialled), node.accept_console(accepted));
@@ -177,7 +178,7 @@ fn load_error(ca: &Path, cert: &Path, key: &Path) -> TlsError {
 }
 
 #[test]
-fn load_errors_name_the_problem() {
+fn tls_file_load_errors_name_the_problem() {
     let dir = generate_certs();
     let ca = file(&dir, "ca.pem");
     let cert = file(&dir, "n1.pem");
@@ -192,7 +193,7 @@ fn load_errors_name_the_problem() {
 }
 
 #[test]
-fn debug_output_hides_keys() {
+fn tls_debug_output_hides_private_keys() {
     let dir = generate_certs();
     assert_eq!(format!("{:?}", load(&dir, "n1")), "Tls(with a certificate)");
 }
