@@ -40,13 +40,14 @@ pub(super) struct Bounds {
     limits: FixedLimits,
 }
 
-/// The cumulative size of the log, from the cluster's first entry up to each of a node's indexes.
+/// Cumulative log sizes in bytes. Each is measured from the cluster's first entry up to one of a
+/// node's indexes, such as its commit index.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogBytes {
-    /// The size up to the entry that precedes the first one on disk.
+    /// The cumulative size of all entries before the first entry on disk.
     before_first: u64,
-    /// The size up to the last entry that all followers have. Equals `last` if there are no
-    /// followers.
+    /// The cumulative size up to the last entry that all followers have. Equals `last` if there are
+    /// no followers.
     matched: u64,
     snapshot: u64,
     pub(crate) applied: u64,
@@ -74,8 +75,8 @@ impl LogBytes {
         })
     }
 
-    /// Checks the sizes that a node reports and uses to bound its memory. Only applied entries may
-    /// be evicted from memory.
+    /// Checks the log sizes that a node reports, which the node relies on to bound its memory. Also
+    /// checks that only applied entries were evicted from memory.
     pub(crate) fn check(self, status: &Status) -> CheckResult {
         let uncommitted = if status.role == Role::Leader { self.last - self.commit } else { 0 };
         let in_memory = self.last - self.applied..=self.last - self.before_first;
@@ -115,37 +116,38 @@ pub(super) struct Usage {
     largest: u64,
     /// The total size of the configuration entries that the node has stored, in bytes.
     configurations: u64,
-    /// The size of the entries stored in the current turn, in bytes.
+    /// The size of the entries stored in this iteration of the node loop, in bytes.
     stored: u64,
-    /// The node's term and uncommitted bytes after the previous turn, if it was the leader.
+    /// The node's term and uncommitted bytes after the previous iteration of the node loop, if it
+    /// was the leader.
     led: Option<(Term, u64)>,
     snapshot_bytes: u64,
     /// Whether a snapshot is being taken.
     taking_snapshot: bool,
     /// The size of the committed log when the last snapshot was started or installed. `None` until
-    /// the end of that turn.
+    /// that iteration of the node loop ends.
     grows_from: Option<u64>,
-    /// Whether a snapshot was completed in the current turn.
+    /// Whether a snapshot was completed in this iteration of the node loop.
     snapshot_taken: bool,
-    /// Whether, in the current turn, the node became leader or a follower joined, left, restarted
-    /// or changed mode. The followers' progress before and after such a turn does not show which
-    /// entries had to be retained during it.
+    /// Whether the followers changed in this iteration of the node loop: the node became leader, or
+    /// a follower joined, left, restarted or changed replication mode. If so, the followers'
+    /// progress does not show which entries had to be retained.
     followers_changed: bool,
-    /// Whether entries were applied in the current turn.
+    /// Whether entries were applied in this iteration of the node loop.
     applied: bool,
-    /// The log bytes evicted from memory, and the log bytes that all followers had, after the
-    /// previous turn.
+    /// Two log sizes from the previous status, in bytes: the part evicted from memory, and the part
+    /// that all followers had.
     evicted: (u64, u64),
-    /// Whether the node was in quarantine after the previous turn.
+    /// Whether the node's previous status showed it in quarantine.
     was_quarantined: bool,
     /// Whether any follower needs a snapshot.
     sends_snapshot: bool,
-    /// The size of the log after the previous turn.
+    /// The size of the log in the node's previous status.
     log_bytes: u64,
-    /// The index preceding the log's first entry after the previous turn.
+    /// The index just before the log's first entry, as of the node's previous status.
     before_first: Index,
-    /// Each follower's `match_index` after the previous turn, and whether entries were retained for
-    /// it.
+    /// For each follower, as of the leader's previous status: the `match_index`, and whether the
+    /// leader was retaining entries for that follower.
     follower_progress: Vec<(Index, bool)>,
 }
 
@@ -197,8 +199,9 @@ impl Usage {
         }
     }
 
-    /// Checks the node's status after a turn. `is_new` marks a joining node that does not know the
-    /// membership at its applied index yet, and so cannot take a snapshot.
+    /// Checks the node's status after an iteration of the node loop. `is_new` is set for a joining
+    /// node that cannot take a snapshot yet, because it does not know the membership at its applied
+    /// index.
     pub(super) fn check(
         &mut self,
         bounds: &Bounds,
@@ -280,7 +283,8 @@ impl Usage {
         broken(Property::Bounds, || format!("{id} has {bytes} uncommitted bytes; the limit is {limit}"))
     }
 
-    /// Checks that a snapshot taken in this turn does not retain too many entries behind it.
+    /// If the node has just taken a snapshot, checks that the log retains no more of the entries
+    /// covered by the snapshot than allowed.
     fn check_retained(&self, bounds: &Bounds, bytes: Option<LogBytes>, status: &Status) -> CheckResult {
         let id = status.id;
         let before_first = status.first_index.previous();
@@ -289,8 +293,9 @@ impl Usage {
         if !self.snapshot_taken || (kept <= bounds.keep_entries && kept_bytes <= bounds.limits.keep_bytes) {
             return Ok(());
         }
-        // Within this turn, a follower may have become responsive, caught up or gone silent. If the
-        // node has stopped leading, there is no record of which followers replied before that.
+        // Since the previous status, a follower may have become responsive, caught up or gone
+        // silent. If the node has stepped down, assume that any follower may have been responsive,
+        // since that information is gone.
         let stopped = status.role != Role::Leader;
         let before =
             self.follower_progress.iter().filter(|(_, awaited)| *awaited || stopped).map(|(matched, _)| *matched);
@@ -314,9 +319,9 @@ impl Usage {
         })
     }
 
-    /// Checks that a snapshot taken in this turn retained the entries that followers lack, if the
-    /// log was smaller than the snapshot. Otherwise a slow follower could need one snapshot after
-    /// another indefinitely.
+    /// If the node has just taken a snapshot that is larger than its log, checks that the log still
+    /// has the entries that followers lack. Without those entries, a slow follower could need one
+    /// snapshot after another indefinitely.
     fn check_compaction(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
         let is_log_smaller = self.log_bytes + self.stored < self.snapshot_bytes;
         if !self.snapshot_taken || !is_log_smaller || self.followers_changed {

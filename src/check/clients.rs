@@ -185,7 +185,7 @@ pub(super) fn effect(call: &Call, result: Option<&CallResult>) -> Result<Option<
         }
         (Call::Incr(delta), None) => KeyEffect::Incr { delta: *delta, sum: None },
         (Call::Incr(delta), Some(CallResult::Number(sum))) => KeyEffect::Incr { delta: *delta, sum: Some(Some(*sum)) },
-        // A sum that a double cannot represent exactly is written as text.
+        // The history stores a sum as a string if an `f64` cannot represent it exactly.
         (Call::Incr(delta), Some(CallResult::Value(Some(text)))) => {
             let sum = str::from_utf8(text).ok().and_then(|text| text.parse().ok()).ok_or(WrongResult)?;
             KeyEffect::Incr { delta: *delta, sum: Some(Some(sum)) }
@@ -218,7 +218,7 @@ fn describe(operation: &Operation) -> String {
     format!("operation {} of {} ({request}: {ended})", operation.op, sanitize(operation.client.as_bytes()))
 }
 
-/// Describes the operations that could not be linearized, and the writers of the values that they
+/// Describes the operations that could not be linearized, along with the writes whose values they
 /// read.
 fn evidence(key: &Bytes, all: &[&Operation], stuck: &[KeyOperation]) -> String {
     let find = |wanted: &KeyOperation| all.iter().find(|operation| operation.invoked == wanted.invoked);

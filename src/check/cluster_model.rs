@@ -25,13 +25,13 @@ pub(super) struct NodeModel {
     pub(super) hard_state: HardState,
     /// The writes that are not durable yet, oldest first.
     pub(super) pending: VecDeque<Write>,
-    /// The durable log from before the node's disk lost data. Kept until the node leaves
+    /// The durable log as it was before the node's disk lost data. Kept until the node leaves
     /// quarantine.
     pub(super) lost: Option<LogModel>,
     pub(super) quarantined: bool,
-    /// The index that the leader of each term had committed when this incarnation started.
+    /// For each term, the highest index that its leader had committed when this node last started.
     pub(super) committed_before: BTreeMap<Term, Index>,
-    /// For a quarantined node, the last index that it had before losing data, if it knows that
+    /// The last index of a quarantined node's log before the data loss, if the node knows that
     /// index.
     pub(super) known_last_index: Option<Index>,
     /// Whether the quarantine is recorded on the node's disk.
@@ -47,10 +47,10 @@ pub(super) struct NodeModel {
     pub(super) applied: Index,
     /// The last index of a received snapshot that is not installed yet.
     pub(super) installing: Option<Index>,
-    /// The writes of the current turn that move the start of the log. They are applied after the
-    /// turn's events, which still refer to the old log.
+    /// The writes from this iteration of the node loop that move the start of the log. They are
+    /// applied after the iteration's events are checked, because those events refer to the old log.
     pub(super) start_moves: Vec<Write>,
-    /// The lowest index truncated in the current turn.
+    /// The lowest index truncated in this iteration of the node loop.
     pub(super) truncated: Option<Index>,
 }
 
@@ -66,10 +66,10 @@ pub(super) struct KnownEntry {
     pub(super) bytes_to: u64,
     /// Whether this entry precedes the first client command of its term.
     pub(super) is_before_commands: bool,
-    /// The command that state machines must apply, or `None` for a no-op. For a session entry, it
-    /// is set when the entry is committed.
+    /// The command that state machines must apply, or `None` for a no-op. For a session entry, this
+    /// field is only set once the entry is committed.
     pub(super) command: Option<Bytes>,
-    /// The session request in this entry, until the entry is committed.
+    /// The session request in this entry. Cleared when the entry is committed.
     pub(super) session: Option<SessionRequest>,
     /// Whether this committed entry is a duplicate or late session command, which must not be
     /// applied.

@@ -25,8 +25,8 @@ pub(super) fn check(cluster: &ClusterModel, node: NodeId, term: Term, index: Ind
     let log = &cluster.node(node).log;
     let at_entry = cluster.members_at(log, index);
     let latest = cluster.members_at(log, log.last_index());
-    // Once a joint configuration is committed, the next configuration also decides on the entries
-    // between the two.
+    // Once a joint configuration is committed, a majority of the next configuration may also commit
+    // the entries between the two configurations.
     if is_quorum(at_entry, &holders) || (at_entry.index() < index && is_quorum(latest, &holders)) {
         return Ok(());
     }
@@ -35,8 +35,8 @@ pub(super) fn check(cluster: &ClusterModel, node: NodeId, term: Term, index: Ind
     })
 }
 
-/// Checks that a leader that has noticed a peer's restart no longer counts entries that the peer
-/// lost.
+/// Checks that once a leader notices a peer's restart, the leader stops counting the entries that
+/// the peer lost.
 pub(super) fn check_peer_restart(
     cluster: &ClusterModel,
     leader: NodeId,

@@ -18,8 +18,8 @@ pub(super) fn check(cluster: &ClusterModel, node: NodeId, before: &LogModel, fro
             format!("{node} truncates its log starting at {from}, but its commit index is {commit}")
         });
     }
-    // Several messages may have arrived in one turn, so take the leader's term from the entry that
-    // replaced the truncated one.
+    // The node may have handled messages from several leaders in one batch. Take the leader's term
+    // from the entry that replaced the truncated entry.
     let term = after.at(from).map_or(term, |(replacing, _)| replacing);
     let frontier = cluster.commits.range(..=term).map(|(_, index)| *index).max().unwrap_or_default();
     let mut index = from;

@@ -66,9 +66,9 @@ pub(super) fn check_recovery(node: &NodeModel, id: NodeId, recovered: &Recovered
     Ok(())
 }
 
-/// Checks that a node leaving quarantine has every entry that the leaders of `term` and earlier
-/// terms had committed before its incarnation started, since it may have acknowledged any of them.
-/// A node that knows where its log ended only needs the entries up to there.
+/// Checks that a node leaving quarantine has every entry that it may have acknowledged. These are
+/// the entries committed in `term` or earlier, before the node last started. If the node knows
+/// where its log ended before the loss, later entries are not required.
 pub(super) fn check_quarantine_exit(cluster: &ClusterModel, id: NodeId, term: Term) -> CheckResult {
     let node = cluster.node(id);
     let mut needed = node.committed_before.range(..=term).map(|(_, index)| *index).max().unwrap_or_default();

@@ -10,7 +10,8 @@ use crate::raft::{LogPosition, NodeId, Role, Status, Term};
 
 pub(super) fn check(node: &NodeModel, id: NodeId, led_before: bool, status: &Status) -> CheckResult {
     let Some(from) = node.truncated else { return Ok(()) };
-    // The node led this term both before and after the turn, so it truncated its log as leader.
+    // The node led the same term before and after this iteration of its loop, so it was the leader
+    // when it truncated its log.
     if led_before && status.role == Role::Leader && node.leader_term == Some(status.hard_state.current_term) {
         return broken(Property::LeaderAppendOnly, || {
             format!("{id} leads term {} and truncates its log starting at {from}", status.hard_state.current_term)
@@ -19,8 +20,9 @@ pub(super) fn check(node: &NodeModel, id: NodeId, led_before: bool, status: &Sta
     Ok(())
 }
 
-/// Checks that a leader still has `before`, its last entry at an earlier time in the same term.
-/// `current_term` is the term of the entry now at that index, or `None` if a snapshot covers it.
+/// Checks that a leader's log still contains `before`, which was its last entry earlier in the same
+/// term. `current_term` is the term of the entry now at that index, or `None` if that index was
+/// compacted.
 pub(super) fn check_reports(
     id: NodeId,
     before: LogPosition,

@@ -13,8 +13,8 @@ use crate::raft::{Index, NodeId, Term};
 
 /// Checks that `node`, elected in `term`, has every entry committed in earlier terms.
 pub(super) fn elected(cluster: &ClusterModel, node: NodeId, term: Term) -> CheckResult {
-    // Votes can arrive late, so the new leader may lack entries that later terms have committed
-    // since.
+    // Only consider earlier terms. If the votes arrived late, later terms may already have
+    // committed entries that this leader lacks.
     let earlier = cluster.commits.range(..term).map(|(_, index)| *index).max();
     has_committed(cluster, node, term, earlier.unwrap_or_default())
 }
@@ -78,7 +78,7 @@ impl CommitTerms {
     }
 
     /// Returns the last index committed before `term`. The leader of `term` must have all entries
-    /// up to it.
+    /// up to that index.
     pub(super) fn before(&self, term: Term) -> Option<Index> {
         self.terms.iter().rev().find(|(_, known)| **known < term).map(|(index, _)| *index)
     }

@@ -23,8 +23,8 @@ pub(super) struct Witness {
     replies: Vec<Option<KvReply>>,
     /// For each open operation, the highest index that was committed when it was invoked.
     floors: BTreeMap<u64, Index>,
-    /// The entries of `floors` for operations whose client has given up, but which a node may still
-    /// answer.
+    /// Like `floors`, but for operations that the client has given up on. A node may still answer
+    /// them.
     late: BTreeMap<u64, Index>,
     claimed: BTreeMap<Index, u64>,
     acknowledged: Index,

@@ -26,24 +26,25 @@ use super::{
 use crate::raft::{Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Status, Term};
 use crate::util::queue_map::QueueMap;
 
-/// The maximum number of facts kept of each kind. The newest ones are kept.
+/// The maximum number of observations kept of each kind, such as committed entries. The oldest are
+/// dropped first.
 const FACTS_MAX: usize = 2_048;
 
 /// The number of terms whose leaders are remembered.
 const TERMS_MAX: usize = 1_000;
 
-/// The number of recent acknowledged writes and committed entries that each report is checked
-/// against.
+/// Each report is checked against this many recent acknowledged writes and committed entries.
 const COMPARED_MAX: usize = 64;
 
 /// If a node's clock goes back by more than this many microseconds within one epoch, the node is
 /// assumed to have a new store.
 const CLOCK_RESET_US: u64 = 2_000_000;
 
-/// How long the verdict mentions missed events, in microseconds of cluster time.
+/// How long the safety verdict keeps reporting that events were missed, in microseconds of cluster
+/// time.
 const MISSED_NOTICE_US: u64 = 5_000_000;
 
-/// A safety rule that is checked on a running cluster, and shown as one row of the safety board.
+/// A safety rule that is checked on a running cluster. The console shows one row per rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SafetyRule {
     ElectionSafety,
@@ -163,12 +164,13 @@ pub struct RuleView {
     pub checks: u64,
 }
 
-/// The safety board, which shows whether the cluster is safe as far as this console can observe.
+/// The results of all safety checks, which show whether the cluster is safe as far as this console
+/// can observe.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SafetyView {
     /// The status of each rule. Empty before the first check.
     pub rules: Vec<RuleView>,
-    /// A description of the data that is missing to check the whole cluster, if any.
+    /// Describes any missing data that prevents checking the whole cluster.
     pub missing: Option<String>,
     /// The number of members that are either reporting or known to be stopped.
     pub covered: usize,
@@ -218,12 +220,12 @@ pub struct SafetyReport<'a> {
     pub at_us: u64,
 }
 
-/// The subset of a node's status that every engine reports.
+/// The part of a node's status that is available from every supported Raft implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PolledPosition {
     /// Identifies the Raft group. Only positions in the same group are compared.
     pub group: u64,
-    /// Identifies the address that was polled. Each address counts its own epochs.
+    /// Identifies the address that was polled. Epochs are only comparable for the same address.
     pub route: u64,
     pub epoch: Epoch,
     pub role: Option<Role>,
@@ -231,7 +233,7 @@ pub struct PolledPosition {
     pub commit: Option<Index>,
 }
 
-/// The values from the last report of a node's current incarnation.
+/// The values from a node's latest report since it last started.
 #[derive(Clone, Debug, Default)]
 struct LastReport {
     epoch: Epoch,
@@ -293,8 +295,8 @@ pub struct LiveChecker {
     missed_at_us: Option<u64>,
     /// The number of times that the cluster has been recreated.
     generation: u64,
-    /// The epoch and time of each node's last report from the previous cluster, so that repeats of
-    /// those reports can be ignored.
+    /// The epoch and time of each node's last report before the cluster was recreated. Used to
+    /// ignore those reports if they are delivered again.
     previous_reports: BTreeMap<NodeId, (Epoch, u64)>,
     window: Option<ClientWindow>,
     rule_states: BTreeMap<SafetyRule, RuleState>,
@@ -376,14 +378,15 @@ impl LiveChecker {
             id,
             status.halted.as_ref().map_or(Ok(()), |evidence| halted(id, evidence)),
         );
-        // A halted node may have stopped in the middle of a turn, so only its log is checked.
+        // A halted node may have stopped partway through updating its state, so only its log is
+        // checked.
         if status.halted.is_none() {
             let result = last.last_status.check(id, status).and_then(|()| order::indexes(id, status));
             self.record_check(SafetyRule::Monotonic, id, result);
             self.check_acknowledgment(report);
             self.check_leader(&mut last, status);
         }
-        // A quarantined node has lost data, so its log is no evidence of what was written.
+        // A quarantined node has lost data, so its log doesn't reliably show what was written.
         if !status.quarantined {
             self.check_log(report);
             self.committed_in.record(status.commit, status.hard_state.current_term);
@@ -403,8 +406,8 @@ impl LiveChecker {
             return;
         }
         if now.role == Some(Role::Leader) {
-            // Earlier leaders are not remembered, because a restored cluster keeps its IDs but
-            // restarts its terms.
+            // Compare only with current leaders. A cluster restored from a backup keeps its IDs but
+            // reuses term numbers, so past leaders could cause false alarms.
             let is_rival = |(other, position): &(&NodeId, &PolledPosition)| {
                 **other != node && position.role == now.role && position.term == now.term && position.group == now.group
             };
@@ -539,8 +542,8 @@ impl LiveChecker {
         self.check_durability(status);
     }
 
-    /// Checks that a node that has committed the index of an acknowledged write has that write's
-    /// entry there.
+    /// Checks that each acknowledged write at or below the node's commit index is in the node's
+    /// log.
     fn check_durability(&mut self, status: &Status) {
         let until = status.commit.min(status.last.index);
         if until < status.first_index {
@@ -605,8 +608,8 @@ impl LiveChecker {
         }
     }
 
-    /// Returns the highest index returned to any client so far. A caller that invokes an operation
-    /// saves this as the operation's floor.
+    /// Returns the highest index returned to any client so far. Callers save this when they invoke
+    /// an operation, and later pass it as `floor`.
     #[must_use]
     pub const fn highest_returned(&self) -> Index {
         self.highest_returned
@@ -668,7 +671,7 @@ impl LiveChecker {
         self.record_check(SafetyRule::Linearizability, node, linearizable::reads_after(label, floor, index));
     }
 
-    /// Returns the safety board, given how much of the cluster the reports cover.
+    /// Returns the results of all safety checks. `coverage` describes which members are reporting.
     #[must_use]
     pub fn view(&self, coverage: ReportCoverage) -> SafetyView {
         let ReportCoverage { missing, covered, members } = coverage;

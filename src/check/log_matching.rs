@@ -63,8 +63,8 @@ pub(super) fn check(cluster: &mut ClusterModel, id: NodeId, mut before: LogPosit
     Ok(())
 }
 
-/// Checks that timestamps never decrease along the log. Across a leader change, they must not
-/// advance by more than the elapsed time, `passed_us`, or else sessions would expire early.
+/// Checks that timestamps never decrease along the log. Also checks that a leader change advances
+/// them by at most the elapsed time, `passed_us`, since a larger jump would expire sessions early.
 fn check_time(id: NodeId, entry: &Entry, before_us: u64, passed_us: Option<u64>) -> CheckResult {
     let latest_us = passed_us.map_or(u64::MAX, |passed_us| before_us + CLOCK_SPEED_MAX * passed_us + TICK_US);
     if (before_us..=latest_us).contains(&entry.proposed_at_us) {

@@ -37,8 +37,8 @@ impl LogModel {
         Index(self.base.position.index.0 + self.entries.len() as u64)
     }
 
-    /// Returns the term and hash chain at `index`, or `None` if the index is outside the log and
-    /// its base.
+    /// Returns the term and hash chain at `index`, which may be any entry in the log or the last
+    /// compacted entry. Returns `None` for other indexes.
     pub(super) fn at(&self, index: Index) -> Option<(Term, Digest)> {
         let offset = index.0.checked_sub(self.base.position.index.0)?;
         if offset == 0 {

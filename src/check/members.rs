@@ -18,7 +18,8 @@ use crate::raft::{Configuration, Entry, Index, LogPosition, NodeId, Status, Term
 pub(super) struct Configurations {
     first: Configuration,
     written: BTreeMap<(Index, Term), Configuration>,
-    /// The positions of the configurations that a leader created in the current turn.
+    /// The positions of the configurations that a leader created in this iteration of the node
+    /// loop.
     new: Vec<LogPosition>,
 }
 
@@ -80,9 +81,9 @@ impl ClusterModel {
         std::iter::once(committed).chain(later)
     }
 
-    /// Returns whether an entry stored on `holders` is safe from loss. Once a joint configuration
-    /// is committed, a majority of the next configuration is enough, as soon as a leader has
-    /// written that configuration.
+    /// Returns whether an entry stored on `holders` is safe from loss. A majority of the next
+    /// configuration is enough if a joint configuration is committed and a leader has written its
+    /// successor.
     pub(super) fn keeps_committed(&self, holders: &[NodeId]) -> bool {
         let committed = self.committed_members();
         is_quorum(committed, holders)
@@ -93,7 +94,7 @@ impl ClusterModel {
     }
 }
 
-/// Checks the configurations that were created in the current turn.
+/// Checks the configurations that were created in this iteration of the node loop.
 pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
     for LogPosition { index, term } in std::mem::take(&mut cluster.configurations.new) {
         let log = &cluster.node(id).log;
@@ -159,7 +160,8 @@ pub(super) fn check_snapshot(cluster: &ClusterModel, id: NodeId, last: Index, fo
     })
 }
 
-/// Checks that a node that is treated as removed, by itself or by a peer, really has been removed.
+/// Checks that a node really has been removed from the cluster. Called when the node or one of its
+/// peers believes so.
 pub(super) fn check_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
     let members = cluster.committed_members();
     if id < members.next_id() && !members.is_member(id) {

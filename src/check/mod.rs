@@ -102,7 +102,7 @@ pub struct Checker {
     outcomes: Outcomes,
     sessions: SessionModel,
     witness: Witness,
-    /// The peers whose restart the current node has noticed in this turn, with their new epochs.
+    /// The peer restarts that the node noticed in this iteration of its loop, as (peer, new epoch).
     restarted: Vec<(NodeId, Epoch)>,
     /// Whether the run may lose more disks than the cluster tolerates, in which case acknowledged
     /// writes may be lost too.
@@ -257,7 +257,8 @@ impl Checker {
         self.read_at[id.0 as usize - 1] = Index::ZERO;
         *self.usage(id) = Usage::booted(&recovered.entries, snapshot.map_or(0, |meta| meta.size_bytes));
         let mut commits = if recovered.quarantine.is_some() { self.cluster.commits.clone() } else { BTreeMap::new() };
-        // The leader of a term that the node never reached cannot have counted its copies.
+        // Ignore terms that the node never reached, since their leaders cannot have counted this
+        // node toward a commit.
         commits.retain(|term, _| *term <= reached);
         let node = self.cluster.node_mut(id);
         node.committed_before = commits;
@@ -323,7 +324,8 @@ impl Checker {
         versions::check(&self.cluster, &self.log_versions, id, &persist.entries)
     }
 
-    /// Checks an event reported by a node. Must be called after the writes of the same turn.
+    /// Checks an event reported by a node. Call this after passing in the writes from the same
+    /// iteration of the node loop.
     pub fn event(&mut self, id: NodeId, event: &Event) -> CheckResult {
         self.usage(id).event(event);
         match &event.kind {
@@ -399,7 +401,7 @@ impl Checker {
 
     fn installed(&mut self, id: NodeId, last: Index) {
         let node = self.cluster.node_mut(id);
-        // The next snapshot may have arrived in the same turn.
+        // Another snapshot may already have arrived in the same iteration of the node loop.
         node.installing = node.installing.filter(|next| *next != last);
         node.commit = last;
         node.applied = last;
@@ -440,8 +442,8 @@ impl Checker {
             commit_quorum::check(&self.cluster, id, leads, index)?;
             leader_completeness::committed(&self.cluster, index, leads)?;
         }
-        // Record this even below the frontier: a paused leader may learn of its own commit only
-        // after a later leader has committed more.
+        // Record this even if a higher index is already committed. A paused leader may learn of its
+        // own commit only after a later leader has committed more.
         if leads > Term::ZERO {
             let highest = self.cluster.commits.entry(leads).or_default();
             *highest = index.max(*highest);
@@ -469,15 +471,15 @@ impl Checker {
         self.state_frozen(id, request, digest)
     }
 
-    /// Checks the state that a node has frozen for a snapshot or a backup.
+    /// Checks the state that a node has captured for a snapshot or a backup.
     pub(crate) fn state_frozen(&mut self, id: NodeId, request: &SnapshotRequest, digest: Digest) -> CheckResult {
         members::check_snapshot(&self.cluster, id, request.last.index, &request.configuration)?;
         snapshots::check(&mut self.cluster, id, request.last, request.chain, digest)?;
         state_machine_safety::digest(&mut self.cluster, id, request.last.index, digest)
     }
 
-    /// Checks a node's status after a turn. `led_before` is whether the node was the leader before
-    /// the turn.
+    /// Checks a node's status after an iteration of the node loop. `led_before` is whether the node
+    /// was the leader before that iteration.
     pub fn status(&mut self, id: NodeId, status: &Status, led_before: bool) -> CheckResult {
         self.last_status[id.0 as usize - 1].check(id, status)?;
         let node = self.cluster.node_mut(id);
@@ -525,8 +527,8 @@ impl Checker {
         self.cluster.node_mut(id).quarantine_on_disk = true;
     }
 
-    /// Records that a stopped node's disk was replaced by an older copy, so that the node cannot
-    /// detect what it has lost.
+    /// Records that a stopped node's disk was replaced by an older copy. The node cannot detect
+    /// this loss by itself.
     pub(crate) fn rolled_back(&mut self, id: NodeId) {
         let node = self.cluster.node_mut(id);
         node.lost = Some(node.durable.clone());
@@ -606,7 +608,7 @@ impl Checker {
         self.witness.wrote(&self.cluster, operation, command, position, reply)
     }
 
-    /// Checks that every reply to a session command, including replies to retries, is the same.
+    /// Checks that all replies to a session command are identical, including replies to retries.
     pub fn replied_in_session(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
         self.sessions.check_reply(operation, position, reply)
     }

@@ -29,7 +29,7 @@ impl LastStatus {
         Ok(())
     }
 
-    /// Checks the node's status after a turn.
+    /// Checks the node's status after an iteration of the node loop.
     pub(super) fn check(&mut self, id: NodeId, status: &Status) -> CheckResult {
         check_hard_state(id, self.hard_state, status.hard_state)?;
         for (what, old, new) in

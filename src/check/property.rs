@@ -9,7 +9,7 @@ pub enum Property {
     ElectionSafety,
     /// A leader never changes or removes entries in its own log (I2).
     LeaderAppendOnly,
-    /// Logs with an equal entry are equal up to that entry (I3).
+    /// If two logs have an entry with the same index and term, they are identical up to it (I3).
     LogMatching,
     /// Leaders of higher terms have all committed entries (I4).
     LeaderCompleteness,
@@ -36,13 +36,13 @@ pub enum Property {
     Outcomes,
     /// A snapshot contains exactly the committed entries up to its last index (I17).
     Snapshots,
-    /// The cluster makes progress again once a majority has been healed (I20).
+    /// The cluster makes progress again once a majority of its nodes can run and communicate (I20).
     Liveness,
     /// Logs, windows and queues stay within their bounds (I21).
     Bounds,
-    /// No assertion of a node or of its store fails.
+    /// No assertion fails in a node or its store.
     Assertion,
-    /// A node reports a violation only if there is one.
+    /// A node never reports a safety violation that did not happen.
     Evidence,
     /// Corrupted data is always detected.
     Detection,
@@ -56,7 +56,8 @@ pub enum Property {
     Versions,
     /// A node votes, campaigns, changes its term and steps down only when the protocol says so.
     Protocol,
-    /// A majority confirms each read and each lease, and voters honor the leases that they confirm.
+    /// A majority confirms each read and each leader lease. Voters honor the leases that they have
+    /// confirmed.
     Confirmation,
     /// Each request gets exactly one timely and truthful reply.
     Answers,

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 /// common index.
 pub const NOT_COMPARED: &str = "revisions not compared";
 
-/// A revision that a member had after some entry in `earliest..=latest`.
+/// A member's revision, observed at some unknown log index in `earliest..=latest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RevisionSample {
     pub revision: u64,
@@ -31,8 +31,8 @@ impl RevisionSample {
         })
     }
 
-    /// Returns whether the two revisions differ by more than the entries between the samples can
-    /// explain.
+    /// Returns whether the two revisions are inconsistent, given that each log entry between the
+    /// samples adds at most one.
     #[must_use]
     pub fn contradicts(self, other: Self) -> bool {
         let outruns = |a: Self, b: Self| a.revision.saturating_sub(b.revision) > a.latest.saturating_sub(b.earliest);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn racy_samples_of_one_history_never_contradict() {
+    fn revision_samples_from_consistent_members_never_contradict() {
         let mut rng = Rng::new(1);
         let revisions: Vec<u64> = std::iter::successors(Some(1), |last| Some(last + rng.below(2))).take(60).collect();
         let mut draw = || {
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn detects_missing_write_but_not_snapshot() {
+    fn revision_check_flags_missing_write_but_tolerates_snapshot_install() {
         assert!(sample(9, 23, 9).contradicts(sample(9, 22, 9)));
         assert!(sample(100, 90, 102).contradicts(sample(101, 70, 103)));
         assert!(!sample(10, 4_990, 5_000).contradicts(sample(10, 5, 10)));
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn outliers_require_an_agreeing_majority() {
+    fn divergent_members_are_identified_only_if_majority_agrees() {
         let find =
             |pairs: &[(u8, u8)], voters: &[u8]| outliers(&pairs.iter().copied().collect(), voters).map(Vec::from_iter);
         assert_eq!(find(&[], &[1, 2, 3]), Some(vec![]));

@@ -33,7 +33,8 @@ pub(crate) struct SessionModel {
     limits: SessionLimits,
     open: BTreeMap<u64, Session>,
     stats: SessionStats,
-    /// The command in the newest entry, if it takes effect and its reply has not been recorded yet.
+    /// The command in the newest entry, while it waits for its reply to be recorded. `None` if the
+    /// command is not applied.
     pending_reply: Option<Stamp>,
     /// The first reply that a client received for each operation.
     first_replies: BTreeMap<u64, (LogPosition, Bytes)>,
@@ -131,8 +132,8 @@ impl SessionModel {
         broken(Property::ExactlyOnce, || format!("session {} is reported as expired, but is open", stamp.session))
     }
 
-    /// Checks that a command reported as not applied did not take effect at or before the index
-    /// `applied`.
+    /// Verifies a "not applied" reply: the command must not have taken effect at or before the
+    /// index `applied`.
     pub(crate) fn check_not_applied(&self, stamp: Stamp, applied: Index) -> CheckResult {
         match self.open.get(&stamp.session).and_then(|session| session.applied_commands.get(&stamp.number)) {
             Some((at, _)) if *at <= applied => broken(Property::ExactlyOnce, || {

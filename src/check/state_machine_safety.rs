@@ -9,8 +9,8 @@ use super::cluster_model::ClusterModel;
 use super::{CheckResult, Property, broken};
 use crate::raft::{Digest, Index, NodeId, Term};
 
-/// Checks that the `entry` that `node` commits at `index` equals `known`, the entry already
-/// committed there.
+/// Checks that `node` commits the same entry at `index` as other nodes did. `known` is the entry
+/// that they committed.
 pub(super) fn committed(node: NodeId, index: Index, entry: (Term, Digest), known: (Term, Digest)) -> CheckResult {
     if entry == known {
         return Ok(());

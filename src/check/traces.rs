@@ -44,8 +44,8 @@ fn entry(line: &ReadLine) -> Entry {
 struct Node {
     seq: u64,
     epoch: u64,
-    /// Whether the node's log and indexes are known, which requires a `boot` line with no gap after
-    /// it.
+    /// Whether the node's log and indexes are known. They are known from a `boot` line until the
+    /// next gap in the trace.
     known: bool,
     term: u64,
     vote: Option<String>,
@@ -88,7 +88,7 @@ pub enum UnreadableLine {
         /// The actual sequence number.
         found: u64,
     },
-    /// The line starts an incarnation that is no newer than one already read.
+    /// The line starts a run of the node whose epoch is not higher than that of a run already read.
     #[error(
         "this run of {0} is older than one that was already read: pass the files of one cluster, each \
      only once"
@@ -176,8 +176,8 @@ impl TraceChecker {
                 }
                 self.check_agreement(name, line)?;
             }
-            // Received messages need no check, and a shutdown or crash reveals nothing that the
-            // next `boot` line does not.
+            // Received messages need no check. The effects of a shutdown or crash are checked at
+            // the next `boot` line.
             _ => {}
         }
         Ok(())
@@ -310,8 +310,8 @@ impl Node {
         Ok(())
     }
 
-    /// Checks that a node only acknowledges durable entries. A reply to the leader of an earlier
-    /// term is skipped, because its entries may have been replaced since.
+    /// Checks that a node only acknowledges durable entries. Replies to the leader of an earlier
+    /// term are skipped, because the acknowledged entries may have been replaced since.
     fn check_send(&self, name: &str, line: &ReadLine) -> CheckResult {
         let Some(message) = line.m.as_ref().filter(|message| self.known && message.term >= self.newest_term) else {
             return Ok(());

@@ -41,7 +41,8 @@ pub(super) struct OpenOperation {
     key: Bytes,
     call: Call,
     invoked: u64,
-    /// Whether the operation belongs to a window.
+    /// Whether the operation is part of a key's window, the group of recent operations that are
+    /// checked together.
     is_tracked: bool,
 }
 
@@ -68,8 +69,8 @@ pub(super) struct ClientWindow {
     keys: BTreeMap<Bytes, KeyWindow>,
     /// The keys with a write of unknown outcome, which may take effect at any later time.
     tainted: BTreeSet<Bytes>,
-    /// The number of open operations that belong to no window. While there are any, no new key is
-    /// tracked.
+    /// The number of open operations that are not being tracked. No new key is tracked until this
+    /// drops to zero.
     untracked: usize,
     /// A logical clock that advances on every invocation and completion.
     clock: u64,
@@ -103,8 +104,8 @@ impl ClientWindow {
         unused.is_some_and(|unused| self.keys.remove(&unused).is_some())
     }
 
-    /// Records the completion of an operation. Returns a check result if this closes a window that
-    /// could be checked.
+    /// Records the completion of an operation. If that leaves its key with no open operations,
+    /// checks the key's recent operations where possible and returns the result.
     pub(super) fn ended(&mut self, operation: OpenOperation, end: &HistoryEvent) -> Option<CheckResult> {
         self.clock += 1;
         let OpenOperation { key, call, invoked, is_tracked } = operation;
@@ -167,7 +168,8 @@ impl KeyWindow {
         }
     }
 
-    /// Starts the next window from the value that this window left, if that value is known.
+    /// Starts a new window of operations. The key's current value, if known, becomes the initial
+    /// value.
     fn restart(&mut self) {
         let certain = self.operations.iter().filter(|operation| operation.returned.is_some());
         let last = certain.clone().max_by_key(|operation| operation.invoked);

@@ -56,8 +56,8 @@ pub struct KeyOperation {
 pub enum SearchResult {
     /// Some order of the operations explains all results.
     Linearizable,
-    /// No order explains all results. Holds the operations that could not be placed at the point
-    /// where the search got farthest.
+    /// No order explains all results. Holds the operations that could not be added to the longest
+    /// valid order found.
     Impossible(Vec<KeyOperation>),
     /// The search reached its step limit.
     Undecided,
@@ -121,8 +121,8 @@ impl Placed {
         self.0[operation / 64] & (1 << (operation % 64)) != 0
     }
 
-    /// Returns the set without its leading full words and trailing empty words, which keeps the
-    /// memoized states of long histories small.
+    /// Returns the bit set without its leading all-one words and trailing all-zero words. This
+    /// keeps the memoized states of long histories small.
     fn key(&self, low: usize) -> Self {
         let rest = self.0.get(low / 64..).unwrap_or_default();
         let used = rest.iter().rposition(|word| *word != 0).map_or(0, |last| last + 1);
@@ -159,12 +159,12 @@ struct Search {
     certain: Vec<KeyOperation>,
     /// The operations with an unknown outcome, in invocation order.
     unknown: Vec<KeyOperation>,
-    /// For each operation in `unknown`, whether it writes a value that no read or comparison
-    /// mentions. Such writes are interchangeable.
+    /// For each operation in `unknown`, whether it writes a value that is never read or compared
+    /// against. Such writes are interchangeable.
     unobserved: Vec<bool>,
     placed: Placed,
     placed_unknown: Placed,
-    /// The first operation in `certain` that is not placed.
+    /// The position in `certain` of the first operation that is not yet placed in the order.
     low: usize,
     remaining: usize,
     value: Value,

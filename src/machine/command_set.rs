@@ -46,7 +46,8 @@ pub trait CommandSet: Send + Sync + 'static {
         describe(command)
     }
 
-    /// Returns a short label for a command in the dashboard's log. It is truncated to 12 columns.
+    /// Returns a short label for a command in the dashboard's log. The dashboard truncates the
+    /// label to 12 columns.
     fn label_command(&self, command: &[u8]) -> String {
         self.describe_command(command)
     }

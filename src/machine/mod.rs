@@ -113,8 +113,8 @@ pub fn is_default(commands: &dyn CommandSet) -> bool {
     commands.name() == default_commands().name()
 }
 
-/// Looks up a command set by its [`CommandSet::name`]. If it is not built in, the console relies on
-/// a node to parse and format commands.
+/// Looks up a command set by its [`CommandSet::name`]. For an unknown name, returns a placeholder
+/// that relies on a node to parse and format commands.
 #[must_use]
 pub fn by_name(name: &str) -> &'static dyn CommandSet {
     let known: [&'static dyn CommandSet; 2] = [default_commands(), &PlainText];

@@ -17,8 +17,8 @@ use super::{ApplyContext, Frozen, StateMachine};
 use crate::util::mutants;
 use crate::util::mutants::mutant;
 
-/// The prefix of a snapshot that contains sessions. Its last byte is the format version. It is long
-/// enough that no state machine's snapshot starts with it by accident.
+/// The prefix of a snapshot that contains sessions. The last byte is the format version. The prefix
+/// is long enough that a state machine's own snapshot won't match it by accident.
 const MAGIC: [u8; 16] = [0x93, b's', b'e', b's', b's', b'i', b'o', b'n', b's', 0xd1, 0x7e, 0x0b, 0xa4, 0x5c, 0xf6, 1];
 
 /// A state machine with the sessions of its clients.
@@ -34,7 +34,7 @@ pub enum InSession {
     Opened,
     /// The machine applied the command.
     Applied {
-        /// The command, without its stamp.
+        /// The command, without its session ID and sequence numbers.
         command: Bytes,
         /// The state machine's reply.
         reply: Bytes,

@@ -56,14 +56,15 @@ pub enum SessionRequest {
 }
 
 impl SessionRequest {
-    /// Encodes the request. `Open` is empty, and `Submit` is a little-endian stamp and the command.
+    /// Encodes the request. `Open` encodes to no bytes. `Submit` encodes to its `Stamp` in little
+    /// endian, followed by the command.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         self.encode_in(&mut BytesMut::new(), 0)
     }
 
-    /// Like [`Self::encode`], but splits the result off `block`. If `block` has too little
-    /// capacity, it is replaced by a new buffer of at least `block_bytes`.
+    /// Like [`Self::encode`], but allocates the result from the shared buffer `block`. If `block`
+    /// is too small, it is replaced by a new buffer of at least `block_bytes`.
     pub(crate) fn encode_in(&self, block: &mut BytesMut, block_bytes: usize) -> Bytes {
         let Self::Submit { stamp, command } = self else { return Bytes::new() };
         let bytes = STAMP_BYTES + command.len();
@@ -77,7 +78,7 @@ impl SessionRequest {
         block.split().freeze()
     }
 
-    /// Decodes a request. Returns `None` if the stamp is truncated.
+    /// Decodes a request. Returns `None` if the `Stamp` at its start is truncated.
     #[must_use]
     pub fn decode(entry: &Bytes) -> Option<Self> {
         if entry.is_empty() {
@@ -139,14 +140,14 @@ pub enum Decision {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
-    /// The log index of the session's latest entry. `active_us` is that entry's timestamp.
+    /// The log index of the session's latest entry. The timestamp of that entry is in `active_us`.
     active_at: u64,
     active_us: u64,
     unanswered: u64,
     replies: QueueMap<u64, KeptReply>,
 }
 
-/// The open sessions, keyed by session ID. This is the part that snapshots contain.
+/// The open sessions, keyed by session ID. Snapshots store only this part of the session table.
 type SessionMap = OrdMap<u64, Arc<Session>>;
 
 /// The open sessions of a cluster.
@@ -238,7 +239,8 @@ impl Sessions {
             self.kept_bytes -= cost(&kept);
             self.digest = self.digest.wrapping_sub(fingerprint_of_reply(id, number, &kept));
         }
-        // The limits count replies but not spare capacity, so release what a burst left behind.
+        // Release the spare capacity left by a burst of replies, since the session limits don't
+        // account for it.
         session.replies.shrink();
         self.by_activity.insert(session.active_at, id);
         self.digest = self.digest.wrapping_add(fingerprint(id, session));

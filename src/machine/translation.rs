@@ -60,7 +60,8 @@ pub struct DescribedReply {
 }
 
 fn encoded(value: &impl Serialize) -> Bytes {
-    // A value too large to encode is also too large to send. The node rejects the empty result.
+    // A value too large to encode is also too large to send, so fall back to empty bytes, which the
+    // node rejects.
     codec::encode(value).unwrap_or_default().into()
 }
 

@@ -4,8 +4,8 @@
 //! helped elect a leader that lacks committed entries. Without this bound, a restarted node would
 //! delete the only remaining copy of those entries.
 //!
-//! The bound may lag, so it is synced only when the disk is idle. A missing or unreadable file just
-//! means that there is no bound.
+//! The recorded entry may lag behind the real commit index, so the file is synced only when the
+//! disk is idle. A missing or unreadable file means that no entry is known to be committed.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -46,7 +46,8 @@ impl CommitBound {
         self.bound
     }
 
-    /// Writes `bound` to the older slot, if it is higher than the current one.
+    /// Records `bound` as committed if it is past the recorded entry. Overwrites the older of the
+    /// file's two slots.
     pub(super) fn raise(&mut self, bound: Base) -> Result<(), StorageError> {
         if bound.position.index > self.bound.position.index {
             let number = self.number + 1;

@@ -45,7 +45,8 @@ pub enum Survival {
     Kept,
     /// None of the write survives.
     Lost,
-    /// Part of the write survives: the vote, which is written first, or bytes with a bad checksum.
+    /// Only part of the write survives: either its vote, which is written first, or some bytes that
+    /// fail their checksum.
     Torn,
 }
 
@@ -55,7 +56,8 @@ pub struct DiskOutcome {
     /// The request's duration in microseconds, or `None` if it stalls until the rules change.
     pub delay_us: Option<u64>,
     pub result: DiskStatus,
-    /// How much of the request's data survives if it fails, or on a crash before the next sync.
+    /// How much of the request's data survives if the request fails, or if a crash comes before the
+    /// next sync.
     pub survives: Survival,
 }
 
@@ -99,7 +101,7 @@ impl DiskRequest {
 /// Selects which disk requests a failure rule applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum When {
-    /// Only the n-th request of the kind since the rules were set, counting from 1.
+    /// Only the n-th request of the rule's kind, counting from 1 since the rules were set.
     Nth(u64),
     /// Random requests, with this probability in parts per million.
     PerMillion(u32),

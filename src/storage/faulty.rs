@@ -255,8 +255,8 @@ impl FaultySnapshots {
 
 impl Snapshots for FaultySnapshots {
     fn write(&self, last: LogPosition, body: Frozen) -> Result<(u64, Digest), StorageError> {
-        // The size is only known after writing. If the fault then fails the request, the file is
-        // harmless because no snapshot pointer refers to it.
+        // Write first, since the size is only known afterwards. If a fault is then injected, the
+        // leftover file is harmless, because the store never records it as its snapshot.
         let written = self.inner.write(last, body)?;
         self.inject(DiskRequest::SnapshotWrite { bytes: written.0 })?;
         Ok(written)

@@ -32,7 +32,7 @@ pub enum Stage {
     Initialized,
 }
 
-/// The contents of the `fence` file.
+/// The contents of the `fence` file, which stores the node's identity, term and vote.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceRecord {
     pub cluster: u128,
@@ -55,7 +55,7 @@ pub struct FenceRecord {
 /// The maximum length of a quarantine reason, so that the record fits in a slot.
 const REASON_BYTES_MAX: usize = 600;
 
-/// An open `fence` file.
+/// An open `fence` file, which stores the node's identity, term and vote.
 #[derive(Debug)]
 pub struct Fence {
     slots: Slots,
@@ -64,12 +64,12 @@ pub struct Fence {
     stale: Option<StaleSlot>,
 }
 
-/// The slot of the `fence` file that doesn't hold the current record yet.
+/// Of the two slots in the term and vote file, the slot that doesn't hold the current record yet.
 #[derive(Clone, Copy, Debug)]
 struct StaleSlot {
     slot: usize,
     readable: bool,
-    /// Whether the other slot, which holds the current record, may only be in the page cache.
+    /// Whether the up-to-date slot may still be unsynced.
     unsynced: bool,
 }
 
@@ -112,17 +112,18 @@ impl Fence {
         Ok(Self { number: *number, record: record.clone(), slots, stale })
     }
 
-    /// Returns the slot that was unreadable on opening, if any. Call this before the first change.
+    /// Returns the slot that was unreadable when the file was opened, if any. Call this before the
+    /// first update.
     #[must_use]
     pub fn unreadable_slot(&self) -> Option<usize> {
         self.stale.filter(|stale| !stale.readable).map(|stale| stale.slot)
     }
 
-    /// Durably copies the current record to the stale slot, if there is one.
+    /// Durably copies the current record to the file's other slot, if that slot is out of date.
     pub fn settle(&mut self) -> Result<(), StorageError> {
         let Some(StaleSlot { slot, unsynced, .. }) = self.stale else { return Ok(()) };
         if unsynced {
-            // The current record must be durable in its own slot before the other is overwritten.
+            // Sync the slot with the current record before overwriting the other slot.
             self.slots.sync()?;
         }
         self.slots.write(slot, self.number, &encode(&self.record, self.slots.path())?)?;

@@ -17,8 +17,8 @@ use super::StorageError;
 use crate::util::durable;
 use crate::util::mutants::mutant;
 
-/// How much of a deleted file is freed per step. Freeing blocks syncs on the same disk, for 40 ms
-/// or more if 260 MiB are freed at once.
+/// How many bytes of a deleted file are freed at a time. Freeing space blocks syncs on the same
+/// disk: freeing 260 MiB at once blocks them for 40 ms or more.
 const FREE_STEP_BYTES: u64 = 4 << 20;
 const FREE_PAUSE: Duration = Duration::from_millis(10);
 
@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn boot_id_is_available_and_stable() {
+    fn os_boot_id_is_available_and_stable() {
         let first = OsFiles.boot_id().expect("the system should have a boot id");
         assert_eq!(OsFiles.boot_id(), Some(first));
     }

@@ -20,8 +20,8 @@ use super::{Identity, Storage as _, StorageError, fence};
 use crate::raft::{Entry, Epoch, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
 use crate::util::durable;
 
-/// The names of the staging directory and of the copy of a survivor's directory. A crash may leave
-/// either behind.
+/// The names of two temporary directories, which a crash may leave behind. The new store is built
+/// in the first, and a surviving node's directory is copied to the second.
 pub(super) const STAGING_DIR: &str = "founding.tmp";
 const COPY: &str = "survivor.tmp";
 /// The files and directories of a new node, in the order in which they are moved into place.
@@ -33,9 +33,11 @@ const WRITE_BYTES: u64 = 4 << 20;
 
 /// The state that a new node directory is created with.
 pub struct InitialState {
-    /// Identifies the source of the state, so that a repeated command can recognize its own result.
+    /// Identifies where the state came from, so that rerunning a restore or recovery can recognize
+    /// a directory that it already created.
     pub origin: String,
-    /// The initial term, which must be at least that of every entry, with no vote.
+    /// The initial term and vote. The term must be at least that of every entry, and the vote must
+    /// be empty.
     pub hard_state: HardState,
     /// A snapshot and its body.
     pub snapshot: Option<(SnapshotMeta, Box<dyn Read + Send>)>,
@@ -47,7 +49,8 @@ pub struct InitialState {
 /// contain only leftovers from an interrupted attempt.
 #[must_use]
 pub fn is_free(path: &Path) -> bool {
-    // The fence is moved last. If it is still staged, any parts in place are leftovers too.
+    // The `fence` file is moved into place last. If it is still in the staging directory, the files
+    // that were already moved are leftovers too.
     let was_moving = path.join(STAGING_DIR).join("fence").exists();
     let is_leftover = |entry: fs::DirEntry| {
         let name = entry.file_name();

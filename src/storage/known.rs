@@ -43,7 +43,7 @@ const HEAD_BYTES: usize = 8 + 4 + 4;
 const CHECKSUM_BYTES: usize = 16;
 /// The maximum number of bytes to read, which is ample for any cluster size.
 const FILE_BYTES_MAX: usize = 1 << 20;
-/// The number of its own past incarnations that a node remembers.
+/// How many of its own past incarnations (process runs) a node remembers.
 pub const INCARNATIONS_MAX: usize = 32;
 
 /// The recorded identity of a peer's store.
@@ -53,7 +53,8 @@ pub struct KnownStore {
     pub store: u128,
     /// The peer's control address, which consoles connect to.
     pub control: String,
-    /// The peer's latest known incarnation, or `None` if an earlier release recorded the store.
+    /// The peer's latest known incarnation, or `None` if this record was written by an earlier
+    /// release.
     pub incarnation: Option<Incarnation>,
 }
 

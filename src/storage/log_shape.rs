@@ -14,7 +14,7 @@ use crate::raft::{Base, Digest, Entry, HardState, Index, LogPosition, Persist, P
 pub(super) struct LogShape {
     base: Base,
     chains: VecDeque<Digest>,
-    /// The first index of each term that is later than the base's term.
+    /// The index at which each term starts, for the terms after that of the last compacted entry.
     terms: Vec<(Index, Term)>,
 }
 
@@ -147,8 +147,8 @@ fn record_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &Persist
         if last.index < shape.base.position.index {
             return Err(format!("snapshot {last} lies below the log, which starts at {}", shape.first()));
         }
-        // Installing the snapshot replaces the log. Treat the entry just before the snapshot's last
-        // one as the last shared position, or the end of the old log if that comes first.
+        // Installing the snapshot replaces the log. Assume that the old and new logs agree up to
+        // the snapshot's second-to-last entry, or up to the end of the old log if that is earlier.
         let shared = last.index.previous().min(shape.last_index());
         let (position, chain) = shape.at(shared).unwrap_or_default();
         if position.index < shape.last_index() {
@@ -170,7 +170,8 @@ fn record_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &Persist
 
 fn compact(shape: &mut LogShape, plan: &mut Plan<'_>, to: Base) -> Result<(), String> {
     let index = to.position.index;
-    // An index at or below the base is fine: an installed snapshot has already compacted it.
+    // Compacting to an index at or before the log's base is allowed, since an installed snapshot
+    // has already removed those entries.
     if index > shape.base.position.index && shape.at(index) != Some((to.position, to.chain)) {
         return Err(format!("compaction to {} does not fit the log, which ends at {}", to.position, shape.last()));
     }

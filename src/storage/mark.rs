@@ -27,16 +27,16 @@ use crate::raft::{Digest, LogPosition};
 use crate::util::codec;
 use crate::util::mutants::mutant;
 
-/// The mark's file format. Format 1 contained only the [`MarkRecord`].
+/// The format of the `mark` file. Format 1 contained only the [`MarkRecord`].
 const KIND: Kind = Kind { magic: *b"RAFTMRK1", format: 2 };
 
-/// How long after its last sync the `mark` file is due to be synced again.
+/// How long the `mark` file may stay unsynced, measured from the previous sync.
 pub const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The last acknowledged log position of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkRecord {
-    /// The ID of the store that the mark belongs to.
+    /// The ID of the store that this record belongs to.
     pub store: u128,
     /// The position of the last acknowledged entry.
     pub last: LogPosition,
@@ -50,12 +50,12 @@ struct SlotData {
     record: MarkRecord,
     /// The OS boot ID at the time of writing.
     boot: Option<u128>,
-    /// If true, nothing past `record` has been or will be acknowledged until a newer record is
+    /// Whether `record` is exact: the node acknowledges no later entry until a newer record is
     /// durable.
     exact: bool,
 }
 
-/// An open `mark` file.
+/// An open `mark` file, which records the last log position that the node acknowledged.
 #[derive(Debug)]
 pub struct Mark {
     slots: Slots,
@@ -63,7 +63,8 @@ pub struct Mark {
     data: SlotData,
     /// The current OS boot ID.
     boot: Option<u128>,
-    /// Whether a slot was unreadable on opening. That slot may have held a newer record.
+    /// Whether one of the two slots was unreadable when the file was opened. That slot may have
+    /// held a newer record.
     is_torn: bool,
     /// The slot that may be overwritten. The other slot is durable.
     free: usize,
@@ -72,7 +73,8 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// Creates a `mark` file with `record`. It isn't exact, since it may be replacing a lost mark.
+    /// Creates a `mark` file that contains `record`. The record is flagged as inexact, since the
+    /// new file may be replacing a lost one.
     pub fn create(files: &dyn Files, path: &Path, record: MarkRecord, now: Instant) -> Result<Self, StorageError> {
         let boot = files.boot_id();
         let data = SlotData { record, boot: None, exact: false };
@@ -102,8 +104,9 @@ impl Mark {
         self.data.record
     }
 
-    /// Returns whether nothing past the mark can have been acknowledged. `was_closed` means that
-    /// the node last stopped with the mark synced and no quarantine.
+    /// Returns whether the recorded position is guaranteed to cover every acknowledged entry.
+    /// `was_closed` means that the node's last shutdown synced this file, with no quarantine in
+    /// effect.
     #[must_use]
     pub fn is_exact(&self, was_closed: bool) -> bool {
         let is_of_this_boot =
@@ -111,7 +114,8 @@ impl Mark {
         !self.is_torn && (self.data.exact || was_closed || is_of_this_boot)
     }
 
-    /// Advances the mark to a durable log position. Call this before acknowledging that position.
+    /// Advances the recorded end of the log to `last`, which must be durable. Call this before
+    /// acknowledging `last`.
     pub fn advance(&mut self, last: LogPosition, chain: Digest) -> Result<(), StorageError> {
         let data = self.slot_data(MarkRecord { last, chain, ..self.record() }, false);
         if self.data != data {
@@ -123,19 +127,20 @@ impl Mark {
         Ok(())
     }
 
-    /// Returns whether the mark has unsynced changes and [`SYNC_INTERVAL`] has elapsed.
+    /// Returns whether the file has unsynced changes and [`SYNC_INTERVAL`] has elapsed.
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
         self.unsynced && now.saturating_duration_since(self.synced_at) >= SYNC_INTERVAL
     }
 
-    /// Durably lowers the mark to `last` in both slots. Call this before truncating the log.
+    /// Durably moves the recorded end of the log back to `last`, in both slots. Call this before
+    /// truncating the log.
     pub fn lower(&mut self, last: LogPosition, chain: Digest, now: Instant) -> Result<(), StorageError> {
         self.set(MarkRecord { last, chain, ..self.record() }, false, now)
     }
 
-    /// Durably replaces the record in both slots. With `exact`, the caller guarantees that nothing
-    /// past `record` is acknowledged before the next call, even across a power failure.
+    /// Durably replaces the record in both slots. By setting `exact`, the caller promises to
+    /// acknowledge no entry past `record` until the next call, even after a power failure.
     pub fn set(&mut self, record: MarkRecord, exact: bool, now: Instant) -> Result<(), StorageError> {
         let data = self.slot_data(record, exact);
         let payload = encode(&data, self.slots.path())?;
@@ -148,7 +153,8 @@ impl Mark {
         Ok(())
     }
 
-    /// Durably flags the mark as inexact, because it belongs to an older copy of the store.
+    /// Durably flags the recorded end of the log as inexact. Used when the store turns out to be an
+    /// outdated copy.
     pub fn set_inexact(&mut self) -> Result<(), StorageError> {
         let data = SlotData { boot: None, exact: false, ..self.data };
         self.slots.write_both(self.free, self.number + 1, &encode(&data, self.slots.path())?)?;
@@ -177,8 +183,9 @@ impl Mark {
         Ok(())
     }
 
-    /// Tries to clear the boot ID after a failed sync. The OS may drop the pages that it couldn't
-    /// write and return an older record within the same boot, so the mark is no longer exact.
+    /// Tries to clear the stored boot ID after a failed sync, so that the record is no longer
+    /// treated as exact. The OS may drop the pages that it couldn't write, and then return an older
+    /// record even without a reboot.
     fn invalidate_boot_id(&self) {
         let inexact = SlotData { boot: None, exact: false, ..self.data };
         if let Ok(payload) = encode(&inexact, self.slots.path()) {
@@ -209,7 +216,7 @@ mod tests {
 
     /// Existing files must stay readable. Add a new format instead of changing these bytes.
     #[test]
-    fn both_formats_decode() {
+    fn mark_file_decodes_in_formats_1_and_2() {
         let record = MarkRecord { store: 3, last: LogPosition::new(7, 2), chain: Digest(9) };
         let slot = |format, payload: &[u8]| Slot { format, number: 5, payload: payload.to_vec() };
         let data = SlotData { record, boot: None, exact: false };

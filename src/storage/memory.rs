@@ -52,7 +52,8 @@ impl Contents {
         while self.entries.pop_back_if(|entry| entry.index >= from).is_some() {}
     }
 
-    /// Applies writes that have already been validated against identical contents.
+    /// Applies writes that are known to be valid, because an identical copy of the log has accepted
+    /// them.
     fn apply_accepted(&mut self, writes: &[Persist]) {
         let accepted = self.apply(writes);
         assert!(accepted.is_ok(), "a write that was accepted is refused: {accepted:?}");
@@ -66,10 +67,10 @@ struct Disk {
     id: u128,
     committed: Option<Base>,
     epoch: Epoch,
-    /// The synced term and vote. These and `synced` survive every crash.
+    /// The synced term and vote. Like the log in `synced`, they survive every crash.
     synced_hard_state: HardState,
     synced: Contents,
-    /// The latest term and vote. These and `written` include unsynced writes.
+    /// The latest term and vote. Like the log in `written`, they include unsynced writes.
     hard_state: HardState,
     written: Contents,
     /// Writes that are not synced, oldest first.
@@ -83,7 +84,7 @@ struct Disk {
     bodies: BTreeMap<LogPosition, Bytes>,
     /// The partial body of a snapshot that is being received from a leader.
     incoming: Option<(LogPosition, Vec<u8>)>,
-    /// The number of the only handle that is allowed to write.
+    /// Identifies the current handle to the disk. Older handles may not write.
     handle: u64,
     open: bool,
     failed: Option<String>,
@@ -329,7 +330,7 @@ impl MemoryStorage {
         match written {
             Ok((hard_state, common)) => {
                 state.hard_state = hard_state;
-                // As on disk, the mark is durably lowered before the log is truncated.
+                // Like the on-disk store, move the recorded end of the log back before truncating.
                 if let Some(common) = common
                     && state.quarantine.is_none()
                     && state.mark.0.index > common.0.index
@@ -359,7 +360,8 @@ impl MemoryStorage {
     pub fn sync(&mut self) -> Result<(), StorageError> {
         let mut state = self.state()?;
         state.settle();
-        // During quarantine the mark only advances, to remember how much was acknowledged.
+        // During quarantine, the recorded end of the log never moves back, so that it still shows
+        // how much was acknowledged.
         if state.quarantine.is_none() || state.synced.shape.last() > state.mark.0 {
             state.mark = (state.synced.shape.last(), state.synced.shape.chain());
         }
@@ -388,7 +390,8 @@ impl Storage for MemoryStorage {
             entries: contents.entries.into(),
             unreadable: None,
             snapshot,
-            // A quarantined log is already known to be incomplete, so don't compare with the mark.
+            // A quarantined log is already known to be incomplete, so don't compare it with the
+            // last acknowledged position.
             acknowledged: Some(if state.quarantine.is_some() {
                 (LogPosition::ZERO, Digest::default())
             } else {
@@ -480,7 +483,8 @@ fn is_body_of(meta: &SnapshotMeta, body: &Bytes) -> bool {
 #[derive(Debug)]
 struct MemorySnapshots {
     disk: MemoryDisk,
-    /// The most recently read body. Like an open file, it stays readable after being replaced.
+    /// The most recently read snapshot body. Like an open file, it stays readable after a newer
+    /// snapshot replaces it.
     recent: Mutex<Option<(LogPosition, Bytes)>>,
 }
 

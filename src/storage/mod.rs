@@ -105,7 +105,8 @@ pub trait Storage: Send {
         Ok(())
     }
 
-    /// Syncs any data that was deferred to the next write. This is called when the store is idle.
+    /// Syncs any data whose sync was postponed until the next write. This is called when no writes
+    /// are pending.
     fn idle(&mut self) -> Result<(), StorageError> {
         Ok(())
     }
@@ -117,8 +118,8 @@ pub trait Storage: Send {
         Ok(())
     }
 
-    /// Records that the log is committed up to this durable entry. The record itself may be lost in
-    /// a crash.
+    /// Records that the log is committed up to the given entry, which is already durable. This
+    /// record need not survive a crash.
     #[doc(hidden)]
     fn note_committed(&mut self, _entry: Base) -> Result<(), StorageError> {
         Ok(())

@@ -12,7 +12,7 @@ use super::files::IoContext;
 use super::{StorageError, founding};
 use crate::util::durable;
 
-/// The name prefix of a corrupt database that was moved aside. A number follows.
+/// The name prefix of a corrupt database that was moved aside. The full name ends with a number.
 const ASIDE: &str = "db.broken-";
 
 /// The paths in a node's directory.
@@ -82,8 +82,8 @@ impl NodeDir {
         }
     }
 
-    /// Rejects a directory without a `fence` file, unless it is empty or the node stopped while
-    /// creating that file.
+    /// Rejects a directory that has no `fence` file. Two cases are allowed: an empty directory, and
+    /// one where a node stopped while creating that file.
     fn refuse_foreign(&self) -> Result<(), StorageError> {
         if !self.fence.exists() && self.path.join(founding::STAGING_DIR).exists() {
             let why = "`snapshot restore` or `recover` was interrupted here; run that command again".to_owned();

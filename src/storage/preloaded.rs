@@ -1,4 +1,5 @@
-//! A storage wrapper that loads eagerly, so its state can be inspected before the node starts.
+//! A storage wrapper that loads the store early, so that the recovered state can be inspected
+//! before the node starts.
 
 use std::sync::Arc;
 

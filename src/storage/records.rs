@@ -16,18 +16,18 @@ use crate::raft::{
 };
 use crate::util::codec;
 
-/// The version of every record that has no more specific version below.
+/// The default record version. The constants below define the exceptions.
 const VERSION: u8 = 1;
 /// The version of a log segment. Records of [`VERSION`] hold a single entry and are still read.
 const VERSION_OF_SEGMENTS: u8 = 2;
-/// The version of a snapshot taken after a membership change. It keeps releases that don't support
-/// membership changes from opening the snapshot.
+/// The record version of a snapshot taken after a membership change. Releases without membership
+/// changes reject this version, so they cannot open the snapshot.
 const VERSION_OF_CHANGED_MEMBERS: u8 = 2;
-/// The version of a snapshot whose configuration includes a log version.
+/// The record version of a snapshot whose configuration specifies a log format version.
 const VERSION_OF_LOG_VERSION: u8 = 3;
 
-/// The stored entry kind of a configuration that includes a log version. It is a separate kind so
-/// that older releases reject the entry instead of skipping it.
+/// The entry kind of a configuration that specifies a log format version. A separate kind makes
+/// older releases reject the entry instead of skipping it.
 const VERSIONED_CONFIGURATION: u8 = 4;
 
 /// Why a record cannot be used.
@@ -67,7 +67,8 @@ pub(super) struct Bounds {
     pub(super) last: LogPosition,
     /// The hash of the log up to `last`.
     pub(super) chain: Digest,
-    /// The index of `base`. Only older releases read this, to resume deleting compacted entries.
+    /// The index of `base`. Only older releases read this field. They use it to resume deleting
+    /// compacted entries.
     pub(super) removed_to: Index,
 }
 
@@ -189,7 +190,8 @@ pub(super) fn segment_from_bytes(first: Index, bytes: &[u8]) -> Result<Vec<Entry
         0 => return Err(format!("entry {first} has version 0").into()),
         VERSION => codec::decode(&payload).map(|record| vec![record]),
         VERSION_OF_SEGMENTS => codec::decode(&payload),
-        // The database has already checksummed these bytes, so an unknown version isn't corruption.
+        // These bytes passed the database's checksum, so an unknown version means a newer release
+        // rather than corruption.
         newer => return Err(Unreadable::Newer(format!("entry {first} has version {newer}"))),
     };
     let records = records.map_err(|error| format!("entry {first}: {error}"))?;
@@ -274,7 +276,7 @@ mod tests {
 
     /// Existing records must stay readable. Add a new version instead of changing these bytes.
     #[test]
-    fn record_encoding_is_stable() {
+    fn database_record_encoding_matches_known_bytes() {
         let entry = Entry {
             term: Term(300),
             index: Index(7),
@@ -325,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_record_is_rejected() {
+    fn corrupt_database_record_is_rejected() {
         let sealed = seal(&HardState { current_term: Term(3), voted_for: Some(NodeId(2)) }).unwrap();
         for at in 0..sealed.len() {
             let mut damaged = sealed.clone();
@@ -338,7 +340,7 @@ mod tests {
     /// An older release must stop at unknown data instead of treating it as corrupt and repairing
     /// it.
     #[test]
-    fn newer_version_is_not_reported_as_corrupt() {
+    fn newer_record_version_is_not_reported_as_corrupt() {
         let mut sealed = seal(&HardState::default()).unwrap();
         sealed[0] = VERSION + 1;
         assert!(matches!(unseal::<HardState>(&sealed), Err(Unreadable::Newer(_))));
@@ -352,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn reconcile_prefers_vote_and_rejects_conflicts() {
+    fn merging_hard_state_copies_keeps_vote_and_rejects_conflicts() {
         let hard = |term, vote: Option<u64>| HardState { current_term: Term(term), voted_for: vote.map(NodeId) };
         let merged = |fence, copy| reconcile(fence, copy).map(|(merged, note)| (merged, note.is_some()));
         assert_eq!(merged(hard(3, Some(1)), hard(3, Some(1))), Ok((hard(3, Some(1)), false)));

@@ -22,7 +22,7 @@ use super::{StorageError, strays};
 pub(super) enum Salvaged {
     /// The database opened, possibly after its journal was truncated.
     Usable(Database),
-    /// The database can't be opened, for this reason, even with a truncated journal.
+    /// The database can't be opened, even with a truncated journal. Holds the reason.
     Unusable(String),
 }
 
@@ -104,8 +104,8 @@ fn recreate_empty_files(database: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Checks for damage on which fjall would panic, delete the remaining files, or silently create an
-/// empty database. Returns a description of the damage, if any.
+/// Checks for damage that would make fjall panic, delete the remaining files, or silently create an
+/// empty database. Returns a description of any damage found.
 fn find_fatal_damage(database: &Path) -> Result<Option<String>, StorageError> {
     if !database.exists() {
         return Ok(Some("the log's database is missing".to_owned()));
@@ -169,8 +169,8 @@ fn active_journal(database: &Path) -> Result<Option<PathBuf>, StorageError> {
     Ok(newest.map(|(_, path)| path))
 }
 
-/// Evicts a file from the page cache, which after a failed sync may hold data that never reached
-/// the disk.
+/// Evicts a file from the page cache. After a failed sync, the cache may hold data that never
+/// reached the disk.
 fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
     #[cfg(target_os = "linux")]
     {
@@ -197,7 +197,8 @@ fn copy_used(from: &Path, to: &Path) -> Result<(), StorageError> {
         if read == 0 {
             break;
         }
-        // Most blocks are all zeros, and comparing is much faster than searching.
+        // Most blocks are all zeros. Comparing a whole block with zeros is much faster than
+        // searching it for a nonzero byte.
         if block[..read] != zeros[..read]
             && let Some(last) = block[..read].iter().rposition(|byte| *byte != 0)
         {

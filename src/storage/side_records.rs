@@ -1,4 +1,5 @@
-//! Adds commit and quarantine records to a custom store, as files in the server's data directory.
+//! Wraps a custom store to persist the latest committed entry and any quarantine. Both are kept in
+//! files in the server's data directory.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,14 +15,16 @@ use crate::util::durable;
 pub(crate) struct WithSideRecords<S> {
     store: S,
     commit: CommitBound,
-    /// The path of a file that exists only during a quarantine and contains its reason.
+    /// The path of the file that holds the quarantine reason. The file exists only during a
+    /// quarantine.
     quarantine: PathBuf,
 }
 
 impl<S: Storage> WithSideRecords<S> {
     pub(crate) fn open(store: S, data_dir: &Path) -> Result<Self, StorageError> {
         let mut commit = CommitBound::open(&OsFiles, &data_dir.join("commit"))?;
-        // Earlier releases kept the commit record in the store, which may be a built-in one.
+        // Earlier releases recorded the committed entry in the wrapped store, which may be a
+        // built-in store, so carry that value over.
         commit.raise(store.committed().unwrap_or_default())?;
         Ok(Self { store, commit, quarantine: data_dir.join("quarantine") })
     }
@@ -115,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_record_detects_rolled_back_store() {
+    fn store_rolled_back_behind_recorded_commit_is_quarantined() {
         let disk = MemoryDisk::new();
         let directory = tempfile::tempdir().unwrap();
         let mut log = Log::default();

@@ -118,8 +118,8 @@ impl SnapshotFiles {
         rename_durably(self.files.as_ref(), temporary, &self.path(meta.last))
     }
 
-    /// Returns a unique temporary path, since a thread of the node's previous incarnation may still
-    /// be writing the same snapshot.
+    /// Returns a unique temporary path. A thread left over from before an in-process restart may
+    /// still be writing the same snapshot.
     fn temporary(&self, last: LogPosition) -> PathBuf {
         self.path(last).with_extension(format!("{}.tmp", WRITES.fetch_add(1, Ordering::Relaxed)))
     }
@@ -160,8 +160,8 @@ impl SnapshotFiles {
         })
     }
 
-    /// Checks only that the body exists with the right length, which is enough if this process has
-    /// just written and hashed it.
+    /// Checks that the snapshot body exists and has the right length, without verifying its
+    /// checksum. That is enough if this process has just written and hashed the body.
     fn check_present(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let path = self.path(meta.last);
         let handle = self.files.open(&path).context("opening", &path)?;
@@ -195,14 +195,16 @@ impl SnapshotFiles {
         let open: Vec<_> = older.filter_map(|name| self.files.open(&self.dir.join(name)).ok()).collect();
         lock(&self.recent).take_if(|(last, _)| *last != new.last);
         self.remove_others(Some(new.last), false)?;
-        // If this fails or the thread can't be spawned, closing the files frees the remainder.
+        // If freeing fails or the thread can't be spawned, the remaining space is freed when the
+        // files are closed.
         let free = move || open.iter().try_for_each(|file| file.free_if_removed());
         let _ = std::thread::Builder::new().name("remove".into()).spawn(free);
         Ok(())
     }
 
-    /// Removes the snapshots older than `keep`. With `all`, also removes newer and temporary files.
-    /// That is only safe while opening the store, since other threads may be writing them later.
+    /// Removes the snapshots older than `keep`. If `all` is set, also removes newer snapshots and
+    /// temporary files. Set `all` only while opening the store, when no other thread is writing
+    /// those files.
     pub(super) fn remove_others(&self, keep: Option<LogPosition>, all: bool) -> Result<(), StorageError> {
         for name in self.files.list(&self.dir).context("listing", &self.dir)? {
             let path = self.dir.join(&name);

@@ -12,7 +12,8 @@ use super::files::IoContext as _;
 use super::node_dir::remove_if_exists;
 use crate::util::durable;
 
-/// Deletes junk files that fjall would fail on, and returns an error for any other such file.
+/// Handles stray files that would make fjall fail: deletes those that are known junk, and returns
+/// an error for the rest.
 pub(super) fn clear(database: &Path) -> Result<(), StorageError> {
     let is_number = |name: &str| name.parse::<u64>().is_ok();
     let is_journal = |name: &str| Path::new(name).extension().is_some_and(|found| found.eq_ignore_ascii_case("jnl"));

@@ -61,7 +61,8 @@ pub(super) fn verify_log(stored: StoredLog) -> VerifiedLog {
             problems.push(format!("the log ends at {}, it was promised up to {mark}", shape.last()));
         }
         Some((mark, chain)) => {
-            // A mark below the log's base can't be compared, but the log already extends past it.
+            // If the last acknowledged entry was compacted, its hash can't be compared. The log
+            // then extends past that entry anyway.
             if shape.at(mark.index).is_some_and(|actual| actual != (mark, chain)) {
                 problems.push(format!("the log differs from what was promised at {mark}"));
             }
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn intact_log_is_trusted() {
+    fn intact_log_is_not_quarantined() {
         let log = log(9);
         let verified = verify_log(stored(&log, &log[8], 9));
         assert_eq!((verified.quarantine, verified.entries), (None, log.clone()));
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_tail_quarantines_despite_stale_mark() {
+    fn log_shorter_than_its_stored_bounds_is_quarantined() {
         let log = log(9);
         let verified = verify_log(stored(&log[..6], &log[8], 4));
         assert_eq!(verified.quarantine.as_deref(), Some("the log ends at 6@1, its bounds say 9@1"));
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn hash_mismatch_at_mark_quarantines() {
+    fn hash_mismatch_at_last_acknowledged_entry_quarantines_log() {
         let log = log(9);
         let mut other = stored(&log, &log[8], 5);
         other.acknowledged = Some((LogPosition::new(5, 1), Digest(5)));
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_truncates_log() {
+    fn log_with_gap_is_truncated_and_quarantined() {
         let mut holed = log(9);
         let last = holed[8].clone();
         let full = holed.clone();
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn log_detached_from_snapshot_is_discarded() {
+    fn log_with_gap_after_snapshot_is_discarded() {
         let log = log(9);
         let mut late = stored(&log, &log[8], 9);
         late.base = Base { position: log[4].position(), chain: log[4].chain };

@@ -41,7 +41,8 @@ pub struct HistoryRecord {
 pub enum HistoryEvent {
     /// A client invokes an operation.
     Invoke {
-        /// The name of the client. After an `info`, the client continues under a new name.
+        /// The name of the client. After an operation with an unknown outcome (`info`), the client
+        /// continues under a new name.
         client: String,
         /// The key that the operation accesses.
         key: Bytes,
@@ -55,8 +56,8 @@ pub enum HistoryEvent {
         result: CallResult,
         /// The term of the operation's log entry, or `None` for a read.
         term: Option<Term>,
-        /// The index of the operation's log entry. For a read, this is the last entry that it
-        /// observed.
+        /// The index of the operation's log entry. For a read, the index of the last entry that the
+        /// read observed.
         index: Option<Index>,
     },
     /// The operation had no effect, and never will.

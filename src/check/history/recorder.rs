@@ -66,8 +66,8 @@ impl Recorder {
         call: Call,
         node: Option<NodeId>,
     ) -> Option<HistoryRecord> {
-        // The client's previous operation is still open, so a checker must see this as a new
-        // client.
+        // Linearizability checkers allow one open operation per client, so rename a client whose
+        // previous operation is still open.
         if self.clients.get(client)?.open.is_some() {
             self.rename(client);
         }

@@ -99,9 +99,9 @@ struct Open {
     applied: Option<CallResult>,
 }
 
-/// Generates a random history of `operations` operations by `clients` clients against a correct
-/// store, switching to a new key every `ops_per_key` operations. About `unknown` in 1,000
-/// operations end with `info`; some of those take effect later, and some never do.
+/// Generates a random linearizable history, switching to a new key every `ops_per_key` operations.
+/// About `unknown` in 1,000 operations have an unknown outcome. Some of those take effect later,
+/// and some never do.
 pub(crate) fn random_history(
     seed: u64,
     operations: u64,

@@ -30,7 +30,7 @@ fn two_writes_then(read: CallResult) -> History {
 }
 
 #[test]
-fn sequential_history_passes_with_counts() {
+fn sequential_history_passes_and_operations_are_counted() {
     let mut history = two_writes_then(value("b"));
     history.complete("y", Call::Incr(3), CallResult::Number(3));
     history.complete("y", Call::Incr(i64::MAX - 3), value("9223372036854775807"));
@@ -42,7 +42,7 @@ fn sequential_history_passes_with_counts() {
 }
 
 #[test]
-fn stale_read_evidence_names_operations() {
+fn stale_read_violation_lists_the_operations_involved() {
     let evidence = assert_violation(&two_writes_then(value("a")));
     assert_eq!(
         evidence,
@@ -52,19 +52,19 @@ fn stale_read_evidence_names_operations() {
 }
 
 #[test]
-fn detects_lost_acknowledged_write() {
+fn history_check_detects_lost_acknowledged_write() {
     let evidence = assert_violation(&two_writes_then(CallResult::Value(None)));
     assert!(evidence.contains("operation 3 of c1 (get: ok null)"), "{evidence}");
 }
 
 #[test]
-fn detects_value_never_written() {
+fn history_check_detects_read_of_value_never_written() {
     let evidence = assert_violation(&two_writes_then(value("\u{1b}[2J")));
     assert!(evidence.ends_with("no operation wrote `\\x1b[2J`"), "{evidence}");
 }
 
 #[test]
-fn unknown_write_may_appear_later() {
+fn write_with_unknown_outcome_may_take_effect_later() {
     let mut history = History::default();
     let op = history.invoke(1, "x", set("late"));
     history.info(op);
@@ -78,7 +78,7 @@ fn unknown_write_may_appear_later() {
 }
 
 #[test]
-fn unknown_write_may_never_appear() {
+fn write_with_unknown_outcome_may_never_take_effect() {
     let mut history = History::default();
     for _ in 0..10 {
         let op = history.invoke(1, "x", set("never"));
@@ -90,7 +90,7 @@ fn unknown_write_may_never_appear() {
 }
 
 #[test]
-fn unknown_write_cannot_precede_its_invocation() {
+fn write_with_unknown_outcome_cannot_apply_before_invocation() {
     let mut history = History::default();
     history.complete("x", Call::Get, value("early"));
     let op = history.invoke(1, "x", set("early"));
@@ -99,7 +99,7 @@ fn unknown_write_cannot_precede_its_invocation() {
 }
 
 #[test]
-fn detects_visible_failed_write() {
+fn history_check_detects_read_of_failed_write() {
     let mut history = History::default();
     let op = history.invoke(1, "x", set("ghost"));
     history.fail(op);
@@ -111,7 +111,7 @@ fn detects_visible_failed_write() {
 }
 
 #[test]
-fn detects_impossible_cas_result() {
+fn history_check_detects_impossible_cas_result() {
     let mut history = History::default();
     history.complete("x", cas(None, "a"), CallResult::Bool(true));
     history.complete("x", cas(Some("a"), "b"), CallResult::Bool(true));
@@ -124,7 +124,7 @@ fn detects_impossible_cas_result() {
 }
 
 #[test]
-fn detects_impossible_increment_result() {
+fn history_check_detects_impossible_increment_result() {
     let mut history = History::default();
     let first = history.invoke(0, "n", Call::Incr(5));
     let second = history.invoke(1, "n", Call::Incr(7));
@@ -137,7 +137,7 @@ fn detects_impossible_increment_result() {
 }
 
 #[test]
-fn detects_successful_delete_of_missing_key() {
+fn history_check_detects_successful_delete_of_missing_key() {
     let mut history = History::default();
     history.complete("x", Call::Del, CallResult::Bool(false));
     history.complete("x", set("a"), CallResult::Done);
@@ -148,7 +148,7 @@ fn detects_successful_delete_of_missing_key() {
 }
 
 #[test]
-fn keys_are_checked_independently() {
+fn history_check_treats_each_key_independently() {
     let mut history = two_writes_then(value("b"));
     history.complete("y", Call::Get, CallResult::Value(None));
     assert_eq!(assert_linearizable(&history).linearizable, 2);
@@ -157,7 +157,7 @@ fn keys_are_checked_independently() {
 }
 
 #[test]
-fn rejects_malformed_histories() {
+fn history_check_rejects_malformed_histories() {
     let call = |op, client: &str| HistoryRecord {
         op,
         t_ns: 5,
@@ -183,7 +183,7 @@ fn rejects_malformed_histories() {
 
 #[test]
 #[ignore = "slow"]
-fn long_history_fits_step_limit() {
+fn long_history_is_checked_within_search_step_limit() {
     for unknown in [0, 20, 100] {
         let records = random_history(7 + unknown, 20_000, 8, 400, unknown);
         let summary = check_history(&records).unwrap_or_else(|violation| panic!("{violation}"));
@@ -222,7 +222,7 @@ fn detects_one_stale_read_in_long_history() {
 }
 
 #[test]
-fn summary_lists_undecided_keys() {
+fn history_summary_lists_keys_that_hit_step_limit() {
     let records = random_history(1, 800, 8, 400, 0);
     let summary = check_history_with_limit(&records, 50).unwrap();
     assert_eq!((summary.linearizable, summary.undecided), (1, vec![bytes("k0"), bytes("k1")]));

@@ -25,7 +25,7 @@ fn info() -> HistoryEvent {
 }
 
 #[test]
-fn records_round_trip_through_json() {
+fn history_records_round_trip_through_json() {
     let cas = |expected| Call::Cas { expected, new: bytes("v17") };
     let raw = Bytes::from_static(&[0xff, 0]);
     for (record, json) in [
@@ -73,7 +73,7 @@ fn records_round_trip_through_json() {
 }
 
 #[test]
-fn large_sum_is_written_as_string() {
+fn large_increment_result_is_written_as_json_string() {
     let json = r#"{"e":"ok","op":1,"r":"9223372036854775807","t":5}"#;
     assert_eq!(
         line(&HistoryRecord {
@@ -91,7 +91,7 @@ fn large_sum_is_written_as_string() {
 }
 
 #[test]
-fn ignores_unknown_fields_and_kinds() {
+fn history_parser_ignores_unknown_fields_and_line_kinds() {
     let text = "{\"e\":\"fail\",\"op\":1,\"why\":\"x\",\"t\":2,\"new\":[1]}\n\n{\"e\":\"pause\",\"op\":2}\n";
     let records = read(text).unwrap();
     assert_eq!(records, [HistoryRecord { op: 1, t_ns: 2, event: HistoryEvent::Fail { reason: "x".into() } }]);
@@ -99,7 +99,7 @@ fn ignores_unknown_fields_and_kinds() {
 }
 
 #[test]
-fn invalid_record_error_is_sanitized() {
+fn error_for_invalid_history_line_is_terminal_safe() {
     for invalid in [
         "",
         "[]",
@@ -127,7 +127,7 @@ fn invalid_record_error_is_sanitized() {
 }
 
 #[test]
-fn converts_commands_queries_and_replies() {
+fn kv_requests_and_replies_convert_to_history_events() {
     let key = bytes("x");
     let set = KvCommand::Set { key: key.clone(), value: bytes("v") };
     assert_eq!(Call::of_command(&set), (key.clone(), Call::Set(bytes("v"))));
@@ -149,7 +149,7 @@ fn op_and_client(record: Option<&HistoryRecord>) -> (u64, String) {
 }
 
 #[test]
-fn client_is_renamed_after_info() {
+fn recorder_renames_client_after_unknown_outcome() {
     let mut recorder = Recorder::new();
     let first = recorder.client();
     let second = recorder.client();
@@ -172,7 +172,7 @@ fn client_is_renamed_after_info() {
 }
 
 #[test]
-fn recorder_keeps_time_monotonic() {
+fn history_recorder_timestamps_never_decrease() {
     let mut recorder = Recorder::new();
     let client = recorder.client();
     let first = recorder.invoke(10, client, bytes("x"), Call::Get, None).unwrap();
@@ -182,7 +182,7 @@ fn recorder_keeps_time_monotonic() {
 }
 
 #[test]
-fn documented_examples_round_trip() {
+fn history_examples_in_docs_round_trip() {
     let text = include_str!("../../../docs/reference/formats.md");
     let examples: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("    {\"e\":")).collect();
     assert_eq!(examples.len(), 5);

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::support::views;
 
-/// Returns the node's report from `views::report`, with a hash chain mark at its last entry.
+/// Returns the node's report from `views::report`, including the log's hash at its last entry.
 fn node(number: u64) -> OwnReport {
     let mut report = views::report(number);
     report.facts.marks = vec![(report.status.last, Digest(131))];
@@ -69,7 +69,7 @@ impl Board {
 }
 
 #[test]
-fn detects_violation_of_each_rule() {
+fn live_checker_detects_violation_of_each_safety_rule() {
     let changed = |mut report: OwnReport, change: fn(&mut OwnReport)| {
         change(&mut report);
         report
@@ -137,7 +137,7 @@ fn detects_violation_of_each_rule() {
 }
 
 #[test]
-fn detects_double_vote() {
+fn live_checker_detects_two_votes_in_one_term() {
     let mut board = Board::all(&[node(1), node(2), node(3)]);
     let kind = EventKind::VoteCounted { from: NodeId(3), granted: true, pre: false, have: 2, need: 2 };
     let vote = Event { term: Term(8), cause: Cause::Tick, kind };
@@ -149,7 +149,7 @@ fn detects_double_vote() {
 }
 
 #[test]
-fn detects_stale_read_and_lost_write() {
+fn live_checker_detects_stale_read_and_lost_write() {
     let mut board = Board::new();
     let checker = &mut board.checker;
     let before = checker.highest_returned();
@@ -167,7 +167,7 @@ fn detects_stale_read_and_lost_write() {
 }
 
 #[test]
-fn tolerates_restarts_late_reports_and_quarantine() {
+fn live_checker_tolerates_restarts_late_reports_and_quarantine() {
     let mut board = Board::all(&[node(1), leader(3, 7)]);
     let mut again = node(1);
     again.status.epoch = Epoch(2);
@@ -182,7 +182,7 @@ fn tolerates_restarts_late_reports_and_quarantine() {
 }
 
 #[test]
-fn recreated_cluster_resets_the_checks() {
+fn live_checker_resets_when_cluster_is_recreated() {
     let mut board = Board::new();
     board.at_us = 60_000_000;
     board.receive(&leader(1, 7));
@@ -206,7 +206,7 @@ fn recreated_cluster_resets_the_checks() {
 }
 
 #[test]
-fn missing_data_gives_temporary_unknown_verdict() {
+fn safety_verdict_is_unknown_while_data_is_missing() {
     let board = Board::all(&[node(1), leader(3, 7)]);
     let missing = Some(String::from("no reports from n5 for 12s"));
     let gap = board.checker.view(ReportCoverage { missing: missing.clone(), covered: 4, members: 5 });
@@ -251,7 +251,7 @@ fn client(checker: &mut LiveChecker, set: Option<&'static str>, reply: &KvReply,
 }
 
 #[test]
-fn detects_wrong_value_only_with_value_checks() {
+fn live_checker_detects_wrong_value_only_if_value_checks_enabled() {
     let value = |value: &'static str| KvReply::Value(Some(value.into()));
     for checks_values in [true, false] {
         let mut board = Board::new();
@@ -270,7 +270,7 @@ fn detects_wrong_value_only_with_value_checks() {
 }
 
 #[test]
-fn unknown_write_may_take_effect_later() {
+fn live_checker_allows_write_with_unknown_outcome_to_apply_later() {
     let mut board = Board::new();
     board.checker.enable_value_checks();
     let checker = &mut board.checker;

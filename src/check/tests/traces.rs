@@ -48,13 +48,13 @@ fn valid_trace() -> Vec<String> {
 }
 
 #[test]
-fn valid_trace_passes_with_counts() {
+fn valid_trace_passes_and_reports_totals() {
     let counts = check_trace(&valid_trace()).unwrap().unwrap();
     assert_eq!(counts, TraceCounts { nodes: 2, lines: 19, elections: 2, applied: 2, gaps: 0 });
 }
 
 #[test]
-fn reports_the_violated_property() {
+fn trace_check_names_the_violated_property() {
     for (index, from, to, property) in [
         (18, "\"term\":2", "\"term\":1", ElectionSafety),
         (17, "\"term\":2", "\"term\":1", Monotonic),
@@ -84,7 +84,7 @@ fn reports_the_violated_property() {
 }
 
 #[test]
-fn missing_or_malformed_line_is_unreadable() {
+fn missing_or_malformed_trace_line_is_an_error() {
     let mut lines = valid_trace();
     lines.remove(5);
     assert_eq!(check_trace(&lines), Err(UnreadableLine::Missing { node: "n1".into(), wanted: 4, found: 5 }));
@@ -101,7 +101,7 @@ fn missing_or_malformed_line_is_unreadable() {
 }
 
 #[test]
-fn gap_discards_earlier_node_state() {
+fn trace_with_declared_gap_passes_check() {
     let mut lines = valid_trace();
     // Replace one of n1's `append` lines with a gap.
     lines[5] = r#"{"ev":"gap","node":"n1","seq":4,"lost":1}"#.to_owned();

@@ -39,7 +39,7 @@ fn sequential_history_is_linearizable() {
 }
 
 #[test]
-fn concurrent_operations_may_take_either_order() {
+fn concurrent_operations_may_linearize_in_either_order() {
     for (first, second) in [(None, Some("a")), (Some("a"), Some("a")), (None, None)] {
         let history = [set(0, 10, "a"), get(1, 2, first), get(3, 4, second)];
         assert_eq!(search(&history, STEPS), SearchResult::Linearizable, "{first:?} {second:?}");
@@ -49,22 +49,22 @@ fn concurrent_operations_may_take_either_order() {
 }
 
 #[test]
-fn search_detects_stale_read() {
+fn linearizability_search_detects_stale_read() {
     assert!(impossible(&[set(0, 1, "a"), set(2, 3, "b"), get(4, 5, Some("a"))]));
 }
 
 #[test]
-fn search_detects_lost_write() {
+fn linearizability_search_detects_lost_write() {
     assert!(impossible(&[set(0, 1, "a"), get(2, 3, None)]));
 }
 
 #[test]
-fn search_detects_value_never_written() {
+fn linearizability_search_detects_read_of_value_never_written() {
     assert!(impossible(&[set(0, 1, "a"), get(2, 3, Some("b"))]));
 }
 
 #[test]
-fn unknown_write_applies_late_or_never() {
+fn write_with_unknown_outcome_may_apply_late_or_never() {
     let unknown = KeyOperation { invoked: 0, returned: None, effect: KeyEffect::Set(value("a")) };
     assert_eq!(search(&[unknown.clone(), get(5, 6, None)], STEPS), SearchResult::Linearizable);
     assert_eq!(search(&[unknown.clone(), get(5, 6, None), get(7, 8, Some("a"))], STEPS), SearchResult::Linearizable);
@@ -72,7 +72,7 @@ fn unknown_write_applies_late_or_never() {
 }
 
 #[test]
-fn only_one_competing_cas_succeeds() {
+fn linearizability_search_allows_only_one_competing_cas_to_succeed() {
     let cas = |invoked, new, swapped| KeyOperation {
         invoked,
         returned: Some(10),
@@ -83,7 +83,7 @@ fn only_one_competing_cas_succeeds() {
 }
 
 #[test]
-fn search_detects_double_increment() {
+fn linearizability_search_detects_increment_applied_twice() {
     let incr = |invoked, returned, delta, sum| KeyOperation {
         invoked,
         returned: Some(returned),
@@ -94,7 +94,7 @@ fn search_detects_double_increment() {
 }
 
 #[test]
-fn search_detects_delete_of_missing_key() {
+fn linearizability_search_detects_successful_delete_of_missing_key() {
     let delete = |invoked, existed| KeyOperation {
         invoked,
         returned: Some(invoked + 1),
@@ -108,7 +108,7 @@ fn search_detects_delete_of_missing_key() {
 }
 
 #[test]
-fn search_is_undecided_at_step_limit() {
+fn linearizability_search_gives_up_at_step_limit() {
     let history: Vec<_> = (0..40)
         .map(|at| KeyOperation {
             invoked: at,
@@ -197,7 +197,7 @@ fn command() -> KvCommand {
 }
 
 #[test]
-fn leader_needs_majority_of_votes() {
+fn checker_rejects_leader_without_majority_of_votes() {
     let mut fixture = Fixture::new();
     fixture.write(1, Some(hard(1, 1)), vec![]).unwrap();
     fixture.sync(1).unwrap();
@@ -208,7 +208,7 @@ fn leader_needs_majority_of_votes() {
 }
 
 #[test]
-fn detects_second_leader_and_second_vote() {
+fn checker_detects_second_leader_or_vote_in_one_term() {
     let mut fixture = Fixture::new();
     fixture.elect();
     assert_eq!(
@@ -222,7 +222,7 @@ fn detects_second_leader_and_second_vote() {
 }
 
 #[test]
-fn detects_entry_unreadable_by_a_member() {
+fn checker_detects_entry_version_unsupported_by_a_member() {
     let session = || vec![Entry::chained(Digest(0), LogPosition::new(1, 1), EntryKind::Session, 0, Bytes::new())];
     let mut fixture = Fixture::new();
     fixture.elect();
@@ -233,7 +233,7 @@ fn detects_entry_unreadable_by_a_member() {
 }
 
 #[test]
-fn detects_different_entries_at_same_position() {
+fn checker_detects_different_entries_with_same_index_and_term() {
     let mut fixture = Fixture::new();
     fixture.elect();
     fixture.write(1, None, vec![entry(Digest(0), 1, 1, None)]).unwrap();
@@ -244,7 +244,7 @@ fn detects_different_entries_at_same_position() {
 }
 
 #[test]
-fn commit_needs_durable_majority() {
+fn checker_rejects_commit_not_durable_on_majority() {
     let mut fixture = Fixture::new();
     fixture.elect();
     for id in [1, 2] {
@@ -263,7 +263,7 @@ fn commit_needs_durable_majority() {
 }
 
 #[test]
-fn detects_acknowledgment_before_sync() {
+fn checker_detects_acknowledgment_sent_before_sync() {
     let mut fixture = Fixture::new();
     fixture.elect();
     fixture.write(1, None, vec![entry(Digest(0), 1, 1, None)]).unwrap();
@@ -284,7 +284,7 @@ fn detects_acknowledgment_before_sync() {
 }
 
 #[test]
-fn acknowledged_write_must_survive_crash() {
+fn checker_detects_acknowledged_write_lost_in_crash() {
     let mut fixture = Fixture::new();
     fixture.elect();
     let command = command();
@@ -307,7 +307,7 @@ fn acknowledged_write_must_survive_crash() {
 }
 
 #[test]
-fn restart_must_not_forget_vote() {
+fn checker_detects_vote_forgotten_after_restart() {
     let mut fixture = Fixture::new();
     fixture.elect();
     fixture.checker.crashed(NodeId(2), 0, false).unwrap();
@@ -317,7 +317,7 @@ fn restart_must_not_forget_vote() {
 
 /// A node restarts in quarantine, missing one committed entry.
 #[test]
-fn quarantine_lasts_until_committed_entries_return() {
+fn checker_rejects_leaving_quarantine_without_committed_entries() {
     let mut fixture = Fixture::new();
     fixture.elect();
     let first = entry(Digest(0), 1, 1, None);
@@ -341,7 +341,7 @@ fn quarantine_lasts_until_committed_entries_return() {
 }
 
 #[test]
-fn detects_damaged_entry_after_recovery() {
+fn checker_detects_damaged_entry_in_recovered_log() {
     let mut fixture = Fixture::new();
     let mut first = entry(Digest(0), 1, 1, None);
     fixture.write(2, Some(hard(1, 1)), vec![first.clone()]).unwrap();
@@ -354,7 +354,7 @@ fn detects_damaged_entry_after_recovery() {
 }
 
 #[test]
-fn log_timestamps_must_not_decrease() {
+fn checker_detects_decreasing_log_timestamps() {
     let mut fixture = Fixture::new();
     let at = |before, index, us| Entry::chained(before, LogPosition::new(index, 1), EntryKind::NoOp, us, Bytes::new());
     let first = at(Digest(0), 1, 500);
@@ -370,7 +370,7 @@ fn log_timestamps_must_not_decrease() {
 }
 
 #[test]
-fn refused_command_must_not_commit() {
+fn checker_detects_commit_of_refused_command() {
     let mut fixture = Fixture::new();
     fixture.elect();
     let command = command();
@@ -384,7 +384,7 @@ fn refused_command_must_not_commit() {
 }
 
 #[test]
-fn unsubmitted_command_must_not_commit() {
+fn checker_detects_commit_of_command_never_submitted() {
     let mut fixture = Fixture::new();
     fixture.elect();
     for id in [1, 2] {
@@ -408,7 +408,7 @@ fn written() -> (Fixture, KvCommand) {
 }
 
 #[test]
-fn read_must_reflect_completed_writes() {
+fn checker_requires_reads_to_reflect_completed_writes() {
     let (mut fixture, command) = written();
     fixture.commit(1, 1).unwrap();
     fixture.checker.write_returned(7, &command.encode(), LogPosition::new(1, 1), &KvReply::Stored.encode()).unwrap();
@@ -429,7 +429,7 @@ fn read_must_reflect_completed_writes() {
 }
 
 #[test]
-fn local_read_must_match_applied_state() {
+fn checker_requires_local_read_to_match_applied_state() {
     let (mut fixture, _) = written();
     let query = KvQuery::Get { key: value("k") };
     let old = KvReply::Value(None).encode();
@@ -493,7 +493,7 @@ fn check_status(change: impl FnOnce(&mut Status)) -> Option<Property> {
 }
 
 #[test]
-fn in_flight_messages_and_reads_are_bounded() {
+fn checker_enforces_limits_on_in_flight_messages_and_reads() {
     let in_flight = |messages, bytes, mode| {
         check_status(|status| {
             let peer = &mut status.peers[0];
@@ -509,7 +509,7 @@ fn in_flight_messages_and_reads_are_bounded() {
 }
 
 #[test]
-fn uncommitted_bytes_are_bounded_unless_inherited() {
+fn checker_limits_uncommitted_bytes_unless_inherited_from_earlier_leader() {
     let leads = |first: u64, then: u64| {
         let (mut checker, mut status) = bounded();
         checker.write_requested(NodeId(1), &persist(1, None, vec![entry(Digest(0), 1, 1, None)])).unwrap();
@@ -558,7 +558,7 @@ fn applied_twelve() -> (Checker, Status) {
 }
 
 #[test]
-fn log_must_be_snapshotted_and_compacted() {
+fn checker_requires_growing_log_to_be_snapshotted_and_compacted() {
     let (checker, status) = applied_twelve();
     let check = |checker: &Checker, status: &Status| violated_property(checker.clone().status(NodeId(1), status, true));
     assert_eq!(check(&checker, &status), Some(Property::Bounds), "a snapshot is overdue");
@@ -624,7 +624,7 @@ fn some_order_explains(left: &mut Vec<KeyOperation>, value: Option<&Bytes>) -> b
 }
 
 #[test]
-fn search_agrees_with_brute_force() {
+fn linearizability_search_agrees_with_brute_force() {
     let mut rng = Rng::new(11);
     let mut found = [0, 0];
     for _ in 0..30_000 {

@@ -14,9 +14,9 @@ pub fn id(envelope: &Envelope) -> String {
     format!("{}/{}/{}", envelope.from, envelope.epoch, envelope.number)
 }
 
-/// Formats a cause as a message ID, or as text such as `boot`, `tick`, `client #4`, `disk 7` or
-/// `machine`. `epoch_of` returns a peer's newest known epoch, which is enough because messages from
-/// earlier epochs are ignored and cause nothing.
+/// Formats what caused a message to be sent: either the ID of a received message, or text such as
+/// `boot`, `tick`, `client #4`, `disk 7` or `machine`. `epoch_of` returns a peer's newest known
+/// epoch. Earlier epochs are never needed, because nodes ignore messages from them.
 #[must_use]
 pub fn cause(cause: &Cause, epoch_of: impl Fn(NodeId) -> Option<Epoch>) -> String {
     match cause {

@@ -21,8 +21,8 @@ use crate::raft::{Base, Digest, Index, LogPosition, NodeId, Recovered, Term};
 /// The version of the trace format, which is included in each `boot` line.
 pub const VERSION: u64 = 1;
 
-/// Returns the 128-bit xxh3 hash that identifies a command in a trace. A no-op has the hash of the
-/// empty string.
+/// Returns the 128-bit xxh3 hash that identifies a command in a trace. A no-op entry is hashed as
+/// an empty command.
 #[must_use]
 pub fn command_hash(command: &[u8]) -> Digest {
     Digest(xxh3_128(command))

@@ -281,7 +281,8 @@ impl KvReply {
                 format!("not swapped: found {}", print_word(found, cells))
             }
             Self::Number(number) => number.to_string(),
-            // Parentheses are never part of a bare word, so no value prints like this.
+            // A value that contains parentheses is always quoted, so this text can't be mistaken
+            // for a value.
             Self::Value(None) => "(no such key)".to_owned(),
             Self::Value(Some(value)) => print_word(value, cells),
             Self::Entries(entries, false) if entries.is_empty() => "(no entries)".to_owned(),
@@ -438,7 +439,8 @@ fn usage(keyword: &str) -> &'static str {
 }
 
 /// Matches the first word against `keywords` and returns a parser for the remaining words. `others`
-/// lists the keywords of the other kind (command or query), for a better error message.
+/// only improves error messages: it lists the query keywords when parsing a command, and vice
+/// versa.
 fn parse_keyword<'a>(
     words: &'a [Word],
     (kind, keywords): (&str, &[&'static str]),

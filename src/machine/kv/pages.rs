@@ -14,8 +14,8 @@ use imbl::OrdMap;
 
 const LENGTH_BYTES: usize = 4;
 
-/// A page that exceeds either limit is split, unless it holds a single pair. Pages are kept small
-/// because they are searched linearly and copied whole.
+/// The size limits of a page. A larger page is split, unless it holds a single pair. Pages are kept
+/// small because they are searched linearly and copied whole.
 const PAGE_BYTES: usize = 4 << 10;
 const PAGE_PAIRS: usize = 32;
 
@@ -123,7 +123,8 @@ impl Pages {
         }
     }
 
-    /// Stores a page under `bound`, splitting it as often as necessary.
+    /// Stores a page whose lowest allowed key is `bound`, splitting the page until each part is
+    /// within the size limits.
     fn put(&mut self, bound: Arc<[u8]>, page: Page) {
         if let Some(Pair { key, span, .. }) = split_point(&page) {
             self.put(bound, page[..span.start].into());
@@ -159,8 +160,8 @@ impl Pages {
             .skip_while(move |(key, _)| *key < first)
     }
 
-    /// Yields the encoded pages in order. Each page is released once consumed, so a clone that is
-    /// being written to a snapshot retains fewer and fewer old pages.
+    /// Yields the encoded pages in order. Each page is released once consumed, so memory is freed
+    /// progressively while a snapshot is written.
     pub(super) fn into_bytes(self) -> impl Iterator<Item = Page> {
         self.pages.into_iter().map(|(_, page)| page)
     }
@@ -216,7 +217,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(crate::util::sweep::sweep(12, 48)))]
 
         #[test]
-        fn pages_and_clones_match_btree_map(
+        fn paged_map_and_its_clones_behave_like_btree_map(
             steps in prop::collection::vec((0..10_u8, prop::collection::vec(0..5_u8, 0..4), any::<u8>()), 0..400),
             sizes in prop::sample::select(&[[0, 1, 2], [0, 300, 300], [8, 900, 5_000]][..]),
         ) {

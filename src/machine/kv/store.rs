@@ -105,7 +105,8 @@ impl KvStore {
     }
 
     fn set(&mut self, key: &[u8], value: &[u8]) -> KvReply {
-        // The mutant depends on a memory address, so that only some nodes drop writes.
+        // This deliberate bug for mutation testing depends on a memory address, so that only some
+        // nodes drop writes.
         if !(mutants::on("nondeterministic_apply") && std::ptr::from_ref(self).addr().is_multiple_of(48)) {
             self.put(key, value);
         }
@@ -165,7 +166,8 @@ impl StateMachine for KvStore {
     }
 }
 
-/// Hashes one entry for the digest. The key length distinguishes (`ab`, `c`) from (`a`, `bc`).
+/// Hashes one entry for the digest. The key length is included so that (`ab`, `c`) and (`a`, `bc`)
+/// hash differently.
 fn fingerprint(key: &[u8], value: &[u8]) -> u128 {
     codec::hash_of_parts(&[&(key.len() as u64).to_le_bytes(), key, value])
 }

@@ -24,7 +24,7 @@ fn amount(amount: i64) -> Bytes {
 }
 
 #[test]
-fn ledger_tracks_balance() {
+fn example_ledger_machine_tracks_balance() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.apply(&amount(70), at(1)), 1_u64.to_le_bytes().as_slice());
     assert_eq!(ledger.apply(&amount(-30), at(2)), 2_u64.to_le_bytes().as_slice());
@@ -76,7 +76,7 @@ fn by_name_finds_built_in_command_sets() {
 }
 
 #[test]
-fn node_translates_foreign_commands() {
+fn node_parses_and_formats_commands_unknown_to_console() {
     let console = machine::by_name("ledger");
     let node = Ledger::default().commands();
     let translated = |typed: &Bytes| Translation::from_bytes(typed).unwrap().translate(node);
@@ -151,7 +151,7 @@ fn run_once(disk: &mut Recovered, now: Duration) -> Vec<ApplyContext> {
 }
 
 #[test]
-fn apply_context_has_position_and_monotonic_time() {
+fn apply_context_has_log_position_and_monotonic_time() {
     let seconds = Duration::from_secs;
     let mut disk = Recovered::default();
     // Each new leader appends a no-op entry, which the state machine doesn't see.
@@ -160,8 +160,8 @@ fn apply_context_has_position_and_monotonic_time() {
     // The clock restarts with the process, so it is now behind the last command's time.
     let second = ApplyContext::new(4, 2, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(7)), [first, second]);
-    // A clock that is ahead doesn't advance the command time either, because this leader has
-    // observed no elapsed time since the last command.
+    // This leader's clock is ahead of the last command's time. The command time still doesn't
+    // advance, because no time has passed on that clock since the leader saw the last command.
     let third = ApplyContext::new(6, 3, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(51)), [first, second, third]);
 }
@@ -182,7 +182,7 @@ fn oversized_command_is_rejected_immediately() {
 }
 
 #[test]
-fn empty_machines_satisfy_contract() {
+fn state_machines_satisfy_contract_with_no_commands_applied() {
     assert_machine_contract::<Ledger>(&[], &[Bytes::new()]);
     assert_machine_contract::<KvStore>(&[], &[Bytes::new()]);
 }
@@ -191,13 +191,13 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
     #[test]
-    fn ledger_satisfies_contract(amounts in prop::collection::vec(any::<i64>(), 0..40)) {
+    fn example_ledger_satisfies_state_machine_contract(amounts in prop::collection::vec(any::<i64>(), 0..40)) {
         let commands: Vec<Bytes> = amounts.into_iter().map(amount).collect();
         assert_machine_contract::<Ledger>(&commands, &[Bytes::new(), amount(3), Bytes::from_static(b"?")]);
     }
 
     #[test]
-    fn kv_store_satisfies_contract(commands in prop::collection::vec(super::kv_commands::few_keys(), 0..40)) {
+    fn kv_store_satisfies_state_machine_contract(commands in prop::collection::vec(super::kv_commands::few_keys(), 0..40)) {
         let mut commands: Vec<Bytes> = commands.iter().map(kv::KvCommand::encode).collect();
         commands.push(Bytes::from_static(b"no command"));
         let queries = ["LIST", "LIST a 2", "GET a", "GET nowhere"].map(|line| kv::parse_query(line).unwrap());

@@ -40,7 +40,7 @@ pub(crate) fn few_keys() -> impl Strategy<Value = KvCommand> {
 }
 
 #[test]
-fn parses_commands_and_queries() {
+fn kv_commands_and_queries_parse_from_text() {
     let cases: [(&str, KvCommand); 12] = [
         ("SET k v", set(b"k", b"v")),
         ("  set\tk   v ", set(b"k", b"v")),
@@ -66,7 +66,7 @@ fn parses_commands_and_queries() {
 }
 
 #[test]
-fn command_errors_name_word_and_usage() {
+fn command_parse_errors_show_offending_word_and_usage() {
     let long_key = format!("SET {} v", "k".repeat(KEY_MAX + 1));
     let long_value = format!("SET k {}", "v".repeat(VALUE_MAX + 1));
     let cases: &[(&str, usize, &str)] = &[
@@ -117,7 +117,7 @@ fn command_errors_name_word_and_usage() {
 }
 
 #[test]
-fn quoting_errors_suggest_fix() {
+fn quoting_errors_in_commands_suggest_a_fix() {
     let cases: &[(&str, usize, &str)] = &[
         ("SET k \"abc", 3, "word 3 `\"abc` has no closing quote: end it with \""),
         ("SET k 'abc\\", 3, "word 3 `'abc\\\\` ends in a backslash, and has no closing quote"),
@@ -142,7 +142,7 @@ fn quoting_errors_suggest_fix() {
 }
 
 #[test]
-fn query_errors_name_word_and_usage() {
+fn query_parse_errors_show_offending_word_and_usage() {
     let queries: &[(&str, usize, &str)] = &[
         ("", 1, "a query is missing: use one of GET, LIST"),
         ("GET", 2, "GET needs a key: GET key"),
@@ -169,7 +169,7 @@ fn query_errors_name_word_and_usage() {
 }
 
 #[test]
-fn parse_and_decode_enforce_limits() {
+fn kv_parsing_and_decoding_enforce_size_limits() {
     let key = Bytes::from("k".repeat(KEY_MAX));
     let value = Bytes::from("v".repeat(VALUE_MAX));
     let longest = KvCommand::Cas { key, expected: Some(value.clone()), new: value };
@@ -189,7 +189,7 @@ fn parse_and_decode_enforce_limits() {
 }
 
 #[test]
-fn encoding_starts_with_format_version() {
+fn kv_encoding_starts_with_format_version() {
     let bytes = set(b"k", b"v").encode();
     assert_eq!(bytes.as_ref(), [FORMAT_VERSION, 0, 1, b'k', 1, b'v']);
     assert_eq!(KvCommand::decode(&[]), Err(KvError::Empty));
@@ -198,7 +198,7 @@ fn encoding_starts_with_format_version() {
 }
 
 #[test]
-fn descriptions_are_single_truncated_lines() {
+fn command_descriptions_are_truncated_to_one_line() {
     let long = KvCommand::Set { key: "k".into(), value: "v".repeat(1_000).into() };
     assert_eq!(describe_command(&long.encode()), format!("SET k {}…(+960)", "v".repeat(40)));
     let spaced = KvCommand::Set { key: "a b".into(), value: " ".repeat(50).into() };
@@ -239,7 +239,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(512) })]
 
     #[test]
-    fn command_round_trips(command in commands_from(word().boxed())) {
+    fn kv_command_round_trips_through_text_and_bytes(command in commands_from(word().boxed())) {
         let line = command.to_string();
         prop_assert!(is_safe(&line), "{line:?}");
         prop_assert_eq!(line.parse::<KvCommand>(), Ok(command.clone()));
@@ -247,7 +247,7 @@ proptest! {
     }
 
     #[test]
-    fn query_round_trips(key in word(), limit in prop_oneof![Just(100), 1..=LIST_MAX], list in any::<bool>()) {
+    fn kv_query_round_trips_through_text_and_bytes(key in word(), limit in prop_oneof![Just(100), 1..=LIST_MAX], list in any::<bool>()) {
         let query = if list { KvQuery::List { prefix: key, limit } } else { KvQuery::Get { key } };
         prop_assert_eq!(query.to_string().parse::<KvQuery>(), Ok(query.clone()));
         prop_assert_eq!(KvQuery::decode(&query.encode()), Ok(query));
@@ -266,7 +266,7 @@ proptest! {
     }
 
     #[test]
-    fn descriptions_of_arbitrary_bytes_are_safe(mut bytes in prop::collection::vec(any::<u8>(), 0..60), valid_version in any::<bool>()) {
+    fn descriptions_of_arbitrary_bytes_are_terminal_safe(mut bytes in prop::collection::vec(any::<u8>(), 0..60), valid_version in any::<bool>()) {
         if let (true, Some(first)) = (valid_version, bytes.first_mut()) {
             *first = FORMAT_VERSION;
         }
@@ -277,7 +277,7 @@ proptest! {
 }
 
 #[test]
-fn kv_command_set_parses_and_formats() {
+fn kv_command_set_parses_and_formats_requests() {
     let commands = KvStore::new().commands();
     assert_eq!(commands.parse_command("SET k v"), Ok(set(b"k", b"v").encode()));
     assert!(commands.parse_command("FROB k").is_err_and(|error| error.contains("`FROB` is not a command")));
@@ -296,7 +296,7 @@ fn kv_command_set_parses_and_formats() {
 }
 
 #[test]
-fn replies_convert_to_structured_values() {
+fn kv_replies_convert_to_structured_values() {
     let commands = KvStore::new().commands();
     let entries = vec![(Bytes::from("k"), Bytes::from("v\n"))];
     let replies = [
@@ -321,7 +321,7 @@ fn replies_convert_to_structured_values() {
 }
 
 #[test]
-fn masking_keeps_key_and_hides_values() {
+fn redacted_command_shows_key_and_hides_values() {
     let long = "x".repeat(1_000);
     for (line, masked) in [
         ("SET colour blue", "SET colour ‹4 bytes›"),
@@ -348,7 +348,7 @@ fn masking_keeps_key_and_hides_values() {
 }
 
 #[test]
-fn unparsable_text_is_fully_masked() {
+fn unparsable_command_text_is_fully_redacted() {
     for line in [
         "",
         "SET",

@@ -26,7 +26,7 @@ fn filled(lines: &[&str]) -> KvStore {
 }
 
 #[test]
-fn commands_produce_expected_replies() {
+fn kv_commands_produce_expected_replies() {
     let mut store = KvStore::new();
     let lines = [
         ("GET k", "(no such key)"),
@@ -60,7 +60,7 @@ fn commands_produce_expected_replies() {
 }
 
 #[test]
-fn list_respects_order_prefix_and_limits() {
+fn list_query_respects_key_order_prefix_and_limits() {
     let mut store = filled(&["SET b 2", "SET a/2 y", "SET a/1 x", "SET a 1", "SET '\\xff' z"]);
     assert_eq!(run(&mut store, "LIST a/"), "a/1 = x\na/2 = y");
     assert_eq!(run(&mut store, "LIST a 2"), "a = 1\na/1 = x\n(and more)");
@@ -77,7 +77,7 @@ fn list_respects_order_prefix_and_limits() {
 }
 
 #[test]
-fn digest_is_independent_of_history() {
+fn kv_digest_depends_on_contents_not_write_order() {
     let direct = filled(&["SET a 1", "SET b 2"]);
     let roundabout = filled(&["SET c 9", "SET b 7", "INCR a 5", "CAS b 7 2", "DELETE c", "INCR a -4", "CAS b 7 x"]);
     assert_eq!(direct.digest(), roundabout.digest());
@@ -90,7 +90,7 @@ fn digest_is_independent_of_history() {
 }
 
 #[test]
-fn snapshot_ignores_later_writes() {
+fn kv_snapshot_excludes_later_writes() {
     let mut store = filled(&["SET a 1", "SET b 2"]);
     let digest = store.digest();
     let frozen = store.snapshot();
@@ -106,7 +106,7 @@ fn snapshot_ignores_later_writes() {
 }
 
 #[test]
-fn corrupt_snapshot_leaves_store_unchanged() {
+fn restoring_corrupt_snapshot_leaves_kv_store_unchanged() {
     let body = body_of(&filled(&["SET a 1", "SET b 2", "SET c 3"]));
     let mut store = filled(&["SET old 1"]);
     let digest = store.digest();
@@ -146,7 +146,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
-    fn arbitrary_requests_are_deterministic(
+    fn kv_store_handles_arbitrary_bytes_deterministically(
         requests in prop::collection::vec((prop::option::of(few_keys()), prop::collection::vec(any::<u8>(), 0..40), any::<bool>()), 0..20),
     ) {
         let mut one = KvStore::new();
@@ -165,7 +165,7 @@ proptest! {
     }
 
     #[test]
-    fn digest_matches_rebuilt_store(commands in prop::collection::vec(few_keys(), 0..60)) {
+    fn incremental_digest_matches_digest_of_rebuilt_store(commands in prop::collection::vec(few_keys(), 0..60)) {
         let mut store = KvStore::new();
         for command in commands {
             store.execute(command);
@@ -185,7 +185,7 @@ proptest! {
     }
 
     #[test]
-    fn random_snapshot_body_is_rejected(mut body in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn restoring_random_bytes_as_snapshot_fails(mut body in prop::collection::vec(any::<u8>(), 0..200)) {
         if let Some(first) = body.first_mut() {
             *first = FORMAT_VERSION;
         }

@@ -75,7 +75,7 @@ fn was_applied(outcome: &InSession) -> bool {
 }
 
 #[test]
-fn retry_returns_cached_reply() {
+fn retried_session_command_returns_cached_reply() {
     let mut replica = Replica::new();
     let session = replica.open();
     let InSession::Applied { reply, .. } = replica.incr(session, 1, 1) else { panic!("a new command should apply") };
@@ -87,7 +87,7 @@ fn retry_returns_cached_reply() {
 }
 
 #[test]
-fn sequence_numbers_apply_in_any_order() {
+fn session_commands_may_arrive_out_of_order() {
     let mut replica = Replica::new();
     let session = replica.open();
     for number in [3, 1, 4, 2] {
@@ -98,7 +98,7 @@ fn sequence_numbers_apply_in_any_order() {
 }
 
 #[test]
-fn abandoned_command_is_not_applied() {
+fn command_abandoned_by_client_is_not_applied() {
     let mut replica = Replica::new();
     let session = replica.open();
     assert!(was_applied(&replica.incr(session, 1, 1)));
@@ -110,7 +110,7 @@ fn abandoned_command_is_not_applied() {
 }
 
 #[test]
-fn idle_session_expires_by_log_time() {
+fn idle_session_expires_based_on_log_timestamps() {
     let mut replica = Replica::new();
     let idle = replica.open();
     let busy = replica.open();
@@ -135,7 +135,7 @@ fn least_recently_used_session_is_evicted() {
 }
 
 #[test]
-fn in_flight_limit_is_enforced() {
+fn session_rejects_commands_beyond_in_flight_limit() {
     let mut replica = Replica::new();
     let session = replica.open();
     assert!((1..=4).all(|number| was_applied(&replica.incr(session, number, 1))));
@@ -144,7 +144,7 @@ fn in_flight_limit_is_enforced() {
 }
 
 #[test]
-fn reply_cache_size_is_limited() {
+fn session_reply_cache_stays_within_byte_limit() {
     let mut replica = Replica::new();
     let first = replica.open();
     let second = replica.open();
@@ -162,7 +162,7 @@ fn reply_cache_size_is_limited() {
 }
 
 #[test]
-fn truncated_stamp_has_no_effect() {
+fn session_entry_with_truncated_header_has_no_effect() {
     let mut replica = Replica::new();
     replica.open();
     let before = replica.state.digest();
@@ -172,7 +172,7 @@ fn truncated_stamp_has_no_effect() {
 }
 
 #[test]
-fn sessionless_snapshot_matches_plain_machine() {
+fn snapshot_without_sessions_equals_state_machine_snapshot() {
     let mut machine = KvStore::new();
     machine.execute(KvCommand::Set { key: "k".into(), value: "v".into() });
     let mut old_body = Vec::new();
@@ -186,7 +186,7 @@ fn sessionless_snapshot_matches_plain_machine() {
 }
 
 #[test]
-fn newer_or_truncated_snapshot_is_rejected() {
+fn session_snapshot_that_is_newer_or_truncated_is_rejected() {
     let mut replica = Replica::new();
     let session = replica.open();
     replica.incr(session, 1, 1);
@@ -199,8 +199,8 @@ fn newer_or_truncated_snapshot_is_rejected() {
     assert!(empty().restore(&mut newer.as_slice()).unwrap_err().to_string().contains("newer version"));
 }
 
-/// Generates entries as (position among the opened sessions, sequence number, lowest unanswered
-/// number, elapsed seconds).
+/// Generates session entries. Each tuple holds which of the opened sessions to use, the sequence
+/// number, the lowest sequence number still awaiting a reply, and the elapsed seconds.
 fn entries() -> impl Strategy<Value = Vec<(Option<usize>, u64, u64, u64)>> {
     prop::collection::vec((prop::option::weighted(0.9, 0..6_usize), 1..8_u64, 1..4_u64, 0..4_u64), 1..120)
 }

@@ -10,7 +10,8 @@ use crate::raft::{Digest, LogPosition, Persist, SnapshotMeta};
 use crate::storage::memory::{MemoryDisk, MemoryStorage};
 use crate::storage::{Loaded, Snapshots, Storage, StorageError};
 
-/// A flawed store. It reports a fixed ID if one is given, and otherwise skips snapshot checks.
+/// A deliberately flawed store. With `Some(id)`, it always reports that store ID. With `None`, it
+/// skips the verification of snapshots.
 struct Flawed(MemoryStorage, Option<u128>);
 
 struct Unverified(Arc<dyn Snapshots>);
@@ -49,12 +50,12 @@ impl Snapshots for Unverified {
 
 #[test]
 #[should_panic(expected = "random ID")]
-fn fixed_store_id_fails_contract() {
+fn store_with_fixed_id_fails_contract_tests() {
     super::check(MemoryDisk::new, |disk, identity| Ok(Flawed(disk.open(identity)?, Some(7))));
 }
 
 #[test]
 #[should_panic(expected = "checksum does not match")]
-fn unverified_snapshot_fails_contract() {
+fn store_that_skips_snapshot_verification_fails_contract_tests() {
     super::check(MemoryDisk::new, |disk, identity| Ok(Flawed(disk.open(identity)?, None)));
 }

@@ -81,9 +81,9 @@ impl<'a> SnapshotPointer<'a> {
     }
 }
 
-/// Returns a no-op write to the `log` keyspace, for batches that change no entry. It removes the
-/// unused key after the last entry, because a key far from the end would make the next table
-/// overlap all older tables.
+/// Returns a no-op write to the `log` keyspace, for batches that change no entry. The write deletes
+/// the unused key right after the last entry. A key far from the end of the log would make fjall's
+/// next table overlap all older tables.
 fn noop_log_write(bounds: Bounds) -> (Space, Slice, Option<Slice>) {
     (Space::Log, key(bounds.last.index.next()), None)
 }
@@ -153,7 +153,8 @@ impl Database {
         catch_unwind(AssertUnwindSafe(|| self.read())).unwrap_or_else(|_| Err("reading the database panicked".into()))
     }
 
-    /// Returns whether the log has the placeholder at key 0, which only the first format wrote.
+    /// Returns whether the database has the first on-disk format, which is recognized by a
+    /// placeholder at log key 0.
     pub(super) fn is_first_format(&self) -> bool {
         let mut found = false;
         self.0.log(0, 0, &mut |placeholder| {
@@ -193,7 +194,8 @@ impl Database {
         self.0.commit(batch)
     }
 
-    /// Frees the space of entries before `first`. The compacted bounds must already be durable.
+    /// Frees the space of entries before `first`. The log's new start index must already be
+    /// durable.
     pub(super) fn discard_before(&self, first: Index) -> Result<(), StorageError> {
         match segments::lowest_key(first).previous() {
             Index::ZERO => Ok(()),
@@ -234,8 +236,8 @@ mod tests {
     use crate::storage::fjall::EachEntry;
     use crate::storage::log_shape::LogShape;
 
-    /// An in-memory store that discards compacted keys eagerly. fjall usually retains more, which
-    /// would hide the removal of a key that is still needed.
+    /// An in-memory store that discards compacted keys immediately. fjall usually keeps them
+    /// longer, which would hide a bug that discards a key too early.
     #[derive(Default)]
     struct Strict(RefCell<BTreeMap<(Space, Slice), Slice>>);
 
@@ -267,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn compaction_keeps_first_live_segment() {
+    fn compaction_keeps_segment_holding_first_remaining_entry() {
         let mut log = VerifiedLog::default();
         for index in 1..=600 {
             let position = LogPosition::new(index, 1);

@@ -25,13 +25,13 @@ use crate::util::{durable, random};
 const FLUSH_BYTES: u64 = 3 << 20;
 /// Random jitter for the flush threshold, so that replicas don't all flush at the same moment.
 const FLUSH_SPREAD: u64 = 768 << 10;
-/// The reference duration of a sync. A flush blocks commits for about ten syncs, so on a disk whose
-/// syncs take n times this long, we flush n times less often.
+/// The duration of a sync on a fast disk. If a disk's syncs take n times this long, memtables are
+/// flushed n times less often, because a flush blocks commits for about ten syncs.
 const FAST_SYNC: Duration = Duration::from_micros(600);
 /// The memtable size at which fjall itself requests a flush. Fixed when the database is created.
 const MEMTABLE_BYTES: u64 = 32 << 20;
-/// A marker key in [`Space::Meta`] for databases created with [`MEMTABLE_BYTES`]. Older databases
-/// use 4 MiB, and fjall doesn't expose the setting.
+/// A key in [`Space::Meta`] whose presence means that the database was created with a memtable size
+/// of [`MEMTABLE_BYTES`] rather than the older 4 MiB. fjall offers no way to read that setting.
 const LARGE_MEMTABLES: &str = "large_memtables";
 /// The size of a data block in fjall's tables.
 const BLOCK_BYTES: u32 = 32 << 10;
@@ -163,7 +163,7 @@ impl Fjall {
         let log = keyspace("log")?;
         let meta = keyspace("meta")?;
         meta.insert(LARGE_MEMTABLES, []).map_err(failed("creating a keyspace"))?;
-        // fjall syncs this directory before it creates the keyspaces in it, and not afterwards.
+        // Sync the directory ourselves, because fjall only syncs it before creating the keyspaces.
         let keyspaces = path.join("keyspaces");
         durable::sync_dir(&keyspaces).context("syncing", &keyspaces)?;
         Ok(Self::new(inner, log, meta))

@@ -13,12 +13,14 @@ use crate::storage::verify::{StoredLog, VerifiedLog, verify_log};
 
 /// The prefix of the quarantine reason that build 8ee281b wrote to the `fence` file.
 const REASON: &str = "entry 0 is empty";
-/// Text that appears in the quarantine reason if the log was compared with the `mark` file, which
-/// implies that the mark was readable and that there was no earlier quarantine.
+/// A phrase that appears in the quarantine reason if the log was compared with its recorded end in
+/// the `mark` file. It shows that this file was readable and that the log was not already
+/// quarantined.
 const COMPARED_WITH_MARK: &str = "it was promised up to";
 
-/// Returns whether `reason` identifies the false quarantine, and the `mark` file is reliable enough
-/// to prove that nothing else was lost.
+/// Returns whether the quarantine can be undone: `reason` must be the one that build 8ee281b
+/// reported by mistake, and the recorded end of the log must be exact, to prove that nothing else
+/// was lost.
 pub(super) fn applies(reason: &str, is_mark_exact: bool) -> bool {
     reason.starts_with(REASON) && (is_mark_exact || reason.contains(COMPARED_WITH_MARK))
 }

@@ -53,9 +53,10 @@ pub const MIN_FREE_BYTES: u64 = 256 << 20;
 pub struct FjallOptions {
     /// Minimum free disk space required for writes, in bytes.
     pub min_free_bytes: u64,
-    /// The file system layer used for `fence`, `mark` and snapshots.
+    /// The file system layer for snapshots and for the `fence` and `mark` files.
     pub files: Arc<dyn Files>,
-    /// The node's previously recorded store. If `None`, an empty directory becomes a new node.
+    /// What is known about the store that this node used before. If `None`, an empty directory is
+    /// initialized as a new node.
     pub former: Option<Former>,
     /// A replacement for fjall as the log's key-value store, for tests on simulated disks.
     #[doc(hidden)]
@@ -200,7 +201,7 @@ impl FjallStorage {
             database.commit(change)?;
             syncing.map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         })?;
-        // Sync the mark here if no thread was spawned to do it.
+        // Sync the `mark` file here if no thread was spawned to do it.
         self.mark.sync_if_dirty(now)
     }
 
@@ -222,16 +223,17 @@ impl FjallStorage {
         result
     }
 
-    /// Advances the mark to the end of the log, which is durable and about to be acknowledged.
+    /// Records the current end of the log in the `mark` file. The log must be durable, and is about
+    /// to be acknowledged.
     fn raise_mark(&mut self, trusted: bool) -> Result<(), StorageError> {
         let last = self.shape.last();
         let chain = self.shape.chain();
         if trusted {
             return self.mark.advance(last, chain);
         }
-        // Writes made during quarantine don't count as acknowledged. But the core may end the
-        // quarantine at any moment from now on, and what it then acknowledges must be covered by
-        // the mark even if the node crashes before the store records the end of the quarantine.
+        // Writes made during quarantine don't count as acknowledged. However, the Raft core may end
+        // the quarantine at any moment and acknowledge these entries. The `mark` file must then
+        // cover them, even if the node crashes before the store records the end of the quarantine.
         let record = self.mark.record();
         if self.mark.is_exact(false) && last > record.last {
             self.mark.set(MarkRecord { last, chain, ..record }, true, (self.now)())?;
@@ -284,7 +286,8 @@ impl Storage for FjallStorage {
 
     fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
         self.usable()?;
-        // Update the mark first: a quarantined node whose mark looks exact would vote.
+        // First flag the recorded end of the log as inexact. Otherwise, the quarantined node would
+        // trust that position and vote.
         let begun =
             self.mark.set_inexact().and_then(|()| self.fence.update(|record| record.quarantine = Some(why.to_owned())));
         self.poison_on_error(begun)
@@ -329,8 +332,8 @@ impl Drop for FjallStorage {
     }
 }
 
-/// Replaces a disk-full error with one that reports the free space. Also checks the free space if
-/// background work failed for an unknown reason, since a full disk is the likely cause.
+/// Adds the amount of free space to a disk-full error. An unexplained failure of background work is
+/// also checked against the free space, since a full disk is the likely cause.
 fn explain_full_disk(node_dir: &NodeDir, min_free_bytes: u64, error: StorageError) -> StorageError {
     let mark_window_full = matches!(error, StorageError::Io { .. }) && error.is_no_space();
     if mark_window_full || matches!(error, StorageError::Poisoned(_)) {

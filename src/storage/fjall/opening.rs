@@ -45,7 +45,8 @@ struct Opening {
     notes: Vec<String>,
     /// Whether a slot of the `fence` file was unreadable. It may have held the newest record.
     fence_was_torn: bool,
-    /// Whether the node last stopped with the mark and fence synced and no quarantine.
+    /// Whether the node's last shutdown synced the `mark` and `fence` files, with no quarantine in
+    /// effect.
     mark_was_closed: bool,
     now: Instant,
 }
@@ -160,7 +161,8 @@ impl Opening {
         refuse_other_owner(&self.node_dir.database, contents.owner, self.owner)?;
         let (hard_state, note) = reconcile(self.fence.record().hard_state, contents.hard_state)
             .map_err(|why| StorageError::Corrupt { path: self.node_dir.path.clone(), why })?;
-        // The fence is written first, so the database can only be ahead if a fence slot was lost.
+        // The term and vote go to the `fence` file first. The database's copy can only be newer if
+        // one of that file's two slots was lost.
         if let (Some(why), false) = (&note, self.fence_was_torn) {
             return Err(StorageError::Amnesia {
                 path: self.node_dir.fence.clone(),
@@ -179,8 +181,8 @@ impl Opening {
             self.snapshots.put_aside(meta)?;
             snapshot = None;
         }
-        // A quarantined log is already known to be incomplete, so don't compare it with the mark,
-        // which still records how much was acknowledged.
+        // A quarantined log is already known to be incomplete, so don't compare its end with the
+        // last acknowledged position in the `mark` file.
         let acknowledged = if self.fence.record().quarantine.is_some() {
             Some((LogPosition::ZERO, Digest::default()))
         } else {
@@ -198,8 +200,8 @@ impl Opening {
         Ok(StoreContents { log, hard_state })
     }
 
-    /// Restores the entries that an earlier release set aside by mistake, and ends the quarantine.
-    /// If this is interrupted, the next open repeats it.
+    /// Restores the entries that an earlier release quarantined by mistake, and ends the
+    /// quarantine. If interrupted, this runs again the next time the store is opened.
     fn undo_false_quarantine(&mut self, database: &Database, found: &mut StoreContents) -> Result<(), StorageError> {
         let (Some(reason), Some(mark)) = (&self.fence.record().quarantine, &mut self.mark) else { return Ok(()) };
         if !false_quarantine::applies(reason, mark.is_exact(false)) {
@@ -247,7 +249,8 @@ impl Opening {
         Ok(database)
     }
 
-    /// Rebuilds the database if needed, updates the mark and cleans up (steps 5 and 6).
+    /// Rebuilds the database if needed, records the end of the log in the `mark` file, and removes
+    /// unused files.
     fn finish(mut self, database: Option<Database>, found: StoreContents) -> Result<FjallStorage, StorageError> {
         let StoreContents { log, hard_state } = found;
         let database = match (database, &log.quarantine) {
@@ -307,8 +310,8 @@ impl Opening {
     }
 }
 
-/// Rejects a directory that is empty, or older than the node's last known store. A corrupt `fence`
-/// file is detected later.
+/// Rejects a directory that is empty or outdated, given what is known about the node's previous
+/// store. This does not check for a corrupt `fence` file, which is detected later.
 fn refuse_outdated(files: &dyn Files, node_dir: &NodeDir, former: Former) -> Result<(), StorageError> {
     let outdated = |why| Err(StorageError::Outdated { path: node_dir.path.clone(), why });
     let Some(found) = fence::peek(files, &node_dir.fence) else {
@@ -331,7 +334,8 @@ fn refuse_outdated(files: &dyn Files, node_dir: &NodeDir, former: Former) -> Res
     Ok(())
 }
 
-/// Opens the fence and mark without modifying them, and rejects a directory of another store.
+/// Opens the `fence` and `mark` files without modifying them. Fails if the directory contains files
+/// from another store.
 fn check(
     files: &dyn Files,
     node_dir: &NodeDir,
@@ -381,7 +385,8 @@ fn new_mark(files: &dyn Files, node_dir: &NodeDir, owner: Owner, now: Instant) -
     Mark::create(files, &node_dir.mark, record, now)
 }
 
-/// Creates all files except the fence, after removing leftovers from an interrupted attempt.
+/// Removes the leftovers of any interrupted initialization, then creates all of the store's files
+/// except `fence`.
 fn initialize(
     files: &dyn Files,
     engine: Option<&dyn Engine>,
@@ -409,7 +414,8 @@ fn create_database(
         return Database::new(engine.create(path)?).fill(owner, log, hard_state);
     }
     let database = Database::create(path)?.fill(owner, log, hard_state)?;
-    // Write a hint that lets the next open reject the wrong database without opening it.
+    // Also write the owner to a plain file, so that a database from another store can be rejected
+    // without opening it.
     let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
     std::fs::write(path.join("owner"), sealed).context("writing", path)?;
     Ok(database)

@@ -11,13 +11,15 @@ use std::ops::RangeInclusive;
 
 use crate::raft::{Entry, Index};
 
-/// A new segment starts at every multiple of this index. This is part of the on-disk format.
+/// A new segment starts at every log index that is a multiple of this. The value is part of the
+/// on-disk format.
 const ALIGNED_TO: u64 = 256;
 /// A segment ends as soon as it reaches this size.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
-/// Returns the lowest possible key of the segment that contains `index`. It is never 0: no entry
-/// has that index, and databases of the first format keep an empty placeholder there.
+/// Returns the lowest possible key of the segment that contains `index`. The result is never 0,
+/// because the first on-disk format keeps an empty placeholder at that key and no entry has index
+/// 0.
 pub(super) fn lowest_key(index: Index) -> Index {
     Index((index.0 / ALIGNED_TO * ALIGNED_TO).max(1))
 }
@@ -56,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn segment_ends_at_alignment_or_size_limit() {
+    fn log_segment_ends_at_aligned_index_or_size_limit() {
         let keys = |entries: Vec<Entry>| -> Vec<_> {
             split(&entries.iter().collect::<Vec<_>>()).map(|segment| segment[0].index.0).collect()
         };
@@ -65,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn later_segments_and_bounds_truncate_segment() {
+    fn reading_segments_drops_overwritten_and_out_of_bounds_entries() {
         let mut log = Vec::new();
         for (key, last, term) in [(1, 9, 1), (5, 8, 2)] {
             join(&mut log, Index(key), entries(key..=last, term, 0), Index(4)..=Index(6));

@@ -227,7 +227,7 @@ fn stalled_write_resumes_when_healed(fixture: &dyn Fixture) {
 }
 
 #[test]
-fn crash_loses_unsynced_writes() {
+fn memory_disk_crash_loses_unsynced_writes() {
     let disk = MemoryDisk::new();
     let mut log = Log::default();
     let mut store = disk.open(&identity()).unwrap();
@@ -248,7 +248,8 @@ fn crash_loses_unsynced_writes() {
     let mut store = disk.open(&identity()).unwrap();
     synced.assert_is(&load(&mut store));
 
-    // The first write survives, only the vote of the second does, and so the third is lost.
+    // The first write survives. The second is torn, so only its vote survives. The third is lost
+    // because it follows a torn write.
     for write in &writes {
         store.write(std::slice::from_ref(write)).unwrap();
     }
@@ -261,7 +262,7 @@ fn crash_loses_unsynced_writes() {
 }
 
 #[test]
-fn memory_crash_leaves_prefix_without_quarantine() {
+fn memory_store_recovers_prefix_of_writes_after_crash() {
     let rules = DiskRules {
         torn_tail: TornTail { lost_per_million: 200_000, torn_per_million: 200_000 },
         ..DiskRules::default()
@@ -343,7 +344,7 @@ fn memory_store_rejects_corrupt_snapshot() {
 }
 
 #[test]
-fn built_in_stores_pass_contract() {
+fn built_in_stores_pass_storage_contract_tests() {
     contract::check(MemoryDisk::new, MemoryDisk::open);
     let options = || FjallOptions { min_free_bytes: 0, ..FjallOptions::default() };
     contract::check(crate::support::node_dirs::temp_root, |root, identity| {
@@ -353,6 +354,6 @@ fn built_in_stores_pass_contract() {
 
 #[test]
 #[should_panic = "assertion"]
-fn non_persistent_store_fails_contract() {
+fn non_persistent_store_fails_storage_contract_tests() {
     contract::check(|| (), |(), identity| MemoryDisk::new().open(identity));
 }

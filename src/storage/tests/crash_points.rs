@@ -30,8 +30,9 @@ fn open_fence(files: &RecordedFiles) -> Result<Fence, StorageError> {
     Ok(fence)
 }
 
-/// Applies a series of updates to a fence, and returns each record with the operation count at
-/// which it was complete. With `settled`, each update is also copied to the second slot.
+/// Applies a series of updates to a term and vote file. Returns each record, paired with the number
+/// of file operations done when its update completed. If `settled` is set, each update is also
+/// copied to the file's second slot.
 fn fence_history(files: &RecordedFiles, settled: bool) -> Vec<(usize, FenceRecord)> {
     let mut fence = Fence::create(files, path(), &identity(), 77).unwrap();
     let mut states = vec![(files.steps(), fence.record().clone())];
@@ -50,7 +51,7 @@ fn fence_history(files: &RecordedFiles, settled: bool) -> Vec<(usize, FenceRecor
 }
 
 #[test]
-fn fence_update_is_atomic() {
+fn term_and_vote_update_is_atomic_across_crashes() {
     mutants::activate_from_env();
     let files = RecordedFiles::default();
     let states = fence_history(&files, false);
@@ -87,7 +88,7 @@ fn fence_update_is_atomic() {
 /// The process crashes, leaving its writes in the page cache. The power then fails during the next
 /// open.
 #[test]
-fn fence_survives_crash_then_power_loss() {
+fn term_and_vote_survive_process_crash_then_power_loss() {
     let files = RecordedFiles::default();
     let states = fence_history(&files, false);
     let made = states[0].0;
@@ -107,7 +108,7 @@ fn fence_survives_crash_then_power_loss() {
 }
 
 #[test]
-fn mark_survives_crash_then_power_loss() {
+fn recorded_log_end_survives_process_crash_then_power_loss() {
     let files = RecordedFiles::default();
     let now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
@@ -130,7 +131,7 @@ fn mark_survives_crash_then_power_loss() {
 }
 
 #[test]
-fn fence_tolerates_one_corrupt_slot() {
+fn term_and_vote_file_tolerates_one_corrupt_slot() {
     mutants::activate_from_env();
     let files = RecordedFiles::default();
     let states = fence_history(&files, true);
@@ -149,18 +150,19 @@ fn record(index: u64) -> MarkRecord {
     MarkRecord { store: 1, last: LogPosition::new(index, 1), chain: Digest(u128::from(index)) }
 }
 
-/// An operation on a log and its mark.
+/// A test step that changes a log and its `mark` file, which records the end of the log.
 #[derive(Clone, Copy, Debug)]
 enum Move {
-    /// The log is synced up to an index, and the mark follows after a delay in milliseconds.
+    /// Syncs the log up to an index (first field), then records that index after a delay in
+    /// milliseconds (second field).
     Advance(u64, u64),
-    /// The mark is lowered to an index, and then the log is truncated to it.
+    /// Moves the recorded end of the log back to an index, then truncates the log to that index.
     Lower(u64),
-    /// The store becomes idle, which syncs the mark.
+    /// Syncs the `mark` file, as the store does when no writes are pending.
     Idle,
 }
 
-/// The sequence of operations that the mark is tested with.
+/// The sequence of steps that the `mark` file is tested with.
 const MOVES: [Move; 13] = [
     Move::Advance(3, 10),
     Move::Advance(5, 10),
@@ -178,12 +180,12 @@ const MOVES: [Move; 13] = [
 ];
 
 #[test]
-fn mark_stays_within_bounds_after_crash() {
+fn recorded_log_end_never_leads_log_or_lags_too_far() {
     let files = RecordedFiles::default();
     let mut now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
-    // For each move: the operation count afterwards, the log's last index while it ran, and the
-    // lowest mark that a crash may leave from then on.
+    // Each step adds a tuple: the number of file operations so far, the log's last index during the
+    // step, and the lowest index that the `mark` file may hold after a later crash.
     let mut history = vec![(files.steps(), 0, 0)];
     let mut durable = 0;
     let mut synced_at = now;
@@ -213,7 +215,8 @@ fn mark_stays_within_bounds_after_crash() {
                 mark.lower(record(to).last, record(to).chain, now).unwrap();
                 durable = to;
                 synced_at = now;
-                // The log keeps its length while the mark is lowered, and is truncated afterwards.
+                // The log is truncated only after the `mark` file is updated, so it still has its
+                // old length during this step.
                 history.push((files.steps(), log_end, to));
                 history.push((files.steps(), to, to));
             }
@@ -223,7 +226,8 @@ fn mark_stays_within_bounds_after_crash() {
     for steps in 0..=files.steps() {
         let done: Vec<_> = history.iter().filter(|(at, ..)| *at <= steps).collect();
         let running = history.iter().find(|(at, ..)| *at > steps);
-        // The log is synced before the mark is written, so use its length from the current move.
+        // The log is synced before the `mark` file is written, so use the log's length from the
+        // step in progress.
         let log_end = running.or_else(|| done.last().copied()).map_or(0, |(_, end, _)| *end);
         let least =
             done.last().map(|(_, _, durable)| *durable).min(running.map(|(_, _, durable)| *durable).or(Some(u64::MAX)));
@@ -245,7 +249,7 @@ fn mark_stays_within_bounds_after_crash() {
 }
 
 #[test]
-fn mark_is_exact_after_process_crash() {
+fn recorded_log_end_is_exact_after_process_crash() {
     let files = RecordedFiles::default();
     let now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
@@ -256,9 +260,10 @@ fn mark_is_exact_after_process_crash() {
     }
 }
 
-/// The mark must always have one durable slot, even across repeated crashes and restarts.
+/// One of the `mark` file's two slots must always be durable, even across repeated crashes and
+/// restarts.
 #[test]
-fn mark_survives_repeated_crashes() {
+fn recorded_log_end_survives_repeated_crashes() {
     let mut disks = vec![RecordedFiles::default()];
     let now = Instant::now();
     Mark::create(&disks[0], path(), record(0), now).unwrap();
@@ -282,7 +287,7 @@ fn mark_survives_repeated_crashes() {
 }
 
 #[test]
-fn snapshot_write_is_atomic() {
+fn snapshot_write_is_atomic_across_crashes() {
     mutants::activate_from_env();
     let mut log = Log::default();
     log.append(1, 9, 4);
@@ -315,7 +320,7 @@ fn snapshot_write_is_atomic() {
     assert!(matches!(snapshots.open(&meta), Err(StorageError::Corrupt { .. })));
 }
 
-/// A thread of the node's previous incarnation may still be writing the same snapshot.
+/// A thread left over from before an in-process restart may still be writing the same snapshot.
 #[test]
 fn concurrent_snapshot_writers_do_not_interfere() {
     let body = vec![7_u8; 100_000];

@@ -17,7 +17,7 @@ use crate::support::node_dirs::{
 // Tests of permissions, ownership and locking.
 
 #[test]
-fn files_are_private() {
+fn node_files_are_accessible_only_to_owner() {
     use std::os::unix::fs::PermissionsExt;
     let root = temp_root();
     let (dir, _) = populated_node_dir(root.path());
@@ -30,7 +30,7 @@ fn files_are_private() {
 }
 
 #[test]
-fn foreign_directory_is_rejected_unchanged() {
+fn directory_of_another_program_is_rejected_unmodified() {
     let root = temp_root();
     let dir = root.path().join("node-1");
     fs::create_dir(&dir).unwrap();
@@ -43,7 +43,7 @@ fn foreign_directory_is_rejected_unchanged() {
 }
 
 #[test]
-fn symlink_is_followed_and_file_is_rejected() {
+fn node_directory_may_be_symlink_but_not_regular_file() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let link = root.path().join("link");
@@ -63,7 +63,7 @@ fn symlink_is_followed_and_file_is_rejected() {
 }
 
 #[test]
-fn empty_or_half_created_directory_is_accepted() {
+fn store_opens_in_empty_or_half_created_directory() {
     let root = temp_root();
     for names in [&[][..], &["lock"], &["lock", "fence.tmp"]] {
         let dir = root.path().join(format!("node-{}", names.len()));
@@ -76,7 +76,7 @@ fn empty_or_half_created_directory_is_accepted() {
 }
 
 #[test]
-fn locked_directory_is_rejected_unchanged() {
+fn locked_directory_is_rejected_unmodified() {
     let root = temp_root();
     let (dir, _) = populated_node_dir(root.path());
     let store = open(&dir);
@@ -97,7 +97,7 @@ fn locked_directory_is_rejected_unchanged() {
 }
 
 #[test]
-fn wrong_identity_is_rejected_unchanged() {
+fn directory_of_another_node_or_cluster_is_rejected_unmodified() {
     let root = temp_root();
     let (dir, _) = populated_node_dir(root.path());
     let before = tree(&dir);
@@ -132,7 +132,7 @@ fn files_from_another_store_are_rejected() {
 }
 
 #[test]
-fn newer_format_is_rejected_unchanged() {
+fn directory_with_newer_format_is_rejected_unmodified() {
     let root = temp_root();
     for (name, newest) in [("fence", 1), ("mark", 2)] {
         let (dir, _) = populated_node_dir(&created_dir(root.path().join(name)));
@@ -157,7 +157,7 @@ fn write_as_version(dir: &Path, keyspace: &str, key: &[u8], version: impl Fn(u8)
 
 /// An older release must not mistake newer records for corruption and move the database aside.
 #[test]
-fn newer_database_records_are_rejected_intact() {
+fn database_with_newer_records_is_rejected_unmodified() {
     let root = temp_root();
     for (keyspace, key) in [("meta", &b"hard"[..]), ("meta", b"bounds"), ("log", &1_u64.to_be_bytes())] {
         let (dir, log) = populated_node_dir(&created_dir(root.path().join(format!("{keyspace}-{}", key.len()))));
@@ -176,7 +176,7 @@ fn newer_database_records_are_rejected_intact() {
 }
 
 #[test]
-fn open_fails_unchanged_on_full_disk() {
+fn opening_store_on_full_disk_fails_without_modifying_it() {
     let root = temp_root();
     let (dir, mut log) = populated_node_dir(root.path());
     let before = tree(&dir);
@@ -192,7 +192,7 @@ fn open_fails_unchanged_on_full_disk() {
 
 /// Some backup tools skip lock files, empty files and empty directories.
 #[test]
-fn missing_empty_files_are_recreated() {
+fn opening_store_recreates_missing_empty_files() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let mut removed = Vec::new();
@@ -213,10 +213,10 @@ fn missing_empty_files_are_recreated() {
     log.assert_is(&loaded.recovered);
 }
 
-// Tests of a corrupt, missing or outdated `fence` file.
+// Tests of a corrupt, missing or outdated `fence` file, which holds the term and vote.
 
 #[test]
-fn corrupt_fence_slot_is_repaired() {
+fn corrupt_slot_in_vote_file_is_repaired() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     for (incarnation, slot) in [(2, 0), (4, 1)] {
@@ -234,7 +234,7 @@ fn corrupt_fence_slot_is_repaired() {
 }
 
 #[test]
-fn corrupt_fence_is_amnesia() {
+fn store_with_corrupt_vote_file_refuses_to_open() {
     let root = temp_root();
     let (dir, _) = populated_node_dir(root.path());
     for slot in 0..2 {
@@ -248,7 +248,7 @@ fn corrupt_fence_is_amnesia() {
 }
 
 #[test]
-fn missing_fence_is_amnesia() {
+fn store_with_missing_vote_file_refuses_to_open() {
     let root = temp_root();
     let (dir, _) = populated_node_dir(root.path());
     fs::remove_file(dir.join("fence")).unwrap();
@@ -258,7 +258,7 @@ fn missing_fence_is_amnesia() {
 }
 
 #[test]
-fn peers_file_without_fence_is_amnesia() {
+fn directory_with_peers_file_but_no_vote_file_is_rejected() {
     let root = temp_root();
     let dir = created_dir(root.path().join("node-1"));
     fs::write(dir.join("peers"), "").unwrap();
@@ -267,10 +267,10 @@ fn peers_file_without_fence_is_amnesia() {
     assert_eq!(tree(&dir), before);
 }
 
-/// The fence is written first, so one that is behind the database is an older copy and may be
-/// missing later votes.
+/// The term and vote go to the `fence` file before the database. If that file is behind the
+/// database, it must be an old copy, and may be missing later votes.
 #[test]
-fn fence_behind_database_is_amnesia() {
+fn vote_file_older_than_database_is_rejected() {
     let root = temp_root();
     let (dir, mut log) = populated_node_dir(root.path());
     let old = fs::read(dir.join("fence")).unwrap();
@@ -282,7 +282,7 @@ fn fence_behind_database_is_amnesia() {
 }
 
 #[test]
-fn two_votes_in_one_term_are_corruption() {
+fn two_stored_votes_in_one_term_are_reported_as_corruption() {
     let root = temp_root();
     let (dir, mut log) = populated_node_dir(root.path());
     let other = root.path().join("other");

@@ -18,7 +18,7 @@ fn outcomes(disk: &mut DiskFaults, count: usize) -> Vec<DiskOutcome> {
 }
 
 #[test]
-fn default_rules_inject_no_faults() {
+fn default_disk_rules_inject_no_faults() {
     let good = DiskOutcome { delay_us: Some(0), result: DiskStatus::Done, survives: Survival::Kept };
     assert_eq!(outcomes(&mut DiskFaults::new(1), 100), [good; 100]);
     assert!(DiskFaults::new(1).rules() == &DiskRules::default());
@@ -26,7 +26,7 @@ fn default_rules_inject_no_faults() {
 }
 
 #[test]
-fn same_seed_gives_same_outcomes() {
+fn same_seed_gives_same_disk_faults() {
     let rules = DiskRules {
         latency_us: 10,
         jitter_us: 90,
@@ -44,7 +44,7 @@ fn same_seed_gives_same_outcomes() {
 
 /// Requests and crashes use separate random streams, so neither affects the other.
 #[test]
-fn requests_do_not_affect_crash_outcomes() {
+fn extra_disk_requests_do_not_change_crash_outcomes() {
     let rules =
         DiskRules { torn_tail: TornTail { lost_per_million: 500_000, torn_per_million: 0 }, ..DiskRules::default() };
     let mut quiet = disk(3, rules.clone());
@@ -56,7 +56,7 @@ fn requests_do_not_affect_crash_outcomes() {
 }
 
 #[test]
-fn latency_and_jitter_stay_in_bounds() {
+fn disk_delay_stays_within_configured_latency_and_jitter() {
     let mut disk = disk(1, DiskRules { latency_us: 1_000, jitter_us: 500, ..DiskRules::default() });
     let delays: Vec<_> = outcomes(&mut disk, 1_000).into_iter().filter_map(|outcome| outcome.delay_us).collect();
     assert_eq!(delays.len(), 1_000);
@@ -65,7 +65,7 @@ fn latency_and_jitter_stay_in_bounds() {
 }
 
 #[test]
-fn nth_request_fails_once() {
+fn nth_request_rule_fails_exactly_one_disk_request() {
     let failures = vec![Failure { kind: Kind::Sync, when: When::Nth(3) }];
     let mut disk = disk(1, DiskRules { failures, ..DiskRules::default() });
     let failed: Vec<_> = outcomes(&mut disk, 40)
@@ -80,7 +80,7 @@ fn nth_request_fails_once() {
 }
 
 #[test]
-fn random_sync_failures_may_keep_data() {
+fn failed_sync_keeps_data_about_half_the_time() {
     let failures = vec![Failure { kind: Kind::Sync, when: When::PerMillion(250_000) }];
     let mut disk = disk(1, DiskRules { failures, ..DiskRules::default() });
     let outcomes: Vec<_> = (0..4_000).map(|_| disk.decide(DiskRequest::Sync)).collect();
@@ -91,7 +91,7 @@ fn random_sync_failures_may_keep_data() {
 }
 
 #[test]
-fn disk_fills_at_space_limit() {
+fn simulated_disk_reports_full_at_space_limit() {
     let mut disk = disk(1, DiskRules { space_bytes: Some(25), ..DiskRules::default() });
     let write = |disk: &mut DiskFaults| disk.decide(DiskRequest::Write { bytes: 10 }).result;
     assert_eq!(
@@ -106,7 +106,7 @@ fn disk_fills_at_space_limit() {
 }
 
 #[test]
-fn stall_ends_when_healed_or_elapsed() {
+fn disk_stall_ends_when_healed_or_after_its_duration() {
     let failures = vec![Failure { kind: Kind::Sync, when: When::Nth(1) }];
     let mut disk = disk(1, DiskRules { stall: Some(Stall::UntilHealed), failures, ..DiskRules::default() });
     assert!(disk.is_stalled());
@@ -123,7 +123,7 @@ fn stall_ends_when_healed_or_elapsed() {
 }
 
 #[test]
-fn crash_keeps_prefix_and_tears_at_most_one() {
+fn crash_keeps_prefix_of_writes_and_tears_at_most_one() {
     let torn_tail = TornTail { lost_per_million: 200_000, torn_per_million: 200_000 };
     let mut disk = disk(1, DiskRules { torn_tail, ..DiskRules::default() });
     let mut torn = 0;

@@ -16,7 +16,7 @@ use crate::support::mutants;
 
 const SLOT: u64 = 4096;
 
-/// A valid update to a fence record.
+/// A valid update to the record in the `fence` file.
 #[derive(Clone, Debug)]
 enum Change {
     Term(u64),
@@ -31,7 +31,7 @@ enum Change {
 enum Damage {
     /// Some of the slot's bytes are overwritten.
     Garbled { slot: u64, at: Choice, bytes: Vec<u8> },
-    /// The slot reverts to an earlier version of a page.
+    /// The slot reverts to content that was written earlier.
     Stale { slot: u64, which: Choice },
 }
 
@@ -59,7 +59,7 @@ fn change() -> impl Strategy<Value = Change> {
         (1..4_u64).prop_map(Change::Vote),
         Just(Change::Incarnation),
         Just(Change::Clean),
-        // The reason can be longer than the fence stores, to test truncation.
+        // Generate some quarantine reasons that are too long to store, to test truncation.
         prop::option::of("[a-zé]{0,900}").prop_map(Change::Quarantine),
     ]
 }
@@ -149,7 +149,7 @@ proptest! {
 
     /// The newest intact slot wins, and an acknowledged record is never replaced by an older one.
     #[test]
-    fn fence_survives_crashes_and_one_bad_slot(steps in prop::collection::vec(step(), 1..14)) {
+    fn vote_file_survives_crashes_and_one_corrupt_slot(steps in prop::collection::vec(step(), 1..14)) {
         mutants::activate_from_env();
         let mut files = RecordedFiles::default();
         let mut fence = Fence::create(&files, path(), &identity(), 77).unwrap();
@@ -176,7 +176,8 @@ proptest! {
                     }
                     let allowed: &[&FenceRecord] = match (done, cut == start) {
                         (true, _) => &[&after],
-                        // One durable copy is enough for an acknowledgment, unless it gets damaged.
+                        // An acknowledged update is durable in one slot, so it must survive unless
+                        // a slot is damaged.
                         (false, _) if cut >= acknowledged && damage.is_none() => &[&after],
                         (false, true) => &[&before],
                         (false, false) => &[&before, &after],
@@ -189,7 +190,8 @@ proptest! {
                         prop_assert!(damage.is_some() && !done && cut != start);
                         return Ok(());
                     }
-                    // A stale page next to a torn one can't be detected, so skip that case.
+                    // Skip the case where one slot is torn and the other reverts to old content,
+                    // which can't be detected.
                     if matches!(damage, Some(Damage::Stale { .. })) && allowed.len() > 1 {
                         return Ok(());
                     }
@@ -207,9 +209,9 @@ proptest! {
         }
     }
 
-    /// If both slots are corrupt, opening the fence reports that the vote is lost.
+    /// If both slots of the `fence` file are corrupt, opening it reports that the vote is lost.
     #[test]
-    fn two_bad_slots_are_amnesia(
+    fn two_corrupt_slots_are_reported_as_lost_vote(
         at in prop::array::uniform2(any::<Choice>()),
         bytes in prop::array::uniform2(prop::collection::vec(1..=255_u8, 1..600)),
     ) {

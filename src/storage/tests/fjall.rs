@@ -15,7 +15,7 @@ use crate::support::node_dirs::{
 // Tests of log corruption.
 
 #[test]
-fn truncated_journal_quarantines() {
+fn truncated_journal_quarantines_store() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
@@ -27,7 +27,7 @@ fn truncated_journal_quarantines() {
 }
 
 #[test]
-fn zeroed_journal_sector_quarantines() {
+fn zeroed_journal_sector_quarantines_store() {
     for (cut, kept) in [(8, 8), (9, 8), (0, 0), (19, 18)] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -38,7 +38,7 @@ fn zeroed_journal_sector_quarantines() {
 }
 
 #[test]
-fn flipped_journal_bit_quarantines() {
+fn flipped_journal_bit_quarantines_store() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
@@ -51,7 +51,7 @@ fn flipped_journal_bit_quarantines() {
 /// A power failure leaves the last batch with a valid frame but incomplete content, so fjall
 /// refuses to open the database. The batch was never acknowledged, so nothing is lost.
 #[test]
-fn torn_unsynced_tail_loses_nothing() {
+fn torn_unsynced_journal_tail_loses_no_acknowledged_entries() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let mut store = open(&dir);
@@ -94,7 +94,7 @@ fn torn_unsynced_tail_loses_nothing() {
 
 /// Simulates power failures at various offsets of the journal's unacknowledged tail.
 #[test]
-fn truncated_tail_keeps_acknowledged_entries() {
+fn truncating_unacknowledged_journal_tail_keeps_acknowledged_entries() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let mut store = open(&dir);
@@ -114,7 +114,7 @@ fn truncated_tail_keeps_acknowledged_entries() {
 }
 
 #[test]
-fn missing_keyspace_quarantines() {
+fn missing_keyspace_quarantines_store() {
     for keyspace in ["1", "2"] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -124,7 +124,7 @@ fn missing_keyspace_quarantines() {
 }
 
 #[test]
-fn missing_or_empty_database_quarantines() {
+fn missing_or_empty_database_quarantines_store() {
     for emptied in [false, true] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -137,7 +137,7 @@ fn missing_or_empty_database_quarantines() {
 }
 
 #[test]
-fn missing_database_file_is_detected() {
+fn missing_database_file_is_harmless_or_quarantines_store() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let files: Vec<_> = tree(&dir.join("db")).into_iter().filter(|(path, _)| path.is_file()).collect();
@@ -155,10 +155,10 @@ fn missing_database_file_is_detected() {
     }
 }
 
-/// Combines the log and the mark of two diverged copies of a directory. Every entry verifies and
-/// the log is long enough, but it isn't the log that was acknowledged.
+/// Takes the log from one copy of a directory and the `mark` file from a diverged copy. Every entry
+/// verifies and the log is long enough, but it isn't the log that was acknowledged.
 #[test]
-fn diverged_log_quarantines() {
+fn log_differing_from_acknowledged_log_quarantines_store() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let other = root.path().join("other");
@@ -174,7 +174,7 @@ fn diverged_log_quarantines() {
 }
 
 #[test]
-fn unreadable_mark_quarantines() {
+fn unreadable_record_of_log_end_quarantines_store() {
     for missing in [false, true] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -189,7 +189,7 @@ fn unreadable_mark_quarantines() {
 
 /// A bit flip anywhere in the synced journal must be harmless, repaired or quarantined.
 #[test]
-fn journal_corruption_is_never_silent() {
+fn journal_bit_flip_never_causes_silent_data_loss() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
@@ -266,7 +266,7 @@ fn corrupt_snapshot_is_not_loaded() {
 }
 
 #[test]
-fn corrupt_snapshot_is_harmless_with_full_log() {
+fn corrupt_snapshot_is_harmless_if_log_is_uncompacted() {
     let root = temp_root();
     let (dir, mut log) = with_snapshot(root.path(), 0);
     overwrite(&body(&dir), 5, b"?");
@@ -280,7 +280,7 @@ fn corrupt_snapshot_is_harmless_with_full_log() {
 }
 
 #[test]
-fn truncated_journal_loses_snapshot_pointer() {
+fn journal_truncated_before_snapshot_record_recovers_earlier_log() {
     let root = temp_root();
     let (dir, log) = with_snapshot(root.path(), 10);
     let bytes = journal_bytes(&dir);
@@ -293,7 +293,7 @@ fn truncated_journal_loses_snapshot_pointer() {
 }
 
 #[test]
-fn mismatched_snapshot_body_is_rejected() {
+fn snapshot_body_not_matching_its_metadata_is_rejected() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let mut theirs = log.clone();
@@ -308,7 +308,7 @@ fn mismatched_snapshot_body_is_rejected() {
 }
 
 #[test]
-fn compaction_frees_space_and_keeps_tail() {
+fn compaction_frees_disk_space_and_keeps_later_entries() {
     let root = temp_root();
     let dir = root.path().join("node-1");
     let mut log = Log::default();
@@ -338,7 +338,7 @@ fn compaction_frees_space_and_keeps_tail() {
 }
 
 #[test]
-fn compacted_entries_stay_removed() {
+fn compacted_entries_do_not_reappear_after_restart() {
     let root = temp_root();
     let dir = root.path().join("node-1");
     let mut log = Log::default();
@@ -360,7 +360,7 @@ fn compacted_entries_stay_removed() {
 // Tests of restarts.
 
 #[test]
-fn live_copy_has_all_acknowledged_writes() {
+fn copy_of_open_store_has_all_acknowledged_writes() {
     let root = temp_root();
     let (dir, mut log) = populated_node_dir(root.path());
     let mut store = open(&dir);
@@ -381,7 +381,7 @@ fn live_copy_has_all_acknowledged_writes() {
 }
 
 #[test]
-fn restarts_leave_no_extra_files() {
+fn reopening_store_repeatedly_leaves_no_extra_files() {
     let root = temp_root();
     let (dir, _) = populated_node_dir(root.path());
     for _ in 0..5 {

@@ -13,7 +13,7 @@ use crate::support::wait::until;
 const LARGE_BYTES: usize = 5 << 20;
 
 #[test]
-fn file_is_freed_after_last_unlink() {
+fn file_space_is_freed_only_after_last_link_is_removed() {
     let root = temp_root();
     let path = root.path().join("file");
     let link = root.path().join("link");
@@ -30,7 +30,7 @@ fn file_is_freed_after_last_unlink() {
 }
 
 #[test]
-fn replaced_large_snapshot_is_freed() {
+fn space_of_superseded_large_snapshot_is_freed() {
     let root = temp_root();
     let dir = root.path().join("node-1");
     let mut store = open(&dir);

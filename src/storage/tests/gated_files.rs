@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use crate::storage::files::{FileHandle, Files, OsFiles};
 
-/// A hook that runs before each modification, and fails it by returning an error. Failing a write
-/// with `WriteZero` tears the write.
+/// A hook that runs before each file modification. If the hook returns an error, the modification
+/// fails. A `WriteZero` error leaves a partial write.
 type Gate = Arc<dyn Fn(&Path) -> io::Result<()> + Send + Sync>;
 
 #[derive(Clone)]

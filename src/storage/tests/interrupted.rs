@@ -48,8 +48,8 @@ fn open_with(dir: &Path, budget: &Budget) -> Result<FjallStorage, StorageError> 
     FjallStorage::open(dir, &identity(), FjallOptions { files: Arc::new(budget.files()), ..options() })
 }
 
-/// Returns one write of each kind, with its locally written snapshot body, if any, and the
-/// resulting log.
+/// Returns one write of each kind. Each tuple holds the snapshot body to write first (if any), the
+/// write, and the expected log afterwards.
 fn script() -> Vec<(Option<Vec<u8>>, Persist, Log)> {
     let mut log = Log::default();
     let mut steps = Vec::new();
@@ -81,8 +81,8 @@ fn script() -> Vec<(Option<Vec<u8>>, Persist, Log)> {
     steps
 }
 
-/// Runs the script until it ends or the budget runs out. Returns the acknowledged log, and the log
-/// including the write in progress.
+/// Performs the scripted writes until they finish or the simulated power failure occurs. Returns
+/// the expected log without and with the interrupted write.
 fn run(dir: &Path, budget: &Budget) -> (Log, Log) {
     let mut acknowledged = Log::default();
     let Ok(mut store) = open_with(dir, budget) else { return (acknowledged.clone(), acknowledged) };
@@ -113,7 +113,7 @@ fn fresh(root: &Path) -> PathBuf {
 }
 
 #[test]
-fn interrupted_creation_starts_over() {
+fn interrupted_store_creation_starts_over_on_next_open() {
     let root = temp_root();
     for changes in 0.. {
         let dir = root.path().join(format!("node-{changes}"));
@@ -156,7 +156,7 @@ fn interrupted_write_leaves_log_intact() {
 
 /// Interrupts the opening of a populated directory, and of one whose database is lost.
 #[test]
-fn interrupted_open_recovers_same_state() {
+fn store_recovers_same_state_after_interrupted_open() {
     let root = temp_root();
     let template = fresh(root.path());
     let (log, _) = run(&template, &Budget::unlimited());
@@ -213,9 +213,10 @@ fn ending_quarantine_is_atomic() {
     }
 }
 
-/// The fence and snapshot body must be written before the database batch, and the mark after it.
+/// The term, vote and snapshot body must be written before the database batch. The `mark` file must
+/// be written after the batch.
 #[test]
-fn write_order_is_fence_log_mark() {
+fn store_writes_vote_then_entries_then_log_end_record() {
     let root = temp_root();
     let dir = root.path().join("node-1");
     let expected: Arc<Mutex<Option<Vec<u8>>>> = Arc::default();
@@ -230,7 +231,7 @@ fn write_order_is_fence_log_mark() {
             let mut seen = seen.lock().unwrap();
             let in_order = match path.strip_prefix(&dir).ok().and_then(|path| path.iter().next()?.to_str()) {
                 Some("fence") => !is_in_log,
-                // Old snapshot bodies are removed last, after the mark is written.
+                // Old snapshot bodies are removed last, after the `mark` file is written.
                 Some("snap") => !is_in_log || seen.contains(&"mark"),
                 Some("mark") => is_in_log,
                 _ => false,
@@ -271,7 +272,7 @@ fn write_order_is_fence_log_mark() {
 }
 
 #[test]
-fn failed_mark_sync_fails_concurrent_write() {
+fn failed_sync_of_log_end_record_fails_the_write() {
     let root = temp_root();
     let on_mark_thread = || std::thread::current().name() == Some("mark");
     let files = GatedFiles::new(move |_| if on_mark_thread() { Err(io::Error::other("no sync")) } else { Ok(()) });

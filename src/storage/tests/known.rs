@@ -34,7 +34,7 @@ fn started(epoch: u64) -> KnownStore {
 }
 
 #[test]
-fn only_first_store_of_peer_is_accepted() {
+fn only_first_store_id_of_each_peer_is_accepted() {
     let files = RecordedFiles::default();
     let known = open(&files).unwrap();
     assert!(known.list().is_empty());
@@ -49,7 +49,7 @@ fn only_first_store_of_peer_is_accepted() {
 }
 
 #[test]
-fn latest_peer_incarnation_is_recorded() {
+fn peers_file_records_latest_incarnation_of_each_peer() {
     let files = RecordedFiles::default();
     let known = open(&files).unwrap();
     for (epoch, newest) in [(3, 3), (2, 3), (5, 5)] {
@@ -61,7 +61,7 @@ fn latest_peer_incarnation_is_recorded() {
 }
 
 #[test]
-fn recent_local_incarnations_are_recorded() {
+fn peers_file_records_own_recent_incarnations() {
     let files = RecordedFiles::default();
     for epoch in 1..=40 {
         open(&files).unwrap().record_incarnation(Epoch(epoch)).unwrap();
@@ -74,7 +74,7 @@ fn recent_local_incarnations_are_recorded() {
 
 /// Format 1 did not record incarnations.
 #[test]
-fn format_1_is_readable() {
+fn peers_file_in_format_1_is_readable() {
     let files = RecordedFiles::default();
     let list = encode(&BTreeMap::from([(N2, (20_u128, "a:1".to_owned()))])).unwrap();
     let mut bytes = [&b"RAFTPEE1"[..], &1_u32.to_le_bytes(), &(list.len() as u32).to_le_bytes(), &list].concat();
@@ -84,7 +84,7 @@ fn format_1_is_readable() {
 }
 
 #[test]
-fn known_peer_causes_no_write() {
+fn recording_already_known_peer_writes_nothing_to_disk() {
     let files = RecordedFiles::default();
     let known = open(&files).unwrap();
     known.remember(N2, &peer_store(20, "a:1")).unwrap();
@@ -95,7 +95,7 @@ fn known_peer_causes_no_write() {
 }
 
 #[test]
-fn update_is_atomic_and_durable() {
+fn peers_file_update_is_atomic_and_durable() {
     let files = RecordedFiles::default();
     let known = open(&files).unwrap();
     // The step at which each update was acknowledged, and the resulting list of peers.
@@ -121,7 +121,7 @@ fn update_is_atomic_and_durable() {
 }
 
 #[test]
-fn corruption_is_reported_with_remedy() {
+fn corrupt_peers_file_error_suggests_a_fix() {
     let files = RecordedFiles::default();
     open(&files).unwrap().remember(N2, &peer_store(20, "a:1")).unwrap();
     let path = node_dir().join(FILE_NAME);

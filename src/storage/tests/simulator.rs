@@ -57,16 +57,20 @@ struct Group {
     pause: Duration,
 }
 
-/// The writes that one incarnation requested and acknowledged, by disk operation count.
+/// The writes that were requested and acknowledged during one run of the store. Time is measured in
+/// disk operations.
 #[derive(Default)]
 struct History {
     /// The log as recovered at startup, followed by the log after each write.
     logs: Vec<Log>,
-    /// Pairs of an operation count and the position in `logs` that had been requested by then.
+    /// Pairs `(steps, i)`: after `steps` disk operations, the writes up to `logs[i]` had been
+    /// requested.
     requested: Vec<(usize, usize)>,
-    /// Pairs of an operation count and the position in `logs` that had been acknowledged by then.
+    /// Pairs `(steps, i)`: after `steps` disk operations, the writes up to `logs[i]` had been
+    /// acknowledged.
     promised: Vec<(usize, usize)>,
-    /// The operation counts at which all follow-up work for the last acknowledged write was done.
+    /// The points, counted in disk operations, at which the store had finished all work deferred
+    /// from acknowledged writes.
     settled: Vec<usize>,
     epoch: Epoch,
 }
@@ -101,7 +105,8 @@ impl History {
 }
 
 impl History {
-    /// Returns the last entry acknowledged by operation `steps` that wasn't being overwritten.
+    /// Returns the last entry that had been acknowledged after `steps` disk operations, ignoring
+    /// entries that were being overwritten.
     fn acknowledged(&self, steps: usize) -> LogPosition {
         let promised = Self::at(&self.promised, steps).unwrap();
         let requested = Self::at(&self.requested, steps).unwrap_or(promised).max(promised);
@@ -263,7 +268,8 @@ struct Stats {
     flipped_bits: u64,
     found: u64,
     harmless: u64,
-    /// The number of quarantined disks whose mark was exact. `inexact` counts the others.
+    /// The number of quarantined disks that knew their last acknowledged position exactly.
+    /// `inexact` counts the other quarantined disks.
     exact: u64,
     inexact: u64,
 }
@@ -280,7 +286,7 @@ impl Disk {
         self.open(&files.copy()).and_then(|mut store| store.load()).map(|loaded| loaded.recovered)
     }
 
-    /// Runs one incarnation to completion.
+    /// Opens the store and performs one run of random writes, without crashing.
     fn run_incarnation(&self, files: &RecordedFiles, rng: &mut Rng) -> History {
         let found = self.recover(files).expect("the previous incarnation should leave a valid disk");
         let mut log = log_of(&found, 0);
@@ -301,7 +307,8 @@ impl Disk {
         Arc::try_unwrap(history).unwrap_or_else(|_| panic!("the writer should have exited")).into_inner().unwrap()
     }
 
-    /// Checks every crash point of an incarnation, and returns one resulting disk at random.
+    /// Checks recovery from a crash at every point in one run of the store. Returns one of the
+    /// crashed disks at random.
     fn crash(&mut self, files: &RecordedFiles, before: usize, history: &History, rng: &mut Rng) -> RecordedFiles {
         let loaded_at = history.promised[0].0;
         let next = loaded_at + rng.below((files.steps() - loaded_at + 1) as u64) as usize;
@@ -313,8 +320,8 @@ impl Disk {
                 self.stats.disks += 1;
                 let found = self.recover(crashed).unwrap_or_else(|error| panic!("after {steps} operations: {error}"));
                 assert_eq!(found.quarantine, None, "after {steps} operations");
-                // A crash before loading finishes must leave the state that this incarnation
-                // loaded.
+                // If the crash interrupts loading, recovery must give the same state as the
+                // uninterrupted load did.
                 let steps = steps.max(loaded_at);
                 assert!(
                     history.allows(steps, &found),
@@ -336,9 +343,9 @@ impl Disk {
         left.unwrap()
     }
 
-    /// Flips a bit on a crashed disk. If the store then reports its last acknowledged position,
-    /// checks that it is at least `acknowledged`, and that it survives more writes and crashes
-    /// during the quarantine.
+    /// Flips a bit on a crashed disk. If the store then reports a last acknowledged position, that
+    /// position must be at least `acknowledged`, and must survive more writes and crashes during
+    /// the quarantine.
     fn check_mark(&mut self, left: &RecordedFiles, acknowledged: LogPosition, rng: &mut Rng) {
         let files = left.copy();
         files.flip(rng);
@@ -367,8 +374,8 @@ impl Disk {
         }
     }
 
-    /// Flips single bits on disks left by a process crash after each settled write, and checks that
-    /// each flip is detected or harmless.
+    /// Checks that single bit flips are detected or harmless. The flips are applied to the disk as
+    /// a process crash would leave it after each fully completed write.
     fn rot(&mut self, files: &RecordedFiles, history: &History, rng: &mut Rng) {
         for &steps in &history.settled {
             self.check_mark(&files.process_crash(steps), history.acknowledged(steps), rng);

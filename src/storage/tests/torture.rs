@@ -61,7 +61,8 @@ fn large(root: &Path) -> (PathBuf, Log) {
     (dir, log)
 }
 
-/// Runs `count` trials, each flipping one bit in a file selected by `filter`, and tallies them.
+/// Flips one bit in a file selected by `filter` and reopens the store, `count` times. Returns how
+/// often each outcome occurred.
 fn torture(template: &Path, log: &Log, count: u64, seed: u64, filter: impl Fn(&Path) -> bool) -> Outcomes {
     let files: Vec<_> = tree(template)
         .into_iter()
@@ -164,17 +165,19 @@ fn run(count: u64) {
     assert!(found.quarantined > 0, "{found:?}");
 }
 
-/// `RAFT_TUI_ROT` sets the number of bit flips per group of files. Tables get a quarter as many.
+/// `RAFT_TUI_ROT` sets the number of bit flips per group of files. fjall's table files get a
+/// quarter of that number.
 #[test]
-fn bit_flips_are_never_silent() {
+fn bit_flips_in_store_never_cause_silent_data_loss() {
     mutants::activate_from_env();
     let requested = std::env::var("RAFT_TUI_ROT").ok();
     run(requested.map_or_else(|| sweep(60, 100), |count| count.parse().expect("RAFT_TUI_ROT should be a number")));
 }
 
-/// Corrupts bytes throughout a keyspace's manifest, some of which would make fjall abort.
+/// Corrupts bytes throughout a keyspace's manifest. Some of these corruptions would make fjall
+/// abort.
 #[test]
-fn manifest_corruption_is_never_silent() {
+fn manifest_corruption_never_causes_silent_data_loss() {
     let root = temp_root();
     let (dir, log) = small(root.path());
     let manifest = Path::new("db/keyspaces/1/v0");
@@ -194,7 +197,7 @@ fn manifest_corruption_is_never_silent() {
 
 /// Deletes or empties each file of the database in turn.
 #[test]
-fn lost_files_are_never_silent() {
+fn lost_database_files_never_cause_silent_data_loss() {
     let root = temp_root();
     let (dir, log) = small(root.path());
     let files = tree(&dir.join("db")).into_iter().map(|(path, _)| path).filter(|path| path.is_file());
@@ -218,7 +221,7 @@ fn lost_files_are_never_silent() {
 
 /// Checks that the directory used by the corruption tests is itself valid and writable.
 #[test]
-fn uncorrupted_template_is_valid() {
+fn corruption_test_fixture_is_a_valid_writable_store() {
     let root = temp_root();
     let (dir, mut log) = small(root.path());
     let mut store = open(&dir);
