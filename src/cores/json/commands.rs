@@ -225,7 +225,7 @@ fn options(fields: &mut Fields, default: Options) -> Result<Options, CommandErro
 
 fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = known_node(cores, fields)?;
-    let expected = "the term of each entry starting at index 1, such as [1,1,2]: positive, non-decreasing, at limit \
+    let expected = "the term of each entry starting at index 1, such as [1,1,2]: positive, non-decreasing, at most \
      10,000 entries";
     let terms: Vec<u64> = fields.require("terms", expected, |value| {
         let terms: Vec<u64> = value.as_array()?.iter().map(number).collect::<Option<_>>()?;

@@ -48,7 +48,8 @@ fn every_test_of_a_destructive_operation_exists() {
     let tests: Vec<_> = page.split('`').skip(1).step_by(2).filter_map(|code| code.rsplit_once("::")).collect();
     assert!(!tests.is_empty());
     for (module, prefix) in tests {
-        let source = read(format!("tests/it/{}.rs", module.replace("::", "/")));
+        let root = if module.contains("::tests::") { "src" } else { "tests/it" };
+        let source = read(format!("{root}/{}.rs", module.replace("::", "/")));
         assert!(source.contains(&format!("fn {prefix}")), "{module} has no test {prefix}");
     }
 }

@@ -28,9 +28,9 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A resumed node campaigns before it can receive its leader's heartbeat.
     ("campaign_on_resume", "raft::tests::leases::f21_resumed_follower_does_not_campaign_immediately"),
     // A fence is changed again before its second slot has the last change.
-    ("overwrite_unsynced_fence", "storage::tests::crash_points::fence_update_is_atomic"),
+    ("overwrite_unsynced_fence", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
     // A vote is sent before a slot of the fence is synced.
-    ("vote_before_fence_sync", "storage::tests::crash_points::fence_update_is_atomic"),
+    ("vote_before_fence_sync", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
     // The mark is raised before the log is on the disk.
     ("raise_mark_before_sync", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
     // The log becomes shorter before the mark is lowered.
@@ -42,14 +42,14 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A mark from before the machine's restart counts as exact.
     ("trust_mark_after_reboot", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
     // A damaged fence or mark page is read as intact.
-    ("accept_damaged_page", "storage::tests::crash_points::fence_tolerates_one_corrupt_slot"),
-    ("accept_damaged_page", "storage::tests::fence::fence_survives_crashes_and_one_bad_slot"),
-    ("accept_damaged_page", "storage::tests::fence::two_bad_slots_are_amnesia"),
+    ("accept_damaged_page", "storage::tests::crash_points::term_and_vote_file_tolerates_one_corrupt_slot"),
+    ("accept_damaged_page", "storage::tests::fence::vote_file_survives_crashes_and_one_corrupt_slot"),
+    ("accept_damaged_page", "storage::tests::fence::two_corrupt_slots_are_reported_as_lost_vote"),
     // A log that ends before its mark is accepted as complete.
-    ("ignore_mark", "storage::tests::torture::bit_flips_are_never_silent"),
+    ("ignore_mark", "storage::tests::torture::bit_flips_in_store_never_cause_silent_data_loss"),
     // A directory is not synced after a file is renamed.
-    ("skip_dir_sync", "storage::tests::crash_points::fence_update_is_atomic"),
-    ("skip_dir_sync", "storage::tests::crash_points::snapshot_write_is_atomic"),
+    ("skip_dir_sync", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
+    ("skip_dir_sync", "storage::tests::crash_points::snapshot_write_is_atomic_across_crashes"),
 ];
 
 /// Mutants, each with an integration test that must fail under it.
