@@ -88,8 +88,11 @@ impl Findings {
             let node = seen.view.node(*id).filter(|node| node.leader.is_some());
             node.and_then(|node| node.vitals.in_role_us).is_some_and(|us| us < seen.patience_us)
         };
+        // The same holds for the silence of a member whose disk was hanging.
+        let had_stuck_disk =
+            |id: &NodeId| self.problems.iter().any(|(node, hold)| node == id && matches!(hold, Hold::DiskStuck { .. }));
         now.retain(|(node, hold)| match hold {
-            Hold::Blocked { from, to } => !has_just_recovered(from) && !has_just_recovered(to),
+            Hold::Blocked { from, to } => !had_stuck_disk(from) && !has_just_recovered(from) && !has_just_recovered(to),
             _ => !has_just_recovered(node),
         });
         now.retain(|new| !self.problems.iter().any(|old| is_same(old, new)));
