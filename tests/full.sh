@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The full test run: the default tests with more seeds, the slow tests, and those that need other programs.
 #
-# Usage: tests/full.sh [FILTER…]    arguments go to the test harness
+# Usage: tests/full.sh [FILTER…]    arguments go to the test harness; --ignored leaves out the default tests
 #
 # It fetches etcd and NATS into target/servers and installs nothing. A test that lacks a program or a
 # privilege is listed as skipped at the end, or fails if CI is set.
@@ -30,8 +30,10 @@ tests/servers.sh || echo "Could not fetch the servers. The tests will look for e
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 export FULL_TESTS=1 RUSTC_WORKSPACE_WRAPPER=$PWD/tests/rustc-wrapper.sh
+arguments=("${excluded[@]}" "$@")
+[[ " $* " = *" --ignored "* ]] || arguments+=(--include-ignored)
 status=0
-cargo test --profile full --all-features --locked -- --include-ignored "${excluded[@]}" "$@" 2>&1 | tee "$log" || status=$?
+cargo test --profile full --all-features --locked -- "${arguments[@]}" 2>&1 | tee "$log" || status=$?
 
 if skipped=$(grep -o 'SKIPPED .*' "$log"); then
   printf 'These tests are counted as passed, but did not run:\n%s\n' "$skipped"

@@ -10,7 +10,7 @@ start() {
   [ $scheme = http ] || tls='tls_cert_file = "server.crt", tls_key_file = "server.key"'
   [[ $DEPLOYMENT != balancer* ]] || advertised=10.9.0.9
   cat >"$1.hcl" <<END
-$(vault version | grep -q OpenBao || echo 'disable_mlock = true')
+disable_mlock = true
 cluster_name = "lab"
 api_addr = "$scheme://$advertised:8200"
 cluster_addr = "https://10.9.0.$1:8201"
