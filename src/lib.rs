@@ -33,6 +33,10 @@
 //! | Test a storage backend | [`storage::contract`] |
 //! | Use the protocol without I/O | [`raft`], [`cores`], `examples/core_by_hand.rs` |
 //! | Learn about the architecture | `docs/internals/architecture.md` |
+#![cfg_attr(
+    not(feature = "console"),
+    allow(dead_code, unused_imports, reason = "only the console and the simulator use some internal items")
+)]
 
 // The hidden modules are `pub` only for the binary and its tests. They are not part of the API and
 // may change at any time.
