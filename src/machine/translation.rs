@@ -1,4 +1,4 @@
-//! Remote parsing and formatting for state machines that aren't built into this program.
+//! Remote parsing and formatting for state machines that raft-tui does not include.
 //!
 //! A console attached to a cluster with a custom state machine knows only that machine's name, so
 //! it uses [`ForeignCommands`] in place of the real [`CommandSet`]. Typed text becomes a
@@ -65,7 +65,7 @@ fn encoded(value: &impl Serialize) -> Bytes {
     codec::encode(value).unwrap_or_default().into()
 }
 
-/// A placeholder command set for a state machine that isn't built into this program.
+/// A placeholder command set for a state machine that raft-tui does not include.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ForeignCommands;
 

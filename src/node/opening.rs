@@ -22,7 +22,7 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    /// Waits for the writer thread to open the store. On failure, returns how the node ended.
+    /// Waits for the writer thread to open the store. On failure, returns why the node stopped.
     pub(super) async fn wait_for(
         disk: &mut mpsc::UnboundedReceiver<DiskReply>,
         stopped: &mut oneshot::Receiver<Stop>,
