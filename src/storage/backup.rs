@@ -28,9 +28,10 @@ use crate::util::durable::{NewFile, PRIVATE};
 pub const MAGIC: [u8; 8] = *b"RAFTBAK1";
 /// The format version that this release writes, and the newest that it reads.
 const FORMAT: u32 = 1;
-const HEAD_BYTES: u64 = 8 + 4 + 4;
+const HEADER_BYTES: u64 = 8 + 4 + 4;
 const TAIL_BYTES: u64 = 4 + 16;
-/// The maximum label size. Even a cluster with many members needs only about 1% of this.
+/// The maximum size of a backup's label, which holds its metadata. Even a cluster with many members
+/// needs only about 1% of this.
 const LABEL_BYTES_MAX: u64 = 1 << 20;
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -67,8 +68,8 @@ pub struct Backup {
     pub label: BackupLabel,
     /// The metadata of the snapshot in the backup.
     pub snapshot: SnapshotMeta,
-    /// The label's checksum, which also covers the body's checksum. Backups with the same ID are
-    /// copies of each other.
+    /// A checksum that identifies the backup. It covers both the metadata and the snapshot's
+    /// checksum, so backups with the same ID are copies of each other.
     pub id: u128,
 }
 
@@ -80,12 +81,12 @@ pub struct BackupWriter {
     size_bytes: u64,
 }
 
-fn head() -> [u8; HEAD_BYTES as usize] {
-    let mut head = [0; HEAD_BYTES as usize];
-    head[..8].copy_from_slice(&MAGIC);
-    head[8..12].copy_from_slice(&FORMAT.to_le_bytes());
-    head[12..].copy_from_slice(&FORMAT.to_le_bytes());
-    head
+fn header() -> [u8; HEADER_BYTES as usize] {
+    let mut header = [0; HEADER_BYTES as usize];
+    header[..8].copy_from_slice(&MAGIC);
+    header[8..12].copy_from_slice(&FORMAT.to_le_bytes());
+    header[12..].copy_from_slice(&FORMAT.to_le_bytes());
+    header
 }
 
 impl BackupWriter {
@@ -94,7 +95,7 @@ impl BackupWriter {
         NewFile::remove_abandoned(path);
         let new = NewFile::new(path, PRIVATE).context("creating", path)?;
         let mut file = io::BufWriter::with_capacity(BUFFER_BYTES, new);
-        file.write_all(&head()).context("writing", path)?;
+        file.write_all(&header()).context("writing", path)?;
         Ok(Self { path: path.to_owned(), file, hash: Xxh3::new(), size_bytes: 0 })
     }
 
@@ -122,7 +123,7 @@ impl BackupWriter {
         let trailer = Trailer { label, snapshot: snapshot_to_bytes(&snapshot).map_err(corrupt)? };
         let bytes = codec::encode(&trailer).map_err(|error| corrupt(error.to_string()))?;
         let length = u32::try_from(bytes.len()).map_err(|_| corrupt("its label is too long".to_owned()))?;
-        let id = checksum(&head(), &bytes, length);
+        let id = checksum(&header(), &bytes, length);
         let tail = [&bytes[..], &length.to_le_bytes(), &id.to_le_bytes()].concat();
         file.write_all(&tail).context("writing", &path)?;
         let new = file.into_inner().map_err(io::IntoInnerError::into_error).context("writing", &path)?;
@@ -131,8 +132,8 @@ impl BackupWriter {
     }
 }
 
-fn checksum(head: &[u8], label: &[u8], length: u32) -> u128 {
-    xxh3_128(&[head, label, &length.to_le_bytes()].concat())
+fn checksum(header: &[u8], label: &[u8], length: u32) -> u128 {
+    xxh3_128(&[header, label, &length.to_le_bytes()].concat())
 }
 
 impl Backup {
@@ -142,8 +143,8 @@ impl Backup {
         let (backup, length) = Self::read_label(&mut file, path)?;
         let corrupt = |why: String| StorageError::Corrupt { path: path.to_owned(), why };
         if backup.snapshot.size_bytes != length {
-            let wanted = backup.snapshot.size_bytes;
-            return Err(corrupt(format!("it has {length} bytes of state, but had {wanted} when it was taken")));
+            let expected = backup.snapshot.size_bytes;
+            return Err(corrupt(format!("it has {length} bytes of state, but had {expected} when it was taken")));
         }
         let mut hash = Xxh3::new();
         let mut body = backup.body()?;
@@ -164,16 +165,16 @@ impl Backup {
     fn read_label(file: &mut File, path: &Path) -> Result<(Self, u64), StorageError> {
         let corrupt = |why: &str| StorageError::Corrupt { path: path.to_owned(), why: why.to_owned() };
         let size = file.metadata().context("reading", path)?.len();
-        let mut head = [0; HEAD_BYTES as usize];
-        let read = file.take(HEAD_BYTES).read(&mut head).context("reading", path)?;
-        if read < head.len() || head[..8] != MAGIC {
+        let mut header = [0; HEADER_BYTES as usize];
+        let read = file.take(HEADER_BYTES).read(&mut header).context("reading", path)?;
+        if read < header.len() || header[..8] != MAGIC {
             return Err(corrupt("it does not have a raft-tui backup header; is it the right file?"));
         }
-        let oldest_reader = u32::from_le_bytes([head[12], head[13], head[14], head[15]]);
+        let oldest_reader = u32::from_le_bytes([header[12], header[13], header[14], header[15]]);
         let truncated = || corrupt("it is truncated, or its trailer is corrupt; use another copy");
-        let body_and_label = size.checked_sub(HEAD_BYTES + TAIL_BYTES).ok_or_else(truncated)?;
+        let body_and_label = size.checked_sub(HEADER_BYTES + TAIL_BYTES).ok_or_else(truncated)?;
         let mut tail = [0; TAIL_BYTES as usize];
-        file.seek(SeekFrom::Start(HEAD_BYTES + body_and_label)).context("reading", path)?;
+        file.seek(SeekFrom::Start(HEADER_BYTES + body_and_label)).context("reading", path)?;
         file.read_exact(&mut tail).context("reading", path)?;
         let (length, id) = tail.split_at(4);
         let length = u32::from_le_bytes(length.try_into().map_err(|_| truncated())?);
@@ -181,9 +182,9 @@ impl Backup {
         let body = body_and_label.checked_sub(length.into()).filter(|_| u64::from(length) <= LABEL_BYTES_MAX);
         let body = body.ok_or_else(truncated)?;
         let mut label = vec![0; length as usize];
-        file.seek(SeekFrom::Start(HEAD_BYTES + body)).context("reading", path)?;
+        file.seek(SeekFrom::Start(HEADER_BYTES + body)).context("reading", path)?;
         file.read_exact(&mut label).context("reading", path)?;
-        if checksum(&head, &label, length) != id {
+        if checksum(&header, &label, length) != id {
             return Err(truncated());
         }
         // Trust the format version only after the checksum has been verified.
@@ -192,17 +193,17 @@ impl Backup {
             return Err(StorageError::NewerFormat { path, found: oldest_reader, supported: FORMAT });
         }
         let Trailer { label, snapshot } = codec::decode(&label).map_err(|error| corrupt(&error.to_string()))?;
-        let covers = snapshot_from_bytes(&snapshot).map_err(|error| match error {
+        let meta = snapshot_from_bytes(&snapshot).map_err(|error| match error {
             Unreadable::Damaged(why) | Unreadable::Failed(why) => corrupt(&why),
             Unreadable::Newer(why) => StorageError::NewerData { path: path.to_owned(), why },
         })?;
-        Ok((Self { path: path.to_owned(), label, snapshot: covers, id }, body))
+        Ok((Self { path: path.to_owned(), label, snapshot: meta, id }, body))
     }
 
     /// Returns a reader for the snapshot body.
     pub fn body(&self) -> Result<impl Read + Send + use<>, StorageError> {
         let mut file = File::open(&self.path).context("opening", &self.path)?;
-        file.seek(SeekFrom::Start(HEAD_BYTES)).context("reading", &self.path)?;
+        file.seek(SeekFrom::Start(HEADER_BYTES)).context("reading", &self.path)?;
         Ok(BufReader::with_capacity(BUFFER_BYTES, file).take(self.snapshot.size_bytes))
     }
 }

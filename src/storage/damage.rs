@@ -23,28 +23,28 @@ pub fn flip_snapshot_byte(dir: &Path) -> Result<String, String> {
     flip(dir, &NodeDir::new(dir).snapshots, "snap", "snapshot")
 }
 
-fn flip(dir: &Path, subdir: &Path, extension: &str, what: &str) -> Result<String, String> {
-    let flipped = largest(subdir, extension).and_then(|found| {
+fn flip(dir: &Path, subdir: &Path, extension: &str, description: &str) -> Result<String, String> {
+    let flipped = largest_file(subdir, extension).and_then(|found| {
         let Some((path, used_bytes)) = found else { return Ok(None) };
-        let at = used_bytes / 2;
+        let offset = used_bytes / 2;
         let file = OpenOptions::new().read(true).write(true).open(&path)?;
         let mut byte = [0];
-        file.read_exact_at(&mut byte, at)?;
-        file.write_all_at(&[byte[0] ^ 0x10], at)?;
+        file.read_exact_at(&mut byte, offset)?;
+        file.write_all_at(&[byte[0] ^ 0x10], offset)?;
         file.sync_all()?;
         let shown = path.strip_prefix(dir).unwrap_or(&path).display().to_string();
-        Ok(Some(format!("byte {at} of {shown} is flipped")))
+        Ok(Some(format!("byte {offset} of {shown} is flipped")))
     });
     match flipped {
-        Ok(Some(done)) => Ok(done),
-        Ok(None) => Err(format!("there is no {what} on its disk yet")),
+        Ok(Some(message)) => Ok(message),
+        Ok(None) => Err(format!("there is no {description} on its disk yet")),
         Err(error) => Err(format!("damaging {}: {error}", subdir.display())),
     }
 }
 
 /// Returns the file with this extension that holds the most data, and its used length in bytes.
-fn largest(subdir: &Path, extension: &str) -> io::Result<Option<(PathBuf, u64)>> {
-    let mut largest: Option<(PathBuf, u64)> = None;
+fn largest_file(subdir: &Path, extension: &str) -> io::Result<Option<(PathBuf, u64)>> {
+    let mut largest_file: Option<(PathBuf, u64)> = None;
     let entries = match fs::read_dir(subdir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         entries => entries?,
@@ -57,11 +57,11 @@ fn largest(subdir: &Path, extension: &str) -> io::Result<Option<(PathBuf, u64)>>
             continue;
         }
         let used_bytes = used_len(&File::open(&path)?)?;
-        if used_bytes > largest.as_ref().map_or(0, |(_, bytes)| *bytes) {
-            largest = Some((path, used_bytes));
+        if used_bytes > largest_file.as_ref().map_or(0, |(_, bytes)| *bytes) {
+            largest_file = Some((path, used_bytes));
         }
     }
-    Ok(largest)
+    Ok(largest_file)
 }
 
 /// Returns the length of a file without trailing zeros, since journals are preallocated.

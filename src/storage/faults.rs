@@ -45,8 +45,8 @@ pub enum Survival {
     Kept,
     /// None of the write survives.
     Lost,
-    /// Only part of the write survives: either its vote, which is written first, or some bytes that
-    /// fail their checksum.
+    /// Only part of the write survives. The term and vote are written first, so they may be intact,
+    /// but the partly written entries fail their checksum.
     Torn,
 }
 
@@ -146,7 +146,7 @@ pub struct DiskFaults {
     requests: Rng,
     crashes: Rng,
     /// For each failure rule, the number of matching requests since the rules were set.
-    seen: Vec<u64>,
+    request_counts: Vec<u64>,
     written_bytes: u64,
 }
 
@@ -160,12 +160,11 @@ impl DiskFaults {
             rules: DiskRules::default(),
             requests: root.fork(1),
             crashes: root.fork(2),
-            seen: Vec::new(),
+            request_counts: Vec::new(),
             written_bytes: 0,
         }
     }
 
-    /// Returns the current rules.
     #[must_use]
     pub fn rules(&self) -> &DiskRules {
         &self.rules
@@ -173,7 +172,7 @@ impl DiskFaults {
 
     /// Replaces the rules and resets their counters.
     pub fn set_rules(&mut self, rules: DiskRules) {
-        self.seen = vec![0; rules.failures.len()];
+        self.request_counts = vec![0; rules.failures.len()];
         self.written_bytes = 0;
         self.rules = rules;
     }
@@ -197,13 +196,13 @@ impl DiskFaults {
             self.rules.stall = None;
         }
         let mut result = DiskStatus::Done;
-        for (failure, seen) in self.rules.failures.iter().zip(&mut self.seen) {
+        for (failure, count) in self.rules.failures.iter().zip(&mut self.request_counts) {
             if failure.kind != request.kind() {
                 continue;
             }
-            *seen += 1;
+            *count += 1;
             let fails = match failure.when {
-                When::Nth(nth) => *seen == nth,
+                When::Nth(nth) => *count == nth,
                 When::PerMillion(share) => self.requests.chance_per_million(share),
             };
             if fails {
@@ -211,11 +210,11 @@ impl DiskFaults {
             }
         }
         if let Some(space_bytes) = self.rules.space_bytes {
-            let wanted = self.written_bytes.saturating_add(request.bytes());
-            if request.bytes() > 0 && wanted > space_bytes {
+            let total_bytes = self.written_bytes.saturating_add(request.bytes());
+            if request.bytes() > 0 && total_bytes > space_bytes {
                 result = DiskStatus::NoSpace;
             } else {
-                self.written_bytes = wanted;
+                self.written_bytes = total_bytes;
             }
         }
         let survives = match (result, request.kind()) {

@@ -1,8 +1,8 @@
 //! A storage wrapper that injects disk faults.
 //!
 //! For each request, [`Faulty`] gets an outcome from [`DiskFaults`], sleeps for its delay, and
-//! fails if required. A write that leaves nothing on disk never reaches the inner store. Without
-//! fault rules, the wrapper has no effect.
+//! fails if required. A failed write is passed to the inner store only if the outcome says that its
+//! data survives. Without fault rules, the wrapper has no effect.
 
 use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -50,7 +50,6 @@ impl FaultHandle {
         self.lock().faults.set_rules(rules);
     }
 
-    /// Returns the current rules.
     #[must_use]
     pub fn rules(&self) -> DiskRules {
         self.lock().faults.rules().clone()
@@ -121,7 +120,7 @@ pub struct Faulty<S> {
     inner: S,
     faults: FaultHandle,
     sleep: Sleep,
-    failed: Option<String>,
+    failure: Option<String>,
 }
 
 impl<S: std::fmt::Debug> std::fmt::Debug for Faulty<S> {
@@ -133,11 +132,11 @@ impl<S: std::fmt::Debug> std::fmt::Debug for Faulty<S> {
 impl<S: Storage> Faulty<S> {
     /// Wraps `inner`, using `sleep` to simulate delays.
     pub fn new(inner: S, faults: FaultHandle, sleep: Sleep) -> Self {
-        Self { inner, faults, sleep, failed: None }
+        Self { inner, faults, sleep, failure: None }
     }
 
     fn check_usable(&self) -> Result<(), StorageError> {
-        match &self.failed {
+        match &self.failure {
             Some(reason) => Err(StorageError::Poisoned(reason.clone())),
             None => Ok(()),
         }
@@ -145,7 +144,7 @@ impl<S: Storage> Faulty<S> {
 
     fn poison_on_error<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
         if let Err(error) = &result {
-            self.failed = Some(error.to_string());
+            self.failure = Some(error.to_string());
         }
         result
     }

@@ -1,26 +1,28 @@
 //! The `fence` file, which stores a node's identity, term and vote (paper Figure 2: currentTerm,
 //! votedFor).
 //!
-//! It is kept outside the database because a lost vote is the only loss that cannot be repaired. A
-//! change is written to one slot and synced, after which the node may send messages that depend on
-//! it. [`Fence::settle`] copies it to the other slot right afterwards, and always before the next
-//! change. A crash during a change thus leaves either the old or the new record, and once both
-//! slots are written, corruption of either one is harmless.
+//! The term and vote are kept outside the database, because a leader can restore lost entries but
+//! not a lost vote. The file has two slots, each with a full copy of the record. A change is
+//! written to one slot and synced, after which the node may send messages that depend on the
+//! change. [`Fence::settle`] updates the other slot right afterwards, and always before the next
+//! change. A crash during a change thus leaves either the old or the new record. Once both slots
+//! are written, corruption of either one is harmless.
 //!
-//! The term and the epoch never decrease, and a vote never changes within its term.
+//! The term and the epoch (the number of times that the store was opened) never decrease, and a
+//! vote never changes within its term.
 
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::records::check_transition;
-use super::slots::{Kind, Slot, Slots};
+use super::slots::{FileFormat, Slot, Slots};
 use super::{Identity, StorageError, files::Files};
 use crate::raft::{Configuration, Epoch, HardState, NodeId};
 use crate::util::codec;
 use crate::util::mutants::mutant;
 
-const KIND: Kind = Kind { magic: *b"RAFTFEN1", format: 1 };
+const FILE_FORMAT: FileFormat = FileFormat { magic: *b"RAFTFEN1", format: 1 };
 
 /// The initialization state of a node's directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,29 +54,30 @@ pub struct FenceRecord {
     pub quarantine: Option<String>,
 }
 
-/// The maximum length of a quarantine reason, so that the record fits in a slot.
+/// The maximum length of a quarantine reason, so that the record fits in a 4 KiB slot of the file.
 const REASON_BYTES_MAX: usize = 600;
 
 /// An open `fence` file, which stores the node's identity, term and vote.
 #[derive(Debug)]
 pub struct Fence {
     slots: Slots,
-    number: u64,
+    sequence: u64,
     record: FenceRecord,
     stale: Option<StaleSlot>,
 }
 
-/// Of the two slots in the term and vote file, the slot that doesn't hold the current record yet.
+/// An out-of-date copy of the term and vote. The file keeps two copies in separate slots, and
+/// updates them one after the other.
 #[derive(Clone, Copy, Debug)]
 struct StaleSlot {
     slot: usize,
     readable: bool,
-    /// Whether the up-to-date slot may still be unsynced.
+    /// Whether the file's other slot, which holds the current record, may still need a sync.
     unsynced: bool,
 }
 
 impl Fence {
-    /// Creates the `fence` file for a new node directory.
+    /// Creates the file that stores the identity, term and vote of a new node.
     pub fn create(files: &dyn Files, path: &Path, identity: &Identity, store: u128) -> Result<Self, StorageError> {
         let record = FenceRecord {
             cluster: identity.cluster,
@@ -87,17 +90,21 @@ impl Fence {
             clean: true,
             quarantine: None,
         };
-        let slots = Slots::create(files, path, KIND, 1, &encode(&record, path)?)?;
-        Ok(Self { slots, number: 1, record, stale: None })
+        let slots = Slots::create(files, path, FILE_FORMAT, 1, &encode(&record, path)?)?;
+        Ok(Self { slots, sequence: 1, record, stale: None })
     }
 
-    /// Opens the `fence` file and checks its identity, without modifying it.
+    /// Opens the term and vote file without modifying it. Fails unless the file belongs to
+    /// `identity`.
     pub fn open(files: &dyn Files, path: &Path, identity: &Identity) -> Result<Self, StorageError> {
-        let (slots, found) = Slots::open(files, path, KIND)?;
+        let (slots, found) = Slots::open(files, path, FILE_FORMAT)?;
         let read = found.map(|slot| slot.as_ref().and_then(decode));
-        let newest =
-            read.iter().enumerate().filter_map(|(which, slot)| Some((which, slot.as_ref()?))).max_by_key(|(_, s)| s.0);
-        let Some((which, (number, record))) = newest else {
+        let newest = read
+            .iter()
+            .enumerate()
+            .filter_map(|(slot_index, slot)| Some((slot_index, slot.as_ref()?)))
+            .max_by_key(|(_, s)| s.0);
+        let Some((slot_index, (sequence, record))) = newest else {
             return Err(StorageError::Amnesia {
                 path: path.to_owned(),
                 why: "both slots of the fence are unreadable".to_owned(),
@@ -105,15 +112,15 @@ impl Fence {
         };
         Identity { cluster: record.cluster, node: record.node, configuration: record.configuration.clone() }
             .check(identity, path)?;
-        let stale = match &read[1 - which] {
-            Some(other) if other == &(*number, record.clone()) => None,
-            other => Some(StaleSlot { slot: 1 - which, readable: other.is_some(), unsynced: true }),
+        let stale = match &read[1 - slot_index] {
+            Some(other) if other == &(*sequence, record.clone()) => None,
+            other => Some(StaleSlot { slot: 1 - slot_index, readable: other.is_some(), unsynced: true }),
         };
-        Ok(Self { number: *number, record: record.clone(), slots, stale })
+        Ok(Self { sequence: *sequence, record: record.clone(), slots, stale })
     }
 
-    /// Returns the slot that was unreadable when the file was opened, if any. Call this before the
-    /// first update.
+    /// Returns which of the file's two redundant slots was unreadable on opening, if any. Call this
+    /// before the first update, which repairs the slot.
     #[must_use]
     pub fn unreadable_slot(&self) -> Option<usize> {
         self.stale.filter(|stale| !stale.readable).map(|stale| stale.slot)
@@ -126,7 +133,7 @@ impl Fence {
             // Sync the slot with the current record before overwriting the other slot.
             self.slots.sync()?;
         }
-        self.slots.write(slot, self.number, &encode(&self.record, self.slots.path())?)?;
+        self.slots.write(slot, self.sequence, &encode(&self.record, self.slots.path())?)?;
         self.slots.sync()?;
         self.stale = None;
         Ok(())
@@ -136,7 +143,8 @@ impl Fence {
         &self.record
     }
 
-    /// Updates the record and makes it durable in one slot. Writes nothing if it is unchanged.
+    /// Updates the record and makes it durable in the first of the file's two slots. Writes nothing
+    /// if the record is unchanged.
     ///
     /// # Panics
     /// Panics if the term or epoch would decrease, or the vote would change within a term.
@@ -159,22 +167,22 @@ impl Fence {
         }
         let payload = encode(&next, self.slots.path())?;
         mutant!("overwrite_unsynced_fence", self.settle()?);
-        self.slots.write(0, self.number + 1, &payload)?;
+        self.slots.write(0, self.sequence + 1, &payload)?;
         mutant!("vote_before_fence_sync", self.slots.sync()?);
-        self.number += 1;
+        self.sequence += 1;
         self.record = next;
         self.stale = Some(StaleSlot { slot: 1, readable: true, unsynced: false });
         Ok(())
     }
 }
 
-/// Reads a `fence` file without locking its directory. Returns `None` if the file is missing or
-/// unreadable.
+/// Reads a node's identity, term and vote without locking its directory. Returns `None` if the file
+/// is missing or unreadable.
 #[must_use]
 pub fn peek(files: &dyn Files, path: &Path) -> Option<FenceRecord> {
-    let (_, found) = Slots::open(files, path, KIND).ok()?;
+    let (_, found) = Slots::open(files, path, FILE_FORMAT).ok()?;
     let read = found.iter().filter_map(|slot| slot.as_ref().and_then(decode));
-    read.max_by_key(|(number, _)| *number).map(|(_, record)| record)
+    read.max_by_key(|(sequence, _)| *sequence).map(|(_, record)| record)
 }
 
 fn encode(record: &FenceRecord, path: &Path) -> Result<Vec<u8>, StorageError> {
@@ -182,5 +190,5 @@ fn encode(record: &FenceRecord, path: &Path) -> Result<Vec<u8>, StorageError> {
 }
 
 fn decode(slot: &Slot) -> Option<(u64, FenceRecord)> {
-    codec::decode(&slot.payload).ok().map(|record| (slot.number, record))
+    codec::decode(&slot.payload).ok().map(|record| (slot.sequence, record))
 }

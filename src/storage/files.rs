@@ -1,4 +1,5 @@
-//! The file system abstraction for the fence, mark, snapshot and peer files.
+//! The file system abstraction for the files that a store keeps outside its database, such as
+//! snapshots and the term and vote.
 //!
 //! Everything that a store keeps outside its database is written through [`Files`], so that tests
 //! can substitute a simulated disk and crash it after any step. fjall does its own I/O.

@@ -1,10 +1,10 @@
 //! Creates a node directory from existing state, for restoring a backup or recovering a cluster
 //! from a single surviving node.
 //!
-//! The store is built in a staging subdirectory, and its parts are then moved into place with the
-//! `fence` file last. A directory with data but no fence is rejected ([`StorageError::Amnesia`]),
-//! so a partially created node never starts. A non-empty directory is never modified, and the
-//! initial state is verified as it is written.
+//! The store is built in a staging subdirectory, and its files are then moved into place. The
+//! `fence` file, which holds the term and vote, is moved last. A directory without that file is
+//! rejected, so a partially created node never starts. A non-empty directory is never modified, and
+//! the initial state is verified as it is written.
 //!
 //! A surviving node's state is read from a copy of its directory, because opening a store repairs
 //! it and deletes unused files.
@@ -20,16 +20,16 @@ use super::{Identity, Storage as _, StorageError, fence};
 use crate::raft::{Entry, Epoch, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
 use crate::util::durable;
 
-/// The names of two temporary directories, which a crash may leave behind. The new store is built
-/// in the first, and a surviving node's directory is copied to the second.
+/// The temporary subdirectory in which a new store is built. A crash may leave it behind.
 pub(super) const STAGING_DIR: &str = "founding.tmp";
-const COPY: &str = "survivor.tmp";
+/// The temporary subdirectory for the copy of a surviving node. A crash may leave it behind.
+const COPY_DIR: &str = "survivor.tmp";
 /// The files and directories of a new node, in the order in which they are moved into place.
-const PARTS: [&str; 5] = ["snap", "db", "mark", ORIGIN, "fence"];
+const PARTS: [&str; 5] = ["snap", "db", "mark", ORIGIN_FILE, "fence"];
 /// The name of the file that records [`InitialState::origin`].
-const ORIGIN: &str = "origin";
+const ORIGIN_FILE: &str = "origin";
 /// The approximate size of each batch of entries.
-const WRITE_BYTES: u64 = 4 << 20;
+const BATCH_BYTES: u64 = 4 << 20;
 
 /// The state that a new node directory is created with.
 pub struct InitialState {
@@ -49,13 +49,13 @@ pub struct InitialState {
 /// contain only leftovers from an interrupted attempt.
 #[must_use]
 pub fn is_free(path: &Path) -> bool {
-    // The `fence` file is moved into place last. If it is still in the staging directory, the files
-    // that were already moved are leftovers too.
+    // The term and vote file (`fence`) is moved into place last. If it is still in the staging
+    // directory, the move was interrupted, and the files that were already moved are leftovers too.
     let was_moving = path.join(STAGING_DIR).join("fence").exists();
     let is_leftover = |entry: fs::DirEntry| {
         let name = entry.file_name();
         let is_part = was_moving && name != "fence" && PARTS.iter().any(|part| name == *part);
-        is_part || name == STAGING_DIR || name == COPY || name == "lock" || durable::is_system_entry(&name)
+        is_part || name == STAGING_DIR || name == COPY_DIR || name == "lock" || durable::is_system_entry(&name)
     };
     holds_nothing(path) || fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_leftover)))
 }
@@ -65,10 +65,11 @@ pub fn is_free(path: &Path) -> bool {
 pub fn is_created_from(path: &Path, origin: &str) -> bool {
     // Creating the node opens the store once, so its epoch is 1.
     let is_unstarted = fence::peek(&OsFiles, &path.join("fence")).is_some_and(|record| record.epoch == Epoch(1));
-    is_unstarted && fs::read_to_string(path.join(ORIGIN)).is_ok_and(|found| found == origin)
+    is_unstarted && fs::read_to_string(path.join(ORIGIN_FILE)).is_ok_and(|found| found == origin)
 }
 
-/// Creates a node directory that contains `initial`. Fails unless [`is_free`] holds for `path`.
+/// Creates a node directory that contains `initial`. Fails if `path` already holds data (see
+/// [`is_free`]).
 pub fn create_node_dir(
     path: &Path,
     identity: &Identity,
@@ -85,7 +86,7 @@ pub fn create_node_dir(
     }
     remove_if_exists(&staging, |path| fs::remove_dir_all(path))?;
     options.files.create_dir(path).context("creating", path)?;
-    let result = fill(&staging, identity, initial, options);
+    let result = write_initial_state(&staging, identity, initial, options);
     if result.is_err() {
         // Ignore cleanup errors, since the original error is more useful.
         let _ = fs::remove_dir_all(&staging);
@@ -107,29 +108,29 @@ pub fn create_node_dir(
 pub struct NodeDirCopy {
     path: PathBuf,
     /// Whether the copy's parent directory was created just for the copy.
-    is_new: bool,
+    created_parent: bool,
     _lock: Lock,
 }
 
 impl NodeDirCopy {
-    /// Copies the store in `from` to a subdirectory of `to`, for which [`is_free`] must hold.
+    /// Copies the store in `from` to a subdirectory of `to`. `to` must not hold any data (see
+    /// [`is_free`]).
     pub fn new(from: &Path, to: &Path) -> Result<Self, StorageError> {
         let source = NodeDir::new(from);
         let lock = source.lock()?;
-        let path = to.join(COPY);
-        let is_new = !to.exists();
+        let path = to.join(COPY_DIR);
+        let created_parent = !to.exists();
         remove_if_exists(&path, |path| fs::remove_dir_all(path))?;
         OsFiles.create_dir(&path).context("creating", &path)?;
         // Construct the guard now, so that the copy is deleted if a later step fails.
-        let copy = Self { path, is_new, _lock: lock };
-        let parts = [&source.fence, &source.mark, &source.database, &source.snapshots, &source.journal_aside];
+        let copy = Self { path, created_parent, _lock: lock };
+        let parts = [&source.fence, &source.mark, &source.database, &source.snapshots, &source.journal_backup];
         for part in parts.into_iter().filter(|part| part.exists()) {
             copy_all(part, &copy.path.join(part.file_name().unwrap_or_default())).context("copying", part)?;
         }
         Ok(copy)
     }
 
-    /// Returns the path of the copy.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -141,7 +142,7 @@ impl Drop for NodeDirCopy {
         if let Err(error) = fs::remove_dir_all(&self.path) {
             tracing::warn!(%error, path = %self.path.display(), "cannot remove a temporary copy");
         }
-        if self.is_new {
+        if self.created_parent {
             // This fails harmlessly if a node has since been created in the directory.
             let _ = fs::remove_dir(durable::parent(&self.path));
         }
@@ -160,11 +161,16 @@ fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn fill(staging: &Path, identity: &Identity, initial: InitialState, options: FjallOptions) -> Result<(), StorageError> {
+fn write_initial_state(
+    staging: &Path,
+    identity: &Identity,
+    initial: InitialState,
+    options: FjallOptions,
+) -> Result<(), StorageError> {
     let InitialState { origin, hard_state, snapshot, entries } = initial;
     let mut store = FjallStorage::open(staging, identity, options)?;
     store.load()?;
-    durable::create(&staging.join(ORIGIN), durable::PRIVATE, origin.as_bytes()).context("writing", staging)?;
+    durable::create(&staging.join(ORIGIN_FILE), durable::PRIVATE, origin.as_bytes()).context("writing", staging)?;
     let mut number = 0;
     let mut write = |store: &mut FjallStorage, snapshot, entries: Vec<Entry>| {
         number += 1;
@@ -201,7 +207,7 @@ fn fill(staging: &Path, identity: &Identity, initial: InitialState, options: Fja
     for entry in entries {
         bytes += entry.cost_bytes();
         batch.push(entry);
-        if bytes >= WRITE_BYTES {
+        if bytes >= BATCH_BYTES {
             write(&mut store, None, std::mem::take(&mut batch))?;
             bytes = 0;
         }

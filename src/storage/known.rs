@@ -1,4 +1,5 @@
-//! The `peers` file, which records the store of each peer and the node's own recent incarnations.
+//! The `peers` file, which records each peer's store ID and this node's recent incarnations
+//! (process runs).
 //!
 //! A peer can keep its node ID while losing state: a wiped disk has lost its votes, a cloned disk
 //! can vote twice, and a restored backup has forgotten later acknowledgments. So the first store ID
@@ -13,8 +14,8 @@
 //! | magic (8 bytes) | format (u32 LE) | length (u32 LE) | record | xxh3-128 of the rest (LE) |
 //! ```
 //!
-//! A peer's store and incarnation are durable before the peer is accepted, and the recorded epoch
-//! never decreases. The file is replaced atomically.
+//! A peer is accepted only after its store ID and incarnation (process run) are durable in this
+//! file. A peer's recorded epoch never decreases. The file is replaced atomically.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -33,13 +34,15 @@ use crate::util::{codec, random};
 /// The name of the file within a node's directory.
 pub const FILE_NAME: &str = "peers";
 
-/// The name of the file that lists the peers that reject this node's store, one ID per line.
+/// The name of a file with one node ID per line. The listed peers have refused to accept this
+/// node's store.
 const REFUSED_FILE_NAME: &str = "refused-by";
 
 const MAGIC: [u8; 8] = *b"RAFTPEE1";
-/// The format that this release writes, and the newest it reads. Format 1 had no incarnations.
+/// The format that this release writes, and the newest it reads. Format 1 did not record
+/// incarnations (process runs).
 const FORMAT: u32 = 2;
-const HEAD_BYTES: usize = 8 + 4 + 4;
+const HEADER_BYTES: usize = 8 + 4 + 4;
 const CHECKSUM_BYTES: usize = 16;
 /// The maximum number of bytes to read, which is ample for any cluster size.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -53,15 +56,15 @@ pub struct KnownStore {
     pub store: u128,
     /// The peer's control address, which consoles connect to.
     pub control: String,
-    /// The peer's latest known incarnation, or `None` if this record was written by an earlier
-    /// release.
+    /// The latest process run of the peer that this node has seen, or `None` if an earlier release
+    /// wrote this record.
     pub incarnation: Option<Incarnation>,
 }
 
 /// The contents of the `peers` file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Record {
-    /// The recent incarnations of this node's store, oldest first.
+    /// This node's recent process runs, oldest first.
     incarnations: Vec<Incarnation>,
     peers: BTreeMap<NodeId, KnownStore>,
 }
@@ -131,7 +134,8 @@ impl KnownStores {
         Ok(seen.store)
     }
 
-    /// Records a new incarnation of this node's store. Call this before announcing it to peers.
+    /// Durably records that this node has started a new process run. Call this before connecting to
+    /// peers.
     pub fn record_incarnation(&self, epoch: Epoch) -> Result<(), StorageError> {
         let mut record = lock(&self.record);
         let mut next = record.clone();
@@ -143,7 +147,7 @@ impl KnownStores {
         Ok(())
     }
 
-    /// Returns the recent incarnations of this node's store, oldest first.
+    /// Returns this node's recent process runs, oldest first.
     pub fn incarnations(&self) -> Vec<Incarnation> {
         lock(&self.record).incarnations.clone()
     }
@@ -185,7 +189,7 @@ fn encode_record(record: &Record, path: &Path) -> Result<Vec<u8>, StorageError> 
     let corrupt = |why: String| StorageError::Corrupt { path: path.to_owned(), why };
     let list = codec::encode(record).map_err(|error| corrupt(error.to_string()))?;
     let length = u32::try_from(list.len()).map_err(|_| corrupt("the list of peers is too long".to_owned()))?;
-    let mut bytes = Vec::with_capacity(HEAD_BYTES + list.len() + CHECKSUM_BYTES);
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + list.len() + CHECKSUM_BYTES);
     bytes.extend(MAGIC);
     bytes.extend(FORMAT.to_le_bytes());
     bytes.extend(length.to_le_bytes());

@@ -14,7 +14,7 @@ use crate::raft::{Base, Digest, Entry, HardState, Index, LogPosition, Persist, P
 pub(super) struct LogShape {
     base: Base,
     chains: VecDeque<Digest>,
-    /// The index at which each term starts, for the terms after that of the last compacted entry.
+    /// The first index of each term in the log. The term of the last compacted entry is not listed.
     terms: Vec<(Index, Term)>,
 }
 
@@ -43,7 +43,8 @@ impl LogShape {
         Index(self.base.position.index.0 + self.chains.len() as u64)
     }
 
-    /// Returns the position and hash at `index`, which may be the base or any entry.
+    /// Returns the position and hash at `index`, which may be any entry in the log or the last
+    /// compacted entry.
     pub(super) fn at(&self, index: Index) -> Option<(LogPosition, Digest)> {
         let offset = index.0.checked_sub(self.base.position.index.0)?;
         if offset == 0 {
@@ -95,18 +96,18 @@ pub(super) struct Plan<'a> {
     /// The latest snapshot in the batch.
     pub(super) snapshot: Option<PersistSnapshot>,
     /// If the log is truncated, the last position and hash that the old and new logs share.
-    pub(super) common: Option<(LogPosition, Digest)>,
+    pub(super) last_kept: Option<(LogPosition, Digest)>,
 }
 
 impl Plan<'_> {
-    fn cut_from(&mut self, shape: &mut LogShape, from: Index) {
+    fn truncate_from(&mut self, shape: &mut LogShape, from: Index) {
         self.removes.extend(shape.truncate_from(from).map(Index));
         self.puts.retain(|entry| entry.index < from);
     }
 
-    fn lower_common(&mut self, position: LogPosition, chain: Digest) {
-        if self.common.is_none_or(|(lowest, _)| position.index < lowest.index) {
-            self.common = Some((position, chain));
+    fn lower_last_kept(&mut self, position: LogPosition, chain: Digest) {
+        if self.last_kept.is_none_or(|(lowest, _)| position.index < lowest.index) {
+            self.last_kept = Some((position, chain));
         }
     }
 }
@@ -123,8 +124,8 @@ pub(super) fn plan<'a>(shape: &mut LogShape, writes: &'a [Persist]) -> Result<Pl
                 return Err(format!("truncation from {from} reaches below the log, which starts at {}", shape.first()));
             }
             if from <= shape.last_index() {
-                plan.cut_from(shape, from);
-                plan.lower_common(shape.last(), shape.chain());
+                plan.truncate_from(shape, from);
+                plan.lower_last_kept(shape.last(), shape.chain());
             }
         }
         for entry in &write.entries {
@@ -147,14 +148,14 @@ fn record_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &Persist
         if last.index < shape.base.position.index {
             return Err(format!("snapshot {last} lies below the log, which starts at {}", shape.first()));
         }
-        // Installing the snapshot replaces the log. Assume that the old and new logs agree up to
-        // the snapshot's second-to-last entry, or up to the end of the old log if that is earlier.
+        // Installing the snapshot replaces the log, which counts as a truncation. Treat the old
+        // entries before the snapshot's last index as kept, and all later entries as removed.
         let shared = last.index.previous().min(shape.last_index());
         let (position, chain) = shape.at(shared).unwrap_or_default();
         if position.index < shape.last_index() {
-            plan.lower_common(position, chain);
+            plan.lower_last_kept(position, chain);
         }
-        plan.cut_from(shape, Index::ZERO);
+        plan.truncate_from(shape, Index::ZERO);
         plan.removes.retain(|index| *index > last.index);
         *shape = LogShape::new(Base { position: last, chain: snapshot.meta.chain });
     } else {

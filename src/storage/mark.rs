@@ -1,36 +1,40 @@
 //! The `mark` file, which records the last log position that the node acknowledged.
 //!
-//! fjall silently truncates its journal at the first unreadable byte. The mark exposes this: a log
-//! that ends before the mark, or differs at it, has lost acknowledged entries.
+//! fjall silently truncates its journal at the first unreadable byte. Recording the last
+//! acknowledged position (the "mark") in a separate file exposes such a loss: the recovered log
+//! ends before that position, or has a different entry there.
 //!
-//! The mark is written, but not synced, after each batch is synced and before it is acknowledged.
-//! It is synced alongside the first batch that comes 50 ms after its last sync, or after 50 ms of
-//! idleness. It is therefore exact after a process crash, and lags by at most 100 ms after a power
-//! failure. Only one slot is written between syncs, so the other slot is always durable.
+//! The file is written after each batch of entries is synced and before the batch is acknowledged.
+//! The file itself is synced lazily: with the first batch that comes 50 ms after its last sync, or
+//! after 50 ms of idleness. The recorded position is therefore exact after a process crash, and
+//! lags by at most 100 ms after a power failure. Only one of the file's two slots is written
+//! between syncs, so the other slot is always durable.
 //!
-//! A node that has lost part of its log may vote only if its mark is exact (see
-//! `docs/internals/quarantine.md`). The mark therefore includes the OS boot ID, since no write is
-//! lost within one boot. Once a mark is known to be exact, that fact is stored as well, so it
-//! survives any number of restarts during quarantine.
+//! A node that has lost part of its log may vote only if it knows exactly how much it had
+//! acknowledged (see `docs/internals/quarantine.md`). The file therefore includes the OS boot ID:
+//! if the OS has not rebooted, no write was lost and the recorded position is exact. That finding
+//! is then stored as well, so that it survives any number of restarts during quarantine.
 //!
-//! The mark is never ahead of the log: it is lowered and synced before the log is truncated. A mark
-//! that may lag behind an acknowledgment is never reported as exact.
+//! The recorded position is never ahead of the log, because it is lowered and synced before the log
+//! is truncated. The position is reported as exact only if it is certain to cover every
+//! acknowledgment.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::slots::{Kind, Slot, Slots};
+use super::slots::{FileFormat, Slot, Slots};
 use super::{StorageError, files::Files};
 use crate::raft::{Digest, LogPosition};
 use crate::util::codec;
 use crate::util::mutants::mutant;
 
 /// The format of the `mark` file. Format 1 contained only the [`MarkRecord`].
-const KIND: Kind = Kind { magic: *b"RAFTMRK1", format: 2 };
+const FILE_FORMAT: FileFormat = FileFormat { magic: *b"RAFTMRK1", format: 2 };
 
-/// How long the `mark` file may stay unsynced, measured from the previous sync.
+/// How long the record of the last acknowledged position may stay unsynced, measured from the
+/// previous sync.
 pub const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The last acknowledged log position of a store.
@@ -44,14 +48,15 @@ pub struct MarkRecord {
     pub chain: Digest,
 }
 
-/// The contents of a slot in the `mark` file.
+/// One stored copy of the last acknowledged position, with the data needed to tell whether it is up
+/// to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct SlotData {
     record: MarkRecord,
     /// The OS boot ID at the time of writing.
     boot: Option<u128>,
-    /// Whether `record` is exact: the node acknowledges no later entry until a newer record is
-    /// durable.
+    /// Whether `record` is certain to cover every acknowledged entry, even after a power failure.
+    /// While this is set, the node syncs a newer record before it acknowledges more entries.
     exact: bool,
 }
 
@@ -59,45 +64,67 @@ struct SlotData {
 #[derive(Debug)]
 pub struct Mark {
     slots: Slots,
-    number: u64,
+    sequence: u64,
     data: SlotData,
     /// The current OS boot ID.
     boot: Option<u128>,
     /// Whether one of the two slots was unreadable when the file was opened. That slot may have
     /// held a newer record.
-    is_torn: bool,
-    /// The slot that may be overwritten. The other slot is durable.
-    free: usize,
+    has_unreadable_slot: bool,
+    /// Which of the file's two slots the next write goes to. The other slot holds a durable record
+    /// and must stay untouched.
+    writable_slot: usize,
     unsynced: bool,
     synced_at: Instant,
 }
 
 impl Mark {
-    /// Creates a `mark` file that contains `record`. The record is flagged as inexact, since the
-    /// new file may be replacing a lost one.
+    /// Creates the file with `record` as the last acknowledged position. The position is flagged as
+    /// possibly outdated, since the new file may be replacing a lost one.
     pub fn create(files: &dyn Files, path: &Path, record: MarkRecord, now: Instant) -> Result<Self, StorageError> {
         let boot = files.boot_id();
         let data = SlotData { record, boot: None, exact: false };
-        let slots = Slots::create(files, path, KIND, 1, &encode(&data, path)?)?;
-        Ok(Self { slots, number: 1, data, boot, is_torn: false, free: 0, unsynced: false, synced_at: now })
+        let slots = Slots::create(files, path, FILE_FORMAT, 1, &encode(&data, path)?)?;
+        Ok(Self {
+            slots,
+            sequence: 1,
+            data,
+            boot,
+            has_unreadable_slot: false,
+            writable_slot: 0,
+            unsynced: false,
+            synced_at: now,
+        })
     }
 
-    /// Opens a `mark` file, or returns `None` if both slots are unreadable. A corrupt slot is left
-    /// for the next write to repair.
+    /// Opens the file, or returns `None` if both of its redundant slots are unreadable. A single
+    /// corrupt slot is left for the next write to repair.
     pub fn open(files: &dyn Files, path: &Path, now: Instant) -> Result<Option<Self>, StorageError> {
-        let (slots, found) = Slots::open(files, path, KIND)?;
+        let (slots, found) = Slots::open(files, path, FILE_FORMAT)?;
         let read = found.map(|slot| slot.as_ref().and_then(decode));
-        let is_torn = read.iter().any(Option::is_none);
-        let newest =
-            read.iter().enumerate().filter_map(|(which, slot)| slot.map(|slot| (which, slot))).max_by_key(|(_, s)| s.0);
-        let Some((which, (number, data))) = newest else {
+        let has_unreadable_slot = read.iter().any(Option::is_none);
+        let newest = read
+            .iter()
+            .enumerate()
+            .filter_map(|(slot_index, slot)| slot.map(|slot| (slot_index, slot)))
+            .max_by_key(|(_, s)| s.0);
+        let Some((slot_index, (sequence, data))) = newest else {
             return Ok(None);
         };
         // The newest slot may only be in the page cache. Sync it before overwriting the other.
         slots.sync()?;
         let boot = files.boot_id();
-        let free = 1 - which;
-        Ok(Some(Self { slots, number, data, boot, is_torn, free, unsynced: false, synced_at: now }))
+        let writable_slot = 1 - slot_index;
+        Ok(Some(Self {
+            slots,
+            sequence,
+            data,
+            boot,
+            has_unreadable_slot,
+            writable_slot,
+            unsynced: false,
+            synced_at: now,
+        }))
     }
 
     pub fn record(&self) -> MarkRecord {
@@ -109,9 +136,8 @@ impl Mark {
     /// effect.
     #[must_use]
     pub fn is_exact(&self, was_closed: bool) -> bool {
-        let is_of_this_boot =
-            mutant!("trust_mark_after_reboot", self.boot.is_some() && self.data.boot == self.boot, true);
-        !self.is_torn && (self.data.exact || was_closed || is_of_this_boot)
+        let is_same_boot = mutant!("trust_mark_after_reboot", self.boot.is_some() && self.data.boot == self.boot, true);
+        !self.has_unreadable_slot && (self.data.exact || was_closed || is_same_boot)
     }
 
     /// Advances the recorded end of the log to `last`, which must be durable. Call this before
@@ -119,8 +145,8 @@ impl Mark {
     pub fn advance(&mut self, last: LogPosition, chain: Digest) -> Result<(), StorageError> {
         let data = self.slot_data(MarkRecord { last, chain, ..self.record() }, false);
         if self.data != data {
-            self.slots.write(self.free, self.number + 1, &encode(&data, self.slots.path())?)?;
-            self.number += 1;
+            self.slots.write(self.writable_slot, self.sequence + 1, &encode(&data, self.slots.path())?)?;
+            self.sequence += 1;
             self.data = data;
             self.unsynced = true;
         }
@@ -144,21 +170,21 @@ impl Mark {
     pub fn set(&mut self, record: MarkRecord, exact: bool, now: Instant) -> Result<(), StorageError> {
         let data = self.slot_data(record, exact);
         let payload = encode(&data, self.slots.path())?;
-        self.slots.write_both(self.free, self.number + 1, &payload)?;
-        self.number += 1;
+        self.slots.write_both(self.writable_slot, self.sequence + 1, &payload)?;
+        self.sequence += 1;
         self.data = data;
-        self.is_torn = false;
+        self.has_unreadable_slot = false;
         self.unsynced = false;
         self.synced_at = now;
         Ok(())
     }
 
-    /// Durably flags the recorded end of the log as inexact. Used when the store turns out to be an
-    /// outdated copy.
+    /// Durably records that the node may have acknowledged entries beyond the stored position. Used
+    /// when the store turns out to be an outdated copy.
     pub fn set_inexact(&mut self) -> Result<(), StorageError> {
         let data = SlotData { boot: None, exact: false, ..self.data };
-        self.slots.write_both(self.free, self.number + 1, &encode(&data, self.slots.path())?)?;
-        self.number += 1;
+        self.slots.write_both(self.writable_slot, self.sequence + 1, &encode(&data, self.slots.path())?)?;
+        self.sequence += 1;
         self.data = data;
         self.unsynced = false;
         Ok(())
@@ -169,27 +195,26 @@ impl Mark {
         if self.unsynced { self.sync(now) } else { Ok(()) }
     }
 
-    /// Syncs the file.
     pub fn sync(&mut self, now: Instant) -> Result<(), StorageError> {
         if let Err(error) = self.slots.sync() {
             self.invalidate_boot_id();
             return Err(error);
         }
         if self.unsynced {
-            self.free = 1 - self.free;
+            self.writable_slot = 1 - self.writable_slot;
             self.unsynced = false;
         }
         self.synced_at = now;
         Ok(())
     }
 
-    /// Tries to clear the stored boot ID after a failed sync, so that the record is no longer
-    /// treated as exact. The OS may drop the pages that it couldn't write, and then return an older
-    /// record even without a reboot.
+    /// Tries to clear the stored boot ID after a failed sync. A matching boot ID normally proves
+    /// that the record is up to date. After a failed sync, however, the OS may drop the unwritten
+    /// pages and return an older record even without a reboot.
     fn invalidate_boot_id(&self) {
         let inexact = SlotData { boot: None, exact: false, ..self.data };
         if let Ok(payload) = encode(&inexact, self.slots.path()) {
-            let _ = self.slots.write(self.free, self.number + 1, &payload);
+            let _ = self.slots.write(self.writable_slot, self.sequence + 1, &payload);
         }
     }
 
@@ -207,7 +232,7 @@ fn decode(slot: &Slot) -> Option<(u64, SlotData)> {
         1 => codec::decode(&slot.payload).ok().map(|record| SlotData { record, boot: None, exact: false }),
         _ => codec::decode(&slot.payload).ok(),
     };
-    data.map(|data| (slot.number, data))
+    data.map(|data| (slot.sequence, data))
 }
 
 #[cfg(test)]
@@ -218,7 +243,7 @@ mod tests {
     #[test]
     fn mark_file_decodes_in_formats_1_and_2() {
         let record = MarkRecord { store: 3, last: LogPosition::new(7, 2), chain: Digest(9) };
-        let slot = |format, payload: &[u8]| Slot { format, number: 5, payload: payload.to_vec() };
+        let slot = |format, payload: &[u8]| Slot { format, sequence: 5, payload: payload.to_vec() };
         let data = SlotData { record, boot: None, exact: false };
         assert_eq!(decode(&slot(1, &[3, 7, 2, 9])), Some((5, data)));
         assert_eq!(decode(&slot(2, &[3, 7, 2, 9, 0, 0])), Some((5, data)));

@@ -39,16 +39,16 @@ impl Contents {
     /// Applies writes. If they truncate the log, returns the last position that was kept.
     fn apply(&mut self, writes: &[Persist]) -> Result<Option<(LogPosition, Digest)>, String> {
         let plan = plan(&mut self.shape, writes)?;
-        self.cut_from(plan.puts.first().map_or_else(|| self.shape.last().index.next(), |entry| entry.index));
+        self.truncate_from(plan.puts.first().map_or_else(|| self.shape.last().index.next(), |entry| entry.index));
         self.entries.extend(plan.puts.into_iter().cloned());
         while self.entries.pop_front_if(|entry| entry.index < self.shape.first()).is_some() {}
         if let Some(snapshot) = plan.snapshot {
             self.snapshot = Some(snapshot.meta);
         }
-        Ok(plan.common)
+        Ok(plan.last_kept)
     }
 
-    fn cut_from(&mut self, from: Index) {
+    fn truncate_from(&mut self, from: Index) {
         while self.entries.pop_back_if(|entry| entry.index >= from).is_some() {}
     }
 
@@ -67,18 +67,18 @@ struct Disk {
     id: u128,
     committed: Option<Base>,
     epoch: Epoch,
-    /// The synced term and vote. Like the log in `synced`, they survive every crash.
+    /// The synced term and vote, which survive every crash.
     synced_hard_state: HardState,
     synced: Contents,
-    /// The latest term and vote. Like the log in `written`, they include unsynced writes.
+    /// The latest term and vote, which may not be synced yet.
     hard_state: HardState,
     written: Contents,
     /// Writes that are not synced, oldest first.
     unsynced: Vec<Persist>,
     /// The last acknowledged log position and its hash.
-    mark: (LogPosition, Digest),
-    /// Whether `mark` may lag behind the last acknowledgment.
-    is_mark_inexact: bool,
+    acknowledged: (LogPosition, Digest),
+    /// Whether the node may have acknowledged entries beyond the recorded position.
+    is_acknowledged_inexact: bool,
     vote_lost: bool,
     quarantine: Option<String>,
     bodies: BTreeMap<LogPosition, Bytes>,
@@ -87,7 +87,7 @@ struct Disk {
     /// Identifies the current handle to the disk. Older handles may not write.
     handle: u64,
     open: bool,
-    failed: Option<String>,
+    failure: Option<String>,
 }
 
 impl Disk {
@@ -95,16 +95,16 @@ impl Disk {
         if piece.offset == 0 {
             self.incoming = Some((piece.last, Vec::new()));
         }
-        let fits =
+        let is_next_piece =
             |(last, body): &&mut (LogPosition, Vec<u8>)| (*last, body.len() as u64) == (piece.last, piece.offset);
-        let Some((_, body)) = self.incoming.as_mut().filter(fits) else {
+        let Some((_, body)) = self.incoming.as_mut().filter(is_next_piece) else {
             return Err(StorageError::Corrupt { path: path(), why: "a piece of a snapshot is missing".to_owned() });
         };
         body.extend_from_slice(&piece.bytes);
         Ok(())
     }
 
-    fn settle(&mut self) {
+    fn sync(&mut self) {
         let unsynced = std::mem::take(&mut self.unsynced);
         self.synced.apply_accepted(&unsynced);
         self.synced_hard_state = self.hard_state;
@@ -143,7 +143,7 @@ impl MemoryDisk {
         }
         state.open = true;
         state.handle += 1;
-        state.failed = None;
+        state.failure = None;
         state.incoming = None;
         state.epoch = state.epoch.next();
         Ok(MemoryStorage { disk: self.clone(), handle: state.handle })
@@ -206,7 +206,7 @@ impl MemoryDisk {
     /// Silently discards synced entries at or after `from`. The disk must not be open.
     pub fn lose_synced_from(&self, from: Index) {
         let mut state = self.lock();
-        state.synced.cut_from(from);
+        state.synced.truncate_from(from);
         state.synced.shape.truncate_from(from);
         state.written = state.synced.clone();
     }
@@ -224,7 +224,7 @@ impl MemoryDisk {
 
     /// Marks the last acknowledged log position as possibly stale, as after a power failure.
     pub fn doubt_mark(&self) {
-        self.lock().is_mark_inexact = true;
+        self.lock().is_acknowledged_inexact = true;
     }
 
     /// Corrupts an entry in the middle of the log and returns a description of the change.
@@ -299,8 +299,8 @@ impl MemoryStorage {
         if state.handle != self.handle {
             return Err(StorageError::Poisoned("the node crashed".to_owned()));
         }
-        if let Some(why) = &state.failed {
-            return Err(StorageError::Poisoned(why.clone()));
+        if let Some(reason) = &state.failure {
+            return Err(StorageError::Poisoned(reason.clone()));
         }
         Ok(state)
     }
@@ -328,19 +328,19 @@ impl MemoryStorage {
             .try_fold(state.hard_state, |old, new| check_transition(old, new).map(|()| new))
             .and_then(|hard_state| Ok((hard_state, state.written.apply(writes)?)));
         match written {
-            Ok((hard_state, common)) => {
+            Ok((hard_state, last_kept)) => {
                 state.hard_state = hard_state;
                 // Like the on-disk store, move the recorded end of the log back before truncating.
-                if let Some(common) = common
+                if let Some(last_kept) = last_kept
                     && state.quarantine.is_none()
-                    && state.mark.0.index > common.0.index
+                    && state.acknowledged.0.index > last_kept.0.index
                 {
-                    state.mark = common;
+                    state.acknowledged = last_kept;
                 }
                 state.unsynced.extend_from_slice(writes);
                 mutant!("mark_ahead_of_log", (), {
                     if state.quarantine.is_none() {
-                        state.mark = (state.written.shape.last(), state.written.shape.chain());
+                        state.acknowledged = (state.written.shape.last(), state.written.shape.chain());
                     }
                 });
                 mutant!("delete_old_snapshot_early", (), {
@@ -350,7 +350,7 @@ impl MemoryStorage {
                 Ok(())
             }
             Err(why) => {
-                state.failed = Some(why.clone());
+                state.failure = Some(why.clone());
                 Err(StorageError::Database { doing: "writing", why })
             }
         }
@@ -359,11 +359,11 @@ impl MemoryStorage {
     /// Makes all previous writes durable.
     pub fn sync(&mut self) -> Result<(), StorageError> {
         let mut state = self.state()?;
-        state.settle();
+        state.sync();
         // During quarantine, the recorded end of the log never moves back, so that it still shows
         // how much was acknowledged.
-        if state.quarantine.is_none() || state.synced.shape.last() > state.mark.0 {
-            state.mark = (state.synced.shape.last(), state.synced.shape.chain());
+        if state.quarantine.is_none() || state.synced.shape.last() > state.acknowledged.0 {
+            state.acknowledged = (state.synced.shape.last(), state.synced.shape.chain());
         }
         let newest = state.synced.snapshot.as_ref().map(|meta| meta.last);
         state.bodies.retain(|position, _| newest.is_none_or(|newest| *position >= newest));
@@ -395,11 +395,11 @@ impl Storage for MemoryStorage {
             acknowledged: Some(if state.quarantine.is_some() {
                 (LogPosition::ZERO, Digest::default())
             } else {
-                state.mark
+                state.acknowledged
             }),
         });
-        if let Some(why) = &verified.quarantine {
-            notes.push(format!("the log is damaged: {why}"));
+        if let Some(reason) = &verified.quarantine {
+            notes.push(format!("the log is damaged: {reason}"));
             state.quarantine.clone_from(&verified.quarantine);
         }
         state.synced = Contents {
@@ -409,9 +409,10 @@ impl Storage for MemoryStorage {
         };
         state.written = state.synced.clone();
         if state.quarantine.is_none() {
-            state.is_mark_inexact = false;
-            // Unacknowledged entries that survived a crash count as acknowledged from now on.
-            state.mark = (state.synced.shape.last(), state.synced.shape.chain());
+            state.is_acknowledged_inexact = false;
+            // The node may now acknowledge any recovered entry without writing it again, so record
+            // the whole log as acknowledged.
+            state.acknowledged = (state.synced.shape.last(), state.synced.shape.chain());
         }
         Ok(Loaded {
             recovered: Recovered {
@@ -421,7 +422,8 @@ impl Storage for MemoryStorage {
                 base: verified.shape.base(),
                 entries: verified.entries,
                 quarantine: state.quarantine.clone(),
-                promised: (state.quarantine.is_some() && !state.is_mark_inexact).then_some(state.mark.0),
+                promised: (state.quarantine.is_some() && !state.is_acknowledged_inexact)
+                    .then_some(state.acknowledged.0),
             },
             notes,
             store: state.id,
@@ -433,10 +435,10 @@ impl Storage for MemoryStorage {
         self.sync()
     }
 
-    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
+    fn begin_quarantine(&mut self, reason: &str) -> Result<(), StorageError> {
         let mut state = self.state()?;
-        state.quarantine = Some(why.to_owned());
-        state.is_mark_inexact = true;
+        state.quarantine = Some(reason.to_owned());
+        state.is_acknowledged_inexact = true;
         Ok(())
     }
 
@@ -455,13 +457,13 @@ impl Storage for MemoryStorage {
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         let mut state = self.state()?;
         state.quarantine = None;
-        state.is_mark_inexact = false;
-        state.mark = (state.synced.shape.last(), state.synced.shape.chain());
+        state.is_acknowledged_inexact = false;
+        state.acknowledged = (state.synced.shape.last(), state.synced.shape.chain());
         Ok(())
     }
 
     fn snapshots(&self) -> Arc<dyn Snapshots> {
-        Arc::new(MemorySnapshots { disk: self.disk.clone(), recent: Mutex::new(None) })
+        Arc::new(MemorySnapshots { disk: self.disk.clone(), last_read: Mutex::new(None) })
     }
 }
 
@@ -470,7 +472,7 @@ impl Drop for MemoryStorage {
         let mut state = self.disk.lock();
         if state.handle == self.handle {
             // Unsynced writes survive a process exit, because the OS still has them.
-            state.settle();
+            state.sync();
             state.open = false;
         }
     }
@@ -485,20 +487,20 @@ struct MemorySnapshots {
     disk: MemoryDisk,
     /// The most recently read snapshot body. Like an open file, it stays readable after a newer
     /// snapshot replaces it.
-    recent: Mutex<Option<(LogPosition, Bytes)>>,
+    last_read: Mutex<Option<(LogPosition, Bytes)>>,
 }
 
 impl MemorySnapshots {
     fn body(&self, meta: &SnapshotMeta) -> Result<Bytes, StorageError> {
-        let mut recent = lock(&self.recent);
+        let mut last_read = lock(&self.last_read);
         let body = self.disk.lock().bodies.get(&meta.last).cloned();
-        let replaced = || recent.clone().filter(|(last, _)| *last == meta.last).map(|(_, body)| body);
+        let replaced = || last_read.clone().filter(|(last, _)| *last == meta.last).map(|(_, body)| body);
         let body = body.or_else(replaced).ok_or_else(|| StorageError::Io {
             doing: "opening",
             path: path(),
             source: std::io::ErrorKind::NotFound.into(),
         })?;
-        *recent = Some((meta.last, body.clone()));
+        *last_read = Some((meta.last, body.clone()));
         Ok(body)
     }
 }

@@ -7,9 +7,9 @@
 //! # Crash safety
 //!
 //! Once [`Storage::persist`] returns `Ok`, its writes must survive a process crash or power
-//! failure. After an earlier crash, a prefix of the writes survives, each one atomically. The only
-//! exception is that a write's term and vote may survive without its log changes. A store is not
-//! used again after an error, and a failed sync is never retried.
+//! failure. If a crash interrupts the call, a prefix of the writes survives, each one atomically.
+//! The only exception is that a write's term and vote may survive without its log changes. A store
+//! is not used again after an error, and a failed sync is never retried.
 //!
 //! A store that has lost acknowledged entries must report it in [`Recovered::quarantine`].
 
@@ -38,12 +38,10 @@ pub mod memory;
 mod node_dir;
 pub(crate) mod preloaded;
 mod records;
-mod salvage;
 pub(crate) mod side_records;
 mod slots;
 #[doc(hidden)]
 pub mod snapshots;
-mod strays;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -114,7 +112,7 @@ pub trait Storage: Send {
     /// Durably records that a leader found this store to be missing acknowledged entries. Every
     /// later load must report the quarantine.
     #[doc(hidden)]
-    fn begin_quarantine(&mut self, _why: &str) -> Result<(), StorageError> {
+    fn begin_quarantine(&mut self, _reason: &str) -> Result<(), StorageError> {
         Ok(())
     }
 
@@ -133,8 +131,9 @@ pub trait Storage: Send {
 
     /// Durably clears the quarantine after a leader has restored the lost entries.
     ///
-    /// Until then, every [`Storage::load`] must report the quarantine again. The server also keeps
-    /// quarantines of its own, so this must succeed on a store that has reported none.
+    /// Until this is called, every [`Storage::load`] must report the quarantine again. The call
+    /// must also succeed if the store is not quarantined, because the server can quarantine a node
+    /// without involving the store.
     fn end_quarantine(&mut self) -> Result<(), StorageError>;
 
     /// Returns a handle to the snapshot bodies, for concurrent use on other threads.

@@ -13,7 +13,7 @@ use super::{StorageError, founding};
 use crate::util::durable;
 
 /// The name prefix of a corrupt database that was moved aside. The full name ends with a number.
-const ASIDE: &str = "db.broken-";
+const BROKEN_DATABASE_PREFIX: &str = "db.broken-";
 
 /// The paths in a node's directory.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub(super) struct NodeDir {
     pub(super) database: PathBuf,
     pub(super) snapshots: PathBuf,
     /// A copy of the active journal as it was found after an unclean shutdown.
-    pub(super) journal_aside: PathBuf,
+    pub(super) journal_backup: PathBuf,
     /// A scratch database for testing which prefixes of the journal can be opened.
     pub(super) scratch: PathBuf,
 }
@@ -45,7 +45,7 @@ impl NodeDir {
             commit_bound: path.join("commit"),
             database: path.join("db"),
             snapshots: path.join("snap"),
-            journal_aside: path.join("journal.aside"),
+            journal_backup: path.join("journal.aside"),
             scratch: path.join("salvage.tmp"),
         }
     }
@@ -54,7 +54,7 @@ impl NodeDir {
     pub(super) fn lock(&self) -> Result<Lock, StorageError> {
         // Follow symbolic links, since the directory itself may be one.
         match fs::metadata(&self.path) {
-            Ok(meta) if meta.is_dir() => self.refuse_foreign()?,
+            Ok(meta) if meta.is_dir() => self.reject_foreign()?,
             Ok(_) => {
                 return Err(StorageError::Foreign { path: self.path.clone(), why: "it is not a directory".into() });
             }
@@ -82,14 +82,15 @@ impl NodeDir {
         }
     }
 
-    /// Rejects a directory that has no `fence` file. Two cases are allowed: an empty directory, and
-    /// one where a node stopped while creating that file.
-    fn refuse_foreign(&self) -> Result<(), StorageError> {
+    /// Rejects a directory that lacks the `fence` file, which holds a node's identity, term and
+    /// vote. An empty directory is accepted, and so are the leftovers of a crash while creating
+    /// that file.
+    fn reject_foreign(&self) -> Result<(), StorageError> {
         if !self.fence.exists() && self.path.join(founding::STAGING_DIR).exists() {
             let why = "`snapshot restore` or `recover` was interrupted here; run that command again".to_owned();
             return Err(StorageError::Foreign { path: self.path.clone(), why });
         }
-        let mut lost = None;
+        let mut unexpected = None;
         for found in fs::read_dir(&self.path).context("listing", &self.path)? {
             let name = found.context("listing", &self.path)?.file_name();
             if durable::is_system_entry(&name) {
@@ -101,11 +102,11 @@ impl NodeDir {
                 "lock" | "fence.tmp" => {}
                 "mark" | "mark.tmp" | "commit" | "commit.tmp" | "db" | "snap" | "journal.aside" | "salvage.tmp"
                 | "peers" | "peers.tmp" => {
-                    lost = Some(Ok(name));
+                    unexpected = Some(Ok(name));
                 }
-                _ if name.starts_with(ASIDE) => lost = Some(Ok(name)),
+                _ if name.starts_with(BROKEN_DATABASE_PREFIX) => unexpected = Some(Ok(name)),
                 _ => {
-                    lost = Some(Err(name));
+                    unexpected = Some(Err(name));
                     if self.fence.exists() {
                         return Ok(());
                     }
@@ -113,7 +114,7 @@ impl NodeDir {
                 }
             }
         }
-        match lost {
+        match unexpected {
             None => Ok(()),
             Some(Ok(name)) => Err(StorageError::Amnesia {
                 path: self.fence.clone(),
@@ -149,12 +150,12 @@ impl NodeDir {
             return Ok(None);
         }
         let aside = (1..u32::MAX)
-            .map(|number| self.path.join(format!("{ASIDE}{number}")))
+            .map(|number| self.path.join(format!("{BROKEN_DATABASE_PREFIX}{number}")))
             .find(|path| !path.exists())
-            .unwrap_or_else(|| self.path.join(format!("{ASIDE}0")));
+            .unwrap_or_else(|| self.path.join(format!("{BROKEN_DATABASE_PREFIX}0")));
         fs::rename(&self.database, &aside).context("renaming", &self.database)?;
-        if self.journal_aside.exists() {
-            fs::rename(&self.journal_aside, aside.join("journal.aside")).context("renaming", &self.journal_aside)?;
+        if self.journal_backup.exists() {
+            fs::rename(&self.journal_backup, aside.join("journal.aside")).context("renaming", &self.journal_backup)?;
         }
         self.sync()?;
         Ok(Some(aside))
@@ -165,7 +166,10 @@ impl NodeDir {
         let mut newest = None;
         for found in fs::read_dir(&self.path).context("listing", &self.path)? {
             let found = found.context("listing", &self.path)?;
-            let number = found.file_name().to_str().and_then(|name| name.strip_prefix(ASIDE)?.parse::<u32>().ok());
+            let number = found
+                .file_name()
+                .to_str()
+                .and_then(|name| name.strip_prefix(BROKEN_DATABASE_PREFIX)?.parse::<u32>().ok());
             newest = newest.max(number.map(|number| (number, found.path())));
         }
         Ok(newest.map(|(_, path)| path))
@@ -173,7 +177,7 @@ impl NodeDir {
 
     /// Removes the temporary files that are only needed during recovery.
     pub(super) fn remove_temp_files(&self) -> Result<(), StorageError> {
-        remove_if_exists(&self.journal_aside, |path| fs::remove_file(path))?;
+        remove_if_exists(&self.journal_backup, |path| fs::remove_file(path))?;
         remove_if_exists(&self.scratch, |path| fs::remove_dir_all(path))
     }
 }
@@ -186,7 +190,7 @@ pub fn holds_nothing(path: &Path) -> bool {
     entries
         .flatten()
         .map(|entry| entry.file_name())
-        .all(|name| durable::is_system_entry(&name) || ["lock", "fence.tmp"].iter().any(|left| name == *left))
+        .all(|name| durable::is_system_entry(&name) || ["lock", "fence.tmp"].iter().any(|leftover| name == *leftover))
 }
 
 /// Calls `remove` on `path`, ignoring the error if the path doesn't exist.

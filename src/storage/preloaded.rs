@@ -39,8 +39,8 @@ impl Storage for Preloaded {
         self.store.idle()
     }
 
-    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
-        self.store.begin_quarantine(why)
+    fn begin_quarantine(&mut self, reason: &str) -> Result<(), StorageError> {
+        self.store.begin_quarantine(reason)
     }
 
     fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {

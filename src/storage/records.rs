@@ -73,7 +73,7 @@ pub(super) struct Bounds {
 }
 
 impl Bounds {
-    pub(super) fn of(shape: &LogShape) -> Self {
+    pub(super) fn from_shape(shape: &LogShape) -> Self {
         Self { base: shape.base(), last: shape.last(), chain: shape.chain(), removed_to: shape.base().position.index }
     }
 }
@@ -108,11 +108,11 @@ pub(super) struct Owner {
 }
 
 /// Encodes a record as its version, a checksum and the payload.
-pub(super) fn seal<T: Serialize>(record: &T) -> Result<Vec<u8>, String> {
-    seal_as(VERSION, record)
+pub(super) fn encode_record<T: Serialize>(record: &T) -> Result<Vec<u8>, String> {
+    encode_versioned(VERSION, record)
 }
 
-fn seal_as<T: Serialize>(version: u8, record: &T) -> Result<Vec<u8>, String> {
+fn encode_versioned<T: Serialize>(version: u8, record: &T) -> Result<Vec<u8>, String> {
     let payload = codec::encode(record).map_err(|error| error.to_string())?;
     let mut bytes = Vec::with_capacity(9 + payload.len());
     bytes.push(version);
@@ -122,11 +122,11 @@ fn seal_as<T: Serialize>(version: u8, record: &T) -> Result<Vec<u8>, String> {
 }
 
 /// Decodes a record after checking version and checksum.
-pub(super) fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable> {
-    unseal_up_to(VERSION, bytes)
+pub(super) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable> {
+    decode_versioned(VERSION, bytes)
 }
 
-fn unseal_up_to<T: DeserializeOwned>(newest: u8, bytes: &[u8]) -> Result<T, Unreadable> {
+fn decode_versioned<T: DeserializeOwned>(newest: u8, bytes: &[u8]) -> Result<T, Unreadable> {
     let (version, rest) = bytes.split_first().ok_or("an empty record")?;
     let (checksum, payload) = rest.split_at_checked(8).ok_or("a truncated record")?;
     if xxh3_64(payload).to_le_bytes() != *checksum {
@@ -140,7 +140,7 @@ fn unseal_up_to<T: DeserializeOwned>(newest: u8, bytes: &[u8]) -> Result<T, Unre
 }
 
 impl<'a> EntryRecord<'a> {
-    fn of(entry: &'a Entry) -> Self {
+    fn from_entry(entry: &'a Entry) -> Self {
         Self {
             term: entry.term.0,
             kind: match entry.kind {
@@ -178,7 +178,7 @@ impl<'a> EntryRecord<'a> {
 
 /// Encodes consecutive entries as a segment, overwriting `bytes`.
 pub(super) fn encode_segment(entries: &[&Entry], bytes: &mut Vec<u8>) -> Result<(), String> {
-    let records: Vec<_> = entries.iter().copied().map(EntryRecord::of).collect();
+    let records: Vec<_> = entries.iter().copied().map(EntryRecord::from_entry).collect();
     codec::encode_with_prefix(&[VERSION_OF_SEGMENTS], &records, bytes).map_err(|error| error.to_string())
 }
 
@@ -213,11 +213,11 @@ pub(super) fn snapshot_to_bytes(meta: &SnapshotMeta) -> Result<Vec<u8>, String> 
         MEMBERS_SINCE..LOG_VERSION_SINCE => VERSION_OF_CHANGED_MEMBERS,
         LOG_VERSION_SINCE.. => VERSION_OF_LOG_VERSION,
     };
-    seal_as(version, &record)
+    encode_versioned(version, &record)
 }
 
 pub(super) fn snapshot_from_bytes(bytes: &[u8]) -> Result<SnapshotMeta, Unreadable> {
-    let record: SnapshotRecord = unseal_up_to(VERSION_OF_LOG_VERSION, bytes)?;
+    let record: SnapshotRecord = decode_versioned(VERSION_OF_LOG_VERSION, bytes)?;
     if record.configuration.voters().is_empty() {
         return Err("a snapshot without members".into());
     }
@@ -232,12 +232,13 @@ pub(super) fn snapshot_from_bytes(bytes: &[u8]) -> Result<SnapshotMeta, Unreadab
     })
 }
 
-/// Merges the copies of the term and vote in the `fence` file and the database. Also returns a
-/// message if the database was ahead.
+/// Merges the two stored copies of the term and vote: the primary one in the `fence` file, and the
+/// one in the database. Also returns a message if the database's copy was newer.
 ///
-/// The fence is written first, so it is normal for it to be ahead. Within a term, a vote takes
-/// precedence over no vote, and two different votes indicate corruption.
-pub(super) fn reconcile(fence: HardState, copy: HardState) -> Result<(HardState, Option<String>), String> {
+/// The database's copy of the term and vote is written second, so it is normal for it to be older.
+/// Within a term, a vote takes precedence over no vote, and two different votes indicate
+/// corruption.
+pub(super) fn merge_hard_states(fence: HardState, copy: HardState) -> Result<(HardState, Option<String>), String> {
     if copy.current_term > fence.current_term {
         let note = format!("the fence was at term {}, the database at {}", fence.current_term, copy.current_term);
         return Ok((copy, Some(note)));
@@ -305,9 +306,9 @@ mod tests {
         let written = [
             record,
             snapshot_to_bytes(&snapshot).unwrap(),
-            seal(&bounds).unwrap(),
-            seal(&hard).unwrap(),
-            seal(&owner).unwrap(),
+            encode_record(&bounds).unwrap(),
+            encode_record(&hard).unwrap(),
+            encode_record(&owner).unwrap(),
         ];
         let golden = [
             "0202fb2c010105fe000000000000000000000000100000000753455420612062fb2c010005fe0000000000000000000000001000000000",
@@ -321,19 +322,19 @@ mod tests {
         let of_version_1 = b"\x01\xfb\x2c\x01\x01\x05\xfe\0\0\0\0\0\0\0\0\0\0\0\0\x10\0\0\0\x07SET a b";
         assert_eq!(segment_from_bytes(Index(7), of_version_1), Ok(vec![entry]));
         assert_eq!(snapshot_from_bytes(&written[1]), Ok(snapshot));
-        assert_eq!(unseal(&written[2]), Ok(bounds));
-        assert_eq!(unseal(&written[3]), Ok(hard));
-        assert_eq!(unseal(&written[4]), Ok(owner));
+        assert_eq!(decode_record(&written[2]), Ok(bounds));
+        assert_eq!(decode_record(&written[3]), Ok(hard));
+        assert_eq!(decode_record(&written[4]), Ok(owner));
     }
 
     #[test]
     fn corrupt_database_record_is_rejected() {
-        let sealed = seal(&HardState { current_term: Term(3), voted_for: Some(NodeId(2)) }).unwrap();
-        for at in 0..sealed.len() {
-            let mut damaged = sealed.clone();
+        let encoded = encode_record(&HardState { current_term: Term(3), voted_for: Some(NodeId(2)) }).unwrap();
+        for at in 0..encoded.len() {
+            let mut damaged = encoded.clone();
             damaged[at] ^= 1;
-            assert!(unseal::<HardState>(&damaged).is_err(), "byte {at}");
-            assert!(unseal::<HardState>(&sealed[..at]).is_err(), "cut at {at}");
+            assert!(decode_record::<HardState>(&damaged).is_err(), "byte {at}");
+            assert!(decode_record::<HardState>(&encoded[..at]).is_err(), "cut at {at}");
         }
     }
 
@@ -341,11 +342,11 @@ mod tests {
     /// it.
     #[test]
     fn newer_record_version_is_not_reported_as_corrupt() {
-        let mut sealed = seal(&HardState::default()).unwrap();
-        sealed[0] = VERSION + 1;
-        assert!(matches!(unseal::<HardState>(&sealed), Err(Unreadable::Newer(_))));
-        sealed[10] ^= 1;
-        assert!(matches!(unseal::<HardState>(&sealed), Err(Unreadable::Damaged(_))));
+        let mut encoded = encode_record(&HardState::default()).unwrap();
+        encoded[0] = VERSION + 1;
+        assert!(matches!(decode_record::<HardState>(&encoded), Err(Unreadable::Newer(_))));
+        encoded[10] ^= 1;
+        assert!(matches!(decode_record::<HardState>(&encoded), Err(Unreadable::Damaged(_))));
         let record = |kind| EntryRecord { term: 1, kind, proposed_at_us: 0, chain: 0, command: &[] };
         for (version, kind) in [(VERSION, 5), (VERSION_OF_SEGMENTS + 1, 0)] {
             let bytes = [vec![version], codec::encode(&record(kind)).unwrap()].concat();
@@ -356,7 +357,7 @@ mod tests {
     #[test]
     fn merging_hard_state_copies_keeps_vote_and_rejects_conflicts() {
         let hard = |term, vote: Option<u64>| HardState { current_term: Term(term), voted_for: vote.map(NodeId) };
-        let merged = |fence, copy| reconcile(fence, copy).map(|(merged, note)| (merged, note.is_some()));
+        let merged = |fence, copy| merge_hard_states(fence, copy).map(|(merged, note)| (merged, note.is_some()));
         assert_eq!(merged(hard(3, Some(1)), hard(3, Some(1))), Ok((hard(3, Some(1)), false)));
         assert_eq!(merged(hard(3, Some(1)), hard(3, None)), Ok((hard(3, Some(1)), false)));
         assert_eq!(merged(hard(3, None), hard(3, Some(1))), Ok((hard(3, Some(1)), true)));

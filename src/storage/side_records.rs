@@ -23,8 +23,8 @@ pub(crate) struct WithSideRecords<S> {
 impl<S: Storage> WithSideRecords<S> {
     pub(crate) fn open(store: S, data_dir: &Path) -> Result<Self, StorageError> {
         let mut commit = CommitBound::open(&OsFiles, &data_dir.join("commit"))?;
-        // Earlier releases recorded the committed entry in the wrapped store, which may be a
-        // built-in store, so carry that value over.
+        // Earlier releases kept the latest committed entry in the wrapped store itself, if that was
+        // a built-in store. Copy the value, so that an upgrade does not lose it.
         commit.raise(store.committed().unwrap_or_default())?;
         Ok(Self { store, commit, quarantine: data_dir.join("quarantine") })
     }
@@ -42,8 +42,8 @@ impl<S: Storage> Storage for WithSideRecords<S> {
         match fs::read(&self.quarantine) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             read => {
-                let why = String::from_utf8_lossy(&read.context("reading", &self.quarantine)?).into_owned();
-                recovered.quarantine = Some(why);
+                let reason = String::from_utf8_lossy(&read.context("reading", &self.quarantine)?).into_owned();
+                recovered.quarantine = Some(reason);
                 recovered.promised = None;
             }
         }
@@ -63,8 +63,8 @@ impl<S: Storage> Storage for WithSideRecords<S> {
         self.commit.sync()
     }
 
-    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
-        durable::replace(&self.quarantine, durable::PRIVATE, why.as_bytes()).context("writing", &self.quarantine)
+    fn begin_quarantine(&mut self, reason: &str) -> Result<(), StorageError> {
+        durable::replace(&self.quarantine, durable::PRIVATE, reason.as_bytes()).context("writing", &self.quarantine)
     }
 
     fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {

@@ -25,7 +25,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
 
 /// A process-wide counter that makes temporary file names unique.
-static WRITES: AtomicU64 = AtomicU64::new(0);
+static NEXT_TEMP_ID: AtomicU64 = AtomicU64::new(0);
 
 /// The snapshot files in one directory.
 #[derive(Debug)]
@@ -33,10 +33,11 @@ pub struct SnapshotFiles {
     files: Arc<dyn Files>,
     dir: PathBuf,
     /// The most recently read file, kept open for reading the next chunk.
-    recent: Mutex<Option<(LogPosition, Arc<dyn FileHandle>)>>,
+    last_read: Mutex<Option<(LogPosition, Arc<dyn FileHandle>)>>,
     /// The snapshot that is currently being received from a leader.
     incoming: Mutex<Option<Incoming>>,
-    /// The snapshot that was verified at startup. Cleared when the state machine is restored.
+    /// The snapshot that was verified at startup, remembered so that restoring the state machine
+    /// does not verify it again.
     verified: Mutex<Option<(LogPosition, Digest)>>,
 }
 
@@ -53,7 +54,7 @@ struct Incoming {
 impl SnapshotFiles {
     /// Manages the snapshot files in `dir`, which must exist.
     pub fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
-        Self { files, dir, recent: Mutex::new(None), incoming: Mutex::new(None), verified: Mutex::new(None) }
+        Self { files, dir, last_read: Mutex::new(None), incoming: Mutex::new(None), verified: Mutex::new(None) }
     }
 
     /// Returns the path of the snapshot that ends at `last`.
@@ -74,8 +75,8 @@ impl SnapshotFiles {
             let hash = BodyHash::default();
             *incoming = Some(Incoming { last, temporary, handle, hash, size_bytes: 0, synced_bytes: 0 });
         }
-        let fits = |file: &&mut Incoming| (file.last, file.size_bytes) == (piece.last, piece.offset);
-        let Some(file) = incoming.as_mut().filter(fits) else {
+        let is_next_piece = |file: &&mut Incoming| (file.last, file.size_bytes) == (piece.last, piece.offset);
+        let Some(file) = incoming.as_mut().filter(is_next_piece) else {
             let why = format!("the chunk at offset {} does not follow the data received so far", piece.offset);
             return Err(StorageError::Corrupt { path: self.path(piece.last), why });
         };
@@ -121,7 +122,7 @@ impl SnapshotFiles {
     /// Returns a unique temporary path. A thread left over from before an in-process restart may
     /// still be writing the same snapshot.
     fn temporary(&self, last: LogPosition) -> PathBuf {
-        self.path(last).with_extension(format!("{}.tmp", WRITES.fetch_add(1, Ordering::Relaxed)))
+        self.path(last).with_extension(format!("{}.tmp", NEXT_TEMP_ID.fetch_add(1, Ordering::Relaxed)))
     }
 
     /// Verifies the snapshot that the node starts from. The first [`Snapshots::open`] of that
@@ -193,7 +194,7 @@ impl SnapshotFiles {
         let names = self.files.list(&self.dir).context("listing", &self.dir)?;
         let older = names.iter().filter(|name| position_of(name).is_some_and(|last| last < new.last));
         let open: Vec<_> = older.filter_map(|name| self.files.open(&self.dir.join(name)).ok()).collect();
-        lock(&self.recent).take_if(|(last, _)| *last != new.last);
+        lock(&self.last_read).take_if(|(last, _)| *last != new.last);
         self.remove_others(Some(new.last), false)?;
         // If freeing fails or the thread can't be spawned, the remaining space is freed when the
         // files are closed.
@@ -220,15 +221,15 @@ impl SnapshotFiles {
     }
 
     fn handle(&self, meta: &SnapshotMeta) -> Result<Arc<dyn FileHandle>, StorageError> {
-        let mut recent = lock(&self.recent);
-        if let Some((last, handle)) = recent.as_ref()
+        let mut last_read = lock(&self.last_read);
+        if let Some((last, handle)) = last_read.as_ref()
             && *last == meta.last
         {
             return Ok(Arc::clone(handle));
         }
         let path = self.path(meta.last);
         let handle: Arc<dyn FileHandle> = Arc::from(self.files.open(&path).context("opening", &path)?);
-        *recent = Some((meta.last, Arc::clone(&handle)));
+        *last_read = Some((meta.last, Arc::clone(&handle)));
         Ok(handle)
     }
 }
@@ -250,9 +251,9 @@ impl Snapshots for SnapshotFiles {
         handle.sync().context("syncing", &temporary)?;
         // If this replaces a file that is open for reading, its readers keep the old content.
         rename_durably(self.files.as_ref(), &temporary, &path)?;
-        let mut recent = lock(&self.recent);
-        if recent.as_ref().is_some_and(|(known, _)| *known == last) {
-            *recent = None;
+        let mut last_read = lock(&self.last_read);
+        if last_read.as_ref().is_some_and(|(known, _)| *known == last) {
+            *last_read = None;
         }
         Ok((size_bytes, checksum))
     }

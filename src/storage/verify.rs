@@ -43,8 +43,8 @@ pub(super) fn verify_log(stored: StoredLog) -> VerifiedLog {
     let mut entries = Vec::with_capacity(stored.entries.len());
     let mut problems = Vec::new();
     for entry in stored.entries {
-        if let Err(why) = shape.push(&entry) {
-            problems.push(why);
+        if let Err(reason) = shape.push(&entry) {
+            problems.push(reason);
             break;
         }
         entries.push(entry);
@@ -174,7 +174,7 @@ mod tests {
         let verified =
             verify_log(StoredLog { acknowledged: Some((last.position(), last.chain)), ..stored(&holed, &last, 1) });
         assert_eq!(verified.entries, full[..3]);
-        assert!(verified.quarantine.is_some_and(|why| why.contains("entry 5@1 does not follow 3@1")));
+        assert!(verified.quarantine.is_some_and(|reason| reason.contains("entry 5@1 does not follow 3@1")));
     }
 
     #[test]
@@ -197,10 +197,10 @@ mod tests {
         let kept = verify_log(StoredLog { snapshot: Some(snapshot(&log[4])), ..clone(&late) });
         assert_eq!((kept.quarantine, kept.entries.len()), (None, 4));
         let gap = verify_log(StoredLog { snapshot: Some(snapshot(&log[2])), ..clone(&late) });
-        assert!(gap.quarantine.is_some_and(|why| why.contains("are missing")));
+        assert!(gap.quarantine.is_some_and(|reason| reason.contains("are missing")));
         assert_eq!((gap.entries, gap.shape.last()), (Vec::new(), log[2].position()));
         let bare = verify_log(late);
-        assert!(bare.quarantine.is_some_and(|why| why.contains("there is no snapshot before it")));
+        assert!(bare.quarantine.is_some_and(|reason| reason.contains("there is no snapshot before it")));
         assert_eq!(bare.shape, LogShape::default());
     }
 

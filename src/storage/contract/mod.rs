@@ -3,8 +3,9 @@
 //! They write logs, votes and snapshots, reopen the store, and compare what it loads. They also
 //! check store IDs, epochs, locking, ownership and the verification of snapshot bodies.
 //!
-//! They cannot cut the power or damage your files. Test yourself that `persist` survives a power
-//! failure, and that a store which has lost entries reports a quarantine until it is ended.
+//! These tests cannot cut the power or damage your files, so test two things yourself. Writes must
+//! survive a power failure once `persist` returns. A store that has lost entries must report a
+//! quarantine on every load until `end_quarantine` is called.
 //!
 //! ```
 //! use raft_tui::storage::memory::MemoryDisk;
@@ -378,6 +379,3 @@ fn ending_quarantine_keeps_data(fixture: &Fixture<'_>) {
     drop(store);
     log.assert_is(&load(fixture.open().as_mut()));
 }
-
-#[cfg(test)]
-mod tests;

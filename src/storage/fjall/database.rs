@@ -3,20 +3,31 @@
 //! The `log` keyspace maps an index to a segment of entries. The `meta` keyspace holds the log's
 //! bounds, the snapshot pointer, the owner, and a copy of the term and vote.
 //!
-//! Every batch writes to both keyspaces, so that neither pins old journals of the other, and a
-//! truncated journal affects both equally. [`Database::commit`] is atomic and durable.
+//! Every batch writes to both keyspaces. They share fjall's journals, so an idle keyspace would
+//! prevent old journals from being deleted. Writing to both also means that a truncated journal
+//! rolls both back to the same batch. [`Database::commit`] is atomic and durable.
+//!
+//! Log entries are grouped into segments, each stored under the index of its first entry.
+//!
+//! For small entries, a key costs fjall more than the entry itself, in the journal, memtable and
+//! tables. Entries that are written together therefore share a key. Segments are immutable: if the
+//! log is truncated within one, the next segment and the log's bounds determine where it ends.
+//!
+//! To find an entry, take the last segment that starts at or before the entry's index.
+//! [`lowest_segment_key`] limits how far back that segment can start.
 
+use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use fjall::Slice;
 
 use super::engine::{EngineError, Fjall, KeyValues, Space, WriteBatch};
-use super::segments;
 use crate::raft::{Entry, HardState, Index, SnapshotMeta};
 use crate::storage::StorageError;
 use crate::storage::records::{
-    Bounds, Owner, Unreadable, encode_segment, seal, segment_from_bytes, snapshot_from_bytes, snapshot_to_bytes, unseal,
+    Bounds, Owner, Unreadable, decode_record, encode_record, encode_segment, segment_from_bytes, snapshot_from_bytes,
+    snapshot_to_bytes,
 };
 use crate::storage::verify::VerifiedLog;
 
@@ -38,13 +49,13 @@ fn open_error(error: fjall::Error, path: &Path) -> EngineError {
 
 fn unreadable(error: EngineError) -> Unreadable {
     match error {
-        EngineError::Damaged(why) => Unreadable::Damaged(format!("unreadable: {why}")),
+        EngineError::Damaged(reason) => Unreadable::Damaged(format!("unreadable: {reason}")),
         EngineError::Failed(error) => Unreadable::Failed(error.to_string()),
     }
 }
 
 /// An open database.
-pub(in crate::storage) struct Database(Box<dyn KeyValues>);
+pub(super) struct Database(Box<dyn KeyValues>);
 
 /// The full contents of a log database.
 pub(super) struct Contents {
@@ -60,7 +71,8 @@ pub(super) struct Contents {
 /// The changes to write in one atomic batch.
 pub(super) struct Change<'a> {
     pub(super) puts: Vec<&'a Entry>,
-    /// The indexes truncated from the end of the log, including those that `puts` overwrites.
+    /// The indexes truncated from the end of the log, even if the same batch writes new entries at
+    /// them.
     pub(super) removes: Vec<Index>,
     pub(super) bounds: Bounds,
     pub(super) hard_state: HardState,
@@ -93,18 +105,17 @@ fn key(index: Index) -> Slice {
 }
 
 impl Database {
-    /// Wraps an open key-value store.
     pub(super) fn new(store: Box<dyn KeyValues>) -> Self {
         Self(store)
     }
 
     /// Creates an empty database.
-    pub(in crate::storage) fn create(path: &Path) -> Result<Self, StorageError> {
+    pub(super) fn create(path: &Path) -> Result<Self, StorageError> {
         Ok(Self(Box::new(Fjall::create(path)?)))
     }
 
     /// Opens an existing database. A panic in fjall is reported as corruption.
-    pub(in crate::storage) fn open(path: &Path) -> Result<Self, EngineError> {
+    pub(super) fn open(path: &Path) -> Result<Self, EngineError> {
         match catch_unwind(AssertUnwindSafe(|| Fjall::open(path))) {
             Ok(Ok(Ok(store))) => Ok(Self(Box::new(store))),
             Ok(Ok(Err(name))) => Err(EngineError::Damaged(format!("keyspace `{name}` is missing"))),
@@ -115,14 +126,14 @@ impl Database {
 
     fn meta<T>(&self, key: &str, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Option<T>, Unreadable> {
         let value = self.0.meta(key).map_err(|error| unreadable(error).with_subject(&format!("`{key}`")))?;
-        value.map(|bytes| read(&bytes).map_err(|why| why.with_subject(&format!("`{key}`")))).transpose()
+        value.map(|bytes| read(&bytes).map_err(|reason| reason.with_subject(&format!("`{key}`")))).transpose()
     }
 
     fn read(&self) -> Result<Contents, Unreadable> {
         let missing = |key: &str| format!("`{key}` is missing");
-        let owner = self.meta("owner", unseal)?.ok_or_else(|| missing("owner"))?;
-        let bounds: Bounds = self.meta("bounds", unseal)?.ok_or_else(|| missing("bounds"))?;
-        let hard_state = self.meta("hard", unseal)?.ok_or_else(|| missing("hard"))?;
+        let owner = self.meta("owner", decode_record)?.ok_or_else(|| missing("owner"))?;
+        let bounds: Bounds = self.meta("bounds", decode_record)?.ok_or_else(|| missing("bounds"))?;
+        let hard_state = self.meta("hard", decode_record)?.ok_or_else(|| missing("hard"))?;
         let snapshot =
             self.meta("snap", |bytes| if bytes.is_empty() { Ok(None) } else { snapshot_from_bytes(bytes).map(Some) })?;
         let mut entries = Vec::new();
@@ -130,19 +141,19 @@ impl Database {
         let first = bounds.base.position.index.next();
         let last = bounds.last.index;
         if first <= last {
-            self.0.log(segments::lowest_key(first).0, last.0, &mut |found| {
+            self.0.log(lowest_segment_key(first).0, last.0, &mut |found| {
                 let joined = found.map_err(self::unreadable).and_then(|(key, value)| {
                     let key = <[u8; 8]>::try_from(key).map_err(|_| "the log has a key that is not a valid index")?;
                     let key = Index(u64::from_be_bytes(key));
-                    segments::join(&mut entries, key, segment_from_bytes(key, value)?, first..=last);
+                    append_segment(&mut entries, key, segment_from_bytes(key, value)?, first..=last);
                     Ok(())
                 });
-                joined.map_err(|why| unreadable = Some(why)).is_ok()
+                joined.map_err(|reason| unreadable = Some(reason)).is_ok()
             });
         }
         let unreadable = match unreadable {
             Some(other @ (Unreadable::Newer(_) | Unreadable::Failed(_))) => return Err(other),
-            Some(Unreadable::Damaged(why)) => Some(why),
+            Some(Unreadable::Damaged(reason)) => Some(reason),
             None => None,
         };
         Ok(Contents { owner, bounds, hard_state, snapshot: snapshot.flatten(), entries, unreadable })
@@ -169,7 +180,7 @@ impl Database {
         let encoding = |why| StorageError::Database { doing: "encoding", why };
         let mut batch = WriteBatch::with_capacity(change.removes.len() + 4);
         let mut record = Vec::new();
-        for segment in segments::split(&change.puts) {
+        for segment in split_into_segments(&change.puts) {
             encode_segment(segment, &mut record).map_err(encoding)?;
             batch.push((Space::Log, key(segment[0].index), Some(Slice::new(&record))));
         }
@@ -189,15 +200,15 @@ impl Database {
             SnapshotPointer::Set(snapshot) => meta("snap", snapshot_to_bytes(snapshot).map_err(encoding)?),
             SnapshotPointer::Clear => meta("snap", Vec::new()),
         }
-        meta("hard", seal(&change.hard_state).map_err(encoding)?);
-        meta("bounds", seal(&change.bounds).map_err(encoding)?);
+        meta("hard", encode_record(&change.hard_state).map_err(encoding)?);
+        meta("bounds", encode_record(&change.bounds).map_err(encoding)?);
         self.0.commit(batch)
     }
 
     /// Frees the space of entries before `first`. The log's new start index must already be
     /// durable.
     pub(super) fn discard_before(&self, first: Index) -> Result<(), StorageError> {
-        match segments::lowest_key(first).previous() {
+        match lowest_segment_key(first).previous() {
             Index::ZERO => Ok(()),
             last => self.0.discard(last.0),
         }
@@ -206,7 +217,7 @@ impl Database {
     /// Populates an empty database with `log`. The owner record is written last, because a database
     /// without one is treated as incomplete.
     pub(super) fn fill(self, owner: Owner, log: &VerifiedLog, hard_state: HardState) -> Result<Self, StorageError> {
-        let bounds = Bounds::of(&log.shape);
+        let bounds = Bounds::from_shape(&log.shape);
         let mut puts = Vec::new();
         let mut bytes = 0;
         for entry in &log.entries {
@@ -220,10 +231,43 @@ impl Database {
         }
         let pointer = SnapshotPointer::to(log.snapshot.as_ref());
         self.commit(&Change { puts, removes: Vec::new(), bounds, hard_state, pointer })?;
-        let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
-        self.0.commit(vec![(Space::Meta, "owner".into(), Some(sealed.into())), noop_log_write(bounds)])?;
+        let encoded = encode_record(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
+        self.0.commit(vec![(Space::Meta, "owner".into(), Some(encoded.into())), noop_log_write(bounds)])?;
         Ok(self)
     }
+}
+
+/// A new segment starts at every log index that is a multiple of this. The value is part of the
+/// on-disk format.
+const SEGMENT_ALIGNMENT: u64 = 256;
+/// A segment ends as soon as it reaches this size.
+const SEGMENT_BYTES: u64 = 64 << 10;
+
+/// Returns the lowest possible key of the segment that contains `index`. The result is never 0,
+/// because the first on-disk format keeps an empty placeholder at that key and no entry has index
+/// 0.
+fn lowest_segment_key(index: Index) -> Index {
+    Index((index.0 / SEGMENT_ALIGNMENT * SEGMENT_ALIGNMENT).max(1))
+}
+
+/// Splits consecutive entries into non-empty segments.
+fn split_into_segments<'a>(entries: &'a [&'a Entry]) -> impl Iterator<Item = &'a [&'a Entry]> {
+    let mut bytes = 0;
+    entries.chunk_by(move |entry, next| {
+        bytes += entry.cost_bytes();
+        let continues = bytes < SEGMENT_BYTES && lowest_segment_key(next.index) != next.index;
+        if !continues {
+            bytes = 0;
+        }
+        continues
+    })
+}
+
+/// Appends a segment to `log`, replacing any entries at or after `key` and skipping those outside
+/// `bounds`. Segments must be passed in key order.
+fn append_segment(log: &mut Vec<Entry>, key: Index, segment: Vec<Entry>, bounds: RangeInclusive<Index>) {
+    while log.pop_if(|replaced| replaced.index >= key).is_some() {}
+    log.extend(segment.into_iter().filter(|entry| bounds.contains(&entry.index)));
 }
 
 #[cfg(test)]
@@ -232,16 +276,16 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::raft::{EntryKind, LogPosition, NodeId};
+    use crate::raft::{Digest, EntryKind, LogPosition, NodeId};
     use crate::storage::fjall::EachEntry;
     use crate::storage::log_shape::LogShape;
 
     /// An in-memory store that discards compacted keys immediately. fjall usually keeps them
     /// longer, which would hide a bug that discards a key too early.
     #[derive(Default)]
-    struct Strict(RefCell<BTreeMap<(Space, Slice), Slice>>);
+    struct EagerDiscardStore(RefCell<BTreeMap<(Space, Slice), Slice>>);
 
-    impl KeyValues for Strict {
+    impl KeyValues for EagerDiscardStore {
         fn commit(&self, batch: WriteBatch) -> Result<(), StorageError> {
             let mut all = self.0.borrow_mut();
             for (space, key, value) in batch {
@@ -279,15 +323,42 @@ mod tests {
         }
         let owner = Owner { cluster: 1, node: NodeId(1), store: 1 };
         let hard_state = HardState::default();
-        let database = Database::new(Box::<Strict>::default()).fill(owner, &log, hard_state).unwrap();
+        let database = Database::new(Box::<EagerDiscardStore>::default()).fill(owner, &log, hard_state).unwrap();
         for first in [2, 255, 256, 257, 511, 512, 600] {
             let (position, chain) = log.shape.at(Index(first - 1)).unwrap();
-            let start = Bounds::of(&LogShape::new(crate::raft::Base { position, chain }));
+            let start = Bounds::from_shape(&LogShape::new(crate::raft::Base { position, chain }));
             let bounds = Bounds { last: log.shape.last(), chain: log.shape.chain(), ..start };
             let pointer = SnapshotPointer::Keep;
             let change = Change { puts: Vec::new(), removes: Vec::new(), bounds, hard_state, pointer };
             database.commit(&change).and_then(|()| database.discard_before(Index(first))).unwrap();
             assert_eq!(database.read().unwrap().entries, log.entries[first as usize - 1..], "{first}");
         }
+    }
+
+    fn entries(indexes: RangeInclusive<u64>, term: u64, bytes: usize) -> Vec<Entry> {
+        let entry = |index| {
+            let position = LogPosition::new(index, term);
+            Entry::chained(Digest::default(), position, EntryKind::Command, 0, vec![0; bytes].into())
+        };
+        indexes.map(entry).collect()
+    }
+
+    #[test]
+    fn log_segment_ends_at_aligned_index_or_size_limit() {
+        let keys = |entries: Vec<Entry>| -> Vec<_> {
+            split_into_segments(&entries.iter().collect::<Vec<_>>()).map(|segment| segment[0].index.0).collect()
+        };
+        assert_eq!(keys(entries(250..=600, 1, 10)), [250, 256, 512]);
+        assert_eq!(keys(entries(253..=260, 1, 32 << 10)), [253, 255, 256, 258, 260]);
+    }
+
+    #[test]
+    fn reading_segments_drops_overwritten_and_out_of_bounds_entries() {
+        let mut log = Vec::new();
+        for (key, last, term) in [(1, 9, 1), (5, 8, 2)] {
+            append_segment(&mut log, Index(key), entries(key..=last, term, 0), Index(4)..=Index(6));
+        }
+        let positions: Vec<_> = log.iter().map(|entry| (entry.index.0, entry.term.0)).collect();
+        assert_eq!(positions, [(4, 1), (5, 2), (6, 2)]);
     }
 }

@@ -21,17 +21,19 @@ use crate::storage::StorageError;
 use crate::storage::files::IoContext as _;
 use crate::util::{durable, random};
 
-/// The base memtable size that triggers a flush. A random amount up to [`FLUSH_SPREAD`] is added.
+/// The base memtable size that triggers a flush. A random amount up to [`FLUSH_JITTER_BYTES`] is
+/// added.
 const FLUSH_BYTES: u64 = 3 << 20;
 /// Random jitter for the flush threshold, so that replicas don't all flush at the same moment.
-const FLUSH_SPREAD: u64 = 768 << 10;
-/// The duration of a sync on a fast disk. If a disk's syncs take n times this long, memtables are
-/// flushed n times less often, because a flush blocks commits for about ten syncs.
+const FLUSH_JITTER_BYTES: u64 = 768 << 10;
+/// How long a sync takes on a fast disk. Slower disks flush their memtables proportionally less
+/// often, because each flush blocks commits for about ten syncs.
 const FAST_SYNC: Duration = Duration::from_micros(600);
 /// The memtable size at which fjall itself requests a flush. Fixed when the database is created.
 const MEMTABLE_BYTES: u64 = 32 << 20;
-/// A key in [`Space::Meta`] whose presence means that the database was created with a memtable size
-/// of [`MEMTABLE_BYTES`] rather than the older 4 MiB. fjall offers no way to read that setting.
+/// A marker key in [`Space::Meta`]. If present, the database was created with a memtable size of
+/// [`MEMTABLE_BYTES`] rather than the older 4 MiB. The marker is needed because fjall offers no way
+/// to read that setting.
 const LARGE_MEMTABLES: &str = "large_memtables";
 /// The size of a data block in fjall's tables.
 const BLOCK_BYTES: u32 = 32 << 10;
@@ -71,7 +73,11 @@ impl From<fjall::Error> for EngineError {
             fjall::Error::InvalidVersion(Some(_)) | fjall::Error::Poisoned | fjall::Error::Locked => false,
             _ => true,
         };
-        if is_damage { Self::Damaged(error.to_string()) } else { Self::Failed(failed("reading the database")(error)) }
+        if is_damage {
+            Self::Damaged(error.to_string())
+        } else {
+            Self::Failed(storage_error("reading the database")(error))
+        }
     }
 }
 
@@ -108,11 +114,11 @@ pub(super) struct Fjall {
     flush_bytes: u64,
     has_large_memtables: bool,
     /// The duration of the fastest commit since the last flush, as an estimate of one sync.
-    fastest: Cell<Duration>,
+    fastest_commit: Cell<Duration>,
     inner: fjall::Database,
 }
 
-pub(super) fn failed(doing: &'static str) -> impl Fn(fjall::Error) -> StorageError {
+pub(super) fn storage_error(doing: &'static str) -> impl Fn(fjall::Error) -> StorageError {
     move |error| match error {
         fjall::Error::Poisoned => match worker_failure::newest() {
             Some(source) => StorageError::Io { doing: "writing a table of", path: "db".into(), source },
@@ -137,18 +143,18 @@ fn builder(path: &Path) -> fjall::DatabaseBuilder<fjall::Database> {
 /// Returns the multiplier for the flush threshold on a disk with this sync duration. It is capped
 /// so that memtables stay below [`MEMTABLE_BYTES`].
 fn flush_factor(sync: Duration) -> u64 {
-    (sync.div_duration_f64(FAST_SYNC) as u64).clamp(1, MEMTABLE_BYTES / (FLUSH_BYTES + FLUSH_SPREAD))
+    (sync.div_duration_f64(FAST_SYNC) as u64).clamp(1, MEMTABLE_BYTES / (FLUSH_BYTES + FLUSH_JITTER_BYTES))
 }
 
 impl Fjall {
     fn new(inner: fjall::Database, log: Keyspace, meta: Keyspace) -> Self {
-        let flush_bytes = FLUSH_BYTES + random::id() as u64 % FLUSH_SPREAD;
+        let flush_bytes = FLUSH_BYTES + random::id() as u64 % FLUSH_JITTER_BYTES;
         let has_large_memtables = meta.contains_key(LARGE_MEMTABLES).unwrap_or(false);
-        Self { log, meta, flush_bytes, has_large_memtables, fastest: Cell::new(Duration::MAX), inner }
+        Self { log, meta, flush_bytes, has_large_memtables, fastest_commit: Cell::new(Duration::MAX), inner }
     }
 
     pub(super) fn create(path: &Path) -> Result<Self, StorageError> {
-        let inner = builder(path).open().map_err(failed("creating the database"))?;
+        let inner = builder(path).open().map_err(storage_error("creating the database"))?;
         let keyspace = |name| {
             // Tables are only scanned once, at startup, so filters and small blocks don't help.
             let options = || {
@@ -158,11 +164,11 @@ impl Fjall {
                     .data_block_size_policy(BlockSizePolicy::all(BLOCK_BYTES))
                     .data_block_compression_policy(CompressionPolicy::disabled())
             };
-            inner.keyspace(name, options).map_err(failed("creating a keyspace"))
+            inner.keyspace(name, options).map_err(storage_error("creating a keyspace"))
         };
         let log = keyspace("log")?;
         let meta = keyspace("meta")?;
-        meta.insert(LARGE_MEMTABLES, []).map_err(failed("creating a keyspace"))?;
+        meta.insert(LARGE_MEMTABLES, []).map_err(storage_error("creating a keyspace"))?;
         // Sync the directory ourselves, because fjall only syncs it before creating the keyspaces.
         let keyspaces = path.join("keyspaces");
         durable::sync_dir(&keyspaces).context("syncing", &keyspaces)?;
@@ -183,13 +189,13 @@ impl Fjall {
         Ok(Ok(Self::new(inner, log, meta)))
     }
 
-    /// Waits until fjall would accept a write without stalling for its background worker. fjall's
-    /// own wait would hang forever if the worker failed in the meantime.
+    /// Waits for fjall's background worker to catch up, so that the next write does not block
+    /// inside fjall. A write that blocks there hangs forever if the worker fails.
     fn wait_for_worker(&self) -> Result<(), StorageError> {
-        let is_halted =
+        let is_backlogged =
             |keyspace: &&Keyspace| keyspace.tree.sealed_memtable_count() >= 4 || keyspace.tree.l0_run_count() >= 30;
-        while [&self.log, &self.meta].iter().any(is_halted) {
-            self.inner.persist(PersistMode::Buffer).map_err(failed("writing the log"))?;
+        while [&self.log, &self.meta].iter().any(is_backlogged) {
+            self.inner.persist(PersistMode::Buffer).map_err(storage_error("writing the log"))?;
             std::thread::sleep(Duration::from_millis(2));
         }
         Ok(())
@@ -197,11 +203,11 @@ impl Fjall {
 
     /// Hands full memtables to the background worker to be flushed.
     fn flush_if_full(&self) -> Result<(), StorageError> {
-        let factor = if self.has_large_memtables { flush_factor(self.fastest.get()) } else { 1 };
+        let factor = if self.has_large_memtables { flush_factor(self.fastest_commit.get()) } else { 1 };
         for keyspace in [&self.log, &self.meta] {
             if keyspace.tree.active_memtable().size() >= self.flush_bytes * factor {
-                self.fastest.set(Duration::MAX);
-                keyspace.rotate_memtable().map_err(failed("flushing the log"))?;
+                self.fastest_commit.set(Duration::MAX);
+                keyspace.rotate_memtable().map_err(storage_error("flushing the log"))?;
             }
         }
         Ok(())
@@ -223,8 +229,8 @@ impl KeyValues for Fjall {
         }
         self.wait_for_worker()?;
         let started = Instant::now();
-        batch.commit().map_err(failed("writing the log"))?;
-        self.fastest.set(self.fastest.get().min(started.elapsed()));
+        batch.commit().map_err(storage_error("writing the log"))?;
+        self.fastest_commit.set(self.fastest_commit.get().min(started.elapsed()));
         self.flush_if_full()
     }
 
@@ -237,7 +243,7 @@ impl KeyValues for Fjall {
         if tree.current_version().iter_tables().all(|table| **table.metadata.key_range.max() > last[..]) {
             return Ok(());
         }
-        tree.drop_range(..=last).map_err(fjall::Error::from).map_err(failed("compacting the log"))
+        tree.drop_range(..=last).map_err(fjall::Error::from).map_err(storage_error("compacting the log"))
     }
 
     fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, EngineError> {

@@ -5,22 +5,22 @@
 //!
 //! A write proceeds in this order:
 //!
-//! 1. Update `fence` if the term or vote changed.
+//! 1. Write the term and vote to the `fence` file, if they changed.
 //! 2. Write any snapshot pieces.
-//! 3. Lower `mark` if the log is being truncated.
+//! 3. If the log is being truncated, lower the last acknowledged position in the `mark` file.
 //! 4. Write and sync one database batch.
-//! 5. Update `mark`.
+//! 5. Record the new end of the log in the `mark` file.
 //!
-//! A vote is durable once it is in `fence`. It is copied to the database with the next batch.
+//! A vote is durable once it is in the `fence` file, which holds the authoritative term and vote.
+//! The database gets a copy with the next batch.
 //!
 //! Either every acknowledged write is recovered, or the node is quarantined.
 
 mod database;
 #[doc(hidden)]
 pub mod engine;
-mod false_quarantine;
 mod opening;
-mod segments;
+mod salvage;
 #[doc(hidden)]
 pub mod worker_failure;
 
@@ -28,8 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-pub(super) use database::Database;
-use database::{Change, SnapshotPointer};
+use database::{Change, Database, SnapshotPointer};
 #[doc(hidden)]
 pub use engine::{EachEntry, Engine, EngineError, KeyValues, Space, WriteBatch};
 
@@ -53,20 +52,22 @@ pub const MIN_FREE_BYTES: u64 = 256 << 20;
 pub struct FjallOptions {
     /// Minimum free disk space required for writes, in bytes.
     pub min_free_bytes: u64,
-    /// The file system layer for snapshots and for the `fence` and `mark` files.
+    /// The file system layer for the files outside the database, such as snapshots and the term and
+    /// vote.
     pub files: Arc<dyn Files>,
-    /// What is known about the store that this node used before. If `None`, an empty directory is
-    /// initialized as a new node.
+    /// The expected store ID and epoch, if this node has run before. Used to reject a wiped or
+    /// outdated directory. If `None`, an empty directory is initialized as a new node.
     pub former: Option<Former>,
     /// A replacement for fjall as the log's key-value store, for tests on simulated disks.
     #[doc(hidden)]
     pub engine: Option<Arc<dyn Engine>>,
-    /// The clock that schedules periodic syncs of the `mark` file.
+    /// The clock that decides when the record of the last acknowledged log position is synced.
     #[doc(hidden)]
     pub now: fn() -> Instant,
 }
 
-/// Information about a node's store that was recorded outside its directory.
+/// The store ID and epoch from a node's previous run. They are kept outside the node's directory,
+/// so that a wiped or outdated directory can be detected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Former {
     /// The store ID, if known.
@@ -96,7 +97,7 @@ pub struct FjallStorage {
     /// Whether the disk is simulated, in which case I/O must happen in a deterministic order.
     is_simulated: bool,
     loaded: Option<Loaded>,
-    failed: Option<String>,
+    failure: Option<String>,
     _lock: Lock,
 }
 
@@ -105,7 +106,7 @@ impl std::fmt::Debug for FjallStorage {
         f.debug_struct("FjallStorage")
             .field("folder", &self.node_dir.path)
             .field("last", &self.shape.last())
-            .field("failed", &self.failed)
+            .field("failed", &self.failure)
             .finish_non_exhaustive()
     }
 }
@@ -128,10 +129,10 @@ impl FjallStorage {
         (record.store, record.epoch)
     }
 
-    fn usable(&self) -> Result<&Database, StorageError> {
-        match (&self.failed, &self.database) {
+    fn usable_database(&self) -> Result<&Database, StorageError> {
+        match (&self.failure, &self.database) {
             (None, Some(database)) => Ok(database),
-            (why, _) => Err(StorageError::Poisoned(why.clone().unwrap_or_default())),
+            (reason, _) => Err(StorageError::Poisoned(reason.clone().unwrap_or_default())),
         }
     }
 
@@ -151,9 +152,9 @@ impl FjallStorage {
         if let Some(snapshot) = &plan.snapshot {
             self.snapshots.complete(&snapshot.meta)?;
         }
-        let trusted = self.fence.record().quarantine.is_none();
-        if let Some((position, chain)) = plan.common
-            && trusted
+        let is_log_complete = self.fence.record().quarantine.is_none();
+        if let Some((position, chain)) = plan.last_kept
+            && is_log_complete
             && self.mark.record().last.index > position.index
         {
             mutant!("truncate_before_lowering_mark", self.mark.lower(position, chain, (self.now)())?);
@@ -167,16 +168,16 @@ impl FjallStorage {
         self.commit(&Change {
             puts: plan.puts,
             removes: plan.removes.into_iter().collect(),
-            bounds: Bounds::of(&self.shape),
+            bounds: Bounds::from_shape(&self.shape),
             hard_state,
             pointer: plan
                 .snapshot
                 .as_ref()
                 .map_or(SnapshotPointer::Keep, |snapshot| SnapshotPointer::Set(&snapshot.meta)),
         })?;
-        self.raise_mark(trusted)?;
+        self.raise_mark(is_log_complete)?;
         if self.shape.base() != old_base {
-            self.usable()?.discard_before(self.shape.first())?;
+            self.usable_database()?.discard_before(self.shape.first())?;
         }
         if let Some(snapshot) = &plan.snapshot
             && let Err(error) = self.snapshots.remove_older(&snapshot.meta)
@@ -187,12 +188,12 @@ impl FjallStorage {
         Ok(())
     }
 
-    /// Commits a batch. If the `mark` file is due for a sync, it is synced concurrently, so that no
-    /// write waits for two syncs in a row.
+    /// Commits a batch to the database. The `mark` file, which records the last acknowledged
+    /// position, is synced in parallel when due. This way, no write waits for two syncs in a row.
     fn commit(&mut self, change: &Change<'_>) -> Result<(), StorageError> {
         let now = (self.now)();
         let (Some(database), true) = (&self.database, self.mark.is_due(now)) else {
-            return self.usable()?.commit(change);
+            return self.usable_database()?.commit(change);
         };
         std::thread::scope(|scope| {
             let thread = (!self.is_simulated).then(|| std::thread::Builder::new().name("mark".into()));
@@ -201,7 +202,7 @@ impl FjallStorage {
             database.commit(change)?;
             syncing.map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         })?;
-        // Sync the `mark` file here if no thread was spawned to do it.
+        // If no thread was spawned to sync the last acknowledged position, sync it here.
         self.mark.sync_if_dirty(now)
     }
 
@@ -218,22 +219,22 @@ impl FjallStorage {
     fn poison_on_error<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
         let result = result.map_err(|error| explain_full_disk(&self.node_dir, self.min_free_bytes, error));
         if let Err(error) = &result {
-            self.failed = Some(error.to_string());
+            self.failure = Some(error.to_string());
         }
         result
     }
 
-    /// Records the current end of the log in the `mark` file. The log must be durable, and is about
-    /// to be acknowledged.
-    fn raise_mark(&mut self, trusted: bool) -> Result<(), StorageError> {
+    /// Records the current end of the log as the last acknowledged position. Call this after
+    /// syncing the log and before acknowledging the entries.
+    fn raise_mark(&mut self, is_log_complete: bool) -> Result<(), StorageError> {
         let last = self.shape.last();
         let chain = self.shape.chain();
-        if trusted {
+        if is_log_complete {
             return self.mark.advance(last, chain);
         }
-        // Writes made during quarantine don't count as acknowledged. However, the Raft core may end
-        // the quarantine at any moment and acknowledge these entries. The `mark` file must then
-        // cover them, even if the node crashes before the store records the end of the quarantine.
+        // Keep the last acknowledged position up to date even during a quarantine. The Raft core
+        // may end the quarantine and acknowledge these entries at any moment, and the node could
+        // crash before the store is told.
         let record = self.mark.record();
         if self.mark.is_exact(false) && last > record.last {
             self.mark.set(MarkRecord { last, chain, ..record }, true, (self.now)())?;
@@ -259,12 +260,12 @@ impl FjallStorage {
 
 impl Storage for FjallStorage {
     fn load(&mut self) -> Result<Loaded, StorageError> {
-        self.usable()?;
+        self.usable_database()?;
         self.loaded.take().ok_or_else(|| StorageError::Poisoned("it was already loaded".to_owned()))
     }
 
     fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
-        self.usable()?;
+        self.usable_database()?;
         if writes.is_empty() {
             return Ok(());
         }
@@ -273,28 +274,30 @@ impl Storage for FjallStorage {
     }
 
     fn settle(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
+        self.usable_database()?;
         let settled = self.fence.settle();
         self.poison_on_error(settled)
     }
 
     fn idle(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
+        self.usable_database()?;
         let synced = self.mark.sync_if_dirty(Instant::now()).and_then(|()| self.commit_bound.sync());
         self.poison_on_error(synced)
     }
 
-    fn begin_quarantine(&mut self, why: &str) -> Result<(), StorageError> {
-        self.usable()?;
-        // First flag the recorded end of the log as inexact. Otherwise, the quarantined node would
-        // trust that position and vote.
-        let begun =
-            self.mark.set_inexact().and_then(|()| self.fence.update(|record| record.quarantine = Some(why.to_owned())));
+    fn begin_quarantine(&mut self, reason: &str) -> Result<(), StorageError> {
+        self.usable_database()?;
+        // First flag the stored last acknowledged position as unreliable. A quarantined node may
+        // vote if it knows that position, but this store's record of it is outdated.
+        let begun = self
+            .mark
+            .set_inexact()
+            .and_then(|()| self.fence.update(|record| record.quarantine = Some(reason.to_owned())));
         self.poison_on_error(begun)
     }
 
     fn note_committed(&mut self, entry: Base) -> Result<(), StorageError> {
-        self.usable()?;
+        self.usable_database()?;
         let raised = self.commit_bound.raise(entry);
         self.poison_on_error(raised)
     }
@@ -304,9 +307,9 @@ impl Storage for FjallStorage {
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
-        let trusted = self.clear_quarantine();
-        self.poison_on_error(trusted)
+        self.usable_database()?;
+        let cleared = self.clear_quarantine();
+        self.poison_on_error(cleared)
     }
 
     fn snapshots(&self) -> Arc<dyn Snapshots> {
@@ -317,7 +320,7 @@ impl Storage for FjallStorage {
 impl Drop for FjallStorage {
     fn drop(&mut self) {
         drop(self.database.take());
-        if self.failed.is_some() {
+        if self.failure.is_some() {
             return;
         }
         let closed = self
@@ -335,8 +338,8 @@ impl Drop for FjallStorage {
 /// Adds the amount of free space to a disk-full error. An unexplained failure of background work is
 /// also checked against the free space, since a full disk is the likely cause.
 fn explain_full_disk(node_dir: &NodeDir, min_free_bytes: u64, error: StorageError) -> StorageError {
-    let mark_window_full = matches!(error, StorageError::Io { .. }) && error.is_no_space();
-    if mark_window_full || matches!(error, StorageError::Poisoned(_)) {
+    let is_disk_full = matches!(error, StorageError::Io { .. }) && error.is_no_space();
+    if is_disk_full || matches!(error, StorageError::Poisoned(_)) {
         return node_dir.check_space(min_free_bytes).err().unwrap_or(error);
     }
     error

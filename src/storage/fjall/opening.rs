@@ -1,11 +1,13 @@
 //! Opens and recovers a node's directory, in an order that is safe against crashes.
 //!
-//! 1. Check the lock, free space, fence, mark and owner. A rejected directory is left unchanged.
+//! 1. Check the lock, the free space and the owner of the files. A rejected directory is left
+//!    unchanged.
 //! 2. Initialize the directory if it is new.
-//! 3. Increment the epoch, which starts a new incarnation of the node.
-//! 4. Open the database, salvaging it if necessary, and verify the log against the mark.
-//! 5. If acknowledged entries are missing, record a quarantine in the fence before any repair.
-//! 6. Advance the mark to the end of the log, and remove unreferenced files.
+//! 3. Increment the epoch, which counts how often the store was opened.
+//! 4. Open the database, salvaging it if necessary, and verify the log against the last
+//!    acknowledged position.
+//! 5. If acknowledged entries are missing, durably record a quarantine before any repair.
+//! 6. Record the end of the log as acknowledged, and remove unreferenced files.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -13,15 +15,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::database::{Change, Contents, Database, SnapshotPointer};
-use super::{Engine, FjallOptions, FjallStorage, Former, false_quarantine};
+use super::salvage::{self, Salvaged};
+use super::{Engine, FjallOptions, FjallStorage, Former};
 use crate::raft::{Digest, HardState, LogPosition, Recovered};
 use crate::storage::commit_bound::CommitBound;
 use crate::storage::fence::{self, Fence, Stage};
 use crate::storage::files::{Files, IoContext};
 use crate::storage::mark::{Mark, MarkRecord};
 use crate::storage::node_dir::{Lock, NodeDir, holds_nothing, remove_if_exists};
-use crate::storage::records::{Bounds, Owner, Unreadable, reconcile, seal, unseal};
-use crate::storage::salvage::{self, Salvaged};
+use crate::storage::records::{Bounds, Owner, Unreadable, decode_record, encode_record, merge_hard_states};
 use crate::storage::snapshots::SnapshotFiles;
 use crate::storage::verify::{StoredLog, VerifiedLog, verify_log};
 use crate::storage::{Identity, Loaded, StorageError};
@@ -37,17 +39,19 @@ struct Opening {
     min_free_bytes: u64,
     fence: Fence,
     owner: Owner,
-    /// The `mark` file, or `None` if it is missing or unreadable.
+    /// The file that records the last acknowledged log position, or `None` if it is missing or
+    /// unreadable.
     mark: Option<Mark>,
     snapshots: Arc<SnapshotFiles>,
     /// Whether the store was closed cleanly when the node last stopped.
     was_closed: bool,
     notes: Vec<String>,
-    /// Whether a slot of the `fence` file was unreadable. It may have held the newest record.
+    /// Whether one of the two copies in the term and vote file was unreadable. The lost copy may
+    /// have been the newer one.
     fence_was_torn: bool,
-    /// Whether the node's last shutdown synced the `mark` and `fence` files, with no quarantine in
-    /// effect.
-    mark_was_closed: bool,
+    /// Whether the node last shut down cleanly and was not quarantined. If so, the last
+    /// acknowledged position on disk is up to date.
+    was_mark_synced: bool,
     now: Instant,
 }
 
@@ -67,12 +71,12 @@ pub(super) fn open(dir: &Path, identity: &Identity, options: FjallOptions) -> Re
 }
 
 impl Opening {
-    /// Validates and initializes the directory, and increments the epoch (steps 1 to 3).
+    /// Validates and locks the directory, initializes it if it is new, and increments the epoch.
     fn begin(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<Self, StorageError> {
         let FjallOptions { min_free_bytes, files, former, engine, now: clock } = options;
         let node_dir = NodeDir::new(dir);
         if let Some(former) = former {
-            refuse_outdated(files.as_ref(), &node_dir, former)?;
+            reject_outdated(files.as_ref(), &node_dir, former)?;
         }
         let lock = node_dir.lock()?;
         node_dir.check_space(min_free_bytes)?;
@@ -80,7 +84,7 @@ impl Opening {
         if matches!(files.open(&node_dir.fence), Err(error) if error.kind() == ErrorKind::NotFound) {
             Fence::create(files.as_ref(), &node_dir.fence, identity, random::id())?;
         }
-        let (mut fence, mut mark) = check(files.as_ref(), &node_dir, identity, now)?;
+        let (mut fence, mut mark) = open_fence_and_mark(files.as_ref(), &node_dir, identity, now)?;
         let unreadable = fence.unreadable_slot();
         fence.settle()?;
         let mut notes = Vec::new();
@@ -89,7 +93,7 @@ impl Opening {
         }
         let owner = Owner { cluster: identity.cluster, node: identity.node, store: fence.record().store };
         let mut was_closed = fence.record().clean;
-        let mark_was_closed = was_closed && unreadable.is_none() && fence.record().quarantine.is_none();
+        let was_mark_synced = was_closed && unreadable.is_none() && fence.record().quarantine.is_none();
         if fence.record().stage == Stage::Initializing {
             initialize(files.as_ref(), engine.as_deref(), &node_dir, owner, now)?;
             fence.update(|record| record.stage = Stage::Initialized)?;
@@ -117,12 +121,12 @@ impl Opening {
             was_closed,
             notes,
             fence_was_torn,
-            mark_was_closed,
+            was_mark_synced,
             now,
         })
     }
 
-    /// Reads and verifies the log (step 4). Returns no database if it is too corrupt to open.
+    /// Reads and verifies the log. The returned database is `None` if it is too corrupt to open.
     fn read(&mut self) -> Result<(Option<Database>, StoreContents), StorageError> {
         if !self.was_closed {
             self.notes.push("the node did not close its store when it last stopped".to_owned());
@@ -158,11 +162,11 @@ impl Opening {
     }
 
     fn verify(&mut self, contents: Contents) -> Result<StoreContents, StorageError> {
-        refuse_other_owner(&self.node_dir.database, contents.owner, self.owner)?;
-        let (hard_state, note) = reconcile(self.fence.record().hard_state, contents.hard_state)
+        check_owner(&self.node_dir.database, contents.owner, self.owner)?;
+        let (hard_state, note) = merge_hard_states(self.fence.record().hard_state, contents.hard_state)
             .map_err(|why| StorageError::Corrupt { path: self.node_dir.path.clone(), why })?;
-        // The term and vote go to the `fence` file first. The database's copy can only be newer if
-        // one of that file's two slots was lost.
+        // The term and vote are written to the `fence` file before the database. If that file is
+        // intact but older than the database, it was replaced by an old copy and may lack votes.
         if let (Some(why), false) = (&note, self.fence_was_torn) {
             return Err(StorageError::Amnesia {
                 path: self.node_dir.fence.clone(),
@@ -174,7 +178,7 @@ impl Opening {
         if let Some(meta) = &snapshot
             && let Err(error) = self.snapshots.verify_for_start(meta)
         {
-            if !is_lost(&error) {
+            if !is_snapshot_lost(&error) {
                 return Err(error);
             }
             self.notes.push(format!("snapshot {} cannot be used: {error}", meta.last));
@@ -200,11 +204,19 @@ impl Opening {
         Ok(StoreContents { log, hard_state })
     }
 
-    /// Restores the entries that an earlier release quarantined by mistake, and ends the
-    /// quarantine. If interrupted, this runs again the next time the store is opened.
+    /// Undoes the quarantine that build 8ee281b imposed on intact databases of the first format.
+    ///
+    /// Build 8ee281b read the placeholder at key 0 as a corrupt entry, renamed the database to
+    /// `db.broken-N`, and started an empty log. The renamed database still has every entry.
+    /// `docs/internals/quarantine.md` explains why it is safe to restore them.
+    ///
+    /// The quarantine ends only if the restored log passes all of the usual checks, including the
+    /// comparison with the last acknowledged position in the `mark` file.
+    ///
+    /// If interrupted, this runs again the next time the store is opened.
     fn undo_false_quarantine(&mut self, database: &Database, found: &mut StoreContents) -> Result<(), StorageError> {
         let (Some(reason), Some(mark)) = (&self.fence.record().quarantine, &mut self.mark) else { return Ok(()) };
-        if !false_quarantine::applies(reason, mark.is_exact(false)) {
+        if !is_false_quarantine(reason, mark.is_exact(false)) {
             return Ok(());
         }
         // An operator may have moved the original database back by hand.
@@ -217,11 +229,11 @@ impl Opening {
         };
         let original = original.ok().filter(|original| original.owner == self.owner);
         let promised = (mark.record().last, mark.record().chain);
-        let Some(log) = original.and_then(|original| false_quarantine::restore(&found.log, original, promised)) else {
+        let Some(log) = original.and_then(|original| restore_entries(&found.log, original, promised)) else {
             return Ok(());
         };
         let puts = log.entries.iter().skip(found.log.entries.len()).collect();
-        let bounds = Bounds::of(&log.shape);
+        let bounds = Bounds::from_shape(&log.shape);
         let hard_state = found.hard_state;
         database.commit(&Change { puts, removes: Vec::new(), bounds, hard_state, pointer: SnapshotPointer::Keep })?;
         let last = log.shape.last();
@@ -239,8 +251,8 @@ impl Opening {
     /// Moves a corrupt database aside and builds a new one from the usable part of the log.
     fn rebuild(&mut self, log: &VerifiedLog, hard_state: HardState) -> Result<Database, StorageError> {
         // Record the quarantine before changing anything else, in case of a crash.
-        let why = log.quarantine.clone().unwrap_or_default();
-        self.fence.update(|record| record.quarantine = Some(why))?;
+        let reason = log.quarantine.clone().unwrap_or_default();
+        self.fence.update(|record| record.quarantine = Some(reason))?;
         if let Some(aside) = self.node_dir.put_database_aside()? {
             self.notes.push(format!("the damaged database is kept as {}", aside.display()));
         }
@@ -249,15 +261,15 @@ impl Opening {
         Ok(database)
     }
 
-    /// Rebuilds the database if needed, records the end of the log in the `mark` file, and removes
-    /// unused files.
+    /// Finishes opening the store: rebuilds a damaged database, updates the last acknowledged
+    /// position, and removes unused files.
     fn finish(mut self, database: Option<Database>, found: StoreContents) -> Result<FjallStorage, StorageError> {
         let StoreContents { log, hard_state } = found;
         let database = match (database, &log.quarantine) {
             (Some(database), None) => {
                 // Rewrite the snapshot pointer, in case it refers to a body that no longer exists.
                 let pointer = SnapshotPointer::to(log.snapshot.as_ref());
-                let bounds = Bounds::of(&log.shape);
+                let bounds = Bounds::from_shape(&log.shape);
                 database.commit(&Change { puts: Vec::new(), removes: Vec::new(), bounds, hard_state, pointer })?;
                 database
             }
@@ -266,7 +278,7 @@ impl Opening {
                 self.rebuild(&log, hard_state)?
             }
         };
-        let is_mark_exact = self.mark.as_ref().is_some_and(|mark| mark.is_exact(self.mark_was_closed));
+        let is_mark_exact = self.mark.as_ref().is_some_and(|mark| mark.is_exact(self.was_mark_synced));
         let mut mark = match self.mark {
             Some(mark) => mark,
             None => new_mark(self.files.as_ref(), &self.node_dir, self.owner, self.now)?,
@@ -274,7 +286,8 @@ impl Opening {
         let quarantine = self.fence.record().quarantine.clone();
         let mut promised = None;
         if quarantine.is_none() {
-            // Unacknowledged entries that survived a crash count as acknowledged from now on.
+            // The node may now acknowledge any recovered entry without writing it again, so record
+            // the whole log as acknowledged.
             mark.advance(log.shape.last(), log.shape.chain())?;
         } else if is_mark_exact {
             mark.set(mark.record(), true, self.now)?;
@@ -304,15 +317,15 @@ impl Opening {
             min_free_bytes: self.min_free_bytes,
             now: self.clock,
             loaded: Some(Loaded { recovered, notes: self.notes, store: self.owner.store }),
-            failed: None,
+            failure: None,
             _lock: self.lock,
         })
     }
 }
 
-/// Rejects a directory that is empty or outdated, given what is known about the node's previous
-/// store. This does not check for a corrupt `fence` file, which is detected later.
-fn refuse_outdated(files: &dyn Files, node_dir: &NodeDir, former: Former) -> Result<(), StorageError> {
+/// Rejects a directory that was wiped, replaced or rolled back since the node's previous run. A
+/// corrupt term and vote file passes this check, and is detected later.
+fn reject_outdated(files: &dyn Files, node_dir: &NodeDir, former: Former) -> Result<(), StorageError> {
     let outdated = |why| Err(StorageError::Outdated { path: node_dir.path.clone(), why });
     let Some(found) = fence::peek(files, &node_dir.fence) else {
         return if holds_nothing(&node_dir.path) {
@@ -334,9 +347,9 @@ fn refuse_outdated(files: &dyn Files, node_dir: &NodeDir, former: Former) -> Res
     Ok(())
 }
 
-/// Opens the `fence` and `mark` files without modifying them. Fails if the directory contains files
-/// from another store.
-fn check(
+/// Opens the `fence` file (term and vote) and the `mark` file (last acknowledged position) without
+/// modifying them. Fails if the directory contains files from another store.
+fn open_fence_and_mark(
     files: &dyn Files,
     node_dir: &NodeDir,
     identity: &Identity,
@@ -353,9 +366,9 @@ fn check(
         }
         // The `owner` file is only a hint that lets us reject the wrong database without opening
         // it. The authoritative owner record is inside the database.
-        let owner = std::fs::read(node_dir.database.join("owner")).ok().and_then(|bytes| unseal(&bytes).ok());
+        let owner = std::fs::read(node_dir.database.join("owner")).ok().and_then(|bytes| decode_record(&bytes).ok());
         if let Some(owner) = owner {
-            refuse_other_owner(&node_dir.database, owner, wanted)?;
+            check_owner(&node_dir.database, owner, wanted)?;
         }
     }
     Ok((fence, mark))
@@ -369,7 +382,7 @@ fn wrong_store(path: &Path, found: u128, wanted: u128) -> StorageError {
     }
 }
 
-fn refuse_other_owner(path: &Path, found: Owner, wanted: Owner) -> Result<(), StorageError> {
+fn check_owner(path: &Path, found: Owner, wanted: Owner) -> Result<(), StorageError> {
     if found == wanted { Ok(()) } else { Err(wrong_store(path, found.store, wanted.store)) }
 }
 
@@ -385,8 +398,8 @@ fn new_mark(files: &dyn Files, node_dir: &NodeDir, owner: Owner, now: Instant) -
     Mark::create(files, &node_dir.mark, record, now)
 }
 
-/// Removes the leftovers of any interrupted initialization, then creates all of the store's files
-/// except `fence`.
+/// Creates the files of an empty store, after removing the leftovers of any interrupted attempt.
+/// The term and vote file must already exist.
 fn initialize(
     files: &dyn Files,
     engine: Option<&dyn Engine>,
@@ -416,17 +429,48 @@ fn create_database(
     let database = Database::create(path)?.fill(owner, log, hard_state)?;
     // Also write the owner to a plain file, so that a database from another store can be rejected
     // without opening it.
-    let sealed = seal(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
-    std::fs::write(path.join("owner"), sealed).context("writing", path)?;
+    let encoded = encode_record(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
+    std::fs::write(path.join("owner"), encoded).context("writing", path)?;
     Ok(database)
 }
 
 /// Returns whether an error means that a snapshot body is lost, rather than briefly unreadable.
-fn is_lost(error: &StorageError) -> bool {
+fn is_snapshot_lost(error: &StorageError) -> bool {
     match error {
         StorageError::Io { source, .. } => {
             source.kind() == ErrorKind::NotFound || source.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
         }
         other => matches!(other, StorageError::Corrupt { .. }),
     }
+}
+
+/// The start of the quarantine reason that build 8ee281b recorded when it mistook an intact
+/// database for a corrupt one.
+const FALSE_QUARANTINE_REASON: &str = "entry 0 is empty";
+/// A phrase in the quarantine reason of a log that ended before its last acknowledged position. The
+/// phrase proves that this position was readable, and that the log was not already quarantined.
+const COMPARED_WITH_MARK: &str = "it was promised up to";
+
+/// Returns whether a quarantine was caused by the bug in build 8ee281b and can be undone. Undoing
+/// it requires a reliable record of the last acknowledged position, to prove that nothing else was
+/// lost.
+fn is_false_quarantine(reason: &str, is_mark_exact: bool) -> bool {
+    reason.starts_with(FALSE_QUARANTINE_REASON) && (is_mark_exact || reason.contains(COMPARED_WITH_MARK))
+}
+
+/// Extends `log` with the later entries of the `original` database. Returns `None` if the two logs
+/// diverge, if `log` is already the longer one, or if the result lacks acknowledged entries.
+fn restore_entries(log: &VerifiedLog, original: Contents, acknowledged: (LogPosition, Digest)) -> Option<VerifiedLog> {
+    let last = log.shape.last().index;
+    let missing = original.entries.into_iter().filter(|entry| entry.index > last);
+    let restored = verify_log(StoredLog {
+        base: log.shape.base(),
+        last: original.bounds.last,
+        chain: original.bounds.chain,
+        entries: log.entries.iter().cloned().chain(missing).collect(),
+        unreadable: original.unreadable,
+        snapshot: log.snapshot.clone(),
+        acknowledged: Some(acknowledged),
+    });
+    restored.quarantine.is_none().then_some(restored)
 }

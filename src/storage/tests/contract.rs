@@ -1,17 +1,20 @@
 //! Tests that run against both built-in stores, with and without injected disk faults, and tests of
 //! the in-memory store's simulated crashes.
 
+use std::io::{Cursor, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::raft::{Base, Configuration, Entry, Epoch, Index, LogPosition, Persist};
+use bytes::Bytes;
+
+use crate::machine::Frozen;
+use crate::raft::{Base, Configuration, Digest, Entry, Epoch, Index, LogPosition, Persist, SnapshotMeta};
+use crate::storage::contract::model::{Log, identity, load, put, write_body};
 use crate::storage::faults::{DiskRules, Failure, Kind, Stall, Survival, TornTail, When};
 use crate::storage::faulty::{FaultHandle, Faulty};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
-use crate::storage::memory::MemoryDisk;
-use crate::storage::{Identity, Storage, StorageError, contract};
-
-use crate::storage::contract::model::{Log, identity, load, put, write_body};
+use crate::storage::memory::{MemoryDisk, MemoryStorage};
+use crate::storage::{Identity, Loaded, Snapshots, Storage, StorageError, contract};
 
 /// A location where a store can be opened repeatedly.
 trait Fixture {
@@ -121,7 +124,7 @@ fn failing(kind: Kind, nth: u64) -> DiskRules {
 struct Boxed(Box<dyn Storage>);
 
 impl Storage for Boxed {
-    fn load(&mut self) -> Result<crate::storage::Loaded, StorageError> {
+    fn load(&mut self) -> Result<Loaded, StorageError> {
         self.0.load()
     }
     fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
@@ -130,7 +133,7 @@ impl Storage for Boxed {
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         self.0.end_quarantine()
     }
-    fn snapshots(&self) -> Arc<dyn crate::storage::Snapshots> {
+    fn snapshots(&self) -> Arc<dyn Snapshots> {
         self.0.snapshots()
     }
 }
@@ -319,7 +322,7 @@ fn memory_store_detects_corruption() {
     disk.rot_entry(Index(3));
     let recovered = reload(&disk);
     assert_eq!(recovered.entries, log.entries[..2]);
-    assert!(recovered.quarantine.is_some_and(|why| why.contains("the chain breaks at entry 3@1")));
+    assert!(recovered.quarantine.is_some_and(|reason| reason.contains("the chain breaks at entry 3@1")));
 
     let (disk, _) = filled();
     disk.lose_fence();
@@ -356,4 +359,54 @@ fn built_in_stores_pass_storage_contract_tests() {
 #[should_panic = "assertion"]
 fn non_persistent_store_fails_storage_contract_tests() {
     contract::check(|| (), |(), identity| MemoryDisk::new().open(identity));
+}
+
+/// A deliberately flawed store. With `Some(id)`, it always reports that store ID. With `None`, it
+/// skips the verification of snapshots.
+struct Flawed(MemoryStorage, Option<u128>);
+
+struct Unverified(Arc<dyn Snapshots>);
+
+impl Storage for Flawed {
+    fn load(&mut self) -> Result<Loaded, StorageError> {
+        self.0.load().map(|loaded| Loaded { store: self.1.unwrap_or(loaded.store), ..loaded })
+    }
+
+    fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
+        self.0.persist(writes)
+    }
+
+    fn end_quarantine(&mut self) -> Result<(), StorageError> {
+        self.0.end_quarantine()
+    }
+
+    fn snapshots(&self) -> Arc<dyn Snapshots> {
+        if self.1.is_some() { self.0.snapshots() } else { Arc::new(Unverified(self.0.snapshots())) }
+    }
+}
+
+impl Snapshots for Unverified {
+    fn write(&self, last: LogPosition, body: Frozen) -> Result<(u64, Digest), StorageError> {
+        self.0.write(last, body)
+    }
+
+    fn read(&self, meta: &SnapshotMeta, offset: u64, length: usize) -> Result<Bytes, StorageError> {
+        self.0.read(meta, offset, length)
+    }
+
+    fn open(&self, meta: &SnapshotMeta) -> Result<Box<dyn Read + Send>, StorageError> {
+        Ok(Box::new(Cursor::new(self.read(meta, 0, usize::MAX)?)))
+    }
+}
+
+#[test]
+#[should_panic(expected = "random ID")]
+fn store_with_fixed_id_fails_contract_tests() {
+    contract::check(MemoryDisk::new, |disk, identity| Ok(Flawed(disk.open(identity)?, Some(7))));
+}
+
+#[test]
+#[should_panic(expected = "checksum does not match")]
+fn store_that_skips_snapshot_verification_fails_contract_tests() {
+    contract::check(MemoryDisk::new, |disk, identity| Ok(Flawed(disk.open(identity)?, None)));
 }

@@ -1,5 +1,6 @@
-//! Exhaustive crash tests for the fence, mark and snapshot files. They crash after each operation,
-//! with every possible outcome for the unsynced writes.
+//! Exhaustive crash tests for the files that store the term and vote, the last acknowledged
+//! position, and snapshots. The tests crash after each operation, with every possible outcome for
+//! the unsynced writes.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,7 +21,7 @@ fn path() -> &'static Path {
     Path::new("folder/file")
 }
 
-fn missing(error: &StorageError) -> bool {
+fn is_not_found(error: &StorageError) -> bool {
     matches!(error, StorageError::Io { source, .. } if source.kind() == std::io::ErrorKind::NotFound)
 }
 
@@ -78,7 +79,7 @@ fn term_and_vote_update_is_atomic_across_crashes() {
                         }
                     }
                 }
-                Err(error) => assert!(acknowledged.is_none() && missing(&error), "after {steps}: {error}"),
+                Err(error) => assert!(acknowledged.is_none() && is_not_found(&error), "after {steps}: {error}"),
             }
         }
     }
@@ -91,39 +92,39 @@ fn term_and_vote_update_is_atomic_across_crashes() {
 fn term_and_vote_survive_process_crash_then_power_loss() {
     let files = RecordedFiles::default();
     let states = fence_history(&files, false);
-    let made = states[0].0;
-    for steps in made..=files.steps() {
+    let created_at = states[0].0;
+    for steps in created_at..=files.steps() {
         let acknowledged = states.iter().rev().find(|(done, _)| *done <= steps).map(|(_, record)| record);
         let pending = states.iter().find(|(done, _)| *done > steps).map(|(_, record)| record);
-        let died = files.process_crash(steps);
-        let found = open_fence(&died).unwrap().record().clone();
-        for later in steps..=died.steps() {
-            for crashed in died.crashes(later) {
+        let restarted = files.process_crash(steps);
+        let found = open_fence(&restarted).unwrap().record().clone();
+        for later in steps..=restarted.steps() {
+            for crashed in restarted.crashes(later) {
                 let again = open_fence(&crashed).unwrap().record().clone();
                 assert!(Some(&again) == acknowledged || Some(&again) == pending, "after {steps} and {later}");
-                assert!(later < died.steps() || again == found, "after {steps}: a recovered record was lost");
+                assert!(later < restarted.steps() || again == found, "after {steps}: a recovered record was lost");
             }
         }
     }
 }
 
 #[test]
-fn recorded_log_end_survives_process_crash_then_power_loss() {
+fn acknowledged_position_survives_process_crash_then_power_loss() {
     let files = RecordedFiles::default();
     let now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
-    let made = files.steps();
+    let created_at = files.steps();
     for index in [1, 2] {
         mark.advance(record(index).last, record(index).chain).unwrap();
     }
-    for steps in made..=files.steps() {
-        let died = files.process_crash(steps);
-        let mut mark = Mark::open(&died, path(), now).unwrap().unwrap();
+    for steps in created_at..=files.steps() {
+        let restarted = files.process_crash(steps);
+        let mut mark = Mark::open(&restarted, path(), now).unwrap().unwrap();
         for index in [5, 6] {
             mark.advance(record(index).last, record(index).chain).unwrap();
         }
-        for later in steps..=died.steps() {
-            for crashed in died.crashes(later) {
+        for later in steps..=restarted.steps() {
+            for crashed in restarted.crashes(later) {
                 assert!(Mark::open(&crashed, path(), now).unwrap().is_some(), "after {steps} and {later}");
             }
         }
@@ -139,7 +140,7 @@ fn term_and_vote_file_tolerates_one_corrupt_slot() {
         for crashed in files.crashes(steps) {
             // Corrupt both the record and the zero padding after it.
             for (slot, at) in [(0, 30), (1, 30), (0, 600), (1, 600)] {
-                crashed.rot(path(), slot * 4096 + at);
+                crashed.flip_bit(path(), slot * 4096 + at);
                 assert_eq!(open_fence(&crashed).unwrap().record(), &acknowledged);
             }
         }
@@ -152,47 +153,46 @@ fn record(index: u64) -> MarkRecord {
 
 /// A test step that changes a log and its `mark` file, which records the end of the log.
 #[derive(Clone, Copy, Debug)]
-enum Move {
-    /// Syncs the log up to an index (first field), then records that index after a delay in
-    /// milliseconds (second field).
-    Advance(u64, u64),
+enum Step {
+    /// Syncs the log up to `index`, and records that index as acknowledged `delay_ms` later.
+    Advance { index: u64, delay_ms: u64 },
     /// Moves the recorded end of the log back to an index, then truncates the log to that index.
     Lower(u64),
-    /// Syncs the `mark` file, as the store does when no writes are pending.
+    /// Syncs the recorded end of the log, as the store does when no writes are pending.
     Idle,
 }
 
-/// The sequence of steps that the `mark` file is tested with.
-const MOVES: [Move; 13] = [
-    Move::Advance(3, 10),
-    Move::Advance(5, 10),
-    Move::Advance(9, 40),
-    Move::Advance(12, 10),
-    Move::Lower(4),
-    Move::Advance(6, 20),
-    Move::Lower(6),
-    Move::Lower(2),
-    Move::Advance(7, 60),
-    Move::Advance(8, 1),
-    Move::Advance(9, 1),
-    Move::Idle,
-    Move::Advance(11, 1),
+/// A sequence of appends, truncations and idle periods. The test crashes at every point in it.
+const STEPS: [Step; 13] = [
+    Step::Advance { index: 3, delay_ms: 10 },
+    Step::Advance { index: 5, delay_ms: 10 },
+    Step::Advance { index: 9, delay_ms: 40 },
+    Step::Advance { index: 12, delay_ms: 10 },
+    Step::Lower(4),
+    Step::Advance { index: 6, delay_ms: 20 },
+    Step::Lower(6),
+    Step::Lower(2),
+    Step::Advance { index: 7, delay_ms: 60 },
+    Step::Advance { index: 8, delay_ms: 1 },
+    Step::Advance { index: 9, delay_ms: 1 },
+    Step::Idle,
+    Step::Advance { index: 11, delay_ms: 1 },
 ];
 
 #[test]
-fn recorded_log_end_never_leads_log_or_lags_too_far() {
+fn acknowledged_position_after_crash_is_recent_and_within_log() {
     let files = RecordedFiles::default();
     let mut now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
     // Each step adds a tuple: the number of file operations so far, the log's last index during the
-    // step, and the lowest index that the `mark` file may hold after a later crash.
+    // step, and the lowest acknowledged index that may be recovered after a later crash.
     let mut history = vec![(files.steps(), 0, 0)];
     let mut durable = 0;
     let mut synced_at = now;
-    for step in &MOVES {
+    for step in &STEPS {
         match *step {
-            Move::Advance(to, milliseconds) => {
-                now += Duration::from_millis(milliseconds);
+            Step::Advance { index: to, delay_ms } => {
+                now += Duration::from_millis(delay_ms);
                 mark.advance(record(to).last, record(to).chain).unwrap();
                 if mark.is_due(now) {
                     mark.sync(now).unwrap();
@@ -203,20 +203,20 @@ fn recorded_log_end_never_leads_log_or_lags_too_far() {
                 }
                 history.push((files.steps(), to, durable));
             }
-            Move::Idle => {
+            Step::Idle => {
                 mark.sync_if_dirty(now).unwrap();
                 let log_end = history[history.len() - 1].1;
                 durable = log_end;
                 synced_at = now;
                 history.push((files.steps(), log_end, durable));
             }
-            Move::Lower(to) => {
+            Step::Lower(to) => {
                 let log_end = history[history.len() - 1].1;
                 mark.lower(record(to).last, record(to).chain, now).unwrap();
                 durable = to;
                 synced_at = now;
-                // The log is truncated only after the `mark` file is updated, so it still has its
-                // old length during this step.
+                // The log is truncated only after its recorded end is moved back, so the log still
+                // has its old length during this step.
                 history.push((files.steps(), log_end, to));
                 history.push((files.steps(), to, to));
             }
@@ -226,10 +226,10 @@ fn recorded_log_end_never_leads_log_or_lags_too_far() {
     for steps in 0..=files.steps() {
         let done: Vec<_> = history.iter().filter(|(at, ..)| *at <= steps).collect();
         let running = history.iter().find(|(at, ..)| *at > steps);
-        // The log is synced before the `mark` file is written, so use the log's length from the
-        // step in progress.
+        // The log is synced before its new end is recorded, so use the log's length from the step
+        // in progress.
         let log_end = running.or_else(|| done.last().copied()).map_or(0, |(_, end, _)| *end);
-        let least =
+        let lowest_allowed =
             done.last().map(|(_, _, durable)| *durable).min(running.map(|(_, _, durable)| *durable).or(Some(u64::MAX)));
         for crashed in files.crashes(steps) {
             tried += 1;
@@ -238,10 +238,13 @@ fn recorded_log_end_never_leads_log_or_lags_too_far() {
                     let index = mark.record().last.index.0;
                     assert_eq!(mark.record(), record(index), "a mark that was never written");
                     assert!(index <= log_end, "after {steps}: the mark is at {index}, the log ends at {log_end}");
-                    assert!(Some(index) >= least, "after {steps}: the mark is at {index}, expected at least {least:?}");
+                    assert!(
+                        Some(index) >= lowest_allowed,
+                        "after {steps}: the mark is at {index}, expected at least {lowest_allowed:?}"
+                    );
                 }
                 Ok(None) => panic!("after {steps}: neither slot is readable"),
-                Err(error) => assert!(done.is_empty() && missing(&error), "after {steps}: {error}"),
+                Err(error) => assert!(done.is_empty() && is_not_found(&error), "after {steps}: {error}"),
             }
         }
     }
@@ -249,7 +252,7 @@ fn recorded_log_end_never_leads_log_or_lags_too_far() {
 }
 
 #[test]
-fn recorded_log_end_is_exact_after_process_crash() {
+fn acknowledged_position_is_exact_after_process_crash() {
     let files = RecordedFiles::default();
     let now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
@@ -260,10 +263,10 @@ fn recorded_log_end_is_exact_after_process_crash() {
     }
 }
 
-/// One of the `mark` file's two slots must always be durable, even across repeated crashes and
-/// restarts.
+/// One of the two stored copies of the last acknowledged position must always be durable, even
+/// across repeated crashes and restarts.
 #[test]
-fn recorded_log_end_survives_repeated_crashes() {
+fn acknowledged_position_survives_repeated_crashes() {
     let mut disks = vec![RecordedFiles::default()];
     let now = Instant::now();
     Mark::create(&disks[0], path(), record(0), now).unwrap();
@@ -310,13 +313,13 @@ fn snapshot_write_is_atomic_across_crashes() {
                 }
                 Err(error) => {
                     assert!(steps < files.steps(), "a completed snapshot should be durable: {error}");
-                    assert!(missing(&error), "an incomplete snapshot should not be visible: {error}");
+                    assert!(is_not_found(&error), "an incomplete snapshot should not be visible: {error}");
                 }
             }
         }
     }
     // Corruption after the write is detected too.
-    files.rot(&only_file(&files, &dir), 99_999);
+    files.flip_bit(&only_file(&files, &dir), 99_999);
     assert!(matches!(snapshots.open(&meta), Err(StorageError::Corrupt { .. })));
 }
 

@@ -1,4 +1,5 @@
-//! Tests of a node directory's ownership checks, locking, and handling of a corrupt `fence` file.
+//! Tests of a node directory's ownership checks, locking, and handling of a corrupt term and vote
+//! file.
 
 use std::fs;
 use std::path::{Path, PathBuf};

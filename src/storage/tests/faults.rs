@@ -52,7 +52,9 @@ fn extra_disk_requests_do_not_change_crash_outcomes() {
     for _ in 0..100 {
         busy.decide(DiskRequest::Sync);
     }
-    assert_eq!(quiet.crash(1), busy.crash(1));
+    for _ in 0..64 {
+        assert_eq!(quiet.crash(1), busy.crash(1));
+    }
 }
 
 #[test]

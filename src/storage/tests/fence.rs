@@ -1,5 +1,6 @@
-//! Property tests of the `fence` file under random updates, crashes and corrupt slots. After a
-//! restart, it must either hold every acknowledged update or report that the vote is lost.
+//! Property tests of the term and vote file (`fence`) under random updates, crashes and corruption.
+//! After a restart, the file must either hold every acknowledged update or report that the vote is
+//! lost.
 
 use std::path::Path;
 
@@ -16,7 +17,7 @@ use crate::support::mutants;
 
 const SLOT: u64 = 4096;
 
-/// A valid update to the record in the `fence` file.
+/// A valid update to the term and vote file.
 #[derive(Clone, Debug)]
 enum Change {
     Term(u64),
@@ -26,7 +27,7 @@ enum Change {
     Quarantine(Option<String>),
 }
 
-/// Damage to one slot of a closed `fence` file.
+/// Damage to one of the two redundant slots in the term and vote file.
 #[derive(Clone, Debug)]
 enum Damage {
     /// Some of the slot's bytes are overwritten.
@@ -131,7 +132,7 @@ impl Damage {
     }
 }
 
-/// Reopens the fence and asserts that its record is one of `allowed`.
+/// Reopens the term and vote file, and asserts that its record is one of `allowed`.
 fn reopen(files: &RecordedFiles, allowed: &[&FenceRecord]) -> Fence {
     let seen = peek(files, path());
     let mut fence = Fence::open(files, path(), &identity()).expect("one slot should be intact");
@@ -147,7 +148,8 @@ fn reopen(files: &RecordedFiles, allowed: &[&FenceRecord]) -> Fence {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// The newest intact slot wins, and an acknowledged record is never replaced by an older one.
+    /// Recovery must use the newest intact copy of the term and vote, and must never go back to
+    /// before an acknowledged update.
     #[test]
     fn vote_file_survives_crashes_and_one_corrupt_slot(steps in prop::collection::vec(step(), 1..14)) {
         mutants::activate_from_env();
@@ -209,7 +211,6 @@ proptest! {
         }
     }
 
-    /// If both slots of the `fence` file are corrupt, opening it reports that the vote is lost.
     #[test]
     fn two_corrupt_slots_are_reported_as_lost_vote(
         at in prop::array::uniform2(any::<Choice>()),

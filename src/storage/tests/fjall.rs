@@ -1,16 +1,17 @@
-//! Tests of how the on-disk store recovers from corrupt logs and snapshots.
+//! Tests of how the on-disk store recovers from corrupt logs and snapshots, and frees space.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use crate::raft::{Base, Entry, Index};
-use crate::storage::{Storage, StorageError};
-
 use crate::storage::contract::model::{Log, load, put, read_body, write_body};
+use crate::storage::files::{Files, OsFiles};
+use crate::storage::{Storage, StorageError};
 use crate::support::node_dirs::{
     assert_quarantined_then_healed, assert_takes_a_thousand_writes, copy, created_dir, find, journal, journal_bytes,
     load_all, open, overwrite, populated_node_dir, recover, temp_root, tree,
 };
+use crate::support::wait::until;
 
 // Tests of log corruption.
 
@@ -132,7 +133,8 @@ fn missing_or_empty_database_quarantines_store() {
         if emptied {
             fs::create_dir(dir.join("db")).unwrap();
         }
-        assert_quarantined_then_healed(&dir, &log, 0, "the");
+        let reason = if emptied { "the database has no version file" } else { "the log's database is missing" };
+        assert_quarantined_then_healed(&dir, &log, 0, reason);
     }
 }
 
@@ -155,8 +157,8 @@ fn missing_database_file_is_harmless_or_quarantines_store() {
     }
 }
 
-/// Takes the log from one copy of a directory and the `mark` file from a diverged copy. Every entry
-/// verifies and the log is long enough, but it isn't the log that was acknowledged.
+/// Replaces a node's database with one from a diverged copy of the node. Every entry verifies and
+/// the log is long enough, but it isn't the log that the node acknowledged.
 #[test]
 fn log_differing_from_acknowledged_log_quarantines_store() {
     let root = temp_root();
@@ -174,7 +176,7 @@ fn log_differing_from_acknowledged_log_quarantines_store() {
 }
 
 #[test]
-fn unreadable_record_of_log_end_quarantines_store() {
+fn store_is_quarantined_if_acknowledged_position_is_unreadable() {
     for missing in [false, true] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -403,4 +405,49 @@ fn leader_imposed_quarantine_survives_restart() {
         assert_eq!((recovered.quarantine.as_deref(), recovered.promised), (Some("the leader says so"), None));
         assert_eq!(recovered.entries.last().map(|entry: &Entry| entry.index), Some(Index(20)));
     }
+}
+
+// Tests that large files are freed gradually, and only after their last link is removed.
+
+/// A file size that takes more than one step to free.
+const LARGE_BYTES: usize = 5 << 20;
+
+#[test]
+fn file_space_is_freed_only_after_last_link_is_removed() {
+    let root = temp_root();
+    let path = root.path().join("file");
+    let link = root.path().join("link");
+    let file = OsFiles.create(&path).unwrap();
+    file.write_at(LARGE_BYTES as u64, b"x").unwrap();
+    fs::hard_link(&path, &link).unwrap();
+    for (name, left) in [(path, 1), (link, 0)] {
+        OsFiles.remove(&name).unwrap();
+        file.free_if_removed().unwrap();
+        for offset in [0, LARGE_BYTES as u64] {
+            assert_eq!(file.read_at(offset, &mut [0]).unwrap(), left);
+        }
+    }
+}
+
+#[test]
+fn space_of_superseded_large_snapshot_is_freed() {
+    let root = temp_root();
+    let dir = root.path().join("node-1");
+    let mut store = open(&dir);
+    let mut log = Log::default();
+    let body: &'static [u8] = vec![7; LARGE_BYTES].leak();
+    put(&mut store, &[log.append(1, 2, 10)]);
+    let old = log.meta(1, body);
+    let new = log.meta(2, body);
+    write_body(&store, old.last, body);
+    put(&mut store, &[log.take(&old, 1)]);
+    store.snapshots().read(&old, 0, 1).unwrap();
+    let file = File::open(fs::read_dir(dir.join("snap")).unwrap().next().unwrap().unwrap().path()).unwrap();
+    assert_eq!(file.metadata().unwrap().len(), old.size_bytes);
+
+    write_body(&store, new.last, body);
+    put(&mut store, &[log.take(&new, 2)]);
+    assert!(store.snapshots().read(&old, 0, 1).is_err(), "the old snapshot should not be kept open");
+    until("the old snapshot is freed", || (file.metadata().unwrap().len() == 0).then_some(()));
+    assert_eq!(read_body(&store, &new).len(), LARGE_BYTES);
 }

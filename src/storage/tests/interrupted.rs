@@ -2,31 +2,29 @@
 //! write. Recovery must yield the acknowledged writes, plus at most the write in progress. A
 //! quarantine would mean that the store writes in the wrong order.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::{fs, io};
 
 use crate::raft::{Persist, Recovered};
+use crate::storage::contract::model::{Log, identity, put};
+use crate::storage::files::{FileHandle, Files, OsFiles};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::storage::{Storage, StorageError};
-
-use crate::storage::contract::model::{Log, identity, put};
-use crate::storage::tests::gated_files::GatedFiles;
 use crate::support::node_dirs::{copy, find_in, journal_bytes, options, recover, temp_root};
 
 /// The number of file operations that succeed before a simulated power failure.
 #[derive(Clone, Debug)]
 struct Budget {
-    left: Arc<AtomicI64>,
+    remaining: Arc<AtomicI64>,
     /// Whether the failing write is torn rather than lost entirely.
     torn: bool,
 }
 
 impl Budget {
     fn new(changes: i64, torn: bool) -> Self {
-        Self { left: Arc::new(AtomicI64::new(changes)), torn }
+        Self { remaining: Arc::new(AtomicI64::new(changes)), torn }
     }
 
     fn unlimited() -> Self {
@@ -34,13 +32,13 @@ impl Budget {
     }
 
     fn is_spent(&self) -> bool {
-        self.left.load(Ordering::Relaxed) < 0
+        self.remaining.load(Ordering::Relaxed) < 0
     }
 
     fn files(&self) -> GatedFiles {
-        let left = Arc::clone(&self.left);
+        let remaining = Arc::clone(&self.remaining);
         let kind = if self.torn { io::ErrorKind::WriteZero } else { io::ErrorKind::Other };
-        GatedFiles::new(move |_| if left.fetch_sub(1, Ordering::Relaxed) > 0 { Ok(()) } else { Err(kind.into()) })
+        GatedFiles::new(move |_| if remaining.fetch_sub(1, Ordering::Relaxed) > 0 { Ok(()) } else { Err(kind.into()) })
     }
 }
 
@@ -68,14 +66,14 @@ fn script() -> Vec<(Option<Vec<u8>>, Persist, Log)> {
     step(Some(b"eight"), write, &log);
     let write = log.append(2, 4, 30);
     step(None, write, &log);
-    let mut theirs = Log::default();
-    theirs.append(3, 30, 10);
-    let meta = theirs.meta(11, b"eleven");
+    let mut leader_log = Log::default();
+    leader_log.append(3, 30, 10);
+    let meta = leader_log.meta(11, b"eleven");
     let write = Persist { hard_state: log.vote(3, None).hard_state, ..log.install(&meta, b"eleven") };
     step(None, write, &log);
     let write = log.append(3, 3, 30);
     step(None, write, &log);
-    let meta = theirs.meta(25, b"twenty-five");
+    let meta = leader_log.meta(25, b"twenty-five");
     let write = log.install(&meta, b"twenty-five");
     step(None, write, &log);
     steps
@@ -196,14 +194,14 @@ fn ending_quarantine_is_atomic() {
         // The leader may restore a shorter log, since uncommitted entries are never restored.
         let mut log = Log::default();
         put(&mut store, &[log.append(2, 3, 10)]);
-        budget.left.store(changes, Ordering::Relaxed);
+        budget.remaining.store(changes, Ordering::Relaxed);
         let ended = store.end_quarantine().is_ok();
         drop(store);
         let recovered = recover(&dir);
         assert!(log_matches(&log, &recovered));
         match recovered.quarantine {
             None => {}
-            Some(why) => assert_eq!(why, "the log's database is missing", "after {changes} changes"),
+            Some(reason) => assert_eq!(reason, "the log's database is missing", "after {changes} changes"),
         }
         if ended {
             log.assert_is(&recover(&dir));
@@ -213,10 +211,10 @@ fn ending_quarantine_is_atomic() {
     }
 }
 
-/// The term, vote and snapshot body must be written before the database batch. The `mark` file must
-/// be written after the batch.
+/// The term, vote and snapshot body must be written before the database batch. The last
+/// acknowledged position must be written after the batch.
 #[test]
-fn store_writes_vote_then_entries_then_log_end_record() {
+fn store_writes_vote_then_entries_then_acknowledged_position() {
     let root = temp_root();
     let dir = root.path().join("node-1");
     let expected: Arc<Mutex<Option<Vec<u8>>>> = Arc::default();
@@ -231,7 +229,7 @@ fn store_writes_vote_then_entries_then_log_end_record() {
             let mut seen = seen.lock().unwrap();
             let in_order = match path.strip_prefix(&dir).ok().and_then(|path| path.iter().next()?.to_str()) {
                 Some("fence") => !is_in_log,
-                // Old snapshot bodies are removed last, after the `mark` file is written.
+                // Old snapshot bodies are removed last, after the new end of the log is recorded.
                 Some("snap") => !is_in_log || seen.contains(&"mark"),
                 Some("mark") => is_in_log,
                 _ => false,
@@ -262,9 +260,9 @@ fn store_writes_vote_then_entries_then_log_end_record() {
     assert_eq!(put(&mut store, &log.entry(2).command.clone(), write), ["fence", "mark"]);
     let write = log.append(2, 1, 64);
     assert_eq!(put(&mut store, &log.entry(3).command.clone(), write), ["mark"]);
-    let mut theirs = Log::default();
-    theirs.append(2, 9, 9);
-    let meta = theirs.meta(9, b"body");
+    let mut leader_log = Log::default();
+    leader_log.append(2, 9, 9);
+    let meta = leader_log.meta(9, b"body");
     let write = log.install(&meta, b"body");
     let pointer = meta.checksum.0.to_le_bytes();
     let order = put(&mut store, &pointer, write);
@@ -272,7 +270,7 @@ fn store_writes_vote_then_entries_then_log_end_record() {
 }
 
 #[test]
-fn failed_sync_of_log_end_record_fails_the_write() {
+fn write_fails_if_acknowledged_position_cannot_be_synced() {
     let root = temp_root();
     let on_mark_thread = || std::thread::current().name() == Some("mark");
     let files = GatedFiles::new(move |_| if on_mark_thread() { Err(io::Error::other("no sync")) } else { Ok(()) });
@@ -289,4 +287,90 @@ fn failed_sync_of_log_end_record_fails_the_write() {
     };
     assert!(error.to_string().contains("no sync"), "{error}");
     assert!(matches!(store.persist(&[log.append(1, 1, 10)]), Err(StorageError::Poisoned(_))));
+}
+
+/// A hook that runs before each file modification. If the hook returns an error, the modification
+/// fails. A `WriteZero` error leaves a partial write.
+type Gate = Arc<dyn Fn(&Path) -> io::Result<()> + Send + Sync>;
+
+/// A wrapper around the real file system that lets a test observe or fail every modification.
+#[derive(Clone)]
+struct GatedFiles {
+    gate: Gate,
+}
+
+impl std::fmt::Debug for GatedFiles {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("GatedFiles")
+    }
+}
+
+impl GatedFiles {
+    fn new(gate: impl Fn(&Path) -> io::Result<()> + Send + Sync + 'static) -> Self {
+        Self { gate: Arc::new(gate) }
+    }
+
+    fn wrap(&self, path: &Path, handle: Box<dyn FileHandle>) -> Box<dyn FileHandle> {
+        Box::new(GatedHandle { handle, path: path.to_owned(), gate: Arc::clone(&self.gate) })
+    }
+}
+
+impl Files for GatedFiles {
+    fn open(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
+        Ok(self.wrap(path, OsFiles.open(path)?))
+    }
+    fn create(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
+        (self.gate)(path)?;
+        Ok(self.wrap(path, OsFiles.create(path)?))
+    }
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        (self.gate)(to)?;
+        OsFiles.rename(from, to)
+    }
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        (self.gate)(path)?;
+        OsFiles.remove(path)
+    }
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        (self.gate)(path)?;
+        OsFiles.sync_dir(path)
+    }
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        (self.gate)(path)?;
+        OsFiles.create_dir(path)
+    }
+    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
+        OsFiles.list(path)
+    }
+}
+
+struct GatedHandle {
+    handle: Box<dyn FileHandle>,
+    path: PathBuf,
+    gate: Gate,
+}
+
+impl std::fmt::Debug for GatedHandle {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("GatedHandle").field(&self.path).finish()
+    }
+}
+
+impl FileHandle for GatedHandle {
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.handle.read_at(offset, buffer)
+    }
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        if let Err(error) = (self.gate)(&self.path) {
+            if error.kind() == io::ErrorKind::WriteZero {
+                self.handle.write_at(offset, &bytes[..bytes.len() / 3])?;
+            }
+            return Err(error);
+        }
+        self.handle.write_at(offset, bytes)
+    }
+    fn sync(&self) -> io::Result<()> {
+        (self.gate)(&self.path)?;
+        self.handle.sync()
+    }
 }

@@ -72,7 +72,7 @@ fn peers_file_records_own_recent_incarnations() {
     assert_ne!(incarnations[0].boot, incarnations[1].boot);
 }
 
-/// Format 1 did not record incarnations.
+/// Format 1 recorded only each peer's store ID and address.
 #[test]
 fn peers_file_in_format_1_is_readable() {
     let files = RecordedFiles::default();
@@ -112,9 +112,9 @@ fn peers_file_update_is_atomic_and_durable() {
             assert!(allowed.contains(&found), "after {steps} steps: {found:?}");
         }
         // A list that was read after a process crash must also survive a later power failure.
-        let dead = files.process_crash(steps);
-        let found = open(&dead).unwrap().list();
-        for disk in dead.crashes(dead.steps()) {
+        let restarted = files.process_crash(steps);
+        let found = open(&restarted).unwrap().list();
+        for disk in restarted.crashes(restarted.steps()) {
             assert_eq!(open(&disk).unwrap().list(), found, "after {steps} steps");
         }
     }
@@ -128,7 +128,7 @@ fn corrupt_peers_file_error_suggests_a_fix() {
     let mut bytes = [0; 4096];
     let length = files.open(&path).unwrap().read_at(0, &mut bytes).unwrap();
     for offset in 0..length {
-        files.rot(&path, offset);
+        files.flip_bit(&path, offset);
         match open(&files).unwrap_err() {
             StorageError::Corrupt { why, .. } => {
                 assert!(why.contains("restore it from a backup, or remove it"), "{why}");
@@ -136,7 +136,7 @@ fn corrupt_peers_file_error_suggests_a_fix() {
             StorageError::NewerFormat { .. } => assert!((8..12).contains(&offset), "{offset}"),
             error => panic!("{error}"),
         }
-        files.rot(&path, offset);
+        files.flip_bit(&path, offset);
     }
     assert_eq!(open(&files).unwrap().list().len(), 1);
 }

@@ -59,17 +59,18 @@ impl Image {
 }
 
 impl Image {
-    /// Applies the sectors of an unsynced write that survive a crash under `fate`.
-    fn apply_unsynced(&mut self, fate: Fate, write: &Op) {
+    /// Applies the sectors of an unsynced write that survive a crash. `outcome` selects those
+    /// sectors.
+    fn apply_unsynced(&mut self, outcome: WriteOutcome, write: &Op) {
         let Op::Write { file, offset, bytes } = write else { return };
         for (at, sector) in bytes.chunks(SECTOR).enumerate() {
-            let kept = match fate {
-                Fate::Kept => true,
-                Fate::Lost => false,
-                Fate::FirstSector => at == 0,
-                Fate::EvenSectors => at % 2 == 0,
-                Fate::AllButFirst => at != 0,
-                Fate::Zeros => {
+            let kept = match outcome {
+                WriteOutcome::Kept => true,
+                WriteOutcome::Lost => false,
+                WriteOutcome::FirstSector => at == 0,
+                WriteOutcome::EvenSectors => at % 2 == 0,
+                WriteOutcome::AllButFirst => at != 0,
+                WriteOutcome::Zeros => {
                     self.write(*file, offset + at * SECTOR, &vec![0; sector.len()]);
                     false
                 }
@@ -107,7 +108,7 @@ const SECTOR: usize = 512;
 
 /// What a crash does to an unsynced write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum WriteOutcome {
     Kept,
     Lost,
     FirstSector,
@@ -116,16 +117,23 @@ enum Fate {
     Zeros,
 }
 
-const FATES: [Fate; 6] = [Fate::Kept, Fate::Lost, Fate::FirstSector, Fate::EvenSectors, Fate::AllButFirst, Fate::Zeros];
+const WRITE_OUTCOMES: [WriteOutcome; 6] = [
+    WriteOutcome::Kept,
+    WriteOutcome::Lost,
+    WriteOutcome::FirstSector,
+    WriteOutcome::EvenSectors,
+    WriteOutcome::AllButFirst,
+    WriteOutcome::Zeros,
+];
 
 impl RecordedFiles {
-    fn on(image: Image, boot: u128) -> Self {
+    fn from_image(image: Image, boot: u128) -> Self {
         Self { start: image.clone(), state: Arc::new(Mutex::new(State { image, trace: Vec::new() })), boot }
     }
 
     /// Turns disk images into file systems as they would appear after a reboot.
     fn after_crash(&self, images: Vec<Image>) -> Vec<Self> {
-        images.into_iter().map(|image| Self::on(image, self.boot + 1)).collect()
+        images.into_iter().map(|image| Self::from_image(image, self.boot + 1)).collect()
     }
 
     /// Returns the number of operations recorded so far.
@@ -179,12 +187,12 @@ impl RecordedFiles {
         let (durable, writes, names) = self.unsynced(steps);
         assert!(writes.len() <= 5, "{} writes without a sync are too many to try", writes.len());
         let mut images = Vec::new();
-        for fates in 0..FATES.len().pow(writes.len() as u32) {
+        for combination in 0..WRITE_OUTCOMES.len().pow(writes.len() as u32) {
             let mut image = durable.clone();
-            let mut rest = fates;
+            let mut rest = combination;
             for write in &writes {
-                image.apply_unsynced(FATES[rest % FATES.len()], write);
-                rest /= FATES.len();
+                image.apply_unsynced(WRITE_OUTCOMES[rest % WRITE_OUTCOMES.len()], write);
+                rest /= WRITE_OUTCOMES.len();
             }
             for prefix_len in 0..=names.len() {
                 let mut image = image.clone();
@@ -200,14 +208,14 @@ impl RecordedFiles {
     /// Like [`Self::crashes`], but returns a random sample if there are more than `limit` states.
     pub(crate) fn crashes_at_most(&self, steps: usize, limit: usize, rng: &mut Rng) -> Vec<Self> {
         let (durable, writes, names) = self.unsynced(steps);
-        if FATES.len().saturating_pow(writes.len() as u32).saturating_mul(names.len() + 1) <= limit {
+        if WRITE_OUTCOMES.len().saturating_pow(writes.len() as u32).saturating_mul(names.len() + 1) <= limit {
             return self.crashes(steps);
         }
         let mut images = Vec::new();
         for _ in 0..limit {
             let mut image = durable.clone();
             for write in &writes {
-                image.apply_unsynced(FATES[rng.below(FATES.len() as u64) as usize], write);
+                image.apply_unsynced(WRITE_OUTCOMES[rng.below(WRITE_OUTCOMES.len() as u64) as usize], write);
             }
             let prefix_len = rng.below(names.len() as u64 + 1) as usize;
             names[..prefix_len].iter().for_each(|op| image.apply(op));
@@ -220,11 +228,11 @@ impl RecordedFiles {
 
     /// Returns an independent copy of the disk, with all writes synced.
     pub(crate) fn copy(&self) -> Self {
-        Self::on(self.state.lock().unwrap().image.clone(), self.boot)
+        Self::from_image(self.state.lock().unwrap().image.clone(), self.boot)
     }
 
     /// Flips a bit at a random offset in a random file, and returns the path and offset.
-    pub(crate) fn flip(&self, rng: &mut Rng) -> (PathBuf, usize) {
+    pub(crate) fn flip_random_bit(&self, rng: &mut Rng) -> (PathBuf, usize) {
         let (path, length) = {
             let image = &self.state.lock().unwrap().image;
             let files: Vec<_> = image.names.iter().filter(|(_, file)| !image.files[*file].is_empty()).collect();
@@ -232,12 +240,12 @@ impl RecordedFiles {
             (path.clone(), image.files[file].len())
         };
         let at = rng.below(length as u64) as usize;
-        self.rot(&path, at);
+        self.flip_bit(&path, at);
         (path, at)
     }
 
     /// Flips a bit of the byte at `offset` in the given file.
-    pub(crate) fn rot(&self, path: &Path, offset: usize) {
+    pub(crate) fn flip_bit(&self, path: &Path, offset: usize) {
         let mut state = self.state.lock().unwrap();
         let file = state.image.names[path];
         state.image.files.get_mut(&file).unwrap()[offset] ^= 0x10;

@@ -1,41 +1,44 @@
-//! Runs the real store and writer thread on a simulated disk, to test the fence, mark, batches and
-//! snapshot files together.
+//! Runs the real store and writer thread on a simulated disk, to test the crash safety of all of
+//! the store's files together.
 //!
-//! Each incarnation opens the store and persists batches of random writes. For every crash point,
-//! and for any mix of kept, lost and torn unsynced operations, the next incarnation must recover
-//! every acknowledged write without a quarantine. It then continues from that state. A flipped bit
-//! must be detected or harmless. If a quarantined store reports its last acknowledged position,
-//! that position must be exact even if the mark wasn't synced.
+//! Each run opens the store and persists batches of random writes. For every crash point, and for
+//! any mix of kept, lost and torn unsynced operations, the next run must recover every acknowledged
+//! write without a quarantine. That run then continues from the recovered state. A flipped bit must
+//! be detected or harmless. If a quarantined store reports its last acknowledged position, that
+//! position must be exact even if it wasn't synced.
 //!
 //! Set `RAFT_TUI_DISKS=2000` to try that many seeds, or `RAFT_TUI_DISK=17` to repeat one seed.
 
 use std::cell::Cell;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
+
+use tokio::sync::mpsc::UnboundedReceiver;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::node::writer::{DiskReply, Job, run};
 use crate::raft::rng::Rng;
 use crate::raft::{Entry, Epoch, LogPosition, Persist, Recovered};
-use crate::storage::fjall::{FjallOptions, FjallStorage};
-use crate::storage::{Loaded, Snapshots, Storage, StorageError};
-use tokio::sync::mpsc::UnboundedReceiver;
-
 use crate::storage::contract::model::{Log, identity};
-use crate::storage::tests::journals::Journals;
+use crate::storage::files::{FileHandle, Files};
+use crate::storage::fjall::{EachEntry, Engine, EngineError, FjallOptions, FjallStorage, KeyValues, Space, WriteBatch};
 use crate::storage::tests::recorded_files::RecordedFiles;
+use crate::storage::{Loaded, Snapshots, Storage, StorageError};
 use crate::support::mutants;
 use crate::support::node_dirs::temp_root;
+use crate::util::codec;
 
 /// The default number of simulated disks, each with its own seed.
 const DISKS: u64 = 8;
 /// The number of times that the store is restarted on each disk.
 const INCARNATIONS: usize = 3;
-/// The maximum number of write batches per incarnation.
-const GROUPS: u64 = 7;
+/// The maximum number of write batches between two restarts.
+const GROUPS_MAX: u64 = 7;
 /// The maximum number of crash outcomes to try at each crash point.
-const FATES_MAX: usize = 24;
+const OUTCOMES_MAX: usize = 24;
 
 thread_local! {
     static NOW: Cell<Option<Instant>> = const { Cell::new(None) };
@@ -47,7 +50,7 @@ fn now() -> Instant {
 }
 
 /// A batch of writes and the logs that result from them.
-struct Group {
+struct WriteGroup {
     writes: Vec<Persist>,
     /// The expected log after each write.
     logs: Vec<Log>,
@@ -68,9 +71,9 @@ struct History {
     requested: Vec<(usize, usize)>,
     /// Pairs `(steps, i)`: after `steps` disk operations, the writes up to `logs[i]` had been
     /// acknowledged.
-    promised: Vec<(usize, usize)>,
-    /// The points, counted in disk operations, at which the store had finished all work deferred
-    /// from acknowledged writes.
+    acknowledgments: Vec<(usize, usize)>,
+    /// The number of disk operations at each point where a write was fully complete, including the
+    /// work that the store does after the acknowledgment.
     settled: Vec<usize>,
     epoch: Epoch,
 }
@@ -82,7 +85,7 @@ impl History {
 
     /// Returns whether `found` is a valid state to recover after a crash at operation `steps`.
     fn allows(&self, steps: usize, found: &Recovered) -> bool {
-        let Some(promised) = Self::at(&self.promised, steps) else { return false };
+        let Some(promised) = Self::at(&self.acknowledgments, steps) else { return false };
         let requested = Self::at(&self.requested, steps).unwrap_or(promised).max(promised);
         (promised..=requested).any(|at| {
             let log = &self.logs[at];
@@ -91,30 +94,26 @@ impl History {
             is_log && self.logs[at..=requested].iter().any(|later| later.hard_state == found.hard_state)
         })
     }
-}
 
-impl History {
     /// Returns whether `found` contains every acknowledged write. An older snapshot is acceptable
     /// if the log still has the entries that the newer one covers.
-    fn has_all(&self, steps: usize, found: &Recovered) -> bool {
-        let Some(promised) = Self::at(&self.promised, steps).map(|last| &self.logs[last]) else { return false };
+    fn has_acknowledged_writes(&self, steps: usize, found: &Recovered) -> bool {
+        let Some(promised) = Self::at(&self.acknowledgments, steps).map(|last| &self.logs[last]) else { return false };
         let end = (promised.last(), promised.chain());
-        let here = found.entries.iter().any(|entry| (entry.position(), entry.chain) == end);
-        found.hard_state == promised.hard_state && (here || (found.base.position, found.base.chain) == end)
+        let has_last_entry = found.entries.iter().any(|entry| (entry.position(), entry.chain) == end);
+        found.hard_state == promised.hard_state && (has_last_entry || (found.base.position, found.base.chain) == end)
     }
-}
 
-impl History {
     /// Returns the last entry that had been acknowledged after `steps` disk operations, ignoring
     /// entries that were being overwritten.
     fn acknowledged(&self, steps: usize) -> LogPosition {
-        let promised = Self::at(&self.promised, steps).unwrap();
+        let promised = Self::at(&self.acknowledgments, steps).unwrap();
         let requested = Self::at(&self.requested, steps).unwrap_or(promised).max(promised);
         let log = &self.logs[promised];
         let is_kept = |entry: &&Entry| {
             self.logs[promised..=requested].iter().all(|later| {
-                let (index, base) = (entry.index, &later.base);
-                index < base.position.index
+                let base = &later.base;
+                entry.index < base.position.index
                     || (entry.position(), entry.chain) == (base.position, base.chain)
                     || later.entries.iter().any(|other| other == *entry)
             })
@@ -124,24 +123,24 @@ impl History {
 }
 
 /// A store wrapper that feeds batches to the writer and records when each is acknowledged.
-struct Watched {
+struct ObservedStore {
     store: FjallStorage,
     files: RecordedFiles,
-    groups: std::vec::IntoIter<Group>,
+    groups: std::vec::IntoIter<WriteGroup>,
     jobs: Option<mpsc::Sender<Job>>,
-    answers: UnboundedReceiver<DiskReply>,
-    history: Arc<std::sync::Mutex<History>>,
+    replies: UnboundedReceiver<DiskReply>,
+    history: Arc<Mutex<History>>,
 }
 
-impl Watched {
+impl ObservedStore {
     /// Records the acknowledgments that have arrived since the last operation.
-    fn listen(&mut self) {
+    fn record_replies(&mut self) {
         let mut history = self.history.lock().unwrap();
-        while let Ok(answer) = self.answers.try_recv() {
-            match answer {
+        while let Ok(reply) = self.replies.try_recv() {
+            match reply {
                 DiskReply::Persisted { point, .. } => {
-                    let place = history.logs.iter().rposition(|log| log.number == point.number).unwrap();
-                    history.promised.push((self.files.steps(), place));
+                    let position = history.logs.iter().rposition(|log| log.number == point.number).unwrap();
+                    history.acknowledgments.push((self.files.steps(), position));
                 }
                 DiskReply::Opened(..) => {}
                 DiskReply::Failed(error) => panic!("a disk without faults should not fail: {error}"),
@@ -150,8 +149,8 @@ impl Watched {
     }
 
     /// Submits the next batch, or closes the job channel to stop the writer if none is left.
-    fn feed(&mut self) {
-        let Some(Group { writes, logs, bodies, pause }) = self.groups.next() else {
+    fn submit_next_group(&mut self) {
+        let Some(WriteGroup { writes, logs, bodies, pause }) = self.groups.next() else {
             self.jobs = None;
             return;
         };
@@ -167,31 +166,31 @@ impl Watched {
     }
 }
 
-impl Storage for Watched {
+impl Storage for ObservedStore {
     fn load(&mut self) -> Result<Loaded, StorageError> {
         let loaded = self.store.load()?;
         let mut history = self.history.lock().unwrap();
         history.epoch = loaded.recovered.epoch;
-        history.promised.push((self.files.steps(), 0));
+        history.acknowledgments.push((self.files.steps(), 0));
         drop(history);
-        self.feed();
+        self.submit_next_group();
         Ok(loaded)
     }
 
     fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
-        self.listen();
+        self.record_replies();
         let last = self.history.lock().unwrap().logs.len() - 1;
         self.history.lock().unwrap().requested.push((self.files.steps(), last));
         let persisted = self.store.persist(writes);
-        self.listen();
+        self.record_replies();
         persisted
     }
 
     fn settle(&mut self) -> Result<(), StorageError> {
-        self.listen();
+        self.record_replies();
         self.store.settle()?;
         self.history.lock().unwrap().settled.push(self.files.steps());
-        self.feed();
+        self.submit_next_group();
         Ok(())
     }
 
@@ -205,9 +204,9 @@ impl Storage for Watched {
 }
 
 /// Generates a random batch of writes that a follower or leader could issue.
-fn group(rng: &mut Rng, log: &mut Log) -> Group {
+fn group(rng: &mut Rng, log: &mut Log) -> WriteGroup {
     let pause = Duration::from_millis(rng.below(40));
-    let mut group = Group { writes: Vec::new(), logs: Vec::new(), bodies: Vec::new(), pause };
+    let mut group = WriteGroup { writes: Vec::new(), logs: Vec::new(), bodies: Vec::new(), pause };
     for _ in 0..=rng.below(3) {
         let first = log.base.position.index.0 + 1;
         let last = log.last().index.0;
@@ -248,7 +247,7 @@ fn group(rng: &mut Rng, log: &mut Log) -> Group {
     group
 }
 
-fn log_of(recovered: &Recovered, number: u64) -> Log {
+fn recovered_log(recovered: &Recovered, number: u64) -> Log {
     let Recovered { hard_state, snapshot, base, entries, .. } = recovered.clone();
     Log { base, entries, hard_state, snapshot, number }
 }
@@ -266,7 +265,7 @@ struct Stats {
     /// The number of distinct post-crash disk states that were checked.
     disks: u64,
     flipped_bits: u64,
-    found: u64,
+    detected: u64,
     harmless: u64,
     /// The number of quarantined disks that knew their last acknowledged position exactly.
     /// `inexact` counts the other quarantined disks.
@@ -289,33 +288,39 @@ impl Disk {
     /// Opens the store and performs one run of random writes, without crashing.
     fn run_incarnation(&self, files: &RecordedFiles, rng: &mut Rng) -> History {
         let found = self.recover(files).expect("the previous incarnation should leave a valid disk");
-        let mut log = log_of(&found, 0);
-        let history = Arc::new(std::sync::Mutex::new(History { logs: vec![log.clone()], ..History::default() }));
-        let groups: Vec<_> = (0..=rng.below(GROUPS)).map(|_| group(rng, &mut log)).collect();
+        let mut log = recovered_log(&found, 0);
+        let history = Arc::new(Mutex::new(History { logs: vec![log.clone()], ..History::default() }));
+        let groups: Vec<_> = (0..=rng.below(GROUPS_MAX)).map(|_| group(rng, &mut log)).collect();
         let (jobs, queue) = mpsc::channel();
-        let (answer, answers) = tokio::sync::mpsc::unbounded_channel();
+        let (reply, replies) = tokio::sync::mpsc::unbounded_channel();
         let store = self.open(files).unwrap();
         let groups = groups.into_iter();
-        let watched = files.clone();
+        let observed = files.clone();
         let seen = Arc::clone(&history);
         let open = move |_| {
             let history = Arc::clone(&seen);
-            let watched = Watched { store, files: watched, groups, jobs: Some(jobs), answers, history };
-            Ok(Box::new(watched) as Box<dyn Storage>)
+            let observed = ObservedStore { store, files: observed, groups, jobs: Some(jobs), replies, history };
+            Ok(Box::new(observed) as Box<dyn Storage>)
         };
-        run(Box::new(open), &queue, &Arc::new(AtomicBool::new(false)), &answer);
+        run(Box::new(open), &queue, &Arc::new(AtomicBool::new(false)), &reply);
         Arc::try_unwrap(history).unwrap_or_else(|_| panic!("the writer should have exited")).into_inner().unwrap()
     }
 
     /// Checks recovery from a crash at every point in one run of the store. Returns one of the
     /// crashed disks at random.
-    fn crash(&mut self, files: &RecordedFiles, before: usize, history: &History, rng: &mut Rng) -> RecordedFiles {
-        let loaded_at = history.promised[0].0;
+    fn check_crashes(
+        &mut self,
+        files: &RecordedFiles,
+        before: usize,
+        history: &History,
+        rng: &mut Rng,
+    ) -> RecordedFiles {
+        let loaded_at = history.acknowledgments[0].0;
         let next = loaded_at + rng.below((files.steps() - loaded_at + 1) as u64) as usize;
-        let mut left = None;
+        let mut crashed_disk = None;
         for steps in before..=files.steps() {
             self.stats.crash_points += 1;
-            let crashes = files.crashes_at_most(steps, FATES_MAX, rng);
+            let crashes = files.crashes_at_most(steps, OUTCOMES_MAX, rng);
             for crashed in &crashes {
                 self.stats.disks += 1;
                 let found = self.recover(crashed).unwrap_or_else(|error| panic!("after {steps} operations: {error}"));
@@ -333,22 +338,22 @@ impl Disk {
                     "after {steps} operations: an epoch was reused"
                 );
                 if steps > loaded_at {
-                    self.check_mark(crashed, history.acknowledged(steps), rng);
+                    self.check_acknowledged_position(crashed, history.acknowledged(steps), rng);
                 }
             }
             if steps == next {
-                left = Some(crashes[rng.below(crashes.len() as u64) as usize].clone());
+                crashed_disk = Some(crashes[rng.below(crashes.len() as u64) as usize].clone());
             }
         }
-        left.unwrap()
+        crashed_disk.unwrap()
     }
 
-    /// Flips a bit on a crashed disk. If the store then reports a last acknowledged position, that
-    /// position must be at least `acknowledged`, and must survive more writes and crashes during
-    /// the quarantine.
-    fn check_mark(&mut self, left: &RecordedFiles, acknowledged: LogPosition, rng: &mut Rng) {
-        let files = left.copy();
-        files.flip(rng);
+    /// Flips a bit on a crashed disk, and checks the last acknowledged position if the store
+    /// reports one. That position must be at least `acknowledged`, and must survive further writes
+    /// and crashes.
+    fn check_acknowledged_position(&mut self, crashed_disk: &RecordedFiles, acknowledged: LogPosition, rng: &mut Rng) {
+        let files = crashed_disk.copy();
+        files.flip_random_bit(rng);
         let Ok(found) = self.recover(&files) else { return };
         let Some(promised) = found.promised else {
             self.stats.inexact += u64::from(found.quarantine.is_some());
@@ -357,7 +362,7 @@ impl Disk {
         assert!(promised >= acknowledged, "{acknowledged} was acknowledged, but the store reports {promised}");
         self.stats.exact += 1;
         let mut store = self.open(&files).unwrap();
-        let mut log = log_of(&store.load().unwrap().recovered, 0);
+        let mut log = recovered_log(&store.load().unwrap().recovered, 0);
         let write = log.append(found.hard_state.current_term.0.max(1), 1 + rng.below(3) as usize, 20);
         store.persist(&[write]).unwrap();
         let steps = files.steps();
@@ -376,12 +381,12 @@ impl Disk {
 
     /// Checks that single bit flips are detected or harmless. The flips are applied to the disk as
     /// a process crash would leave it after each fully completed write.
-    fn rot(&mut self, files: &RecordedFiles, history: &History, rng: &mut Rng) {
+    fn check_bit_flips(&mut self, files: &RecordedFiles, history: &History, rng: &mut Rng) {
         for &steps in &history.settled {
-            self.check_mark(&files.process_crash(steps), history.acknowledged(steps), rng);
+            self.check_acknowledged_position(&files.process_crash(steps), history.acknowledged(steps), rng);
             for _ in 0..4 {
                 let corrupt = files.process_crash(steps);
-                let (path, at) = corrupt.flip(rng);
+                let (path, at) = corrupt.flip_random_bit(rng);
                 let path = path.display();
                 self.stats.flipped_bits += 1;
                 match self.recover(&corrupt) {
@@ -389,12 +394,14 @@ impl Disk {
                         self.stats.harmless += 1;
                         let describe = || describe(history, steps, &found);
                         assert!(
-                            history.has_all(steps, &found),
+                            history.has_acknowledged_writes(steps, &found),
                             "undetected corruption at byte {at} of {path} after {steps}: {}",
                             describe()
                         );
                     }
-                    Ok(_) | Err(StorageError::Corrupt { .. } | StorageError::Amnesia { .. }) => self.stats.found += 1,
+                    Ok(_) | Err(StorageError::Corrupt { .. } | StorageError::Amnesia { .. }) => {
+                        self.stats.detected += 1
+                    }
                     Err(error) => panic!("byte {at} of {path}: {error}"),
                 }
             }
@@ -403,7 +410,7 @@ impl Disk {
 }
 
 fn describe(history: &History, steps: usize, found: &Recovered) -> String {
-    let promised = History::at(&history.promised, steps);
+    let promised = History::at(&history.acknowledgments, steps);
     let requested = History::at(&history.requested, steps);
     let log = &history.logs[promised.unwrap_or(0)];
     format!(
@@ -416,7 +423,7 @@ fn describe(history: &History, steps: usize, found: &Recovered) -> String {
     )
 }
 
-fn try_disk(seed: u64, stats: &mut Stats) {
+fn run_seed(seed: u64, stats: &mut Stats) {
     let mut rng = Rng::new(seed);
     let mut disk = Disk { dir: temp_root(), stats: std::mem::take(stats) };
     let mut files = RecordedFiles::default();
@@ -425,11 +432,11 @@ fn try_disk(seed: u64, stats: &mut Stats) {
     for _ in 0..INCARNATIONS {
         let before = files.steps();
         let history = disk.run_incarnation(&files, &mut rng);
-        disk.rot(&files, &history, &mut rng);
+        disk.check_bit_flips(&files, &history, &mut rng);
         files = if rng.below(3) == 0 {
             files.process_crash(files.steps())
         } else {
-            disk.crash(&files, before, &history, &mut rng)
+            disk.check_crashes(&files, before, &history, &mut rng)
         };
     }
     *stats = disk.stats;
@@ -449,13 +456,123 @@ fn acknowledged_writes_survive_any_crash() {
     };
     let mut stats = Stats::default();
     for seed in seeds {
-        let disk = std::panic::AssertUnwindSafe(|| try_disk(seed, &mut stats));
+        let disk = std::panic::AssertUnwindSafe(|| run_seed(seed, &mut stats));
         if let Err(panic) = std::panic::catch_unwind(disk) {
             eprintln!("to repeat it: RAFT_TUI_DISK={seed} tests/full.sh storage::tests::simulator");
             std::panic::resume_unwind(panic);
         }
     }
     println!("{stats:?}");
-    assert!(stats.crash_points > 0 && stats.found > 0 && stats.harmless > 0);
+    assert!(stats.crash_points > 0 && stats.detected > 0 && stats.harmless > 0);
     assert!(stats.exact > 0 && stats.inexact > 0);
+}
+
+/// A minimal database for simulated disks: a single journal of batches with chained checksums.
+///
+/// Like fjall, this database silently truncates its journal at the first record that it cannot
+/// parse. The store must detect any resulting loss of entries.
+#[derive(Clone, Debug)]
+struct Journals(RecordedFiles);
+
+struct Journal {
+    path: PathBuf,
+    handle: Box<dyn FileHandle>,
+    state: Mutex<JournalState>,
+}
+
+#[derive(Default)]
+struct JournalState {
+    end: u64,
+    checksum: u64,
+    content: BTreeMap<(Space, Vec<u8>), Vec<u8>>,
+}
+
+const HEADER_BYTES: usize = 12;
+
+impl JournalState {
+    /// Applies the record at the start of `bytes`. Returns `false` if it is incomplete or corrupt.
+    fn replay(&mut self, bytes: &[u8]) -> bool {
+        let Some((length, rest)) = bytes.split_first_chunk::<4>() else { return false };
+        let Some((checksum, rest)) = rest.split_first_chunk::<8>() else { return false };
+        let Some(payload) = rest.get(..u32::from_le_bytes(*length) as usize) else { return false };
+        let found = xxh3_64_with_seed(payload, self.checksum);
+        if payload.is_empty() || found != u64::from_le_bytes(*checksum) {
+            return false;
+        }
+        let batch: Vec<(bool, Vec<u8>, Option<Vec<u8>>)> = codec::decode(payload).unwrap();
+        for (is_log, key, value) in batch {
+            let key = (if is_log { Space::Log } else { Space::Meta }, key);
+            match value {
+                Some(value) => self.content.insert(key, value),
+                None => self.content.remove(&key),
+            };
+        }
+        self.checksum = found;
+        self.end += (HEADER_BYTES + payload.len()) as u64;
+        true
+    }
+}
+
+fn journal_path(path: &Path) -> PathBuf {
+    path.join("journal")
+}
+
+fn write_error(path: &Path) -> impl Fn(std::io::Error) -> StorageError {
+    move |source| StorageError::Io { doing: "writing", path: path.to_owned(), source }
+}
+
+impl Engine for Journals {
+    fn create(&self, path: &Path) -> Result<Box<dyn KeyValues>, StorageError> {
+        let path = journal_path(path);
+        let new = path.with_extension("new");
+        let handle = self.0.create(&new).map_err(write_error(&path))?;
+        self.0.rename(&new, &path).map_err(write_error(&path))?;
+        self.0.sync_dir(path.parent().unwrap()).map_err(write_error(&path))?;
+        Ok(Box::new(Journal { path, handle, state: Mutex::default() }))
+    }
+
+    fn open(&self, path: &Path) -> Result<Result<Box<dyn KeyValues>, String>, StorageError> {
+        let path = journal_path(path);
+        let Ok(handle) = self.0.open(&path) else { return Ok(Err("the log's database is missing".to_owned())) };
+        let mut bytes = vec![0; 1 << 20];
+        let length = handle.read_at(0, &mut bytes).map_err(write_error(&path))?;
+        let mut state = JournalState::default();
+        while state.replay(&bytes[state.end as usize..length]) {}
+        Ok(Ok(Box::new(Journal { path, handle, state: Mutex::new(state) })))
+    }
+}
+
+impl KeyValues for Journal {
+    fn commit(&self, batch: WriteBatch) -> Result<(), StorageError> {
+        let mut state = self.state.lock().unwrap();
+        let batch: Vec<_> =
+            batch.iter().map(|(space, key, value)| (*space == Space::Log, &key[..], value.as_deref())).collect();
+        let payload = codec::encode(&batch).unwrap();
+        let checksum = xxh3_64_with_seed(&payload, state.checksum);
+        let record = [&(payload.len() as u32).to_le_bytes()[..], &checksum.to_le_bytes(), &payload].concat();
+        self.handle.write_at(state.end, &record).map_err(write_error(&self.path))?;
+        self.handle.sync().map_err(write_error(&self.path))?;
+        assert!(state.replay(&record), "the record just written should be valid");
+        Ok(())
+    }
+
+    /// Does nothing, since this journal is never compacted.
+    fn discard(&self, _: u64) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, EngineError> {
+        let state = self.state.lock().unwrap();
+        Ok(state.content.get(&(Space::Meta, key.as_bytes().to_vec())).cloned())
+    }
+
+    fn log(&self, first: u64, last: u64, each: &mut EachEntry<'_>) {
+        let state = self.state.lock().unwrap();
+        let [first, last] = [first, last].map(|index| (Space::Log, index.to_be_bytes().to_vec()));
+        for ((_, key), value) in state.content.range(first..=last) {
+            if !each(Ok((key, value))) {
+                return;
+            }
+        }
+    }
 }

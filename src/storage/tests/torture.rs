@@ -20,13 +20,13 @@ use crate::util::sweep::sweep;
 #[derive(Debug, Default)]
 struct Outcomes {
     harmless: usize,
-    healed: usize,
+    repaired: usize,
     quarantined: usize,
     refused: usize,
 }
 
 /// Creates a node directory with a snapshot and a short log.
-fn small(root: &Path) -> (PathBuf, Log) {
+fn small_store(root: &Path) -> (PathBuf, Log) {
     let (dir, mut log) = populated_node_dir(root);
     let mut store = open(&dir);
     let body = b"a body that is long enough to be hit as often as other files are hit";
@@ -41,7 +41,7 @@ fn small(root: &Path) -> (PathBuf, Log) {
 }
 
 /// Creates a node directory whose log is large enough to have been flushed to tables.
-fn large(root: &Path) -> (PathBuf, Log) {
+fn large_store(root: &Path) -> (PathBuf, Log) {
     let (dir, mut log) = populated_node_dir(root);
     let tables = |dir: &Path| {
         let files = tree(&dir.join("db/keyspaces/1"));
@@ -63,7 +63,7 @@ fn large(root: &Path) -> (PathBuf, Log) {
 
 /// Flips one bit in a file selected by `filter` and reopens the store, `count` times. Returns how
 /// often each outcome occurred.
-fn torture(template: &Path, log: &Log, count: u64, seed: u64, filter: impl Fn(&Path) -> bool) -> Outcomes {
+fn flip_bits(template: &Path, log: &Log, count: u64, seed: u64, filter: impl Fn(&Path) -> bool) -> Outcomes {
     let files: Vec<_> = tree(template)
         .into_iter()
         .map(|(path, _)| path.strip_prefix(template).unwrap().to_owned())
@@ -92,7 +92,8 @@ fn check_recovery(target: &Path, log: &Log, context: &str, keep_writing: bool, o
     let mut store = match try_open(target) {
         Ok(store) => store,
         Err(error) => {
-            // Opening may only fail if the vote may be lost or the files belong to another store.
+            // Opening is only allowed to fail if the damage affects the vote or the store's
+            // identity. Other damage must lead to a repair or a quarantine.
             let is_expected = matches!(
                 error,
                 StorageError::Amnesia { .. } | StorageError::Corrupt { .. } | StorageError::WrongIdentity { .. }
@@ -134,7 +135,7 @@ fn check_recovery(target: &Path, log: &Log, context: &str, keep_writing: bool, o
     if loaded.notes.is_empty() {
         outcomes.harmless += 1;
     } else {
-        outcomes.healed += 1;
+        outcomes.repaired += 1;
     }
     if keep_writing {
         drop(store);
@@ -149,18 +150,18 @@ fn report(what: &str, found: &Outcomes) {
 
 fn run(count: u64) {
     let root = temp_root();
-    let (dir, log) = small(root.path());
-    let found = torture(&dir, &log, count, 1, |_| true);
+    let (dir, log) = small_store(root.path());
+    let found = flip_bits(&dir, &log, count, 1, |_| true);
     report("anywhere", &found);
-    assert!(found.quarantined > 0 && found.healed > 0 && found.harmless > 0, "{found:?}");
+    assert!(found.quarantined > 0 && found.repaired > 0 && found.harmless > 0, "{found:?}");
     assert!(found.refused * 20 <= count as usize, "too many opens failed instead of quarantining: {found:?}");
-    let found = torture(&dir, &log, count, 2, |path| path.starts_with("db"));
+    let found = flip_bits(&dir, &log, count, 2, |path| path.starts_with("db"));
     report("in the database", &found);
     assert!(found.quarantined > 0, "{found:?}");
 
     let root = temp_root();
-    let (dir, log) = large(root.path());
-    let found = torture(&dir, &log, count / 4, 3, |path| path.starts_with("db/keyspaces"));
+    let (dir, log) = large_store(root.path());
+    let found = flip_bits(&dir, &log, count / 4, 3, |path| path.starts_with("db/keyspaces"));
     report("in tables", &found);
     assert!(found.quarantined > 0, "{found:?}");
 }
@@ -179,7 +180,7 @@ fn bit_flips_in_store_never_cause_silent_data_loss() {
 #[test]
 fn manifest_corruption_never_causes_silent_data_loss() {
     let root = temp_root();
-    let (dir, log) = small(root.path());
+    let (dir, log) = small_store(root.path());
     let manifest = Path::new("db/keyspaces/1/v0");
     let bytes = fs::read(dir.join(manifest)).unwrap();
     let mut outcomes = Outcomes::default();
@@ -199,7 +200,7 @@ fn manifest_corruption_never_causes_silent_data_loss() {
 #[test]
 fn lost_database_files_never_cause_silent_data_loss() {
     let root = temp_root();
-    let (dir, log) = small(root.path());
+    let (dir, log) = small_store(root.path());
     let files = tree(&dir.join("db")).into_iter().map(|(path, _)| path).filter(|path| path.is_file());
     let mut outcomes = Outcomes::default();
     for path in files {
@@ -223,7 +224,7 @@ fn lost_database_files_never_cause_silent_data_loss() {
 #[test]
 fn corruption_test_fixture_is_a_valid_writable_store() {
     let root = temp_root();
-    let (dir, mut log) = small(root.path());
+    let (dir, mut log) = small_store(root.path());
     let mut store = open(&dir);
     log.assert_is(&store.load().unwrap().recovered);
     let write: Persist = log.append(3, 1, 1);

@@ -3,7 +3,8 @@
 //! A torn, unsynced tail can prevent the database from opening even though no acknowledged data is
 //! lost. The journal format is private to fjall, so we bisect for the longest prefix that opens,
 //! using copies in a scratch database. A prefix opens if and only if it ends before the first bad
-//! record. The caller then checks the mark and hash chain to see whether anything was lost.
+//! record. The caller then verifies the log against the last acknowledged position to see whether
+//! anything was lost.
 //!
 //! A copy of the original journal is kept until the result is known.
 
@@ -13,10 +14,12 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::files::IoContext;
-use super::fjall::{Database, EngineError};
-use super::node_dir::{NodeDir, remove_if_exists};
-use super::{StorageError, strays};
+use super::EngineError;
+use super::database::Database;
+use crate::storage::StorageError;
+use crate::storage::files::IoContext;
+use crate::storage::node_dir::{NodeDir, remove_if_exists};
+use crate::util::durable;
 
 /// The result of trying to open a possibly corrupt database.
 pub(super) enum Salvaged {
@@ -29,7 +32,7 @@ pub(super) enum Salvaged {
 /// Opens the node's database, truncating its active journal if necessary. `was_closed` means that
 /// the store was closed cleanly when the node last stopped.
 pub(super) fn open(node_dir: &NodeDir, was_closed: bool, notes: &mut Vec<String>) -> Result<Salvaged, StorageError> {
-    strays::clear(&node_dir.database)?;
+    remove_stray_files(&node_dir.database)?;
     recreate_empty_files(&node_dir.database)?;
     if let Some(reason) = find_fatal_damage(&node_dir.database)? {
         return Ok(Salvaged::Unusable(reason));
@@ -37,7 +40,7 @@ pub(super) fn open(node_dir: &NodeDir, was_closed: bool, notes: &mut Vec<String>
     let journal = active_journal(&node_dir.database)?;
     if let Some(journal) = journal.as_deref().filter(|_| !was_closed) {
         evict_from_cache(journal)?;
-        copy_used(journal, &node_dir.journal_aside)?;
+        copy_without_trailing_zeros(journal, &node_dir.journal_backup)?;
     }
     let reason = match Database::open(&node_dir.database) {
         Ok(database) => return Ok(Salvaged::Usable(database)),
@@ -48,15 +51,15 @@ pub(super) fn open(node_dir: &NodeDir, was_closed: bool, notes: &mut Vec<String>
         return Ok(Salvaged::Unusable(reason));
     };
     if was_closed {
-        copy_used(&journal, &node_dir.journal_aside)?;
+        copy_without_trailing_zeros(&journal, &node_dir.journal_backup)?;
     }
     let Some(prefix_bytes) = longest_prefix(node_dir)? else {
         // The whole journal is readable, so the corruption is elsewhere.
         return Ok(Salvaged::Unusable(reason));
     };
-    let aside = File::open(&node_dir.journal_aside).context("opening", &node_dir.journal_aside)?;
-    aside.sync_all().context("syncing", &node_dir.journal_aside)?;
-    let found_bytes = aside.metadata().context("measuring", &node_dir.journal_aside)?.len();
+    let backup = File::open(&node_dir.journal_backup).context("opening", &node_dir.journal_backup)?;
+    backup.sync_all().context("syncing", &node_dir.journal_backup)?;
+    let found_bytes = backup.metadata().context("measuring", &node_dir.journal_backup)?.len();
     let cut = OpenOptions::new().write(true).open(&journal).context("opening", &journal)?;
     cut.set_len(prefix_bytes).and_then(|()| cut.sync_all()).context("cutting", &journal)?;
     match Database::open(&node_dir.database) {
@@ -74,7 +77,7 @@ pub(super) fn open(node_dir: &NodeDir, was_closed: bool, notes: &mut Vec<String>
 
 /// Opens a database without truncating its journal.
 pub(super) fn open_without_truncating(database: &Path) -> Result<Salvaged, StorageError> {
-    strays::clear(database)?;
+    remove_stray_files(database)?;
     recreate_empty_files(database)?;
     if let Some(reason) = find_fatal_damage(database)? {
         return Ok(Salvaged::Unusable(reason));
@@ -185,7 +188,7 @@ fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
 }
 
 /// Copies a file without its trailing zeros, since journals are preallocated to 64 MiB.
-fn copy_used(from: &Path, to: &Path) -> Result<(), StorageError> {
+fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), StorageError> {
     let mut source = File::open(from).context("opening", from)?;
     let mut target = File::create(to).context("creating", to)?;
     let zeros = vec![0; 64 << 10];
@@ -220,14 +223,14 @@ fn longest_prefix(node_dir: &NodeDir) -> Result<Option<u64>, StorageError> {
         return Ok(None);
     };
     let opens = |length: u64| {
-        replace_by_prefix(&node_dir.journal_aside, &scratch, length)?;
+        replace_by_prefix(&node_dir.journal_backup, &scratch, length)?;
         match Database::open(&node_dir.scratch) {
             Ok(_) => Ok(true),
             Err(EngineError::Damaged(_)) => Ok(false),
             Err(EngineError::Failed(error)) => Err(error),
         }
     };
-    let length = fs::metadata(&node_dir.journal_aside).context("measuring", &node_dir.journal_aside)?.len();
+    let length = fs::metadata(&node_dir.journal_backup).context("measuring", &node_dir.journal_backup)?.len();
     if opens(length)? {
         return Ok(None);
     }
@@ -249,4 +252,44 @@ fn replace_by_prefix(from: &Path, to: &Path, length: u64) -> Result<(), StorageE
     let mut target = File::create(to).context("opening", to)?;
     io::copy(&mut source.take(length), &mut target).context("copying", to)?;
     Ok(())
+}
+
+/// Handles stray files that other programs have left in a database's directory.
+///
+/// fjall fails on unexpected file names with the same errors as on corruption, so these are handled
+/// before it opens the database. Known junk files are deleted. Any other name that would make fjall
+/// fail stops the node with an error that names the file.
+pub(super) fn remove_stray_files(database: &Path) -> Result<(), StorageError> {
+    let is_number = |name: &str| name.parse::<u64>().is_ok();
+    let is_journal = |name: &str| Path::new(name).extension().is_some_and(|found| found.eq_ignore_ascii_case("jnl"));
+    remove_strays_in(database, |name, is_file| {
+        !is_journal(name) || (is_file && name.strip_suffix(".jnl").is_some_and(is_number))
+    })?;
+    for keyspace in remove_strays_in(&database.join("keyspaces"), |name, is_file| is_file || is_number(name))? {
+        remove_strays_in(&keyspace.join("tables"), |name, is_file| is_file && is_number(name))?;
+    }
+    Ok(())
+}
+
+/// Checks each entry of a directory with `is_harmless(name, is_file)`. Returns the subdirectories.
+fn remove_strays_in(directory: &Path, is_harmless: impl Fn(&str, bool) -> bool) -> Result<Vec<PathBuf>, StorageError> {
+    let mut subdirectories = Vec::new();
+    if !directory.is_dir() {
+        return Ok(subdirectories);
+    }
+    for entry in fs::read_dir(directory).context("listing", directory)? {
+        let entry = entry.context("listing", directory)?;
+        let name = entry.file_name();
+        let path = entry.path();
+        let is_file = entry.file_type().context("reading", &path)?.is_file();
+        if name.to_str().is_some_and(|name| is_harmless(name, is_file)) {
+            subdirectories.extend((!is_file).then_some(path));
+        } else if is_file && durable::is_junk_file(&name) {
+            remove_if_exists(&path, |path| fs::remove_file(path))?;
+        } else {
+            let why = format!("raft-tui did not write {}; move it elsewhere and start the node again", path.display());
+            return Err(StorageError::Foreign { path: directory.to_owned(), why });
+        }
+    }
+    Ok(subdirectories)
 }
